@@ -101,7 +101,7 @@ function unexplained() {
     return column !== 'Port';
   });
   const rates = /\d ?(\/s|ms|B\/s)|\d %/;
-  const times = /last \d+ (s|min)|\d+ (s|min|h|d) ago|measured|begin now/i;
+  const times = /last \d+ (s|min)|\d+ (s|min|h|d) ago|measured|share of new calls/i;
   const parts = [...document.querySelectorAll('main .panel, main .cards, main .overview-say')];
   const timeless = parts.filter((part) => {
     const text = /** @type {HTMLElement} */ (part).innerText;
@@ -162,7 +162,7 @@ const checks = [
               if (name === 'shift' || name === 'join')
                 await on
                   .getByRole('dialog')
-                  .getByRole('button', { name: /Shift traffic|Make a token/ })
+                  .getByRole('button', { name: /Shift traffic|Create token/ })
                   .waitFor();
               await shot(on, `${name}-${theme}-${width}`);
               await fits(on, `${name} at ${width}`);
@@ -211,7 +211,7 @@ const checks = [
       await on.getByRole('complementary', { name: 'Selection' }).waitFor();
       expect(on.url().includes('node='), 'the selection is not in the address');
       await on.keyboard.press('Escape');
-      await on.getByRole('complementary', { name: 'Worth a look' }).waitFor();
+      await on.getByRole('complementary', { name: 'Problems' }).waitFor();
       await on.keyboard.press('v');
       await on.getByRole('region', { name: 'Calls' }).waitFor();
       expect(on.url().includes('show=table'), 'the table is not in the address');
@@ -226,7 +226,7 @@ const checks = [
       await on.getByText('1 of 8 services', { exact: true }).waitFor();
       await on.keyboard.press('f');
       await on.keyboard.type('nothing like it');
-      await on.getByText('No service fits').waitFor();
+      await on.getByText('No matching services').waitFor();
       // The address follows once typing pauses.
       await on.waitForURL(/search=nothing/);
       await on.getByRole('button', { name: 'Clear the filter' }).click();
@@ -353,7 +353,7 @@ const checks = [
       await on.locator('[aria-label="Connection: Live"]').waitFor();
       const { port } = server;
       await server.stop();
-      await on.getByRole('alert').getByText('The bridge cannot be reached.').waitFor();
+      await on.getByRole('alert').getByText('The control plane is unreachable.').waitFor();
       expect((await on.locator('.content.stale').count()) === 1, 'old data is not greyed');
       await on.getByRole('heading', { level: 1, name: /services failing/ }).waitFor();
       await shot(on, 'lost');
@@ -390,7 +390,7 @@ const checks = [
         await on.getByRole('navigation', { name: 'Pages' }).getByRole('link', { name }).click();
         await on.getByRole('heading', { level: 1, name }).waitFor();
       }
-      await on.getByText('The bridge cannot be reached').first().waitFor();
+      await on.getByText('The control plane is unreachable').first().waitFor();
       server = await serve(port);
       await on.getByText('apply AccessPolicy books/ratings-callers').first().waitFor();
     },

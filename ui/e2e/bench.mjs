@@ -119,7 +119,7 @@ await measure(
         .locator('tbody tr a')
         .nth(round % 20)
         .click();
-      await page.getByText('Where it lives').waitFor();
+      await page.getByRole('heading', { name: 'Endpoints', exact: true }).waitFor();
       await page.waitForTimeout(120);
       await page.goBack();
       await page.locator('tbody tr').first().waitFor();

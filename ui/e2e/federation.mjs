@@ -220,7 +220,7 @@ const checks = [
       await shot(page, 'demo-changes');
       await tabTo(page, '.change-body button:not(.copy)');
       await press('Enter');
-      await confirm('Go back', 'took the test back');
+      await confirm('Revert', 'took the test back');
       await page.locator('.change-row').first().getByText('took the test back').waitFor();
     },
   ],
@@ -238,11 +238,11 @@ const checks = [
       await rollout.getByRole('button', { name: 'Pause' }).click();
       await rollout.getByText('paused', { exact: true }).waitFor();
       await shot(page, 'demo-rollout');
-      await rollout.getByRole('button', { name: 'Take back…' }).click();
-      await dialog.getByText(/The weights from before come back/).waitFor();
+      await rollout.getByRole('button', { name: 'Roll back…' }).click();
+      await dialog.getByText(/The previous weights are restored/).waitFor();
       await accessible(page, 'the end of a rollout');
-      await confirm('Take back', 'it was a test');
-      await rollout.getByRole('button', { name: 'Forget it' }).click();
+      await confirm('Roll back', 'it was a test');
+      await rollout.getByRole('button', { name: 'Dismiss' }).click();
       await rollout.waitFor({ state: 'detached' });
     },
   ],
@@ -250,19 +250,19 @@ const checks = [
     'a_fault_is_started_met_and_stopped',
     async () => {
       await page.goto(`${demo.address}/services/books/reviews`);
-      await page.getByRole('button', { name: 'Start a fault…' }).press('Enter');
-      await dialog.getByLabel('Ends after').fill('2h');
+      await page.getByRole('button', { name: 'Inject a fault…' }).press('Enter');
+      await dialog.getByLabel('Duration').fill('2h');
       await dialog.getByText(/cannot last for 2h/).waitFor();
       // The browser tells of every refusal.
       said.splice(0, said.length, ...said.filter((line) => !line.includes('422')));
-      await dialog.getByLabel('Ends after').fill('10m');
+      await dialog.getByLabel('Duration').fill('10m');
       await dialog.getByLabel('Status').fill('418');
-      await dialog.getByLabel('Share of calls').fill('100');
+      await dialog.getByLabel('Percentage of calls').fill('100');
       await dialog.getByLabel('Caller').fill('spiffe://*/ns/books/sa/console');
       await dialog.getByText(/--abort 418 --from \S+console' --percent 100 --for 10m/).waitFor();
       await inAllLooks('fault-start');
-      await confirm('Start fault', 'to see it borne');
-      const faults = panel('Faults on demand');
+      await confirm('Inject fault', 'to see it borne');
+      const faults = panel('Fault injection');
       await faults.getByText(/^100 % of the calls from \S+console get 418$/).waitFor();
       await faults.getByText(/^in \d+ min, at /).waitFor();
       expect((await call()) === '418', 'the caller meets no fault');
@@ -294,13 +294,13 @@ const checks = [
       expect(status === '403', `a stranger is still answered ${status}`);
       for (let calls = 0; calls < 5; calls += 1) await call();
       await jump('books reviews', 'books/reviews', '/services/books/reviews');
-      const refused = panel('Who is refused')
+      const refused = panel('Refused calls')
         .getByRole('row', { name: /books\/console/ })
         .first();
       await refused.getByText('RIA2002').waitFor();
       await refused.getByText(/[1-9]\d* calls/).waitFor();
-      await panel('Who may call it').getByText('reviews-callers').waitFor();
-      await panel('Who is refused').scrollIntoViewIfNeeded();
+      await panel('Access control').getByText('reviews-callers').waitFor();
+      await panel('Refused calls').scrollIntoViewIfNeeded();
       await shot(page, 'demo-refused');
       await accessible(page, 'a service with a refused caller');
       const deleted = await api('DELETE', policy);
@@ -314,7 +314,7 @@ const checks = [
       /** @type {[string, string][]} */
       const verbs = [
         ['Drain', 'Drain…'],
-        ['Bring back', 'Bring traffic back…'],
+        ['Undrain', 'Undrain…'],
       ];
       for (const [verb, name] of verbs) {
         const button = page.getByRole('button', { name, exact: true });
@@ -340,7 +340,7 @@ const checks = [
     'a_cluster_that_joins_is_waited_for',
     async () => {
       await page.goto(`${demo.address}/clusters?act=join`);
-      await dialog.getByLabel('Its name').fill('north');
+      await dialog.getByLabel('Cluster name').fill('north');
       await press('Enter');
       await dialog.getByLabel('join command', { exact: true }).waitFor();
       await dialog.getByText(/Waiting for the agent of north/).waitFor();
@@ -400,7 +400,7 @@ const checks = [
     'charts_are_asked_for_any_time',
     async () => {
       await page.goto(`${demo.address}/services/books/reviews`);
-      await page.getByLabel('Another time').fill('14 d');
+      await page.getByLabel('Custom time range').fill('14 d');
       await Promise.all([page.waitForRequest(/traffic\/past\?.*over=336h/), press('Enter')]);
       await panel('Traffic')
         .getByText(/prometheus\.url/)

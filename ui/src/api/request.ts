@@ -34,11 +34,11 @@ export function apiPath(path: string): string {
 export function unreachable(): Problem {
   return {
     type: 'about:blank',
-    title: 'The bridge cannot be reached',
+    title: 'The control plane is unreachable',
     status: 0,
     code: 'RIA6001',
-    detail: 'No answer came from the address that served this page.',
-    hint: 'Check the network and that a member of the bridge runs there; the page tries again by itself.',
+    detail: 'The address that served the web UI did not respond.',
+    hint: 'Check the network and that a control plane node is running there. The web UI retries automatically.',
   };
 }
 
@@ -48,8 +48,8 @@ export async function problemOf(answer: Response): Promise<Problem> {
   return {
     ...unreachable(),
     status: answer.status,
-    title: `The answer was ${answer.status} ${answer.statusText}`,
-    detail: 'It carried no explanation.',
+    title: `The server responded with ${answer.status} ${answer.statusText}`,
+    detail: 'The response contained no details.',
   };
 }
 

@@ -42,8 +42,8 @@ function notSignedOut(error: unknown): Problem {
   const problem = error instanceof Refused ? error.problem : unreachable();
   const title =
     problem.status === 0
-      ? 'The bridge did not hear that you signed out'
-      : 'Signed out of this browser, and not everywhere';
+      ? 'The sign-out did not reach the control plane'
+      : 'Signed out of this browser, but not everywhere';
   return { ...problem, title };
 }
 

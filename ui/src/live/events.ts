@@ -17,7 +17,7 @@ export function eventReader(limit = 16 * 1024 * 1024) {
   let data: string[] = [];
   return (chunk: string): Parsed => {
     kept += chunk;
-    if (kept.length > limit) throw new Error('an event larger than the page accepts');
+    if (kept.length > limit) throw new Error('the event exceeds the size limit of the web UI');
     const parsed: Parsed = { events: [], heartbeats: 0 };
     let start = 0;
     for (let end = kept.indexOf('\n', start); end !== -1; end = kept.indexOf('\n', start)) {

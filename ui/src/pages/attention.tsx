@@ -87,11 +87,14 @@ export function AttentionPanel({
       title="Needs attention"
       isFlush
       className="overview-attention"
-      note={found.length + omitted > 1 ? `${found.length + omitted}, the worst first` : undefined}
+      note={found.length + omitted > 1 ? `${found.length + omitted}, worst first` : undefined}
     >
       {items.length === 0 ? (
         <Empty title="Nothing needs attention">
-          <p>What fails, degrades or falls silent is listed here, with what changed before it.</p>
+          <p>
+            Anything that is failing, degraded or unreachable appears here, with the change that
+            preceded it.
+          </p>
         </Empty>
       ) : (
         <ul>
@@ -174,7 +177,7 @@ function AttentionItem({ item, parts, at }: Cause & { at: number }) {
 function Unheard({ services }: { services: Attention[] }) {
   return (
     <div className="members attention-after">
-      <span className="dim">In consequence, nothing is heard of</span>
+      <span className="dim">As a result, health is unknown for</span>
       {services.slice(0, UNHEARD_SHOWN).map((service) => (
         <RefLink key={keyOf(service)} of={service.subject} />
       ))}

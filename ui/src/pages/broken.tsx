@@ -23,13 +23,13 @@ export function Broken({ error, reset }: ErrorComponentProps) {
       <Note level="failing" title="This page cannot be shown">
         <p>
           {isMissing
-            ? 'A part of it cannot be had, perhaps because the bridge is of another version than the page. It loads itself anew soon.'
-            : 'The page does not understand what it got. It tries again by itself; loading it anew fetches the version that fits the bridge.'}
+            ? 'Some of its code failed to load, perhaps because the control plane now runs a different version. The page will reload shortly.'
+            : 'The web UI could not display the data it received and will retry automatically. Reload to get the version that matches the control plane.'}
         </p>
         <p className="small dim">{error instanceof Error ? error.message : String(error)}</p>
         <div className="row">
           <Button variant="default" onClick={() => window.location.reload()}>
-            Load anew
+            Reload
           </Button>
         </div>
       </Note>

@@ -32,14 +32,14 @@ export function ChangesPage() {
     <>
       <PageHead title="Changes" name="Changes" at={at}>
         <SegmentedControl
-          aria-label="Whose changes"
+          aria-label="Changes to show"
           value={by ?? 'people'}
           onChange={(of) =>
             void navigate({ search: { subject, by: of === 'all' ? 'all' : undefined } })
           }
           data={[
-            { value: 'people', label: 'By people' },
-            { value: 'all', label: 'All, with reports' },
+            { value: 'people', label: 'By users' },
+            { value: 'all', label: 'All, including automatic' },
           ]}
         />
         {subject !== undefined && (
@@ -49,7 +49,7 @@ export function ChangesPage() {
               renderRoot={(props) => <Link to="/changes" search={{ by }} {...props} />}
               variant="default"
             >
-              Every object
+              All objects
             </Button>
           </span>
         )}
@@ -57,13 +57,13 @@ export function ChangesPage() {
       {problem && <ProblemNote problem={problem} hasRetry={!data} />}
       {!data && !problem && <Loading label="changes" rows={14} />}
       {data && (
-        <Panel title="History" note="newest first: who, why, what" isFlush>
+        <Panel title="History" note="newest first" isFlush>
           {data.items.length === 0 ? (
-            <Empty title="No change">
+            <Empty title="No changes">
               <p>
                 {subject === undefined
-                  ? 'What is applied, shifted, drained or reverted is kept here.'
-                  : 'Nothing of what is kept touched this object.'}
+                  ? 'Every apply, traffic shift, drain and revert is recorded here.'
+                  : 'No change in the retained history affects this object.'}
               </p>
             </Empty>
           ) : (
@@ -161,13 +161,13 @@ function ChangeRow({
           {change.refused != null && (
             <p style={{ color: 'var(--failing)' }}>Refused, nothing changed: {change.refused}</p>
           )}
-          {change.diff ? <Diff text={change.diff} /> : <p className="dim">No object differs.</p>}
+          {change.diff ? <Diff text={change.diff} /> : <p className="dim">No objects changed.</p>}
           {change.undo != null && (
             <>
               <Command text={change.undo.command} />
               <div>
                 <Button variant="default" onClick={onRevert}>
-                  Go back to before this and all after it…
+                  Revert this and all later changes…
                 </Button>
               </div>
             </>

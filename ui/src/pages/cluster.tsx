@@ -49,7 +49,7 @@ export function ClusterPageView() {
               Join token…
             </Button>
             <Button onClick={() => setAct('drain')}>
-              {page.card.drained ? 'Bring traffic back…' : 'Drain…'}
+              {page.card.drained ? 'Undrain…' : 'Drain…'}
             </Button>
           </div>
         )}
@@ -94,7 +94,7 @@ export function ClusterPageView() {
                   </dd>
                   {page.anchorFingerprint != null && (
                     <>
-                      <dt>Anchor, SHA-256</dt>
+                      <dt>CA fingerprint (SHA-256)</dt>
                       <dd>
                         <Copyable text={page.anchorFingerprint} what="the fingerprint" />
                       </dd>
@@ -109,7 +109,7 @@ export function ClusterPageView() {
                   </dd>
                 </dl>
               </Panel>
-              <Panel title="Changes" isFlush note="that touch this cluster">
+              <Panel title="Changes" isFlush note="that affect this cluster">
                 <ChangeList changes={page.changes} at={at} />
               </Panel>
             </div>
@@ -121,14 +121,14 @@ export function ClusterPageView() {
           </div>
           <Panel
             title="Services"
-            note={`${page.servicesOmitted > 0 ? `${page.servicesOmitted} more left out, ` : ''}rates of the last ${age(page.overMs)}`}
+            note={`${page.servicesOmitted > 0 ? `${page.servicesOmitted} more not shown, ` : ''}rates over the last ${age(page.overMs)}`}
             isFlush
           >
             {page.services.length === 0 ? (
-              <Empty title="No service here">
+              <Empty title="No services in this cluster">
                 <p>
-                  The agent reports the services of its registry; check the agent's settings if
-                  there should be some.
+                  The agent reports the services in its registry. If you expect some, check the
+                  agent's configuration.
                 </p>
               </Empty>
             ) : (
@@ -156,7 +156,7 @@ function Findings({ found }: { found: Finding[] }) {
   const wrong = found.filter(({ level }) => level === 'Failed' || level === 'Warning');
   if (wrong.length === 0) return null;
   return (
-    <Panel title="Found to be wrong" note="by its agent" isFlush>
+    <Panel title="Problems found" note="reported by the agent" isFlush>
       <ul>
         {wrong.map(({ about, level, text, fix }) => (
           <li key={`${about} ${text}`} className="attention">
@@ -177,7 +177,7 @@ function InOrder({ found }: { found: Finding[] }) {
   if (names.length === 0) return null;
   return (
     <>
-      <dt>Found in order</dt>
+      <dt>Checks passed</dt>
       <dd>{names.join(', ')}</dd>
     </>
   );
@@ -186,7 +186,7 @@ function InOrder({ found }: { found: Finding[] }) {
 function partColumns(at: number): Column<GatewayLine>[] {
   return [
     {
-      name: 'Part',
+      name: 'Component',
       className: 'wrap',
       cell: ({ id, role }) => (
         <>
@@ -196,7 +196,7 @@ function partColumns(at: number): Column<GatewayLine>[] {
       ),
     },
     { name: 'State', cell: ({ level, text }) => <LevelMark level={level} text={text} /> },
-    { name: 'Contact', cell: ({ contact }) => <ContactText contact={contact} at={at} /> },
+    { name: 'Connection', cell: ({ contact }) => <ContactText contact={contact} at={at} /> },
     {
       name: 'Revision served',
       cell: ({ acked, behind, refused }) => (
@@ -222,9 +222,9 @@ function partColumns(at: number): Column<GatewayLine>[] {
 function Parts({ lines, at }: { lines: GatewayLine[]; at: number }) {
   if (lines.length === 0)
     return (
-      <Empty title="No gateway and no DNS proxy">
+      <Empty title="No gateways or DNS proxies">
         <p>
-          They start with the node: <code>rialto node --config node.yaml</code> on a machine of this
+          To start them, run <code>rialto node --config node.yaml</code> on a machine of this
           cluster.
         </p>
       </Empty>

@@ -25,7 +25,7 @@ export function ClustersPage() {
     <>
       <PageHead title="Clusters" name="Clusters" at={at}>
         <div className="row tools">
-          <span className="dim">{data ? `rates of the last ${age(data.overMs)}` : ' '}</span>
+          <span className="dim">{data ? `rates over the last ${age(data.overMs)}` : ' '}</span>
           <RangeChoice
             among={RANGES}
             value={over}
@@ -39,7 +39,7 @@ export function ClustersPage() {
       {!data && !problem && <Loading label="clusters" rows={8} />}
       {data?.items.length === 0 && (
         <Empty title="No cluster yet">
-          <p>A cluster joins by one command on one of its machines: press “Join a cluster”.</p>
+          <p>Select “Join a cluster” to get a command to run on one of its machines.</p>
         </Empty>
       )}
       {data && (

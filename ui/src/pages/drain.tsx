@@ -20,21 +20,21 @@ function Names({ title, names }: { title: string; names: string[] }) {
 }
 
 function Moved({ result, isBack }: { result: DrainResult | undefined; isBack: boolean }) {
-  if (!result) return <p className="dim">Asking the bridge.</p>;
+  if (!result) return <p className="dim">Loading the preview…</p>;
   const { moved, kept } = result;
   return (
     <div className="stack" style={{ gap: 12 }}>
       <Names
         title={
           moved.length === 0
-            ? `No service's traffic ${isBack ? 'comes back' : 'moves'}`
-            : `Traffic of ${moved.length} ${moved.length === 1 ? 'service' : 'services'} ${isBack ? 'comes back to' : 'moves away from'} ${result.cluster}`
+            ? `No traffic ${isBack ? 'returns' : 'moves'}`
+            : `Traffic of ${moved.length} ${moved.length === 1 ? 'service' : 'services'} ${isBack ? 'returns to' : 'moves away from'} ${result.cluster}`
         }
         names={moved}
       />
       {kept.length > 0 && (
         <Names
-          title={`${kept.length} ${kept.length === 1 ? 'service lives' : 'services live'} only there and ${kept.length === 1 ? 'stays' : 'stay'} served from there`}
+          title={`${kept.length} ${kept.length === 1 ? 'service runs' : 'services run'} only in this cluster and will still be served from it`}
           names={kept}
         />
       )}
@@ -46,8 +46,8 @@ export default function DrainDialog({ card, onClose }: { card: ClusterCard; onCl
   const verb = card.drained ? 'undrain' : 'drain';
   return (
     <ActionDialog<DrainResult>
-      title={card.drained ? `Bring traffic back to ${card.name}` : `Drain ${card.name}`}
-      verb={card.drained ? 'Bring back' : 'Drain'}
+      title={card.drained ? `Undrain ${card.name}` : `Drain ${card.name}`}
+      verb={card.drained ? 'Undrain' : 'Drain'}
       onClose={onClose}
       wish={[card.name, verb]}
       preview={(reason) => drain(card.name, verb, true, reason)}

@@ -50,7 +50,7 @@ export function Explain({ page }: { page: ServicePage }) {
   };
 
   return (
-    <Panel title="Explain a request" note="made up; nothing is sent">
+    <Panel title="Explain a request" note="simulated; nothing is sent">
       <form className="stack" style={{ gap: 12 }} onSubmit={(event) => void submit(event)}>
         <div className="form-grid">
           <NativeSelect
@@ -110,8 +110,8 @@ export function Explain({ page }: { page: ServicePage }) {
             </ol>
             <p className="small dim">
               {answer.gateway != null
-                ? `As gateway ${answer.gateway} sees it`
-                : 'As the bridge sees it: no gateway answered, so health is not known'}
+                ? `Evaluated by gateway ${answer.gateway}`
+                : 'Evaluated by the control plane: no gateway responded, so health is unknown'}
               , revision {answer.revision}
             </p>
           </>

@@ -11,7 +11,7 @@ const KINDS = [
   { value: 'abort', label: 'Abort with a status' },
   { value: 'delay', label: 'Delay' },
   { value: 'reset', label: 'Reset' },
-  { value: 'loss', label: 'Loss: no answer' },
+  { value: 'loss', label: 'Loss: no response' },
 ];
 const FIRST = { kind: 'abort', status: '503', delay: '2s', percent: '10', from: '', time: '5m' };
 type Form = typeof FIRST;
@@ -47,8 +47,8 @@ export default function StartFaultDialog({
   const callers = new Set(page.callers.flatMap(({ identity }) => identity ?? []));
   return (
     <ActionDialog<FaultsChanged>
-      title={`Start a fault of ${namespace}/${name}`}
-      verb="Start fault"
+      title={`Inject a fault into ${namespace}/${name}`}
+      verb="Inject fault"
       onClose={onClose}
       wish={[namespace, name, wish]}
       preview={(reason) => startFault(namespace, name, request(wish), true, reason)}
@@ -57,15 +57,15 @@ export default function StartFaultDialog({
       describe={(preview) => <Started preview={preview} />}
     >
       <div className="fault-fields">
-        <NativeSelect data-autofocus label="What goes wrong" data={KINDS} {...field('kind')} />
+        <NativeSelect data-autofocus label="Fault type" data={KINDS} {...field('kind')} />
         {form.kind === 'abort' && <TextInput label="Status" type="number" {...field('status')} />}
-        {form.kind === 'delay' && <TextInput label="Calls wait for" {...field('delay')} />}
-        <TextInput label="Share of calls, %" type="number" {...field('percent')} />
-        <TextInput label="Ends after" {...field('time')} />
+        {form.kind === 'delay' && <TextInput label="Delay" {...field('delay')} />}
+        <TextInput label="Percentage of calls" type="number" {...field('percent')} />
+        <TextInput label="Duration" {...field('time')} />
       </div>
       <TextInput
         label="Caller"
-        description={`An identity, or a pattern like spiffe://*/ns/${namespace}/*; empty for everybody`}
+        description={`An identity, or a pattern like spiffe://*/ns/${namespace}/*; leave empty for all callers`}
         list="fault-callers"
         {...field('from')}
       />
@@ -79,10 +79,13 @@ export default function StartFaultDialog({
 }
 
 function Started({ preview }: { preview: FaultsChanged | undefined }) {
-  if (!preview) return <p className="dim">Asking the bridge.</p>;
+  if (!preview) return <p className="dim">Loading the preview…</p>;
   return (
     <>
-      <p>Real calls meet the fault as soon as a gateway serves the revision; it ends by itself.</p>
+      <p>
+        The fault affects real calls as soon as a gateway serves the revision. It expires
+        automatically.
+      </p>
       <Diff text={preview.diff} />
     </>
   );

@@ -13,7 +13,7 @@ export default function StopFaultsDialog({
   const { namespace, name } = page.row;
   return (
     <ActionDialog<FaultsChanged>
-      title={`Stop the faults of ${namespace}/${name}`}
+      title={`Stop fault injection for ${namespace}/${name}`}
       verb="Stop faults"
       onClose={onClose}
       wish={[namespace, name]}
@@ -26,11 +26,11 @@ export default function StopFaultsDialog({
 }
 
 function Stopped({ preview }: { preview: FaultsChanged | undefined }) {
-  if (!preview) return <p className="dim">Asking the bridge.</p>;
-  if (preview.written.length === 0) return <p>Nothing: it has no faults on demand.</p>;
+  if (!preview) return <p className="dim">Loading the preview…</p>;
+  if (preview.written.length === 0) return <p>Nothing: this service has no injected faults.</p>;
   return (
     <>
-      <p>New calls are left alone as soon as a gateway serves the revision.</p>
+      <p>Faults stop affecting new calls as soon as a gateway serves the revision.</p>
       <Diff text={preview.diff} />
     </>
   );

@@ -1,4 +1,4 @@
-// Faults on demand that run, and when they end.
+// Fault injection that run, and when they end.
 
 import { Button } from '@mantine/core';
 import type { FaultLine } from '../api/views';
@@ -17,7 +17,7 @@ export function Faults({
 }) {
   return (
     <Panel
-      title="Faults on demand"
+      title="Fault injection"
       actions={
         <Button variant="default" size="sm" onClick={onStop}>
           Stop…
@@ -28,7 +28,7 @@ export function Faults({
         {faults.map(({ text, policy, until, leftMs }, index) => (
           <Note key={index} level="degraded" title={<span className="wrap">{text}</span>}>
             <p className="wrap">
-              Ends <Until time={until} ms={leftMs} at={at} />; stated by <RefLink of={policy} />
+              Ends <Until time={until} ms={leftMs} at={at} />; defined in <RefLink of={policy} />
             </p>
           </Note>
         ))}

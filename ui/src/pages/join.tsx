@@ -65,7 +65,7 @@ export default function JoinDialog({ onClose, only }: { onClose: () => void; onl
                 />
                 {chosen === NEW && (
                   <TextInput
-                    label="Its name"
+                    label="Cluster name"
                     data-autofocus
                     required
                     placeholder="north"
@@ -86,7 +86,7 @@ export default function JoinDialog({ onClose, only }: { onClose: () => void; onl
               </div>
             )}
             <NativeSelect
-              label="It runs on"
+              label="Platform"
               value={platform}
               onChange={(event) => setPlatform(event.currentTarget.value as Platform)}
               data={[
@@ -94,14 +94,16 @@ export default function JoinDialog({ onClose, only }: { onClose: () => void; onl
                 { value: 'kubernetes', label: 'Kubernetes: the Helm chart' },
               ]}
             />
-            <p className="dim">The token is good for one use and 15 minutes. It is shown once.</p>
+            <p className="dim">
+              The token can be used once and expires in 15 minutes. It is shown only once.
+            </p>
             {problem && <ProblemNote problem={problem} />}
             <div className="dialog-foot">
               <Button variant="default" size="sm" onClick={onClose}>
                 Cancel
               </Button>
               <Button type="submit" size="sm" loading={isBusy}>
-                Make a token
+                Create token
               </Button>
             </div>
           </form>
@@ -126,14 +128,14 @@ function Issued({
   return (
     <>
       <p>
-        Run this where <strong>{issued.cluster}</strong> joins:
+        Run this command in cluster <strong>{issued.cluster}</strong>:
       </p>
       <Command text={issued.command} label="join command" />
       <div className="waiting" data-done={isHeard} role="status">
         <Glyph level={isHeard ? 'healthy' : 'unknown'} />
         {isHeard && data ? (
           <span>
-            The agent of <ClusterLink name={issued.cluster} /> is there:{' '}
+            The agent of <ClusterLink name={issued.cluster} /> is connected:{' '}
             <ContactText contact={data.card.agent} at={at} />, {data.card.gateways.length} gateways,{' '}
             {data.card.dns.length} DNS proxies.
           </span>
@@ -141,8 +143,8 @@ function Issued({
           <span>
             Waiting for the agent of <strong>{issued.cluster}</strong>.{' '}
             {left > 0
-              ? `The token can be used for ${age(left)} more.`
-              : 'The token has expired: make a new one.'}
+              ? `The token expires in ${age(left)}.`
+              : 'The token has expired: create a new one.'}
           </span>
         )}
       </div>

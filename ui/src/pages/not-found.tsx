@@ -4,7 +4,7 @@ import { PageHead } from '../parts/shell';
 export function NotFound() {
   return (
     <>
-      <PageHead name="Not found" title="There is no page at this address" />
+      <PageHead name="Not found" title="Page not found" />
       <p>
         Press <kbd>/</kbd> to jump to a service or cluster, or go to the{' '}
         <Link to="/">overview</Link>.

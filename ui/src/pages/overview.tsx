@@ -45,7 +45,7 @@ export function OverviewPage() {
             <AttentionPanel items={data.attention} omitted={data.attentionOmitted} at={at} />
             <Panel
               title="Traffic"
-              note={`all clusters, figures of the last ${age(data.traffic.overMs)}`}
+              note={`all clusters, metrics over the last ${age(data.traffic.overMs)}`}
               className="overview-traffic"
               actions={
                 <SpanChoice
@@ -78,7 +78,7 @@ export function OverviewPage() {
               <ClusterList cards={data.clusters} at={at} />
             </Panel>
             <Panel
-              title="Last changes"
+              title="Recent changes"
               className="overview-changes"
               isFlush
               actions={
@@ -147,8 +147,8 @@ function ClusterList({ cards, at }: { cards: ClusterCard[]; at: number }) {
 
 function Members({ members, revision }: { members: MemberStatus[]; revision: string }) {
   return (
-    <section className="panel members" aria-label="Members of the bridge">
-      <span className="strong">Bridge</span>
+    <section className="panel members" aria-label="Control plane nodes">
+      <span className="strong">Control plane</span>
       {members.map((member) => (
         <span key={member.id} className="nowrap">
           {member.state === 'Connected' ? '✓' : member.state === 'Silent' ? '✕' : '?'} {member.id}{' '}
@@ -158,7 +158,9 @@ function Members({ members, revision }: { members: MemberStatus[]; revision: str
               ? member.lag
                 ? `${member.lag} entries behind`
                 : 'up to date'
-              : member.state.toLowerCase()}
+              : member.state === 'Silent'
+                ? 'unreachable'
+                : member.state.toLowerCase()}
           </span>
         </span>
       ))}
@@ -174,8 +176,8 @@ function FirstCluster() {
     <Panel title="No cluster yet">
       <div className="stack">
         <p>
-          A cluster joins by one command on one of its machines. The page makes it, and shows when
-          the agent is heard.
+          A cluster joins with one command on one of its machines. The web UI generates the command
+          and shows when the agent connects.
         </p>
         <div>
           <Button

@@ -27,7 +27,7 @@ export function Reasons({
       }
     >
       {reasons.length > 0 && (
-        <ul aria-label="What is wrong in which cluster">
+        <ul aria-label="Problems by cluster">
           {reasons.map((reason) => (
             <li key={reason.cluster} className="wrap">
               <ClusterLink name={reason.cluster} />: {reason.text}

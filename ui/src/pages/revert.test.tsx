@@ -26,7 +26,7 @@ test('going back lists every later change that it takes back, and no other', () 
     change('1.7', 'shifted books/reviews'),
   ];
   render(<TakenBack changes={changes} isMore={false} at={0} />);
-  screen.getByText('This takes back 2 changes, all that were made since then:');
+  screen.getByText('This reverts 2 changes, everything since then:');
   expect(screen.getAllByRole('listitem').map(({ textContent }) => textContent)).toEqual([
     'drained Cluster west by token:admin, 1 min ago',
     'shifted books/reviews by token:admin, 1 min ago',

@@ -13,8 +13,8 @@ const SHOWN = 10;
 export default function RevertDialog({ to, onClose }: { to: string; onClose: () => void }) {
   return (
     <ActionDialog<Reverted>
-      title={`Go back to revision ${to}`}
-      verb="Go back"
+      title={`Revert to revision ${to}`}
+      verb="Revert"
       onClose={onClose}
       wish={[to]}
       preview={(reason) => revert(to, true, reason)}
@@ -53,10 +53,10 @@ export function TakenBack({
     <>
       <p className="strong">
         {taken.length === 1 && !isMore
-          ? 'This takes back one change, the only one since then:'
-          : `This takes back ${count} changes, all that were made since then:`}
+          ? 'This reverts one change, the only one since then:'
+          : `This reverts ${count} changes, everything since then:`}
       </p>
-      <ol className="taken" aria-label="Changes that are taken back">
+      <ol className="taken" aria-label="Changes to revert">
         {taken.slice(0, SHOWN).map((change) => (
           <li key={change.revision} className="wrap">
             {change.summary}{' '}
@@ -74,14 +74,16 @@ export function TakenBack({
 }
 
 function Returned({ preview }: { preview: Reverted | undefined }) {
-  if (!preview) return <p className="dim">Asking the bridge.</p>;
-  if (preview.changes.length === 0) return <p>Nothing: every object is as it was then.</p>;
+  if (!preview) return <p className="dim">Loading the preview…</p>;
+  if (preview.changes.length === 0)
+    return <p>Nothing: every object already matches that revision.</p>;
   return (
     <div className="stack">
       <p>
-        A new revision makes {preview.changes.length}{' '}
-        {preview.changes.length === 1 ? 'object' : 'objects'} as{' '}
-        {preview.changes.length === 1 ? 'it was' : 'they were'} then. The history stays whole.
+        A new revision restores {preview.changes.length}{' '}
+        {preview.changes.length === 1 ? 'object' : 'objects'} to{' '}
+        {preview.changes.length === 1 ? 'its' : 'their'} state at that revision. The history is
+        kept.
       </p>
       <Diff text={preview.diff} />
     </div>

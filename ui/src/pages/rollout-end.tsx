@@ -27,7 +27,7 @@ export default function RolloutDialog({
   return (
     <ActionDialog<Ended>
       title={`End the rollout to ${to}`}
-      verb={isBack ? 'Take back' : 'Leave as it is'}
+      verb={isBack ? 'Roll back' : 'Keep current weights'}
       onClose={onClose}
       wish={[service, how]}
       preview={async (reason) => {
@@ -38,8 +38,8 @@ export default function RolloutDialog({
       describe={() => (
         <p>
           {isBack
-            ? `The weights from before come back: ${weights.join(', ')}.`
-            : `${to} keeps ${percent} % of the traffic, and no further step is made.`}
+            ? `The previous weights are restored: ${weights.join(', ')}.`
+            : `${to} keeps ${percent} % of the traffic, and no further steps run.`}
         </p>
       )}
     />

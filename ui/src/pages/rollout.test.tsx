@@ -25,9 +25,9 @@ const ROLLOUT: Rollout = {
 };
 
 test.each<[Rollout['phase'], string[]]>([
-  ['running', ['Pause', 'Take back…', 'Leave as it is…']],
-  ['paused', ['Go on', 'Take back…', 'Leave as it is…']],
-  ['wentBack', ['Forget it']],
+  ['running', ['Pause', 'Roll back…', 'Keep current weights…']],
+  ['paused', ['Resume', 'Roll back…', 'Keep current weights…']],
+  ['wentBack', ['Dismiss']],
 ])('a rollout that is %s can be steered as far as that makes sense', async (phase, buttons) => {
   const onSteer = vi.fn();
   render(

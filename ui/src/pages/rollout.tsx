@@ -18,12 +18,12 @@ const FOLLOW_MS = 2_000;
 const LOOK_MS = 10_000;
 
 const PHASES: Record<Rollout['phase'], { level: Level; text: string }> = {
-  running: { level: 'healthy', text: 'moves' },
+  running: { level: 'healthy', text: 'running' },
   paused: { level: 'idle', text: 'paused' },
   done: { level: 'healthy', text: 'done' },
-  wentBack: { level: 'failing', text: 'went back' },
+  wentBack: { level: 'failing', text: 'rolled back' },
   stopped: { level: 'idle', text: 'stopped' },
-  givenUp: { level: 'degraded', text: 'given up' },
+  givenUp: { level: 'degraded', text: 'abandoned' },
 };
 
 export function isOpen({ phase }: Rollout): boolean {
@@ -76,15 +76,15 @@ export function RolloutPanel({
   const { to, plan, step, percent, phase, since, why, rates } = rollout;
   const buttons: [Steer, string][] = isOpen(rollout)
     ? [
-        phase === 'paused' ? ['resume', 'Go on'] : ['pause', 'Pause'],
-        ['stop', 'Take back…'],
-        ['keep', 'Leave as it is…'],
+        phase === 'paused' ? ['resume', 'Resume'] : ['pause', 'Pause'],
+        ['stop', 'Roll back…'],
+        ['keep', 'Keep current weights…'],
       ]
-    : [['stop', 'Forget it']];
+    : [['stop', 'Dismiss']];
   return (
     <Panel
       title="Rollout"
-      note={`to ${to}, by steps of ${plan.steps.join(', ')} %`}
+      note={`to ${to}, in steps of ${plan.steps.join(', ')} %`}
       actions={
         <span className="row">
           {buttons.map(([how, text]) => (
@@ -100,7 +100,7 @@ export function RolloutPanel({
           <LevelMark level={PHASES[phase].level} text={PHASES[phase].text} />
           <span className="dim">
             {isOpen(rollout) ? 'step' : 'ended at step'} {step} of {plan.steps.length},{' '}
-            {isOpen(rollout) && 'begun '}
+            {isOpen(rollout) && 'started '}
             <Age ms={0} at={Date.parse(since)} />
           </span>
         </p>
@@ -109,8 +109,8 @@ export function RolloutPanel({
         {isOpen(rollout) && (
           <p className="dim small">
             {(plan.guards ?? []).length === 0
-              ? 'No guards: the steps go by time alone.'
-              : `Goes back unless ${(plan.guards ?? []).join(' and ')}.`}{' '}
+              ? 'No guards: steps advance on a timer.'
+              : `Rolls back unless ${(plan.guards ?? []).join(' and ')}.`}{' '}
             Requests in this step:{' '}
             {rates ? count(rates.requests) : <Absent why="no gateway reported" />}
           </p>

@@ -66,7 +66,7 @@ export function ServicePageView() {
           <div className="row">
             {page.shift && <Button onClick={() => setAct('shift')}>Shift traffic…</Button>}
             <Button variant="default" onClick={() => setAct('start-fault')}>
-              Start a fault…
+              Inject a fault…
             </Button>
           </div>
         )}
@@ -91,7 +91,7 @@ export function ServicePageView() {
             <div className="column">
               <Panel
                 title="Traffic"
-                note={`from all clusters, figures of the last ${age(page.traffic.overMs)}`}
+                note={`from all clusters, metrics over the last ${age(page.traffic.overMs)}`}
                 actions={
                   <SpanChoice
                     value={over}
@@ -121,7 +121,7 @@ export function ServicePageView() {
             <div className="column">
               <Access page={page} />
               <Explain page={page} />
-              <Panel title="Changes" isFlush note="that touch this service">
+              <Panel title="Changes" isFlush note="that affect this service">
                 <ChangeList changes={page.changes} at={at} />
               </Panel>
             </div>
@@ -183,7 +183,7 @@ function endpointColumns(at: number): Column<EndpointsLine>[] {
       cell: ({ level, healthy, total }) => (
         <LevelMark
           level={level}
-          text={healthy == null || total == null ? 'not known' : `${healthy} of ${total}`}
+          text={healthy == null || total == null ? 'unknown' : `${healthy} of ${total}`}
         />
       ),
     },
@@ -197,24 +197,24 @@ function endpointColumns(at: number): Column<EndpointsLine>[] {
         ),
     },
     {
-      name: 'Said',
+      name: 'Reported',
       isNumber: true,
       cell: ({ ageMs }) =>
-        ageMs == null ? <Absent why="not known since when" /> : <Age ms={ageMs} at={at} />,
+        ageMs == null ? <Absent why="report time unknown" /> : <Age ms={ageMs} at={at} />,
     },
   ];
 }
 
 function Endpoints({ page, at }: { page: ServicePage; at: number }) {
   return (
-    <Panel title="Where it lives" isFlush>
+    <Panel title="Endpoints" isFlush>
       {page.endpoints.length === 0 ? (
-        <Empty title="No cluster has it">
-          <p>No agent reports endpoints for it now.</p>
+        <Empty title="No endpoints">
+          <p>No agent currently reports endpoints for this service.</p>
         </Empty>
       ) : (
         <DataTable
-          label="Where it lives"
+          label="Endpoints"
           columns={endpointColumns(at)}
           rows={page.endpoints}
           keyOf={({ cluster, port }) => `${cluster}/${port}`}
@@ -228,12 +228,12 @@ function Routes({ page }: { page: ServicePage }) {
   return (
     <Panel
       title="Routes"
-      note={`rules in the order in which they are tried; rates of the last ${age(page.traffic.overMs)}`}
+      note={`rules in evaluation order; rates over the last ${age(page.traffic.overMs)}`}
     >
       <ol className="stack" style={{ gap: 14 }}>
         {page.routes.map((rule, index) => (
           <li key={index} className="stack" style={{ gap: 6 }}>
-            <h3>{rule.source ?? 'No route: its own endpoints'}</h3>
+            <h3>{rule.source ?? 'No route: traffic goes to the service’s own endpoints'}</h3>
             <p className="matches dim">
               {rule.matches.length === 0 ? 'every request' : rule.matches.join(' or ')}
               {rule.port != null && ` on port ${rule.port}`}
@@ -274,10 +274,10 @@ function Failover({ page }: { page: ServicePage }) {
       note={
         page.failover.policy ? (
           <>
-            by <RefLink of={page.failover.policy} />, shares of calls that begin now
+            set by <RefLink of={page.failover.policy} />, current share of new calls
           </>
         ) : (
-          'no policy: the order of the bridge, shares of calls that begin now'
+          'no policy: default order, current share of new calls'
         )
       }
     >
@@ -321,7 +321,7 @@ const CALLERS: Column<ServicePage['callers'][number]>[] = [
     name: 'Served by',
     cell: ({ cluster, destination }) => (
       <>
-        {destination ?? <Absent why="nobody served it" />}
+        {destination ?? <Absent why="not served" />}
         {destination != null && destination !== cluster && <span className="dim"> ⇄</span>}
       </>
     ),
@@ -331,16 +331,17 @@ const CALLERS: Column<ServicePage['callers'][number]>[] = [
 
 function Callers({ page }: { page: ServicePage }) {
   return (
-    <Panel title="Who calls it" note={`last ${age(page.traffic.overMs)}`} isFlush>
+    <Panel title="Callers" note={`last ${age(page.traffic.overMs)}`} isFlush>
       {page.callers.length === 0 ? (
-        <Empty title={`No call in the last ${age(page.traffic.overMs)}`}>
+        <Empty title={`No calls in the last ${age(page.traffic.overMs)}`}>
           <p>
-            Callers appear here with their identity once they call by the name or the virtual IP.
+            Callers appear here with their identity once they call the service by DNS name or
+            virtual IP.
           </p>
         </Empty>
       ) : (
         <DataTable
-          label="Who calls it"
+          label="Callers"
           columns={CALLERS}
           rows={page.callers}
           keyOf={({ identity, cluster, destination }) => `${identity}/${cluster}/${destination}`}
@@ -366,19 +367,22 @@ const REFUSALS: Column<ServicePage['refusals'][number]>[] = [
     ),
   },
   { name: 'Refused', isNumber: true, cell: (refusal) => perSecond(refusal.perSecond) },
-  { name: 'In that time', isNumber: true, cell: (refusal) => `${count(refusal.count)} calls` },
+  { name: 'Total', isNumber: true, cell: (refusal) => `${count(refusal.count)} calls` },
 ];
 
 function Refusals({ page }: { page: ServicePage }) {
   return (
-    <Panel title="Who is refused" note={`last ${age(page.traffic.overMs)}`} isFlush>
+    <Panel title="Refused calls" note={`last ${age(page.traffic.overMs)}`} isFlush>
       {page.refusals.length === 0 ? (
-        <Empty title="Nobody was refused">
-          <p>Calls that a policy forbids, or that are not to be served, are counted here.</p>
+        <Empty title="No calls were refused">
+          <p>
+            Calls that a policy denies, or that the gateways refuse for another reason, are counted
+            here.
+          </p>
         </Empty>
       ) : (
         <DataTable
-          label="Who is refused"
+          label="Refused calls"
           columns={REFUSALS}
           rows={page.refusals}
           keyOf={({ identity, cluster, code }) => `${identity}/${cluster}/${code}`}
@@ -391,7 +395,7 @@ function Refusals({ page }: { page: ServicePage }) {
 function Access({ page }: { page: ServicePage }) {
   const { access } = page;
   return (
-    <Panel title="Who may call it" note={access.open ? 'open' : 'restricted'}>
+    <Panel title="Access control" note={access.open ? 'open' : 'restricted'}>
       <div className="stack" style={{ gap: 10 }}>
         <p>{access.text}</p>
         {access.policies.map((policy) => (

@@ -47,14 +47,14 @@ export function ServicesPage() {
         </p>
       </PageHead>
       <Filters
-        label="Filter of services"
+        label="Service filters"
         wishes={{ ...wishes, level: wishes.health }}
         facets={data?.facets}
         hasCounts
         onChange={({ level: health, ...change }) => set({ ...change, health })}
       >
         <NativeSelect
-          label="Order"
+          label="Sort by"
           value={wishes.sort ?? 'health'}
           onChange={(event) => set({ sort: event.currentTarget.value as typeof wishes.sort })}
           data={[
@@ -71,7 +71,7 @@ export function ServicesPage() {
       {data && (
         <Panel
           title="Services"
-          note={`rates of the last ${age(data.overMs)}`}
+          note={`rates over the last ${age(data.overMs)}`}
           actions={
             <RangeChoice among={RANGES} value={wishes.over} onChoose={(over) => set({ over })} />
           }
@@ -79,8 +79,8 @@ export function ServicesPage() {
         >
           {data.items.length === 0 ? (
             isFiltered ? (
-              <Empty title="No service fits">
-                <p>The filter leaves nothing of {count(data.total)} services.</p>
+              <Empty title="No matching services">
+                <p>None of the {count(data.total)} services matches the filter.</p>
                 <div>
                   <Button
                     variant="default"
@@ -98,8 +98,9 @@ export function ServicesPage() {
             ) : (
               <Empty title="No service yet">
                 <p>
-                  A service appears when a cluster's agent reports it. Once exported, other clusters
-                  call it: <code>rialto apply -f deploy/examples/serviceexport.yaml</code>.
+                  A service appears when a cluster's agent reports it. Export it so that other
+                  clusters can call it:{' '}
+                  <code>rialto apply -f deploy/examples/service-export.yaml</code>.
                 </p>
               </Empty>
             )

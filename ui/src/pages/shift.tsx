@@ -70,7 +70,7 @@ export default function ShiftDialog({ page, onClose }: { page: ServicePage; onCl
         {canDivide && (
           <div className="stack" style={{ gap: 6 }}>
             <SegmentedControl
-              aria-label="Divide the traffic between"
+              aria-label="Split traffic between"
               value={between}
               onChange={(one) => setBetween(one === 'clusters' ? 'clusters' : 'services')}
               data={[
@@ -81,7 +81,7 @@ export default function ShiftDialog({ page, onClose }: { page: ServicePage; onCl
             />
             {between === 'clusters' && (
               <p className="small dim">
-                Each cluster that exports it serves its share; the others do while it cannot.
+                Each exporting cluster serves its share. If one cannot, the others take over.
               </p>
             )}
           </div>
@@ -142,7 +142,7 @@ function Another({
   return (
     <div className="row" style={{ alignItems: 'end' }}>
       <NativeSelect
-        label="Another backend"
+        label="Additional backend"
         value={chosen}
         onChange={(event) => setChosen(event.currentTarget.value)}
         data={[{ value: '', label: 'Choose a service' }, ...free.map((row) => row.name)]}
@@ -163,14 +163,14 @@ function Another({
 }
 
 function Changed({ preview }: { preview: Shifted | undefined }) {
-  if (!preview) return <p className="dim">Asking the bridge.</p>;
+  if (!preview) return <p className="dim">Loading the preview…</p>;
   if (preview.outcome === 'unchanged')
-    return <p>Nothing: the traffic is divided like this already. Move a slider.</p>;
+    return <p>Nothing: traffic is already split this way. Move a slider.</p>;
   return (
     <>
       <p>
         New requests follow the new weights as soon as a gateway serves the revision; open
-        connections are not cut.
+        connections are not closed.
       </p>
       <Diff text={preview.diff} />
     </>

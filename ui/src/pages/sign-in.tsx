@@ -31,7 +31,7 @@ export function SignIn() {
       setRefused({
         ...unreachable(),
         status: 401,
-        title: 'A token is missing',
+        title: 'A token is required',
         detail: 'The field is empty.',
         hint: 'Paste the administrator token.',
       });
@@ -57,13 +57,13 @@ export function SignIn() {
         </div>
         {state.kind === 'out' && state.ended && !problem && (
           <Note level="unknown" title="The session has ended">
-            <p>Sign in again to go on where you were.</p>
+            <p>Sign in again to continue where you left off.</p>
           </Note>
         )}
         {problem && <Trouble problem={problem} />}
         {state.kind === 'unreachable' ? (
           <div>
-            <Button onClick={retry}>Try now</Button>
+            <Button onClick={retry}>Retry now</Button>
           </div>
         ) : (
           <form onSubmit={(event) => void submit(event)}>
@@ -79,8 +79,8 @@ export function SignIn() {
               Sign in
             </Button>
             <p className="small dim">
-              The token stands in the file that the bridge's setting <code>adminTokenFile</code>{' '}
-              names. The demo prints a link that signs in by itself.
+              The token is in the file named by <code>adminTokenFile</code> in the control plane's
+              configuration. The demo prints a link that signs you in.
             </p>
           </form>
         )}

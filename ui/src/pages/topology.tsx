@@ -87,7 +87,7 @@ export function TopologyPage() {
           />
         </div>
       </PageHead>
-      <Filters label="Filter of the map" wishes={wishes} facets={facets} onChange={set}>
+      <Filters label="Map filters" wishes={wishes} facets={facets} onChange={set}>
         <NativeSelect
           label="Show"
           value={wishes.group ?? ''}
@@ -105,11 +105,11 @@ export function TopologyPage() {
       {data && <Gaps gaps={data.gaps} />}
       {!data && !problem && <Loading label="the map" rows={18} />}
       {data && data.clusters.length === 0 && (
-        <Empty title="Nothing to draw">
+        <Empty title="Nothing to show">
           <p>
             No cluster{' '}
             {wishes.search || wishes.cluster || wishes.workspace || wishes.level
-              ? 'has a service that fits the filter.'
+              ? 'has a service that matches the filter.'
               : 'has joined yet.'}
           </p>
           <div>
@@ -148,10 +148,10 @@ export function TopologyPage() {
 }
 
 const LINES: [Level, string][] = [
-  ['healthy', 'requests flow, no trouble'],
-  ['degraded', 'errors, or packets lost'],
+  ['healthy', 'healthy traffic'],
+  ['degraded', 'errors or packet loss'],
   ['failing', 'failing'],
-  ['unknown', 'nobody reports'],
+  ['unknown', 'no data reported'],
 ];
 
 /** What the signs mean, and what is worth a look while nothing is selected. */
@@ -176,12 +176,12 @@ function Legend({ topology, onSelect }: { topology: Topology; onSelect: (id: str
     ...all.filter(({ level }) => level === 'degraded'),
   ];
   return (
-    <aside className="panel map-panel" aria-label="Worth a look">
+    <aside className="panel map-panel" aria-label="Problems">
       <div className="panel-head">
-        <h2>Worth a look</h2>
+        <h2>Problems</h2>
       </div>
       <div className="panel-body stack" style={{ gap: 12 }}>
-        {bad.length === 0 && <p className="dim">Nothing here fails or is degraded.</p>}
+        {bad.length === 0 && <p className="dim">Nothing here is failing or degraded.</p>}
         <ul className="stack" style={{ gap: 4 }}>
           {bad.slice(0, BAD_SHOWN).map(({ id, level, name }) => (
             <li key={name}>
@@ -194,7 +194,7 @@ function Legend({ topology, onSelect }: { topology: Topology; onSelect: (id: str
         {bad.length > BAD_SHOWN && (
           <p className="dim">and {bad.length - BAD_SHOWN} more: filter by health</p>
         )}
-        <h3>Lines</h3>
+        <h3>Legend</h3>
         <ul className="map-legend small">
           <li>
             <svg width="34" height="8" className="map-lines-sample" aria-hidden="true">
@@ -212,8 +212,8 @@ function Legend({ topology, onSelect }: { topology: Topology; onSelect: (id: str
           ))}
         </ul>
         <p className="small dim">
-          Rates are of the last {age(topology.overMs)}. Calls from cluster to cluster are drawn one
-          by one for what is selected. Double click, or Enter, opens.
+          Rates cover the last {age(topology.overMs)}. Select a node to see its individual
+          cross-cluster calls. Double-click or press Enter to open it.
         </p>
       </div>
     </aside>
@@ -273,7 +273,7 @@ function Selected({
           )}
         </h2>
         <Button variant="subtle" size="compact-xs" onClick={onClose}>
-          Let go
+          Deselect
         </Button>
       </div>
       <div className="panel-body stack" style={{ gap: 12 }}>
@@ -283,7 +283,7 @@ function Selected({
         )}
         {node && (
           <>
-            <p className="small dim">rates of the last {age(topology.overMs)}</p>
+            <p className="small dim">rates over the last {age(topology.overMs)}</p>
             <RateFigures rates={node.rates} />
             <h3>Called by</h3>
             {flows(

@@ -87,15 +87,15 @@ export function ActionDialog<T extends Preview>({
               ))}
             </section>
             {(asked.data === undefined || asked.data.command != null) && (
-              <section aria-label="The same as a command" className="stack">
-                <h3>The same as a command</h3>
+              <section aria-label="Equivalent command" className="stack">
+                <h3>Equivalent command</h3>
                 <Command text={asked.data?.command ?? 'rialto …'} />
               </section>
             )}
             <TextInput
               data-autofocus={children === undefined || undefined}
               label="Reason"
-              description="Kept in the history, for who asks later"
+              description="Recorded in the change history"
               value={reason}
               maxLength={500}
               onChange={(event) => setReason(event.currentTarget.value)}
@@ -175,7 +175,7 @@ export function Applied({ revision }: { revision: string }) {
           <p>
             {isAll
               ? `All ${data.total} gateways and DNS proxies serve it.`
-              : `${data.acked} of ${data.total} gateways and DNS proxies serve it. Not yet: ${data.missing
+              : `${data.acked} of ${data.total} gateways and DNS proxies serve it. Waiting for: ${data.missing
                   .slice(0, 5)
                   .map((one) => `${one.id} @${one.cluster}`)
                   .join(
@@ -189,8 +189,12 @@ export function Applied({ revision }: { revision: string }) {
           ))}
         </>
       )}
-      {!data && !error && <p className="dim">Asking who serves it.</p>}
-      {error !== null && <p className="dim">Who serves it is not known: {error.message}</p>}
+      {!data && !error && <p className="dim">Checking which gateways and DNS proxies serve it…</p>}
+      {error !== null && (
+        <p className="dim">
+          Could not check which gateways and DNS proxies serve it: {error.message}
+        </p>
+      )}
     </div>
   );
 }

@@ -14,10 +14,8 @@ export function lineOf({ revision, automatic }: ChangeLine): ChangesSearch {
 export function ChangeList({ changes, at }: { changes: ChangeLine[]; at: number }) {
   if (changes.length === 0) {
     return (
-      <Empty title="No change yet">
-        <p>
-          What is applied, shifted, drained or reverted is listed here, with who did it and why.
-        </p>
+      <Empty title="No changes yet">
+        <p>Every apply, traffic shift, drain and revert is listed here, with who did it and why.</p>
       </Empty>
     );
   }
@@ -53,7 +51,7 @@ export function ChangeList({ changes, at }: { changes: ChangeLine[]; at: number 
 
 export function Diff({ text }: { text: string }) {
   return (
-    <pre className="diff" tabIndex={0} aria-label="Difference">
+    <pre className="diff" tabIndex={0} aria-label="Diff">
       {text
         .replace(/\n$/, '')
         .split('\n')

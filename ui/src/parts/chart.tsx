@@ -8,7 +8,7 @@ import { usePainted } from './painted';
 
 const Plot = lazy(late(() => import('./plot')));
 export const CHART_HEIGHT = 150;
-const UNREPORTED = 'No gateway reported in this time.';
+const UNREPORTED = 'No gateway reported in this time range.';
 
 export interface Line {
   name: string;
@@ -119,7 +119,7 @@ export function LatencyChart({ series, at, none = UNREPORTED }: Shown) {
       series={series}
       at={at}
       format={milliseconds}
-      none={last(series.requestsPerSecond) === undefined ? none : 'No request in this time.'}
+      none={last(series.requestsPerSecond) === undefined ? none : 'No requests in this time range.'}
       lines={[{ name: 'Latency p95', values: series.p95Ms, color: 'var(--unknown)' }]}
     />
   );

@@ -14,7 +14,7 @@ async function copy(text: string): Promise<boolean> {
 }
 
 export function CopyButton({ text, what }: { text: string; what: string }) {
-  const [said, setSaid] = useState<'copied' | 'not copied: mark it by hand'>();
+  const [said, setSaid] = useState<'copied' | 'not copied: select the text and copy it manually'>();
   return (
     <button
       type="button"
@@ -24,7 +24,7 @@ export function CopyButton({ text, what }: { text: string; what: string }) {
       title={`Copy ${what}`}
       onClick={() => {
         void copy(text).then((isDone) => {
-          setSaid(isDone ? 'copied' : 'not copied: mark it by hand');
+          setSaid(isDone ? 'copied' : 'not copied: select the text and copy it manually');
           setTimeout(() => setSaid(undefined), 2_000);
         });
       }}

@@ -5,7 +5,7 @@ import type { Contact, Maybe, Rates } from '../api/views';
 import { age, bytesPerSecond, clock, milliseconds, perSecond, share, timeOfDay } from '../format';
 import { useNow } from '../live/live';
 
-export function Absent({ why = 'not known' }: { why?: string }) {
+export function Absent({ why = 'unknown' }: { why?: string }) {
   return (
     <span className="dim" title={why}>
       <span aria-hidden="true">—</span>
@@ -25,7 +25,7 @@ export function Age({
   suffix?: string;
 }) {
   const now = useNow();
-  if (ms == null) return <span className="dim">never heard</span>;
+  if (ms == null) return <span className="dim">never seen</span>;
   return (
     <span className="nowrap">
       {age(ms + Math.max(0, now - at))}
@@ -75,10 +75,10 @@ export function AsOf({ at }: { at: number }) {
 
 export function ContactText({ contact, at }: { contact: Contact; at: number }) {
   if (contact.ageMs == null)
-    return <span className="dim">{contact.state === 'Unknown' ? 'not known' : 'never heard'}</span>;
+    return <span className="dim">{contact.state === 'Unknown' ? 'unknown' : 'never seen'}</span>;
   return (
     <span className="dim">
-      heard <Age ms={contact.ageMs} at={at} />
+      last seen <Age ms={contact.ageMs} at={at} />
     </span>
   );
 }
@@ -128,7 +128,7 @@ export function RateFigures({
         {rates ? bytesPerSecond(rates.bytesPerSecond) : <Absent why="no gateway reported" />}
       </Figure>
       {remoteShare !== undefined && (
-        <Figure name="Leaves cluster">
+        <Figure name="Cross-cluster">
           {remoteShare == null ? <Absent why="no traffic to measure" /> : share(remoteShare)}
         </Figure>
       )}

@@ -90,7 +90,7 @@ export function Filters({
       <div className="filters-search">
         <SearchField
           label="Search"
-          placeholder="Words of names (f)"
+          placeholder="Search by name (f)"
           value={search ?? ''}
           onSearch={(text) => set({ search: text || undefined })}
         />

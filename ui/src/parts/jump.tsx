@@ -100,7 +100,7 @@ export default function Jump({ onClose }: { onClose: () => void }) {
       <TextInput
         data-autofocus
         aria-label="Jump to a service, cluster, workspace or page"
-        placeholder="Words of a name: books reviews"
+        placeholder="Search by name, such as books reviews"
         role="combobox"
         aria-expanded="true"
         aria-controls={list}
@@ -124,7 +124,7 @@ export default function Jump({ onClose }: { onClose: () => void }) {
           }
         }}
       />
-      <div id={list} role="listbox" aria-label="Found" className="jump-list">
+      <div id={list} role="listbox" aria-label="Results" className="jump-list">
         {targets.map((target, index) => (
           <div
             key={target.key}

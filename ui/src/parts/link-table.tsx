@@ -42,7 +42,7 @@ export function LinkTable({ links, at }: { links: ClusterLinkView[]; at: number 
   if (links.length === 0)
     return (
       <Empty title="No link yet">
-        <p>Gateways connect to each other as soon as two clusters have some.</p>
+        <p>Links appear as soon as two clusters have gateways.</p>
       </Empty>
     );
   return (

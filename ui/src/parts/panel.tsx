@@ -96,7 +96,7 @@ function RetryButton() {
   return (
     <div>
       <Button variant="default" onClick={() => stream.retry()}>
-        Try now
+        Retry now
       </Button>
     </div>
   );
@@ -117,7 +117,11 @@ export function Gaps({ gaps }: { gaps: Gap[] }) {
   return (
     <Note
       level="unknown"
-      title={gaps.length === 1 ? 'One part did not answer' : `${gaps.length} parts did not answer`}
+      title={
+        gaps.length === 1
+          ? 'One component did not respond'
+          : `${gaps.length} components did not respond`
+      }
     >
       <ul>
         {gaps.map((gap) => (

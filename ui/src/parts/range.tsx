@@ -25,7 +25,7 @@ export function RangeChoice<T extends Span>({
   return (
     <SegmentedControl
       size="xs"
-      aria-label="Time that rates are of"
+      aria-label="Time range"
       value={value ?? USUAL.value}
       onChange={(chosen) => onChoose(among.find((range) => range === chosen))}
       data={[USUAL, ...among.map((range) => ({ value: range, label: name(range) }))]}
@@ -46,7 +46,7 @@ export function SpanChoice({
   const take = (field: HTMLInputElement) => {
     const over = span(field.value);
     if (over === undefined && field.value !== '') {
-      field.setCustomValidity('A number with min, h or d, such as 36 h');
+      field.setCustomValidity('Enter a number followed by min, h or d, such as 36 h');
       field.reportValidity();
       return;
     }
@@ -59,7 +59,7 @@ export function SpanChoice({
       <TextInput
         size="xs"
         w={92}
-        aria-label="Another time, such as 36 h"
+        aria-label="Custom time range, such as 36 h"
         placeholder="other: 36 h"
         enterKeyHint="go"
         value={typed ?? other}

@@ -21,9 +21,9 @@ export function ClusterChips({ clusters }: { clusters: ServiceRow['clusters'] })
       {clusters.map(({ name, level, text, exported, healthy, total, ageMs }) => {
         const counts =
           healthy == null || total == null
-            ? 'endpoints not known'
+            ? 'endpoints unknown'
             : `${healthy} of ${total} endpoints healthy`;
-        const said = `${name}: ${level}, ${text ?? counts}${ageMs == null ? '' : `, said ${age(ageMs)} ago`}${exported ? '' : ', not exported'}`;
+        const said = `${name}: ${level}, ${text ?? counts}${ageMs == null ? '' : `, reported ${age(ageMs)} ago`}${exported ? '' : ', not exported'}`;
         return (
           <span key={name} className={exported ? 'chip' : 'chip chip-muted'} title={said}>
             <Glyph level={level} />
@@ -74,7 +74,7 @@ const Row = memo(function Row({ row }: { row: ServiceRow }) {
       <td className="number" data-name="p95">
         <LatencyText rates={rates} />
       </td>
-      <td className="number" data-name="Leaves">
+      <td className="number" data-name="Cross-cluster">
         {row.remoteShare == null ? <Absent why="no traffic to measure" /> : share(row.remoteShare)}
       </td>
     </tr>
@@ -91,7 +91,7 @@ export function ServiceTable({ rows }: { rows: ServiceRow[]; at: number }) {
           <tr>
             <th scope="col">Service</th>
             <th scope="col">Health</th>
-            <th scope="col">Lives in, healthy endpoints</th>
+            <th scope="col">Healthy endpoints by cluster</th>
             <th scope="col">Ports</th>
             <th scope="col" className="number">
               Requests
@@ -107,7 +107,7 @@ export function ServiceTable({ rows }: { rows: ServiceRow[]; at: number }) {
               className="number"
               title="Share of the traffic that leaves the caller's cluster"
             >
-              Leaves
+              Cross-cluster
             </th>
           </tr>
         </thead>

@@ -115,7 +115,7 @@ export function Shell() {
           document.getElementById('main')?.focus();
         }}
       >
-        Skip to the page
+        Skip to content
       </a>
       <div className="shell">
         <TopBar
@@ -202,8 +202,8 @@ function TopBar({
           type="button"
           className="icon-button topbar-keys"
           onClick={onHelp}
-          aria-label="Keys and signs"
-          title="Keys and signs (?)"
+          aria-label="Shortcuts and symbols"
+          title="Shortcuts and symbols (?)"
         >
           <KeysIcon />
         </button>
@@ -236,13 +236,13 @@ function LostBanner() {
   if (state !== 'offline') return null;
   return (
     <div className="banner" role="alert">
-      <strong>The bridge cannot be reached.</strong>
+      <strong>The control plane is unreachable.</strong>
       <span>
-        What is shown is as it was last heard ({text.toLowerCase()}). The page tries again by
-        itself; traffic goes on without the bridge.
+        Showing the last data received ({text.toLowerCase()}). The web UI reconnects automatically.
+        Traffic keeps flowing without the control plane.
       </span>
       <Button variant="default" onClick={() => stream.retry()}>
-        Try now
+        Retry now
       </Button>
     </div>
   );
@@ -255,16 +255,16 @@ const KEYS: [string, string][] = [
   ['g s', 'Services'],
   ['g c', 'Clusters'],
   ['g h', 'Changes'],
-  ['f', 'Go to the filter of the page'],
+  ['f', 'Focus the search filter'],
   ['v', 'Topology: graph or table'],
-  ['arrows', 'Topology: to the nearest node; Enter opens, Space selects, Escape lets go'],
-  ['?', 'This sheet'],
+  ['arrows', 'Topology: move to the nearest node; Enter opens, Space selects, Escape deselects'],
+  ['?', 'Show this help'],
 ];
 
 function Help({ isOpen, onClose }: { isOpen: boolean; onClose: () => void }) {
   const [isOn, setOn] = useState(areKeysOn);
   return (
-    <Modal opened={isOpen} onClose={onClose} title="Keys and signs" size="md">
+    <Modal opened={isOpen} onClose={onClose} title="Shortcuts and symbols" size="md">
       <div className="stack" style={{ gap: 18 }}>
         <div className="keys">
           {KEYS.map(([key, what]) => (
@@ -272,7 +272,7 @@ function Help({ isOpen, onClose }: { isOpen: boolean; onClose: () => void }) {
           ))}
         </div>
         <Switch
-          label="Single keys act"
+          label="Enable single-key shortcuts"
           checked={isOn}
           onChange={(event) => {
             setOn(event.currentTarget.checked);
@@ -287,8 +287,8 @@ function Help({ isOpen, onClose }: { isOpen: boolean; onClose: () => void }) {
           )}
         </div>
         <p className="small dim">
-          Unknown is not failing: nobody who could know has said. Health is judged by the last 30
-          seconds; each page says which time its rates are of.
+          Unknown does not mean failing: no component has reported a status. Health is based on the
+          last 30 seconds. Each page shows the time range of its rates.
         </p>
       </div>
     </Modal>

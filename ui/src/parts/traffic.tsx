@@ -43,8 +43,12 @@ export function TrafficCharts({
   const recent = { series, at, none: undefined };
   // Keeps its place, so that nothing jumps.
   const empty = { ...series, requestsPerSecond: [], errorsPerSecond: [], p95Ms: [] };
-  const loading = { series: empty, at, none: 'Asking the Prometheus…' };
-  const known = data && { series: data.series, at: dataUpdatedAt, none: 'It has nothing of this.' };
+  const loading = { series: empty, at, none: 'Querying Prometheus…' };
+  const known = data && {
+    series: data.series,
+    at: dataUpdatedAt,
+    none: 'Prometheus has no data for this time range.',
+  };
   const shown = past === undefined ? recent : (known ?? loading);
   return (
     <>

@@ -131,7 +131,7 @@ const Item = memo(function Item({ data: { node, cluster, shared } }: NodeProps<I
       </b>
       {node.kind === 'workspace' && <ProportionsBar of={node.services} hasCounts={false} />}
       <small>
-        {rates ? perSecond(rates.requestsPerSecond) : 'no traffic known'}
+        {rates ? perSecond(rates.requestsPerSecond) : 'no traffic data'}
         {rates && rates.errorShare > 0 && (
           <span className="bad"> · {share(rates.errorShare)} err</span>
         )}
@@ -590,7 +590,7 @@ function Drawing({ topology, selected, onSelect, onOpen }: Props) {
         <button type="button" aria-label="Zoom out" onClick={() => void zoomOut()}>
           −
         </button>
-        <button type="button" aria-label="Whole map" title="Whole map" onClick={fit}>
+        <button type="button" aria-label="Fit to screen" title="Fit to screen" onClick={fit}>
           ⤢
         </button>
       </div>

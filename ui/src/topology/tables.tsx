@@ -69,7 +69,7 @@ export function Tables({ topology, at }: { topology: Topology; at: number }) {
     <div className="column">
       <Panel
         title={grouped ? 'Groups' : 'Services'}
-        note={`by cluster, rates of the last ${time}`}
+        note={`by cluster, rates over the last ${time}`}
         isFlush
       >
         <DataTable
@@ -81,7 +81,7 @@ export function Tables({ topology, at }: { topology: Topology; at: number }) {
       </Panel>
       <Panel
         title="Calls"
-        note={`last ${time}${edgesOmitted > 0 ? `, ${edgesOmitted} more left out` : ''}`}
+        note={`last ${time}${edgesOmitted > 0 ? `, ${edgesOmitted} more not shown` : ''}`}
         isFlush
       >
         <DataTable
@@ -89,7 +89,7 @@ export function Tables({ topology, at }: { topology: Topology; at: number }) {
           columns={edgeColumns((id) => labels.get(id) ?? `other callers @${id}`)}
           rows={edges}
           keyOf={({ from, to }) => `${from}/${to}`}
-          none={`No call in the last ${time}.`}
+          none={`No calls in the last ${time}.`}
         />
       </Panel>
       <Panel title="Links between clusters" isFlush>
