@@ -3,14 +3,14 @@ import { defineConfig } from 'vitest/config';
 
 export default defineConfig({
   plugins: [react()],
-  // Relative to `<base>`, so that the page works behind a prefix.
+  // Relative to `<base>`, so that the web UI works behind a path prefix.
   base: './',
-  // The bridge puts a nonce of its own into every answer.
+  // The control plane replaces this with its own nonce in every response.
   html: { cspNonce: '__RIALTO_NONCE__' },
   build: {
     target: 'es2022',
     assetsInlineLimit: 0,
-    // A part whose style could not be fetched would come without it for good.
+    // One stylesheet: a chunk whose CSS failed to load would stay unstyled until a reload.
     cssCodeSplit: false,
     chunkSizeWarningLimit: 700,
     license: { fileName: 'licenses.md' },

@@ -1,11 +1,11 @@
-// How much script and style a first load may fetch, and a later one. Sizes are after gzip -9.
+// Size budgets for the initial JavaScript and CSS, and for each lazy chunk, after gzip -9.
 
 export const FIRST_SCRIPT_BYTES = 200 * 1024;
 export const FIRST_STYLE_BYTES = 25 * 1024;
 export const LATER_SCRIPT_BYTES = 160 * 1024;
 
 /**
- * The files that index.html asks for at once.
+ * The files that index.html loads directly.
  * @param {string} html
  */
 export function firstFiles(html) {

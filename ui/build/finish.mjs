@@ -1,4 +1,4 @@
-// After the build: compressed forms beside each file, and the check of the budget.
+// Post-build step: writes gzip and Brotli copies of each asset, and checks the size budgets.
 
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { brotliCompressSync, constants, gzipSync } from 'node:zlib';

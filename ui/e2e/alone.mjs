@@ -1,5 +1,5 @@
-// The built page against made-up answers: what needs no federation. Sizes, themes, keys, axe, a
-// lost connection. `federation.mjs` has the rest.
+// Browser tests of the built web UI against a mock API: screen sizes, themes, keyboard use,
+// accessibility (axe) and a lost connection. `federation.mjs` has the tests that need a federation.
 
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -30,7 +30,7 @@ const PAGES = {
   join: '/clusters?act=join',
   nothing: '/no/such/page',
 };
-/** Of the layout, added up; what browsers call good is up to 0.1. */
+/** The maximum cumulative layout shift. Browsers rate up to 0.1 as good. */
 const JUMP_MAX = 0.05;
 /** @type {[number, number][]} */
 const SIZES = [
@@ -78,11 +78,11 @@ async function open(width = 1440, height = 900, colorScheme = 'light') {
 }
 
 /**
- * Texts that are a number and nothing else, and panels with rates that do not say of which time
- * they are. Runs in the page.
+ * Finds numbers without a unit, and panels that show rates without a time range. Runs in the
+ * browser.
  */
 function unexplained() {
-  /** Names that happen to be numbers, and what a person types or chooses. */
+  /** Identifiers that happen to be numbers, and form controls. */
   const names = 'code, kbd, .mono, option, select, input, [aria-hidden="true"]';
   const isShown = (/** @type {Element} */ element) => element.getClientRects().length > 0;
   const bare = [...document.querySelectorAll('main *, [role=dialog] *')].filter((element) => {
@@ -93,9 +93,9 @@ function unexplained() {
       .trim();
     if (!/^[<>~+-]?\d[\d.,:\u2009 /]*[kMGT]?$/.test(text) || !isShown(element)) return false;
     if (element.closest(names)) return false;
-    // A place in a list.
+    // The number of a list item.
     if (text.endsWith('.') && element.closest('ol')) return false;
-    // What its column, or on a phone its own head, calls by the name of a number.
+    // A number that its column header explains.
     const cell = element.closest('td');
     const column = cell && cell.closest('table')?.rows[0]?.cells[cell.cellIndex]?.textContent;
     return column !== 'Port';
@@ -268,11 +268,11 @@ const checks = [
           }).observe({ type: 'layout-shift', buffered: true });
         });
         await signIn(on);
-        // Answers come after the first picture, however fast the machine is.
+        // Delay responses until after the first paint, however fast the machine is.
         await on.route(/\/api\/v1\/(views|live)/, async (route) => {
           const drawn = () =>
             new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)));
-          // The page may be on its way to another address.
+          // The page may be navigating away.
           await on.evaluate(drawn).catch(() => undefined);
           await route.continue().catch(() => undefined);
         });
@@ -280,7 +280,7 @@ const checks = [
           await on.goto(server.address + path);
           await on.locator('[role=status][aria-label^="Connection: Live"]').waitFor();
           await on.locator('[aria-label^="Loading"]').waitFor({ state: 'detached' });
-          // What loads late has come and is drawn once the browser has nothing to do.
+          // Lazy chunks have loaded and rendered once the browser is idle.
           await on.evaluate(() => new Promise((done) => requestIdleCallback(done)));
           /** @type {{ shifted: number, jumps: string[] }} */
           const { shifted, jumps } = await on.evaluate(() => {
@@ -308,7 +308,7 @@ const checks = [
       ])) {
         await on.goto(server.address + PAGES[name]);
         await on.getByText('last 30 s').first().waitFor();
-        // Charts beside it are of a longer time.
+        // The default is labelled "Now", because the charts cover a longer range than the rates.
         await on.getByRole('radio', { name: 'Now', checked: true }).waitFor({ state: 'attached' });
         await on.getByText('5 min', { exact: true }).first().click();
         await on.waitForURL('**over=5m');

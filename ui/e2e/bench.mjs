@@ -1,5 +1,5 @@
-// How fast the page answers, and what it keeps, in front of a real bridge to which a made-up, seeded
-// federation is played (`cli/tests/page`). Prints a table; judges nothing.
+// Measures the web UI's input latency and heap size against a real control plane that is fed a
+// simulated, seeded federation (`cli/tests/page`). Prints a table and asserts nothing.
 //
 //   node e2e/bench.mjs [--minutes 10] [--clusters 50] [--services 2000] [--events 500]
 

@@ -1,14 +1,14 @@
-// A real bridge with a made-up federation in front of it, started for a measurement. CARGO names
-// the cargo that builds both.
+// Starts a real control plane with a simulated federation, for benchmarks. CARGO names the cargo
+// binary that builds both.
 
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-/** Building without anything built before takes longest. */
+/** Long enough for a clean build. */
 const READY_MS = 40 * 60_000;
 
-/** @param {number} minutes how long it lasts at most @param {string[]} [sizes] for the generator */
+/** @param {number} minutes the maximum run time @param {string[]} [sizes] for the generator */
 export async function startFederation(minutes, sizes = []) {
   const child = spawn(
     process.env.CARGO ?? 'cargo',
@@ -16,7 +16,7 @@ export async function startFederation(minutes, sizes = []) {
       ...['bench', '--workspace', '--locked', '--bench', 'page', '--'],
       ...['--lasting', `${minutes}m`, ...sizes],
     ],
-    // A group of its own: cargo does not hand signals on.
+    // Use a separate process group, because cargo does not forward signals.
     { cwd: ROOT, detached: true, stdio: ['ignore', 'pipe', 'inherit'] },
   );
   const end = (/** @type {NodeJS.Signals} */ signal) => {

@@ -1,4 +1,4 @@
-// Debian's Chromium, driven by playwright-core: one browser, pages of a size and a theme.
+// Finds and launches the system's Chromium with playwright-core.
 
 import { existsSync } from 'node:fs';
 import { chromium } from 'playwright-core';

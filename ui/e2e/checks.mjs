@@ -1,4 +1,4 @@
-// What every browser test needs: numbered checks, screenshots as artefacts, axe, waiting for texts.
+// Helpers for the browser tests: the runner, screenshots, accessibility and layout assertions.
 
 import { mkdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -11,7 +11,7 @@ const GRAVE = new Set(['serious', 'critical']);
 export const TIMEOUT_MS = 60_000;
 
 /**
- * Runs the checks one after the other; the first that fails ends the run, with a picture.
+ * Runs the checks in order. The first failure takes a screenshot and ends the run.
  * @param {string} suite
  * @param {[string, () => Promise<void>][]} checks
  * @param {() => Promise<import('playwright-core').Page | undefined>} page
@@ -45,7 +45,7 @@ export function expect(holds, text) {
 /** @param {import('playwright-core').Page} page @param {string} name */
 export async function shot(page, name) {
   mkdirSync(SHOTS, { recursive: true });
-  // Charts come after the first picture.
+  // Charts render after the first paint.
   await page.waitForFunction(() =>
     [...document.querySelectorAll('.chart [role=img]')].every((one) => one.childElementCount > 0),
   );
@@ -53,11 +53,11 @@ export async function shot(page, name) {
 }
 
 /**
- * Nothing serious and nothing critical, by axe.
+ * Fails if axe finds a serious or critical violation.
  * @param {import('playwright-core').Page} page @param {string} where
  */
 export async function accessible(page, where) {
-  // Evaluated from outside of the page's policy, which allows no script but its own.
+  // `evaluate` is not subject to the Content Security Policy, which would block a script tag.
   await page.evaluate(AXE);
   /** @type {{ id: string, impact: string | null, nodes: { html: string, failureSummary: string }[] }[]} */
   const found = await page.evaluate(async () => {
@@ -74,15 +74,15 @@ export async function accessible(page, where) {
   expect(grave.length === 0, `axe on ${where}:\n  ${lines.join('\n  ')}`);
 }
 
-/** Wider than the screen means that a person must scroll sideways. @param {import('playwright-core').Page} page @param {string} where */
+/** Fails if the page needs horizontal scrolling. @param {import('playwright-core').Page} page @param {string} where */
 export async function fits(page, where) {
   const over = await page.evaluate(() => document.documentElement.scrollWidth - window.innerWidth);
   expect(over <= 0, `${where} is ${over} pixels wider than the screen`);
 }
 
 /**
- * How far down the first thing that fits begins, once it is drawn. Found and measured in one step,
- * as the page may replace what it shows between two.
+ * The top offset of the first matching element, once rendered. Finds and measures it in one step,
+ * because the page may re-render in between.
  * @param {import('playwright-core').Page} page @param {string} selector @returns {Promise<number>}
  */
 export async function topOf(page, selector) {
@@ -94,7 +94,7 @@ export async function topOf(page, selector) {
   return top;
 }
 
-/** What the page wrote to the console as an error, refusals of its policy included. @param {import('playwright-core').Page} page */
+/** Collects console errors, including CSP violations. @param {import('playwright-core').Page} page */
 export function complaints(page) {
   /** @type {string[]} */
   const found = [];
@@ -106,7 +106,7 @@ export function complaints(page) {
 }
 
 /**
- * Presses Tab until the focus is on what fits, as a person without a pointer does.
+ * Presses Tab until a matching element has focus, as a keyboard user would.
  * @param {import('playwright-core').Page} page @param {string} selector @param {number} [most]
  */
 export async function tabTo(page, selector, most = 120) {

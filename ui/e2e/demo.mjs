@@ -1,4 +1,4 @@
-// A real `rialto demo`, started for a test and ended after it. RIALTO_BIN names the binary.
+// Starts and stops a real `rialto demo` for a test. RIALTO_BIN names the binary.
 
 import { execFile, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -36,7 +36,7 @@ export async function startDemo() {
     child.stderr.on('data', hear);
     void gone.then(() => reject(new Error(`the demo ended: ${said}`)));
   });
-  /** What `rialto demo kill` and its like do. @param {string} verb @param {string[]} words */
+  /** Runs a subcommand such as `rialto demo kill`. @param {string} verb @param {string[]} words */
   const ask = (verb, ...words) => execute(binary, ['demo', verb, '--folder', folder, ...words]);
   const stop = async () => {
     child.kill('SIGTERM');

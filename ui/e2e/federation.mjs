@@ -1,11 +1,11 @@
-// The page on a real federation, `rialto demo`: what breaks is seen, what is steered takes effect.
-// Everything after the sign-in is done by keyboard.
+// Browser tests against a real federation (`rialto demo`): failures show up in the web UI, and its
+// actions take effect. Everything after the sign-in is done by keyboard.
 
 import { launch } from './browser.mjs';
 import { accessible, complaints, expect, fits, run, shot, tabTo } from './checks.mjs';
 import { startDemo } from './demo.mjs';
 
-/** A gateway is taken for silent after its lease; a debug build on a busy machine is slow. */
+/** A gateway counts as unreachable only after its lease expires, and debug builds are slow. */
 const SEEN_MS = 90_000;
 
 const demo = await startDemo();
@@ -38,7 +38,7 @@ async function jump(words, name, path) {
 const panel = (name) => page.getByRole('region', { name, exact: true });
 const dialog = page.getByRole('dialog');
 
-/** Calls the API as the page does; the status. @param {string} method @param {string} path @param {unknown} [body] */
+/** Calls the API as the web UI does, and returns the status. @param {string} method @param {string} path @param {unknown} [body] */
 function api(method, path, body) {
   return page.evaluate(
     async ([method, path, body]) => {
@@ -84,7 +84,7 @@ async function call() {
   return (await demo.ask('exec', 'east', '--as', 'console', '--', ...curl)).stdout;
 }
 
-/** What is shown, on a phone and a desk in both themes; ends as the checks begin. @param {string} name */
+/** Checks the page at phone and desktop size in both themes, ending at the defaults. @param {string} name */
 async function inAllLooks(name) {
   for (const width of [390, 1440]) {
     for (const colorScheme of /** @type {const} */ (['dark', 'light'])) {
@@ -187,7 +187,7 @@ const checks = [
       await tabTo(page, 'main button');
       await press('Enter');
       await dialog.getByText('What will happen').waitFor();
-      // What can be chosen is fetched.
+      // The options load asynchronously.
       await dialog.locator('option[value="reviews-v3"]').waitFor({ state: 'attached' });
       await tabTo(page, '[role=dialog] select');
       await keyboard.type('reviews-v3');
@@ -253,7 +253,7 @@ const checks = [
       await page.getByRole('button', { name: 'Inject a fault…' }).press('Enter');
       await dialog.getByLabel('Duration').fill('2h');
       await dialog.getByText(/cannot last for 2h/).waitFor();
-      // The browser tells of every refusal.
+      // The browser logs every HTTP error to the console.
       said.splice(0, said.length, ...said.filter((line) => !line.includes('422')));
       await dialog.getByLabel('Duration').fill('10m');
       await dialog.getByLabel('Status').fill('418');

@@ -1,4 +1,4 @@
-// The two pictures of `docs/`, taken from a demo that has run for a while.
+// Takes the two screenshots in `docs/` from a demo that has run for a while.
 
 import { fileURLToPath } from 'node:url';
 import { launch } from './browser.mjs';

@@ -56,7 +56,7 @@ test('times read as people say them', () => {
   ]);
 });
 
-test('a caller is told as services are', () => {
+test('a caller is shown as namespace/account', () => {
   expect(callerName('spiffe://east.rialto/ns/books/sa/storefront')).toBe('books/storefront');
   expect(callerName('spiffe://east.rialto/rialto/gateway/gw-1')).toBe(
     'spiffe://east.rialto/rialto/gateway/gw-1',

@@ -1,4 +1,4 @@
-// Numbers for people: three digits, a unit, never a bare number.
+// Formats numbers and times for display: three significant digits, always with a unit.
 
 const STEPS: [number, string][] = [
   [1e12, 'T'],
@@ -38,7 +38,7 @@ export function count(value: number): string {
   return value.toLocaleString('en-US').replaceAll(',', '\u2009');
 }
 
-/** A share of one as a percentage; what is not nothing never reads `0 %`. */
+/** Formats a fraction as a percentage. A non-zero value never shows as `0 %`. */
 export function share(value: number): string {
   const percent = value * 100;
   if (percent === 0) return '0 %';
@@ -66,14 +66,14 @@ export function age(ms: number): string {
   return `${Math.max(0, Math.round(ms / 1000))} s`;
 }
 
-/** A workload by its SPIFFE ID, as services are written: `NAMESPACE/ACCOUNT`. */
+/** Shortens a workload's SPIFFE ID to `NAMESPACE/ACCOUNT`. */
 export function callerName(identity: string | null | undefined): string {
   if (identity == null) return 'no identity';
   const [, namespace, account] = /\/ns\/([^/]+)\/sa\/([^/]+)$/.exec(identity) ?? [];
   return namespace === undefined ? identity : `${namespace}/${account}`;
 }
 
-/** Hours, minutes and seconds, as wide at noon as at midnight. */
+/** Hours, minutes and seconds, at a fixed width. */
 export function timeOfDay(at: number): string {
   return TIME_OF_DAY.format(at);
 }

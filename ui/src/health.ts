@@ -1,4 +1,4 @@
-// How a level looks: a glyph and a word always go with the colour.
+// How health levels are displayed. Colour is always paired with a symbol and a label.
 
 import type { Level, Proportions } from './api/views';
 
@@ -20,7 +20,7 @@ export const WORDS: Record<Level, string> = {
   draining: 'Draining',
 };
 
-/** Levels that want a reason. */
+/** Levels for which a reason is shown. */
 export const TROUBLED: ReadonlySet<Level> = new Set(['failing', 'degraded', 'unknown']);
 
 /** Worst first, as bars and lists show them. */
@@ -37,7 +37,7 @@ export function total(proportions: Proportions): number {
   return COUNTED.reduce((sum, level) => sum + proportions[level], 0);
 }
 
-/** `2 failing, 38 healthy`, for those who do not see the bar. */
+/** The text alternative of a health bar, such as `2 failing, 38 healthy`. */
 export function proportionsText(proportions: Proportions): string {
   const parts = COUNTED.filter((level) => proportions[level] > 0).map(
     (level) => `${proportions[level]} ${level}`,
@@ -45,7 +45,7 @@ export function proportionsText(proportions: Proportions): string {
   return parts.length === 0 ? 'none' : parts.join(', ');
 }
 
-/** Widths in percent; what exists is never too thin to be seen. */
+/** Segment widths in percent. A non-zero count is always wide enough to see. */
 export function widths(
   proportions: Proportions,
   thinnest = 2,

@@ -21,7 +21,7 @@ test('single keys and pairs', () => {
   check({ key: 't' }, 'g', 't');
 });
 
-test('keys are silent where text is typed, with modifiers and behind dialogs', () => {
+test('shortcuts are ignored in text fields, with modifiers and behind dialogs', () => {
   check({ key: '/', isTyping: true }, undefined, undefined);
   check({ key: '/', isModified: true }, undefined, undefined);
   check({ key: '/', isInDialog: true }, undefined, undefined);

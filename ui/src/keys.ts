@@ -1,9 +1,9 @@
-// Single keys. They are silent where text is typed, and can be switched off (WCAG 2.1.4).
+// Single-key shortcuts. They are ignored in text fields and can be turned off (WCAG 2.1.4).
 
 import { useEffect, useRef } from 'react';
 
 const KEPT = 'rialto.keys';
-/** A second key counts as the second of a pair for this long. */
+/** The maximum time between the keys of a two-key shortcut. */
 const PAIR_MS = 1_200;
 
 export function areKeysOn(): boolean {
@@ -21,7 +21,7 @@ export interface Press {
   isInDialog: boolean;
 }
 
-/** Which of the bound names (`/`, `g o`) a press means, after the one before it. */
+/** The bound shortcut (`/`, `g o`) that a key press triggers, given the previous key. */
 export function meaning(
   press: Press,
   before: string | undefined,

@@ -1,3 +1,4 @@
+// Entry point: sets up the theme, query cache and session, then renders sign-in or the router.
 import './style/mantine.css';
 import './style/tokens.css';
 import './style/base.css';
@@ -15,13 +16,13 @@ import { router } from './router';
 import { theme, variables } from './style/theme';
 
 const nonce = document.querySelector('meta[name="csp-nonce"]')?.getAttribute('content') ?? '';
-// The one name by which style tags of Mantine's scroll lock take a nonce.
+// Mantine's scroll lock reads the CSP nonce for its style tags only from this global.
 Object.assign(globalThis, { __webpack_nonce__: nonce });
 
 const client = new QueryClient({
   defaultOptions: {
     queries: {
-      // The stream keeps views fresh; what no page shows is forgotten soon.
+      // The stream keeps views fresh. Views that no page shows are soon dropped from the cache.
       staleTime: 5_000,
       gcTime: 60_000,
       refetchOnWindowFocus: false,

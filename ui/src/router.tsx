@@ -1,5 +1,5 @@
-// Every address of the page. The search part holds filters and positions, so that a link shows
-// another person the same.
+// The routes of the web UI. Filters and positions are in the query string, so that a shared link
+// shows the same view.
 
 import {
   createRootRoute,
@@ -42,7 +42,7 @@ export interface TopologySearch extends RangeSearch {
   node?: string;
 }
 export interface ChangesSearch {
-  /** What agents and members report is left out otherwise. */
+  /** Includes automatic changes, which agents and control plane nodes report. */
   by?: 'all';
   before?: string;
   subject?: string;

@@ -1,4 +1,4 @@
-// However long a busy machine takes for a frame: the libraries give up after a second.
+// Raises Testing Library's one-second timeout, which is too short on a busy machine.
 
 import { configure } from '@testing-library/react';
 

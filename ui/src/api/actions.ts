@@ -1,5 +1,5 @@
-// What the page can change. Each is first asked with `dryRun`, and the API says what would happen
-// and which command does the same.
+// REST calls behind the web UI's actions. With `isPreview`, a write is a dry run: the API returns
+// what would happen and the equivalent command.
 
 import type { components } from '../api.gen';
 import { api, take } from './request';

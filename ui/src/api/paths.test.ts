@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { span, viewPath, views } from './paths';
 
-test('equal wishes give equal paths, in whatever order they were made', () => {
+test('equal parameters give equal paths, in any order', () => {
   expect(
     viewPath('services', { search: 'a b', cluster: 'east', health: undefined, sort: '' }),
   ).toBe('services?cluster=east&search=a+b');

@@ -1,5 +1,5 @@
-// Paths of views: the part after /api/v1/views/, with its query. Equal wishes give equal paths,
-// because the path is the key under which a view is kept and streamed.
+// Builds view paths: what follows /api/v1/views/, including the query. Equal parameters give equal
+// paths, because the path is the key under which a view is cached and streamed.
 
 export type Wishes = Record<string, string | number | undefined>;
 
@@ -13,15 +13,15 @@ export function viewPath(path: string, wishes: Wishes = {}): string {
   return text === '' ? path : `${path}?${text}`;
 }
 
-/** How far back figures look, as the API writes it. */
+/** The time ranges that rates can cover, in the API's notation. */
 export const RANGES = ['1m', '5m'] as const;
 export type Range = (typeof RANGES)[number];
-/** Any time; beyond five minutes there are charts only, and the API says how far. */
+/** Any time range. Beyond five minutes only charts are available, up to a limit the API sets. */
 export type Span = `${number}${'m' | 'h'}`;
-/** Those that are offered without typing. */
+/** The preset time ranges. */
 export const SPANS = [...RANGES, '1h', '6h', '24h', '168h'] as const;
 
-/** What people type, `90 min`, `36h` or `14 d`, as the API writes it. */
+/** Converts user input such as `90 min`, `36h` or `14 d` to the API's notation. */
 export function span(typed: unknown): Span | undefined {
   const [, number, unit] = /^([1-9]\d{0,5}) *(min|m|h|d)$/.exec(String(typed).trim()) ?? [];
   if (unit === undefined) return undefined;
@@ -29,7 +29,7 @@ export function span(typed: unknown): Span | undefined {
   return `${Number(number)}${unit === 'h' ? 'h' : 'm'}`;
 }
 
-/** What views can tell of. */
+/** Returns the range if views can serve it (five minutes or less), otherwise undefined. */
 export function lately(over: Span | undefined): Span | undefined {
   return /^[1-5]m$/.test(over ?? '') ? over : undefined;
 }

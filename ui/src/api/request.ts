@@ -1,5 +1,5 @@
-// Calls of the REST API: paths relative to `<base>`, the session's guard against forged requests,
-// problems as values that a part can show.
+// The REST client. Resolves paths relative to `<base>`, sends the CSRF token, and turns failures
+// into `Problem` values that a component can display.
 
 import createClient from 'openapi-fetch';
 import type { paths } from '../api.gen';
@@ -8,7 +8,7 @@ import type { Problem } from './views';
 const GUARDED = new Set(['POST', 'PUT', 'DELETE', 'PATCH']);
 let guard: string | undefined;
 
-/** The token that the session gave; sent with every call that changes something. */
+/** Sets the session's CSRF token, which is sent with every mutating request. */
 export function setGuard(csrf: string | undefined): void {
   guard = csrf;
 }
@@ -30,7 +30,7 @@ export function apiPath(path: string): string {
   return `${apiBase()}/api/v1/${path}`;
 }
 
-/** What the page says when nothing, or something unreadable, came back. */
+/** The problem to show when there was no response, or an unreadable one. */
 export function unreachable(): Problem {
   return {
     type: 'about:blank',
@@ -53,7 +53,7 @@ export async function problemOf(answer: Response): Promise<Problem> {
   };
 }
 
-/** What a call that was thrown says to people. */
+/** The problem to show for a caught error. */
 export function problemIn(error: unknown): Problem {
   return error instanceof Refused ? error.problem : unreachable();
 }
@@ -67,7 +67,7 @@ function guarded(input: Request): Promise<Response> {
   return fetch(input);
 }
 
-/** A call by path, for what the typed client does not know: views and sessions. */
+/** An untyped request, for the paths that the typed client lacks: views and sessions. */
 export async function call<T>(
   method: string,
   path: string,
@@ -96,7 +96,7 @@ export async function call<T>(
 export const api = createClient<paths>({
   baseUrl: typeof document === 'undefined' ? '' : apiBase(),
   fetch: guarded,
-  // A verb stands in the last segment as `NAME:verb`; the colon is part of the path.
+  // Custom methods are written `NAME:verb` in the last segment, so the colon must not be escaped.
   pathSerializer: (pathname, params) =>
     Object.entries(params).reduce(
       (path, [name, value]) =>
@@ -105,7 +105,7 @@ export const api = createClient<paths>({
     ),
 });
 
-/** The data of an answer of the typed client, or its problem thrown. */
+/** Returns the data of a typed client's response, or throws its problem as an `ApiError`. */
 export async function take<T>(
   answer: Promise<{ data?: T; error?: unknown; response: Response }>,
 ): Promise<T> {

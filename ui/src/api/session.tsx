@@ -1,5 +1,5 @@
-// Who is signed in. The session is a cookie that script cannot read; the page keeps only what the
-// API says of it.
+// Session state, sign-in and sign-out. The session is an HttpOnly cookie, so the web UI holds only
+// what the API reports about it.
 
 import {
   type ReactNode,
@@ -23,21 +23,21 @@ interface Access {
   state: State;
   signIn(secret: { token: string } | { code: string }): Promise<void>;
   signOut(): Promise<void>;
-  /** The API said that the session is over. */
+  /** Called when the API reports that the session has ended. */
   expire(): void;
   retry(): void;
 }
 
 const Context = createContext<Access | undefined>(undefined);
 
-/** The one-time code of a sign-in link, taken out of the address so that it stays in no history. */
+/** Takes a sign-in link's one-time code out of the URL, to keep it out of the browser history. */
 export function takeCode(place: Location, history: History): string | undefined {
   const code = new URLSearchParams(place.hash.replace(/^#/, '')).get('code') ?? undefined;
   if (code !== undefined) history.replaceState(history.state, '', place.pathname + place.search);
   return code;
 }
 
-/** What is to be known when signing out did not end the session everywhere. */
+/** The problem to show when signing out did not end the session everywhere. */
 function notSignedOut(error: unknown): Problem {
   const problem = error instanceof Refused ? error.problem : unreachable();
   const title =

@@ -1,4 +1,4 @@
-// The shapes of the API under short names, all of them generated from api/openapi.json.
+// Short aliases for the API's types, which are generated from api/openapi.json.
 
 import type { components } from '../api.gen';
 

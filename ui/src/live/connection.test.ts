@@ -8,7 +8,7 @@ function check(connection: Partial<Connection>, silence: number | undefined, exp
   expect(`${state}: ${text}${stale ? ' (stale)' : ''}`).toBe(expected);
 }
 
-test('what the page says of its connection', () => {
+test('the connection status follows the phase and the last data received', () => {
   check({}, 100, 'live: Live');
   check({}, 9_000, 'late: 9 s behind (stale)');
   check({}, 20_000, 'offline: Offline, 20 s old (stale)');
@@ -22,7 +22,7 @@ test('what the page says of its connection', () => {
   check({ phase: 'paused' }, 90_000, 'paused: Paused');
 });
 
-test('attempts become rarer, stay bounded and differ between tabs', () => {
+test('the retry delay grows, is capped and has jitter', () => {
   expect(retryDelay(0, 1)).toBe(500);
   expect(retryDelay(3, 1)).toBe(4_000);
   expect(retryDelay(50, 1)).toBe(10_000);

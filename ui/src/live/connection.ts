@@ -1,10 +1,10 @@
-// What the page says of its own connection, and when it tries again. Pure: time is an argument.
+// Connection status and reconnect backoff of the event stream. Pure: time is an argument.
 
 export type Phase = 'opening' | 'open' | 'waiting' | 'paused';
 
 export interface Connection {
   phase: Phase;
-  /** When anything was last heard, heartbeats included. */
+  /** When data last arrived, including heartbeats. */
   heardAt?: number;
   /** When the next attempt is due, while waiting. */
   retryAt?: number;
@@ -13,12 +13,14 @@ export interface Connection {
 
 /** Heartbeats come every 5 s; one may be late. */
 export const LATE_MS = 8_000;
-/** After two missed heartbeats and some slack the stream is taken for dead and opened anew. */
+/** After two missed heartbeats plus some slack, the stream is considered dead and reopened. */
 export const DEAD_MS = 16_000;
 const RETRY_MS_FIRST = 500;
 const RETRY_MS_LAST = 10_000;
 
-/** Doubles, is bounded, and differs between tabs by `draw` (0 to 1). */
+/**
+ * Capped exponential backoff. `random` (0 to 1) adds jitter, so that tabs do not retry together.
+ */
 export function retryDelay(attempt: number, draw: number): number {
   const full = Math.min(RETRY_MS_LAST, RETRY_MS_FIRST * 2 ** Math.min(attempt, 10));
   return full / 2 + (full / 2) * draw;
@@ -40,14 +42,14 @@ export function shown(connection: Connection, now: number): Shown {
       : { state: 'opening', text: 'Connecting', stale: false };
   }
   const seconds = Math.round(silence / 1000);
-  // An attempt after one that failed is no sign of life.
+  // Reconnecting after a failed attempt does not count as connected.
   const isHeard = phase === 'open' || (phase === 'opening' && connection.attempt === 0);
   if (isHeard && silence < DEAD_MS) {
     return silence < LATE_MS
       ? { state: 'live', text: 'Live', stale: false }
       : { state: 'late', text: `${seconds} s behind`, stale: true };
   }
-  // A reconnect that succeeds at once is not worth a word.
+  // Do not report a reconnect that succeeds immediately.
   if (silence < 3_000) return { state: 'live', text: 'Live', stale: false };
   return { state: 'offline', text: `Offline, ${seconds} s old`, stale: true };
 }

@@ -24,7 +24,7 @@ describe('events out of a stream', () => {
     }
   });
 
-  test('what never ends is refused', () => {
+  test('an oversized event is rejected', () => {
     expect(() => eventReader(10)('data: 0123456789')).toThrow(/larger/);
   });
 });

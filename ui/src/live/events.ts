@@ -1,5 +1,5 @@
-// Server-sent events out of a byte stream. Read here and not by EventSource, because that hides
-// the heartbeats (comments) by which a page tells silence from death, and the status of a refusal.
+// Parses server-sent events. EventSource is not used because it hides the HTTP status of a failed
+// request, and the heartbeats (comments) that distinguish an idle stream from a dead one.
 
 export interface StreamEvent {
   name: string;
@@ -10,7 +10,7 @@ export interface Parsed {
   heartbeats: number;
 }
 
-/** A reader that keeps what is not whole yet. At most `limit` characters are kept. */
+/** Returns a parser that buffers incomplete input, up to `limit` characters. */
 export function eventReader(limit = 16 * 1024 * 1024) {
   let kept = '';
   let name = '';

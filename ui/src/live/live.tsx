@@ -1,4 +1,4 @@
-// Views in React: each is fetched once, then kept fresh by the tab's one stream.
+// React hooks for live views. Each is fetched once, then updated by the tab's single event stream.
 
 import { useQuery, useQueryClient, keepPreviousData } from '@tanstack/react-query';
 import {
@@ -89,7 +89,9 @@ export interface View<T> {
   isPrevious: boolean;
 }
 
-/** A view by its path. While another one of the same kind loads, the one before stays in place. */
+/**
+ * Subscribes to a view. When the path changes, the previous data stays until the new data loads.
+ */
 export function useView<T>(path: string | undefined): View<T> {
   const stream = useStream();
   useEffect(() => (path === undefined ? undefined : stream.want(path)), [stream, path]);
@@ -133,7 +135,7 @@ function onTick(listener: () => void): () => void {
   };
 }
 
-/** The wall clock, once a second, for texts that say an age. */
+/** The current time. Re-renders once a second, for texts that show an age. */
 export function useNow(): number {
   useSyncExternalStore(onTick, () => seconds);
   return Date.now();

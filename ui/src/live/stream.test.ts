@@ -77,7 +77,7 @@ test('several views share one stream, and a change of views opens one new stream
   stream.close();
 });
 
-test('an ended stream is opened again, later each time, until it is heard', async () => {
+test('an ended stream is opened again, with backoff, until it connects', async () => {
   let isDown = false;
   const { stream, opened } = harness(() => (isDown ? new Error('refused') : undefined));
   stream.want('overview');
@@ -95,7 +95,7 @@ test('an ended stream is opened again, later each time, until it is heard', asyn
   stream.close();
 });
 
-test('a stream that says nothing at all is taken for dead', async () => {
+test('a stream without data or heartbeats is considered dead', async () => {
   const { stream, opened } = harness();
   stream.want('overview');
   await pass(200);

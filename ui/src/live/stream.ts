@@ -1,17 +1,17 @@
-// The one stream of a tab: carries every view that the page shows, pauses while the tab is hidden,
-// and opens itself again.
+// The single event stream of a browser tab. It carries every view on screen, pauses while the tab
+// is hidden, and reconnects automatically.
 
 import { type Connection, DEAD_MS, retryDelay } from './connection';
 import { eventReader, type StreamEvent } from './events';
 
 /** The API takes at most this many views in one stream. */
 export const VIEWS_MAX = 8;
-/** Pages change their views in several steps; the stream follows once they are done. */
+/** Debounce: a page changes its views in several steps, and the stream should reopen only once. */
 const SETTLE_MS = 120;
 const WATCH_MS = 1_000;
 
 export interface Hooks {
-  /** Opens the stream for these views; rejects with a `status` if it was refused. */
+  /** Opens the stream for these views. Rejects with a `status` on an HTTP error. */
   open(views: string[], signal: AbortSignal): Promise<ReadableStream<Uint8Array>>;
   onEvent(event: StreamEvent, at: number): void;
   onUnauthorized(): void;
@@ -44,7 +44,7 @@ export class Stream {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Asks for a view until the returned function is called. */
+  /** Subscribes to a view until the returned function is called. */
   want(view: string): () => void {
     this.#wanted.set(view, (this.#wanted.get(view) ?? 0) + 1);
     this.#schedule(SETTLE_MS);
@@ -68,7 +68,7 @@ export class Stream {
     }
   }
 
-  /** Tries at once, for a person who does not want to wait. */
+  /** Reconnects now instead of waiting for the backoff. */
   retry(): void {
     if (this.#connection.phase === 'waiting') this.#schedule(0);
   }

@@ -21,7 +21,7 @@ function names(items: Attention[]) {
   };
 }
 
-test('what follows from a silent cluster is told as that, and what fails by itself is not', () => {
+test('the effects of an unreachable cluster are grouped, and independent failures are not', () => {
   const items = [
     item('Cluster', 'vms', 'failing'),
     item('Service', 'details', 'failing'),

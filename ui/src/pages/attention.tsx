@@ -1,4 +1,4 @@
-// What needs attention: causes, each with what follows from it.
+// The "Needs attention" panel: root causes, each grouped with its consequences.
 
 import { Button } from '@mantine/core';
 import { Link } from '@tanstack/react-router';
@@ -15,7 +15,7 @@ import { Empty, Panel } from '../parts/panel';
 
 const SHOWN = 6;
 const UNHEARD_SHOWN = 12;
-/** A change shows in what is measured within this time, if it is the reason. */
+/** A change counts as a possible cause if the problem began within this time after it. */
 const EFFECT_MS = 120_000;
 
 interface Cause {
@@ -25,8 +25,9 @@ interface Cause {
 }
 
 /**
- * Parts of a cluster belong to its own item. Of a service nothing is known only where the clusters
- * that have it are silent, and that is what to look at.
+ * Groups items by root cause. A cluster's components go under the cluster's item. A service's
+ * health is unknown only when its clusters are unreachable, so such services are listed separately
+ * as a consequence.
  */
 export function causes(items: Attention[]): { found: Cause[]; unheard: Attention[] } {
   const clusters = new Set(
@@ -51,8 +52,8 @@ export function causes(items: Attention[]): { found: Cause[]; unheard: Attention
 }
 
 /**
- * The last change, if it can be the reason: made shortly before. No change makes a machine fall
- * silent; a cluster is drained by one.
+ * The last change, if it was made shortly before the problem and could have caused it. A change can
+ * break a service or drain a cluster, but cannot make a machine unreachable.
  */
 export function changeBefore({
   subject,
@@ -173,7 +174,7 @@ function AttentionItem({ item, parts, at }: Cause & { at: number }) {
   );
 }
 
-/** Consequences, in a line and without a command: what helps stands above. */
+/** Services affected by an unreachable cluster. No command is shown: the fix is listed above. */
 function Unheard({ services }: { services: Attention[] }) {
   return (
     <div className="members attention-after">

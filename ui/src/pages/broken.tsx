@@ -1,3 +1,4 @@
+// The error boundary's fallback, shown when a page fails to load or render.
 import { Button } from '@mantine/core';
 import type { ErrorComponentProps } from '@tanstack/react-router';
 import { useEffect } from 'react';
@@ -6,13 +7,13 @@ import { Note } from '../parts/panel';
 
 const PATIENCE_MS = 10_000;
 
-/** What is shown where a part of the page itself is at fault. It helps itself, as a wall has no hands. */
+/** Recovers automatically, because nobody can press a button on a wall display. */
 export function Broken({ error, reset }: ErrorComponentProps) {
   const isMissing = error instanceof PartMissing;
   useEffect(() => {
     const again = async () => {
       if (!isMissing) return reset();
-      // Loaded anew while the bridge is away, the browser would show a page of its own, for good.
+      // Reloading while the control plane is down would strand the tab on the browser's error page.
       if (await isBridgeThere()) window.location.reload();
     };
     const timer = setInterval(() => void again(), PATIENCE_MS);

@@ -1,3 +1,4 @@
+// The Changes page: the change history, with diffs and a way to revert.
 import { Button, SegmentedControl } from '@mantine/core';
 import { Link, getRouteApi } from '@tanstack/react-router';
 import { Suspense, lazy, useState } from 'react';

@@ -1,3 +1,4 @@
+// The detail page of one cluster: its components, identity, links, services and changes.
 import { Button } from '@mantine/core';
 import { getRouteApi } from '@tanstack/react-router';
 import { Suspense, lazy, useState } from 'react';
@@ -151,7 +152,7 @@ export function ClusterPageView() {
   );
 }
 
-/** What the cluster's parts know to be wrong about themselves, each with what to do. */
+/** The problems that the cluster's components report about themselves, each with its fix. */
 function Findings({ found }: { found: Finding[] }) {
   const wrong = found.filter(({ level }) => level === 'Failed' || level === 'Warning');
   if (wrong.length === 0) return null;

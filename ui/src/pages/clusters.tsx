@@ -1,3 +1,4 @@
+// The Clusters page: one summary card per cluster.
 import { Button } from '@mantine/core';
 import { getRouteApi } from '@tanstack/react-router';
 import { Suspense, lazy } from 'react';

@@ -1,3 +1,4 @@
+// The dialog that drains or undrains a cluster.
 import { drain } from '../api/actions';
 import type { ClusterCard, DrainResult } from '../api/views';
 import { ActionDialog } from '../parts/action';

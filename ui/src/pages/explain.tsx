@@ -1,4 +1,4 @@
-// Why a made-up request would go where it goes: the answer of the code that the gateways run.
+// The "Explain a request" panel: shows how the gateways' own routing code would handle a request.
 
 import { Button, NativeSelect, TextInput } from '@mantine/core';
 import { type FormEvent, useState } from 'react';

@@ -1,3 +1,4 @@
+// The dialog that injects a fault into calls to a service.
 import { NativeSelect, TextInput } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
 import { type ChangeEvent, useState } from 'react';
@@ -16,7 +17,7 @@ const KINDS = [
 const FIRST = { kind: 'abort', status: '503', delay: '2s', percent: '10', from: '', time: '5m' };
 type Form = typeof FIRST;
 
-/** Whether it makes sense, the preview says. */
+/** Builds the request without validating it; the dry run reports invalid values. */
 function request({ kind, status, delay, percent, from, time }: Form): FaultRequest {
   return {
     for: time.trim(),

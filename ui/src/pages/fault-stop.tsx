@@ -1,3 +1,4 @@
+// The dialog that stops all fault injection for a service.
 import { stopFaults } from '../api/actions';
 import type { FaultsChanged, ServicePage } from '../api/views';
 import { ActionDialog } from '../parts/action';

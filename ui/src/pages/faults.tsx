@@ -1,4 +1,4 @@
-// Fault injection that run, and when they end.
+// The panel that lists a service's injected faults and when they expire.
 
 import { Button } from '@mantine/core';
 import type { FaultLine } from '../api/views';

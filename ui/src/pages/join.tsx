@@ -1,4 +1,4 @@
-// A cluster joins: a token, the command to paste, and a line that waits for the agent.
+// The dialog that joins a cluster: creates a token, shows the command and waits for the agent.
 
 import { Button, Modal, NativeSelect, TextInput } from '@mantine/core';
 import { type FormEvent, useState } from 'react';

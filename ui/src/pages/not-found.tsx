@@ -1,3 +1,4 @@
+// The page shown for an unknown URL.
 import { Link } from '@tanstack/react-router';
 import { PageHead } from '../parts/shell';
 

@@ -1,3 +1,4 @@
+// The Overview page: federation health, problems, traffic, clusters and recent changes.
 import { Button } from '@mantine/core';
 import { Link, getRouteApi } from '@tanstack/react-router';
 import { views } from '../api/paths';
@@ -119,7 +120,7 @@ function Sentence({ overview, at }: { overview: Overview; at: number }) {
   );
 }
 
-/** Many clusters are a line each. */
+/** Shows a card per cluster, or one line each when there are many. */
 function ClusterList({ cards, at }: { cards: ClusterCard[]; at: number }) {
   if (cards.length > CLUSTERS_WHOLE) {
     return (

@@ -1,4 +1,4 @@
-// Why a service is not well: since when, in which clusters, and what the checks of its endpoints got.
+// Explains why a service is unhealthy: since when, in which clusters, and the health check results.
 
 import type { ServicePage } from '../api/views';
 import { Age } from '../parts/figures';

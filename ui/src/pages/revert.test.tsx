@@ -19,7 +19,7 @@ function change(revision: string, summary: string, canUndo = true): ChangeLine {
   };
 }
 
-test('going back lists every later change that it takes back, and no other', () => {
+test('a revert lists every later change that it undoes, and no other', () => {
   const changes = [
     change('1.9', 'drained Cluster west'),
     change('1.8', 'created JoinToken north', false),

@@ -1,3 +1,4 @@
+// The dialog that reverts the configuration to an earlier revision.
 import { revert } from '../api/actions';
 import { views } from '../api/paths';
 import type { ChangeLine, Changes, Reverted } from '../api/views';
@@ -6,7 +7,7 @@ import { ActionDialog } from '../parts/action';
 import { Diff } from '../parts/changes';
 import { Age } from '../parts/figures';
 
-/** The most that one page of the API holds, and how many are listed. */
+/** The API's maximum page size. */
 const LATER = 200;
 const SHOWN = 10;
 
@@ -30,7 +31,7 @@ export default function RevertDialog({ to, onClose }: { to: string; onClose: () 
   );
 }
 
-/** A revert takes back not only the change that was looked at, but all that came after it. */
+/** Lists the changes that a revert undoes: the selected one and all later ones. */
 function Later({ than }: { than: string }) {
   const { data, at } = useView<Changes>(views.changes({ after: than, by: 'people', limit: LATER }));
   return data ? <TakenBack changes={data.items} isMore={data.more} at={at} /> : null;

@@ -1,15 +1,16 @@
+// The dialog that ends a rollout, by rolling back or by keeping the current weights.
 import { steerRollout } from '../api/actions';
 import type { Rollout, Steer, Written } from '../api/views';
 import { ActionDialog } from '../parts/action';
 
 type Ended = Written & { command: string };
 
-/** For a shell. */
+/** Quotes text for a POSIX shell. */
 function quoted(text: string): string {
   return `'${text.replaceAll("'", "'\\''")}'`;
 }
 
-/** Before a rollout ends: what becomes of the traffic. */
+/** Confirms the end of a rollout, and shows what will happen to the traffic. */
 export default function RolloutDialog({
   rollout,
   how,

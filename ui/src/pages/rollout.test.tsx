@@ -42,7 +42,7 @@ test.each<[Rollout['phase'], string[]]>([
   expect(onSteer).toHaveBeenCalledWith(phase === 'wentBack' ? 'stop' : 'keep');
 });
 
-test('a pause that did not reach the bridge is no pause, and says so', async () => {
+test('a pause that did not reach the control plane shows an error', async () => {
   render(
     <MantineProvider>
       <QueryClientProvider client={new QueryClient()}>

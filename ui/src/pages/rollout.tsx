@@ -1,4 +1,4 @@
-// Traffic that moves step by step: where it stands, why it waits or ended, and how to steer it.
+// The rollout panel: the current step, why the rollout is waiting or has ended, and its controls.
 
 import { Button } from '@mantine/core';
 import { useQuery, useQueryClient } from '@tanstack/react-query';
@@ -30,7 +30,7 @@ export function isOpen({ phase }: Rollout): boolean {
   return phase === 'running' || phase === 'paused';
 }
 
-/** The service's rollout, if its traffic moves or did; followed from then on. */
+/** Polls for the service's current or finished rollout, if there is one. */
 export function useRollout(service: string): { rollout?: Rollout; isPending: boolean } {
   const { data, isPending } = useQuery({
     queryKey: ['rollouts'],

@@ -1,3 +1,4 @@
+// The detail page of one service: traffic, endpoints, routes, failover, callers and access control.
 import { Button } from '@mantine/core';
 import { getRouteApi } from '@tanstack/react-router';
 import { Suspense, lazy } from 'react';
@@ -38,7 +39,7 @@ export function ServicePageView() {
   const title = `${namespace}/${name}`;
   const { rollout, isPending } = useRollout(title);
   const isOther = isPrevious && (data?.row.name !== name || data.row.namespace !== namespace);
-  // Both at once, so that nothing jumps.
+  // Wait for both the view and the rollout, to avoid a layout shift.
   const page = isOther || isPending ? undefined : data;
   const level = page?.row.level ?? 'unknown';
   const isWell = !TROUBLED.has(level);

@@ -1,3 +1,4 @@
+// The Services page: a filterable, paginated table of all services.
 import { Button, NativeSelect } from '@mantine/core';
 import { getRouteApi } from '@tanstack/react-router';
 import { RANGES, views } from '../api/paths';

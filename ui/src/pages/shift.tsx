@@ -1,3 +1,4 @@
+// The dialog that shifts a service's traffic between backend services or between clusters.
 import { Button, NativeSelect, SegmentedControl, Slider } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
 import { useState } from 'react';
@@ -10,10 +11,10 @@ import { Diff } from '../parts/changes';
 
 const TYPING_MS = 150;
 const WHOLE = 100;
-/** The most that one page of the API holds. */
+/** The API's maximum page size. */
 const CHOICES = 500;
 
-/** Two backends share one whole: what one gets, the other loses. More have a weight each. */
+/** Sets one weight. With two backends the weights sum to 100; with more they are independent. */
 export function withWeight(
   weights: Record<string, number>,
   name: string,
@@ -26,7 +27,9 @@ export function withWeight(
 
 type Between = 'services' | 'clusters';
 
-/** What each way to divide the traffic begins with: as it is divided, or all to the service itself. */
+/**
+ * Initial weights for each kind of split: the current ones, or everything to the service itself.
+ */
 export function begin(
   name: string,
   { backends, clusters, byCluster }: NonNullable<ServicePage['shift']>,
@@ -122,7 +125,7 @@ export default function ShiftDialog({ page, onClose }: { page: ServicePage; onCl
   );
 }
 
-/** Services of the namespace that may take a share as well. Whether one may, the preview says. */
+/** Adds another service of the namespace as a backend. The dry run checks that it is eligible. */
 function Another({
   namespace,
   taken,
@@ -137,7 +140,7 @@ function Another({
     (row) => row.namespace === namespace && !taken.includes(row.name),
   );
   const [chosen, setChosen] = useState('');
-  // While nobody knows, its place is kept.
+  // Stay rendered while loading, to avoid a layout shift.
   if (data !== undefined && free.length === 0) return null;
   return (
     <div className="row" style={{ alignItems: 'end' }}>

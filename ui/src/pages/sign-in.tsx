@@ -1,3 +1,4 @@
+// The sign-in form. Also shown while the control plane is unreachable at startup.
 import { Button, PasswordInput } from '@mantine/core';
 import { type FormEvent, useState } from 'react';
 import { Refused, unreachable } from '../api/request';

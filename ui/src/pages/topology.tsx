@@ -1,3 +1,4 @@
+// The Topology page: filters, the map or its tables, and the side panel.
 import { Button, NativeSelect, SegmentedControl } from '@mantine/core';
 import { Link, getRouteApi } from '@tanstack/react-router';
 import { Suspense, lazy, useCallback } from 'react';
@@ -154,7 +155,7 @@ const LINES: [Level, string][] = [
   ['unknown', 'no data reported'],
 ];
 
-/** What the signs mean, and what is worth a look while nothing is selected. */
+/** The side panel while nothing is selected: current problems and the legend. */
 function Legend({ topology, onSelect }: { topology: Topology; onSelect: (id: string) => void }) {
   const all = [
     ...topology.links.map(({ from, to, level, text }) => ({

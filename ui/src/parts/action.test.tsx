@@ -74,7 +74,7 @@ test('nothing is done before the API said what would happen', async () => {
   expect(applied).toHaveBeenCalledWith('kernel');
 });
 
-test('what was done can be taken back to the revision that the preview read', async () => {
+test('undo reverts to the revision that the preview read', async () => {
   const { revert } = await import('../api/actions');
   const user = show(
     () => Promise.resolve({ revision: '1.7' }),

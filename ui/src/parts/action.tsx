@@ -1,4 +1,5 @@
-// The frame of every action: what will happen, the equal command, why, and afterwards who serves it.
+// The dialog shared by all actions. It shows a dry run and the equivalent command, asks for a
+// reason, and then tracks how many gateways and DNS proxies serve the new revision.
 
 import { Button, Modal, TextInput } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
@@ -19,7 +20,7 @@ export interface Preview {
 interface Props<T extends Preview> {
   title: string;
   verb: string;
-  /** What distinguishes one wish from another; a new one asks for a new preview. */
+  /** The action's inputs. A change to them triggers a new preview. */
   wish: readonly unknown[];
   preview: (reason: string) => Promise<T>;
   apply: (reason: string) => Promise<{ revision: string }>;
@@ -143,7 +144,7 @@ export function ActionDialog<T extends Preview>({
   );
 }
 
-/** Who serves a revision, until all do. */
+/** Polls until all gateways and DNS proxies serve the revision. */
 export function Applied({ revision }: { revision: string }) {
   const { data, error } = useQuery({
     queryKey: ['convergence', revision],

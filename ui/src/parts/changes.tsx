@@ -1,3 +1,4 @@
+// A compact list of changes, and a coloured unified diff.
 import { Link } from '@tanstack/react-router';
 import type { ChangeLine } from '../api/views';
 import type { ChangesSearch } from '../router';
@@ -5,12 +6,12 @@ import { clock } from '../format';
 import { Age } from './figures';
 import { Empty } from './panel';
 
-/** Where a change is shown among the others. */
+/** The search parameters that open this change on the Changes page. */
 export function lineOf({ revision, automatic }: ChangeLine): ChangesSearch {
   return { open: revision, by: automatic ? 'all' : undefined };
 }
 
-/** Changes in short; each leads to itself on the page of changes. */
+/** Lists changes, each linked to its entry on the Changes page. */
 export function ChangeList({ changes, at }: { changes: ChangeLine[]; at: number }) {
   if (changes.length === 0) {
     return (

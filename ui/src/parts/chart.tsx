@@ -1,4 +1,4 @@
-// A time series of the last minutes. Gaps stay gaps.
+// Traffic and latency charts. Missing samples are drawn as gaps, not interpolated.
 
 import { Suspense, lazy } from 'react';
 import type { Series } from '../api/views';
@@ -21,7 +21,7 @@ function last(values: (number | null)[]): number | undefined {
   return values.findLast((value) => value !== null) ?? undefined;
 }
 
-/** What the picture shows, in a sentence. */
+/** The chart's text alternative. */
 export function summary(lines: Line[], format: (value: number) => string, time: string): string {
   const parts = lines.map(({ name, values }) => {
     const known = values.filter((value) => value !== null);
@@ -43,7 +43,7 @@ function Chart({
   series: Series;
   at: number;
   format: (value: number) => string;
-  /** What stands there without any value. */
+  /** The text shown when there is no data. */
   none: string;
 }) {
   const isPainted = usePainted();
@@ -89,7 +89,7 @@ function Chart({
 interface Shown {
   series: Series;
   at: number;
-  /** What stands there without any value. */
+  /** The text shown when there is no data. */
   none?: string;
 }
 

@@ -1,3 +1,4 @@
+// The summary of a cluster on the Overview and Clusters pages.
 import type { ClusterCard, GatewayLine } from '../api/views';
 import { perSecond, share } from '../format';
 import { GLYPHS } from '../health';
@@ -16,7 +17,7 @@ function partsText(name: string, lines: GatewayLine[]) {
   );
 }
 
-/** A cluster in a few lines: level, reason, parts, services, traffic. */
+/** A cluster's health and its reason, components, services and traffic. */
 export function ClusterSummary({ card, at }: { card: ClusterCard; at: number }) {
   return (
     <>

@@ -1,9 +1,9 @@
-// What can be taken along: names, addresses, the equal command.
+// Text with a copy button, for names, addresses and commands.
 
 import { useState } from 'react';
 import { CheckIcon, CopyIcon } from './icons';
 
-/** Where the clipboard is closed to script (plain HTTP on an address), the text is marked to be copied by hand. */
+/** Returns false if the clipboard is unavailable, as it is over plain HTTP to a remote address. */
 async function copy(text: string): Promise<boolean> {
   try {
     await navigator.clipboard.writeText(text);

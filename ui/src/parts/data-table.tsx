@@ -1,5 +1,5 @@
-// Tables: what a column is called, and what of a row stands in it. On a phone a row is a card, its
-// first column the head of it.
+// A generic table, defined by its columns. On a phone each row becomes a card, with the first
+// column as its heading.
 
 import type { ReactNode } from 'react';
 import type { Maybe, Rates } from '../api/views';
@@ -9,7 +9,7 @@ import { TableBox } from './panel';
 export interface Column<T> {
   name: string;
   isNumber?: boolean;
-  /** Of the cells. */
+  /** The CSS class of the column's cells. */
   className?: string;
   cell: (row: T) => ReactNode;
 }
@@ -27,7 +27,7 @@ export function DataTable<T>({
   columns: Column<T>[];
   rows: T[];
   keyOf: (row: T) => string;
-  /** What stands there without rows. */
+  /** The text shown when there are no rows. */
   none?: string;
 }) {
   return (

@@ -1,4 +1,4 @@
-// Numbers with their unit, and what is said where there is none.
+// Displays metrics and times with their units, and a placeholder where a value is missing.
 
 import type { ReactNode } from 'react';
 import type { Contact, Maybe, Rates } from '../api/views';
@@ -14,7 +14,7 @@ export function Absent({ why = 'unknown' }: { why?: string }) {
   );
 }
 
-/** An age that grows while one looks; `at` is when the answer came that said `ms`. */
+/** An age that keeps counting up. `ms` is the age in the response, and `at` is when it arrived. */
 export function Age({
   ms,
   at,
@@ -34,7 +34,9 @@ export function Age({
   );
 }
 
-/** Counts down from what the bridge said, whatever this machine's clock shows. */
+/**
+ * Counts down from the time left that the control plane reported, so clock skew does not matter.
+ */
 export function Until({ time, ms, at }: { time: string; ms: number; at: number }) {
   const now = useNow();
   return (
@@ -54,7 +56,7 @@ export function Since({ time }: { time: Maybe<string> }) {
   );
 }
 
-/** When the answer came that a page shows; keeps its place until there is one. */
+/** Shows when the page's data arrived. Reserves its space until then. */
 export function AsOf({ at }: { at: number }) {
   if (at === 0)
     return (

@@ -1,4 +1,4 @@
-// What lists and the map are narrowed down by. The choices are the API's own.
+// The filter bar of the service list and the map. The API supplies the options.
 
 import { Button, NativeSelect, TextInput } from '@mantine/core';
 import { type ReactNode, useEffect, useRef, useState } from 'react';
@@ -7,11 +7,11 @@ import { count } from '../format';
 import { COUNTED, WORDS } from '../health';
 import { useKeys } from '../keys';
 
-/** How the API names services of no workspace. */
+/** The API's workspace name for services that belong to no workspace. */
 export const NONE = '-';
 const TYPING_MS = 120;
 
-/** A text field whose value goes into the address once typing pauses. */
+/** A text field that writes its value to the URL once typing pauses. */
 function SearchField({
   value,
   onSearch,
@@ -63,7 +63,7 @@ interface Wishes {
   level?: Level;
 }
 
-/** Every change names all wishes, so that nothing is lost on the way. */
+/** `onChange` always receives all filter values, not only the one that changed. */
 export function Filters({
   label,
   wishes,
@@ -127,7 +127,7 @@ export function Filters({
   );
 }
 
-/** What the API counted; a chosen value stays choosable while it counts nothing. */
+/** Options from the API's facets. The selected value stays listed even if nothing matches it. */
 function choices(
   facets: { name: string; count: number }[] | undefined,
   chosen: string | undefined,

@@ -1,3 +1,4 @@
+// Inline SVG icons.
 import type { ReactNode } from 'react';
 
 function icon(children: ReactNode) {

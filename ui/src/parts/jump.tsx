@@ -1,4 +1,5 @@
-// From anywhere to anything: pages, clusters, services. The API searches, the page lists.
+// The "Jump to" dialog: searches pages, clusters, workspaces and services. The API filters
+// services.
 
 import { Modal, TextInput } from '@mantine/core';
 import { useNavigate } from '@tanstack/react-router';
@@ -20,7 +21,7 @@ interface Target {
 const SHOWN = 12;
 const WORKSPACES_SHOWN = 4;
 
-/** The next selected position: arrows go round, Home and End to the ends. */
+/** The next selected index. Arrows wrap around; Home and End go to the first and last item. */
 export function moved(key: string, position: number, length: number): number | undefined {
   if (length === 0) return undefined;
   if (key === 'ArrowDown') return (position + 1) % length;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { PartMissing, fetchParts, insist, late } from './late';
 
-/** A bridge that is there as the list says, and then stays as at its end. */
+/** A fake control plane whose reachability follows the list, then keeps the last value. */
 function around(...there: boolean[]) {
   const waits: number[] = [];
   return {
@@ -22,21 +22,21 @@ function failing(times: number) {
   };
 }
 
-test('a part is asked for until the bridge is back', async () => {
+test('a chunk is retried until the control plane is back', async () => {
   const bridge = around(false);
   expect(await insist(failing(20), bridge)).toBe('part');
   expect(bridge.waits).toHaveLength(20);
 });
 
-test('a bridge that comes back between the part and the question is asked once more', async () => {
+test('a chunk is retried if the control plane returns just after the load failed', async () => {
   expect(await insist(failing(2), around(false, true))).toBe('part');
 });
 
-test('a part that a bridge twice does not have is of another version', async () => {
+test('a chunk that fails twice while the control plane is up is missing', async () => {
   await expect(insist(failing(9), around(true))).rejects.toThrow(PartMissing);
 });
 
-test('parts that parts bring are fetched too, and one that fails ends nothing', async () => {
+test('nested chunks are prefetched too, and a failure does not stop the rest', async () => {
   const fetched: string[] = [];
   late(() => Promise.reject(new Error('away')));
   late(() => {

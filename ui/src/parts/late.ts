@@ -1,12 +1,12 @@
-// Parts of the page that are no part of its first load. They are fetched when they are wanted, or
-// soon after the first picture, so that a page that stands open goes on while the bridge is away.
+// Lazy loading of code chunks. A chunk loads on demand or soon after the first paint, so that an
+// open tab keeps working while the control plane is down.
 
 import { apiBase } from '../api/request';
 
 const AGAIN_MS = 2_000;
 
 export interface Surroundings {
-  /** Whether the address that served this page answers at all. */
+  /** Whether the address that served the web UI responds at all. */
   answers(): Promise<boolean>;
   wait(ms: number): Promise<void>;
 }
@@ -20,12 +20,12 @@ const browser: Surroundings = {
   wait: (ms) => new Promise((done) => setTimeout(done, ms)),
 };
 
-/** A part that cannot be had of a bridge that answers, as one of another version: load the page anew. */
+/** The control plane is up but lacks the chunk, for example after an upgrade. Reload to recover. */
 export class PartMissing extends Error {}
 
 /**
- * What `load` gives, however long the bridge is away. Rejects as `PartMissing` when the bridge
- * answers and twice does not have the part.
+ * Retries `load` for as long as the control plane is down. Rejects with `ChunkMissingError` if it
+ * fails twice in a row while the control plane is up.
  */
 export async function insist<T>(load: () => Promise<T>, around = browser): Promise<T> {
   for (let wasThere = false; ;) {
@@ -42,15 +42,15 @@ export async function insist<T>(load: () => Promise<T>, around = browser): Promi
 
 const parts: (() => Promise<unknown>)[] = [];
 
-/** Makes a part of a dynamic import, for `lazy` and for routes. */
+/** Registers a dynamic import for prefetching and adds retries. For `lazy` and for routes. */
 export function late<T>(load: () => Promise<T>): () => Promise<T> {
   parts.push(load);
   return () => insist(load);
 }
 
-/** Fetches every part, those that parts bring included. */
+/** Prefetches every chunk, including those that other chunks register. */
 export async function fetchParts(): Promise<void> {
-  // Whoever wants a part that could not be had now asks for it again.
+  // Ignore failures: the chunk is requested again when it is needed.
   for (const load of parts) await load().catch(() => undefined);
 }
 

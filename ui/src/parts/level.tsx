@@ -1,3 +1,4 @@
+// Health indicators: the icon, the badge, and the bar that counts services by health.
 import type { ReactNode } from 'react';
 import type { Level, Proportions } from '../api/views';
 import { COUNTED, GLYPHS, WORDS, proportionsText, widths } from '../health';
@@ -10,7 +11,7 @@ export function Glyph({ level }: { level: Level }) {
   );
 }
 
-/** A level: colour, glyph and word. `text` says more than the word; the word is then only spoken. */
+/** A health level as colour, symbol and label. With `text`, only screen readers get the label. */
 export function LevelMark({ level, text }: { level: Level; text?: ReactNode }) {
   return (
     <span className="level" data-level={level}>
@@ -27,7 +28,7 @@ export function LevelMark({ level, text }: { level: Level; text?: ReactNode }) {
   );
 }
 
-/** How many of each level, never the worst alone. */
+/** A stacked bar with the count at each health level, rather than only the worst level. */
 export function ProportionsBar({
   of,
   what = 'services',

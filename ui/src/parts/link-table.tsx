@@ -1,3 +1,4 @@
+// The table of links between clusters, with round-trip time, packet loss and request rate.
 import type { Link as ClusterLinkView } from '../api/views';
 import { milliseconds, share } from '../format';
 import { type Column, DataTable } from './data-table';

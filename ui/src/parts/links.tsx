@@ -1,4 +1,4 @@
-// Where a thing is to be read about. One name, one link, the cluster always said.
+// Links to the pages of services, clusters and other objects, named the same way everywhere.
 
 import { Link } from '@tanstack/react-router';
 import type { Ref } from '../api/views';
@@ -38,7 +38,7 @@ export function subjectOf(of: Ref): string {
   return of.namespace ? `${of.kind}/${of.namespace}/${of.name}` : `${of.kind}/${of.name}`;
 }
 
-/** Parts of the bridge have no page of their own: their name is said, and leads nowhere. */
+/** Kinds that have no page of their own, and are shown as plain text. */
 const PLAIN = new Set(['Member', 'Link', 'JoinToken']);
 
 export function RefLink({ of, text }: { of: Ref; text?: string }) {

@@ -1,15 +1,15 @@
-// What a page shows at once, and what it draws when that is on the screen: an input waits for the
-// next picture, and nothing that is not needed for it may be in its way.
+// Defers expensive rendering until after the first paint, so that it does not delay the response to
+// user input.
 
 import { startTransition, useEffect, useState } from 'react';
 
-/** False in a part's first picture, true once that is painted. */
+/** False during a component's first render, true once that has been painted. */
 export function usePainted(): boolean {
   const [isPainted, setPainted] = useState(false);
   useEffect(() => {
     const channel = new MessageChannel();
     channel.port1.onmessage = () => startTransition(() => setPainted(true));
-    // A task that is sent in a frame's callback runs after that frame.
+    // A message posted from an animation frame callback is handled after that frame is painted.
     const frame = requestAnimationFrame(() => channel.port2.postMessage(undefined));
     return () => {
       cancelAnimationFrame(frame);

@@ -1,3 +1,4 @@
+// Layout blocks shared by all pages: panels, notes, errors, empty states and loading skeletons.
 import { Button, Skeleton } from '@mantine/core';
 import { type ReactNode, useId } from 'react';
 import type { Gap, Level, Problem } from '../api/views';
@@ -34,7 +35,7 @@ export function Panel({
   );
 }
 
-/** Scrolls sideways by itself, and by keyboard, where it is wider than the screen. */
+/** Scrolls horizontally, also by keyboard, when the table is wider than the screen. */
 export function TableBox({ label, children }: { label: string; children: ReactNode }) {
   return (
     <div className="table" role="group" aria-label={label} tabIndex={0}>
@@ -61,7 +62,7 @@ export function Note({
   );
 }
 
-/** An error where it arises: what, on which object, what to do next. */
+/** An inline API error: what failed, on which field, and what to do next. */
 export function ProblemNote({
   problem,
   hasRetry = false,
@@ -111,7 +112,7 @@ export function Empty({ title, children }: { title: string; children: ReactNode 
   );
 }
 
-/** Who did not answer: figures lack theirs, and the page says so. */
+/** Lists the components that did not respond, and whose metrics are therefore missing. */
 export function Gaps({ gaps }: { gaps: Gap[] }) {
   if (gaps.length === 0) return null;
   return (
@@ -132,7 +133,7 @@ export function Gaps({ gaps }: { gaps: Gap[] }) {
   );
 }
 
-/** Keeps the place of what loads, so that nothing jumps. */
+/** A skeleton that reserves space while loading, to avoid a layout shift. */
 export function Loading({ rows = 6, label }: { rows?: number; label: string }) {
   return (
     <div className="panel panel-body stack" role="status" aria-label={`Loading ${label}`}>

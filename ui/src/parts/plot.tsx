@@ -1,3 +1,4 @@
+// Draws a chart with uPlot. Loaded lazily, which keeps uPlot out of the initial bundle.
 import uPlot from 'uplot';
 import 'uplot/dist/uPlot.min.css';
 import { useEffect, useRef } from 'react';
@@ -8,8 +9,8 @@ type Scheme = 'light' | 'dark';
 const colors: Record<Scheme, Map<string, string>> = { light: new Map(), dark: new Map() };
 
 /**
- * Colours are read from the page, because a canvas knows no custom properties; each once, because
- * reading makes the browser lay out what is half drawn.
+ * Resolves a CSS custom property, which a canvas cannot use. Values are cached, because reading one
+ * forces a layout in the middle of rendering.
  */
 function colorOf(scheme: Scheme, color: string): string {
   const name = /^var\((--[a-z-]+)\)$/.exec(color)?.[1];
@@ -74,7 +75,7 @@ export default function Plot({
         width: Math.max(80, element.clientWidth),
         height: CHART_HEIGHT,
         legend: { show: false },
-        // The last label of time stands half beyond the plot.
+        // Leave room for the last time label, half of which extends past the plot.
         padding: [8, 18, 0, 0],
         cursor: { show: false },
         scales: { y: { range: (_, __, max) => [0, Math.max(max * 1.12, 0.1)] } },

@@ -1,10 +1,12 @@
-// How far back figures look. Kept in the address, so that a link shows the same.
+// Time range pickers. Pages keep the range in the URL, so that a shared link shows the same data.
 
 import { SegmentedControl, TextInput } from '@mantine/core';
 import { useState } from 'react';
 import { SPANS, type Span, span } from '../api/paths';
 
-/** Without being told, the API sends rates of 30 s and charts of 5 min: no one time names both. */
+/**
+ * By default the API returns rates over 30 s and charts over 5 min, so no single range names it.
+ */
 const USUAL = { value: 'usual', label: 'Now' };
 
 function name(over: Span): string {
@@ -33,7 +35,7 @@ export function RangeChoice<T extends Span>({
   );
 }
 
-/** The usual times, and a field for any other. */
+/** The preset ranges, plus a field for a custom one. */
 export function SpanChoice({
   value,
   onChoose,

@@ -24,7 +24,7 @@ function row(number: number): ServiceRow {
   };
 }
 
-test('a long table has a screenful at once, and all of it after the first picture', async () => {
+test('a long table has a screenful at once, and all of it after the first paint', async () => {
   const rows = Array.from({ length: 50 }, (_, number) => row(number));
   vi.stubGlobal('innerHeight', 680);
   render(

@@ -1,3 +1,4 @@
+// The table of services, with health, endpoints per cluster and traffic metrics.
 import { memo } from 'react';
 import type { ServiceRow } from '../api/views';
 import { age, share } from '../format';
@@ -7,10 +8,10 @@ import { ServiceLink } from './links';
 import { usePainted } from './painted';
 import { TableBox } from './panel';
 
-/** The least that a row is high, in CSS pixels. */
+/** The minimum height of a row, in CSS pixels. */
 const ROW_HEIGHT = 34;
 
-/** What the screen has room for; the others follow once these are painted. */
+/** How many rows fit on the screen. The rest are rendered after the first paint. */
 function screenful(): number {
   return Math.ceil(window.innerHeight / ROW_HEIGHT);
 }

@@ -1,3 +1,4 @@
+// The frame around every page: top bar, navigation, connection status and keyboard shortcuts.
 import { Button, Modal, Switch } from '@mantine/core';
 import { Link, Outlet, useNavigate, useRouterState } from '@tanstack/react-router';
 import {
@@ -45,7 +46,7 @@ const PAGES = [
 
 const Title = createContext<(title: string) => void>(() => undefined);
 
-/** Names the page: for the tab, for the screen reader, for the history of the browser. */
+/** Sets the page title for the tab, screen readers and the browser history. */
 export function usePageTitle(title: string): void {
   const set = useContext(Title);
   useEffect(() => set(title), [set, title]);
@@ -59,7 +60,7 @@ export function PageHead({
 }: {
   title: ReactNode;
   name: string;
-  /** When the answer came that the page shows; absent where it shows none. */
+  /** When the page's data arrived. Omitted on pages without data. */
   at?: number;
   children?: ReactNode;
 }) {

@@ -39,7 +39,7 @@ test('the last minutes need no Prometheus', () => {
   expect(asked).not.toHaveBeenCalled();
 });
 
-test('a day comes from the Prometheus that the bridge knows', async () => {
+test('a range of a day is read from Prometheus', async () => {
   const series = { ...SERIES, stepMs: 720_000, requestsPerSecond: Array<number>(120).fill(5) };
   asked.mockResolvedValueOnce({ overMs: 86_400_000, series });
   show('24h');
@@ -49,7 +49,7 @@ test('a day comes from the Prometheus that the bridge knows', async () => {
   expect(params).toEqual({ query: { service: 'books/reviews', over: '24h' } });
 });
 
-test('without a Prometheus it is said how to name one', async () => {
+test('without Prometheus, a hint explains how to configure it', async () => {
   const hint = 'name one by `prometheus.url`';
   asked.mockRejectedValueOnce(new Refused({ ...unreachable(), hint }));
   show('1h');

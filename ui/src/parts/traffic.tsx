@@ -1,5 +1,5 @@
-// Charts of some traffic: of the last minutes as the view has it, or of the last hours and days from
-// the Prometheus that the bridge knows.
+// A service's or the federation's charts. The last five minutes come from the view. Longer ranges
+// come from the Prometheus server configured in the control plane.
 
 import { useQuery } from '@tanstack/react-query';
 import { type Span, lately } from '../api/paths';
@@ -19,7 +19,7 @@ export function TrafficCharts({
   series: Series;
   at: number;
   over: Span | undefined;
-  /** Its latency is shown as well. */
+  /** If set, the charts are for this service and include its latency. */
   service?: string;
 }) {
   const past = lately(over) === undefined ? over : undefined;
@@ -41,7 +41,7 @@ export function TrafficCharts({
     );
   }
   const recent = { series, at, none: undefined };
-  // Keeps its place, so that nothing jumps.
+  // Render empty charts while loading, to avoid a layout shift.
   const empty = { ...series, requestsPerSecond: [], errorsPerSecond: [], p95Ms: [] };
   const loading = { series: empty, at, none: 'Querying Prometheus…' };
   const known = data && {

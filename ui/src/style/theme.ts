@@ -1,5 +1,5 @@
-// Mantine in Rialto's colours. The values are custom properties of tokens.css, which follow the
-// system's choice of light or dark.
+// The Mantine theme. Its colours are the custom properties in tokens.css, which follow the system's
+// light or dark mode.
 
 import {
   Button,

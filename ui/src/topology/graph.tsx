@@ -1,4 +1,5 @@
-// The map. React Flow pans, zooms and holds the nodes; places, lines and keys are our own.
+// The topology map. React Flow provides panning, zooming and node rendering. This file connects it
+// to our own layout, edges and keyboard navigation.
 
 import '@xyflow/react/dist/base.css';
 import {
@@ -30,16 +31,16 @@ import './topology.css';
 import { apart, path, trunks } from './trunks';
 import { nearest } from './walk';
 
-/** With more nodes than this, boxes are drawn without their inside until one cluster is chosen. */
+/** Above this many nodes, clusters are drawn collapsed until the user filters to one cluster. */
 export const NODES_DRAWN = 240;
-/** More links than this hide everything: only troubled ones and those of the selection are drawn. */
+/** Above this many links, only unhealthy links and those of the selection are drawn. */
 const TRUNKS_DRAWN = 60;
 const LABELS_DRAWN = 12;
 const FAR = 0.62;
 const ZOOM_LEAST = 0.08;
 const ZOOM_FIT = 1.4;
 const LABEL: Size = { width: 118, height: 24 };
-/** Trouble stands on a line of its own, so that the link stays to be seen beside its label. */
+/** Loss and errors go on a second line, so that the label does not cover its link. */
 const LABEL_OF_TWO_LINES: Size = { width: 118, height: 41 };
 
 interface Shared {
@@ -147,7 +148,9 @@ const Item = memo(function Item({ data: { node, cluster, shared } }: NodeProps<I
 
 const TYPES = { cluster: Cluster, item: Item };
 
-/** A call inside a box, or of the selection across boxes: from the side that faces the other. */
+/**
+ * The curve of a call within a cluster, or of a selected cross-cluster call, between facing sides.
+ */
 export function curve(from: Box, to: Box): string {
   const isRight = to.x >= from.x + from.width / 2;
   const isLeft = to.x + to.width / 2 <= from.x;
@@ -235,7 +238,7 @@ function lines(
       link.rates ? perSecond(link.rates.requestsPerSecond) : undefined,
       link.roundTripMs == null ? undefined : milliseconds(link.roundTripMs),
     ];
-    // What went over it in the last half minute says nothing of a link that is cut now.
+    // Traffic from the last 30 seconds would be misleading on a link that is down now.
     const isCut = link.level === 'failing' && link.roundTripMs == null;
     const text = isCut ? '' : parts.filter((part) => part !== undefined).join(' · ');
     labels.push({
@@ -256,7 +259,7 @@ function lines(
     const to = nodes.get(edge.to);
     const from = nodes.get(edge.from);
     if (!to) continue;
-    // A caller that is no service of ours comes from the border of its cluster.
+    // A caller that is not a known service is drawn from the border of its cluster.
     const border = boxes.get(edge.fromCluster);
     const start: Box | undefined =
       from ??
@@ -372,7 +375,7 @@ function Lines({
   );
 }
 
-/** The place that everything drawn takes, the links outside of the boxes included. */
+/** The bounding box of the map, including links that run outside the cluster boxes. */
 function around(placed: LaidOut, links: { from: string; to: string }[]) {
   const points = [
     ...placed.clusters.flatMap((box) => [box, { x: box.x + box.width, y: box.y + box.height }]),
@@ -440,7 +443,7 @@ function Drawing({ topology, selected, onSelect, onOpen }: Props) {
                 .map(({ from, to }): [string, string] => [from, to]),
         })),
         size.width === 0 ? { width: 1400, height: 800 } : size,
-        // A width that changes by a little does not move the map; its shape does.
+        // Lay out again when the graph or the aspect ratio changes, but not on a small resize.
       ),
     [shape, isPortrait, Math.round((size.width / Math.max(1, size.height)) * 2)],
   );

@@ -7,7 +7,7 @@ function overlaps(a: Box, b: Box): boolean {
   return a.x < b.x + b.width && b.x < a.x + a.width && a.y < b.y + b.height && b.y < a.y + a.height;
 }
 
-test('callers stand left of what they call, circles end', () => {
+test('callers are left of their callees, and cycles terminate', () => {
   const ids = ['front', 'reviews', 'ratings', 'loop'];
   const depth = layers(ids, [
     ['front', 'reviews'],
@@ -19,7 +19,7 @@ test('callers stand left of what they call, circles end', () => {
   expect(ids.map((id) => depth.get(id))).toEqual([0, 1, 2, 3]);
 });
 
-test('who has no edge does not widen the map', () => {
+test('nodes without edges do not widen the map', () => {
   expect(columns(['a', 'b', 'c', 'd'], [['a', 'b']])).toEqual([['a'], ['b', 'c', 'd']]);
 });
 

@@ -1,5 +1,5 @@
-// Where everything stands on the map: boxes of clusters by the shape of the screen, services inside
-// in layers from callers to called. The same data gives the same places.
+// Lays out the map. Cluster boxes form a grid that suits the screen's aspect ratio. Inside a box,
+// services form layers from callers to callees. The layout is deterministic.
 
 export interface Size {
   width: number;
@@ -14,7 +14,7 @@ export interface Box extends Point, Size {
 }
 
 export interface LaidOut {
-  /** Between boxes, where the links run. */
+  /** The space between cluster boxes, where the links run. */
   gutter: number;
   clusters: Box[];
   nodes: (Box & { cluster: string })[];
@@ -40,7 +40,9 @@ const EMPTY: Size = { width: 260, height: 74 };
 /** Taller columns are wrapped, so that a box keeps a shape that fits a screen. */
 const ROWS_MIN = 4;
 
-/** Callers left of the called: the longest way from a start. Circles are cut where they close. */
+/**
+ * Gives each node a layer: its longest path from a root. The edge that closes a cycle is ignored.
+ */
 export function layers(ids: string[], edges: [string, string][]): Map<string, number> {
   const known = new Set(ids);
   const to = new Map<string, string[]>();
@@ -80,7 +82,7 @@ export function layers(ids: string[], edges: [string, string][]): Map<string, nu
   return depth;
 }
 
-/** Columns of a box, each at most `rows` long. Who has no edge stands after those who have. */
+/** Splits a cluster's nodes into columns of limited height. Nodes without edges come last. */
 export function columns(ids: string[], edges: [string, string][]): string[][] {
   const touched = new Set(edges.flat());
   const joined = ids.filter((id) => touched.has(id));
@@ -129,7 +131,7 @@ function inside(wish: Wish): { size: Size; nodes: Box[] } {
   };
 }
 
-/** Rows of boxes with this many columns; every column as wide as its widest box. */
+/** Arranges boxes in a grid of `count` columns, each as wide as its widest box. */
 function place(sizes: Size[], count: number, gutter: number): { points: Point[]; size: Size } {
   const widths = Array.from({ length: count }, (_, column) =>
     Math.max(
@@ -155,7 +157,7 @@ function place(sizes: Size[], count: number, gutter: number): { points: Point[];
   return { points, size: { width, height: y - gutter } };
 }
 
-/** The number of columns that lets the whole map be drawn largest on a screen of this shape. */
+/** Lays out the map, choosing the column count that allows the largest zoom on this screen. */
 export function layout(wishes: Wish[], screen: Size): LaidOut {
   if (wishes.length === 0) return { clusters: [], nodes: [], width: 0, height: 0, gutter: GUTTER };
   const gutter = wishes.length > MANY ? GUTTER_OF_MANY : GUTTER;

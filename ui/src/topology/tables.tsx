@@ -1,4 +1,4 @@
-// The same as the map, as tables.
+// The topology as tables: an alternative to the map, with the same data.
 
 import type { TopoCluster, TopoEdge, TopoNode, Topology } from '../api/views';
 import { age } from '../format';

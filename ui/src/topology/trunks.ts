@@ -1,6 +1,6 @@
-// How links run between boxes: out of the side that faces the peer, along the gutters, never
-// through a third box. Each link has a place of its own on a side, so that two directions are two
-// lines.
+// Routes the lines (trunks) that show links between clusters. A trunk leaves the side that faces
+// its peer and follows the gutters, never crossing a third box. Each trunk has its own attachment
+// point, so the two directions are separate lines.
 
 import type { Box, Point } from './layout';
 
@@ -45,7 +45,7 @@ interface Planned {
   fromSide: Side;
   toSide: Side;
 }
-/** Sides that face each other for less than this are joined with bends. */
+/** Facing sides that overlap by less than this are joined with bends. */
 const STRAIGHT = 60;
 
 type Way = 'across' | 'down' | 'over' | 'beside' | 'corner';
@@ -69,7 +69,7 @@ function sides(a: Box, b: Box, by: Way): [Side, Side] {
       return ['top', 'top'];
     case 'beside':
       return ['left', 'left'];
-    // From a level side into the top or bottom, whichever the lower box is: both directions share the corner.
+    // Join the upper box's bottom to the lower box's side, so both directions share the corner.
     case 'corner':
       return isBelow
         ? ['bottom', isRight ? 'left' : 'right']
@@ -127,7 +127,7 @@ function bends(
   }
 }
 
-/** Between a level side and a top or bottom: one bend, or two where that would cross a box. */
+/** The bends that join a left or right side to a bottom side, following the gutters. */
 function corner(start: Point, end: Point, fromSide: Side, lane: number, gutter: number): Point[] {
   const isLevelStart = fromSide === 'left' || fromSide === 'right';
   const level = isLevelStart ? start : end;
@@ -142,7 +142,7 @@ function corner(start: Point, end: Point, fromSide: Side, lane: number, gutter: 
   return isLevelStart ? found.reverse() : found;
 }
 
-/** The middle of the longest straight part. */
+/** The midpoint of the longest segment. */
 export function middle(points: Point[]): Point {
   let best = { length: -1, x: points[0]?.x ?? 0, y: points[0]?.y ?? 0 };
   for (let index = 1; index < points.length; index += 1) {
@@ -272,7 +272,7 @@ export function path(points: Point[], radius = 12): string {
   return text;
 }
 
-/** Labels that would lie on one another are moved apart, the later ones down. */
+/** Moves overlapping labels apart by pushing the later ones down. */
 export function apart(labels: Point[], size: { width: number; height: number }): Point[] {
   const placed: Point[] = [];
   for (const label of labels) {

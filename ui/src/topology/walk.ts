@@ -1,4 +1,4 @@
-// Arrows on the map: to the nearest thing in that direction.
+// Arrow-key navigation on the map: finds the nearest node in a direction.
 
 import type { Box } from './layout';
 
@@ -8,7 +8,7 @@ const DIRECTIONS: Record<string, { x: number; y: number }> = {
   ArrowUp: { x: 0, y: -1 },
   ArrowDown: { x: 0, y: 1 },
 };
-/** What lies aside counts this much more than what lies ahead. */
+/** Sideways distance costs this many times more than distance in the arrow's direction. */
 const ASIDE = 2.5;
 
 /** The nearest of `boxes` from `here` when `key` is pressed; undefined if there is none. */
