@@ -2,7 +2,7 @@
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
-- name: a service whose requests fail wakes somebody, one with a few errors does not
+- name: a high error rate fires an alert, a few errors do not
   interval: 1m
   input_series:
   - {series: 'rialto_gateway_requests_total{service="books/reviews", result="ok", instance="a"}', values: '0+90x20'}
@@ -15,9 +15,9 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, service: books/reviews}
       exp_annotations:
-        summary: "10% of the requests to books/reviews fail"
-        runbook: "`rialto describe service books/reviews` says which cluster's endpoints fail and what changed last; `rialto revert` takes a change back, `rialto drain CLUSTER` moves traffic away from one cluster."
-- name: an election is no alert, a control plane without a leader is
+        summary: "10% of requests to books/reviews are failing"
+        runbook: "Run `rialto describe service books/reviews` to see which cluster's endpoints are failing and what changed last. `rialto revert` undoes a change; `rialto drain CLUSTER` moves traffic away from a cluster."
+- name: a lasting loss of the leader fires an alert, an election does not
   interval: 10s
   input_series:
   - {series: 'rialto_raft_leader{instance="a"}', values: '1x5 0x30'}
@@ -29,16 +29,16 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
-        summary: "no member of the control plane leads: nothing can be changed"
-        runbook: "Traffic and failover go on. `rialto members` says who is silent; start them again with their data folders until more than half run. If they are lost for good, follow \"Members that are lost\" in docs/operating.md."
-- name: a control plane that was never watched is not missed
+        summary: "the control plane has no leader: configuration changes are blocked"
+        runbook: "Traffic and failover are unaffected. Run `rialto members` to see which nodes are unreachable, and restart them with their data directories until a quorum is running. If they are permanently lost, follow \"Members that are lost\" in docs/operating.md."
+- name: a control plane that was never scraped fires no alert
   interval: 1m
   input_series:
   - {series: 'rialto_agent_bridge_connected{instance="a"}', values: '1x20'}
   alert_rule_test:
   - {eval_time: 10m, alertname: RialtoControlPlaneGone, exp_alerts: []}
   - {eval_time: 10m, alertname: RialtoAgentDisconnected, exp_alerts: []}
-- name: one that was watched is
+- name: a control plane that was scraped and disappears fires an alert
   interval: 1m
   input_series:
   - {series: 'rialto_raft_leader{instance="a"}', values: '1x5 stale'}
@@ -48,9 +48,9 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical}
       exp_annotations:
-        summary: "no member of the control plane answers Prometheus"
-        runbook: "Traffic goes on, but certificates are believed for a week at most after their end. Start the members; if they run, look at why Prometheus cannot reach their port 7602."
-- name: a rollout that went back is told, one that went back long ago is not
+        summary: "Prometheus cannot scrape any control plane node"
+        runbook: "Traffic keeps flowing, but certificates are trusted for at most a week after they expire. Start the control plane nodes. If they are running, find out why Prometheus cannot reach their port 7602."
+- name: a recent rollback fires an alert, an old one does not
   interval: 1m
   input_series:
   - {series: 'rialto_rollouts{phase="went_back", instance="a"}', values: '1x20 2x40'}
@@ -61,10 +61,10 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
-        summary: "a rollout went back to the weights from before"
-        runbook: "Nothing has to be done at once. `rialto rollout` names the service and the guard that broke; look at the new version before the next try."
+        summary: "a rollout was rolled back to the previous weights"
+        runbook: "No immediate action is needed. Run `rialto rollout` to see the service and the guard that failed. Investigate the new version before you try again."
   - {eval_time: 45m, alertname: RialtoRolloutWentBack, exp_alerts: []}
-- name: a dead component is named, a dead target of somebody else is not
+- name: a component that is down fires an alert, an unrelated target does not
   interval: 1m
   input_series:
   - {series: 'rialto_agent_bridge_connected{instance="east"}', values: '1x2 stale'}
@@ -77,8 +77,8 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, instance: east}
       exp_annotations:
-        summary: "agent east does not answer Prometheus"
-        runbook: "Its cluster keeps the endpoints that it knew. Start it again; if it runs, see why Prometheus cannot reach its admin port."
+        summary: "Prometheus cannot scrape agent east"
+        runbook: "Its cluster keeps its last known endpoints. Restart the agent. If it is running, find out why Prometheus cannot reach its admin port."
   - {eval_time: 6m, alertname: RialtoGatewayDown, exp_alerts: []}
   - eval_time: 6m
     alertname: RialtoCheckFails
@@ -86,4 +86,4 @@ tests:
     - exp_labels: {severity: warning, subject: agent east}
       exp_annotations:
         summary: "`rialto check` fails for agent east"
-        runbook: "`rialto check` and the overview of the web UI say what is wrong, and what to do about it."
+        runbook: "Run `rialto check`, or open the web UI's overview, to see the problem and how to fix it."
