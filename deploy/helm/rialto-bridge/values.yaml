@@ -1,16 +1,16 @@
-# HOST:PORT by which agents, gateways and DNS proxies of every cluster reach the bridge: what the
-# platform gives to the Service, or a name that leads there. It is told to all of them; change it
-# only together with an address that goes on working.
+# The HOST:PORT at which agents, gateways and DNS proxies in every cluster reach the control plane:
+# the Service's external address, or a DNS name for it. It is advertised to all of them, so change
+# it only while an address that they already know keeps working.
 advertise: ""
 
-# A Secret of the release's namespace with the administrator's token under the key `token`: at least
-# 32 random characters. Nodes need it to form their group, and backups to sign in. Without it there
-# is one node, which logs a token of its own at its first start.
+# A Secret in the release's namespace with the administrator token under the key `token`: at least
+# 32 random characters. Nodes need it to form the Raft group, and backups need it to sign in.
+# Without it there is a single node, which generates a token and logs it at its first start.
 adminTokenSecret: ""
 # Control plane nodes: 1, 3 or 5. By default 3 with `adminTokenSecret`, and 1 without.
 replicas: null
-# Whether the first node founds a federation when its volume is empty and no other node answers.
-# Set it to false after the first installation.
+# Whether the first node creates a new federation when its volume is empty and no other node
+# responds. Set it to false after the first installation.
 bootstrap: true
 
 # The REST API and the web UI, over TLS on port 7443 of the Service RELEASE-api.
@@ -18,70 +18,70 @@ api:
   # A Secret of type kubernetes.io/tls for the host name that browsers use.
   tlsSecret: ""
   ingress:
-    # The host name; empty for no Ingress. The controller must use HTTPS towards the pods.
+    # The host name; empty for no Ingress. The controller must connect to the pods over HTTPS.
     host: ""
     className: ""
     annotations: {}
 
-# Backups to a volume of their own, once there is an `adminTokenSecret`. They hold the keys of all
-# CAs. The claim stays when the release is uninstalled.
+# Backups to a separate volume; they need `adminTokenSecret`. Backups contain the keys of all CAs.
+# The PersistentVolumeClaim is kept when the release is uninstalled.
 backup:
   enabled: true
   schedule: "17 * * * *"
   keep: 48
   size: 2Gi
   className: ""
-  # Instead of a claim of the chart's own.
+  # An existing PersistentVolumeClaim to use instead of creating one.
   existingClaim: ""
-  # A file on that volume. With `replicas: 1`, a node with an empty volume begins from it.
+  # A backup file on that volume. With `replicas: 1`, a node with an empty volume restores from it.
   restore: ""
 
 image:
   repository: rialto
-  # The chart's appVersion by default.
+  # Defaults to the chart's appVersion.
   tag: ""
-  # `sha256:…`; takes the place of the tag.
+  # `sha256:…`; overrides the tag.
   digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# IPv4 or IPv6: which family pods have, by default as the cluster itself says. Set it where the
-# chart is rendered without the cluster.
+# The pods' IP family, IPv4 or IPv6. Detected from the cluster by default; set it when you render
+# the chart without access to the cluster.
 ipFamily: ""
 
-# What is logged: a level, or directives such as `info,rialto_bridge=debug`.
+# A log level, or directives such as `info,rialto_bridge=debug`.
 log: info
 
-# Further settings of the member, as docs/reference.md has them: `auditLog`, `otlp`, `prometheus`,
-# `certificateLifetime` and `certificateGrace`. Files can be written in /var/lib/rialto alone.
+# Extra node configuration, as described in docs/reference.md: `auditLog`, `otlp`, `prometheus`,
+# `certificateLifetime` and `certificateGrace`. Only /var/lib/rialto is writable.
 settings: {}
-# A Secret of the release's namespace whose keys are files in /run/rialto-secret, for the
-# `headersFile` and `caFile` of these settings.
+# A Secret in the release's namespace that is mounted at /run/rialto-secret, for `headersFile` and
+# `caFile` in `settings`.
 settingsSecret: ""
 
-# TCP that is passed through: the parts verify each other's certificates, by identity and not by
-# host name, so that nothing on the way may end TLS.
+# Must be TCP passthrough. Components verify each other's certificates, by identity rather than host
+# name, so nothing in between may terminate TLS.
 service:
   type: LoadBalancer
   port: 7600
-  # Where the platform lets one choose.
+  # If the platform supports choosing one.
   loadBalancerIP: ""
   loadBalancerClass: ""
   loadBalancerSourceRanges: []
   nodePort: null
   annotations: {}
 
-# The Raft log, snapshots and sealed keys. The claim stays when the release is uninstalled.
+# Holds the Raft log, snapshots and sealed keys. The claim is kept when the release is uninstalled.
 storage:
   size: 2Gi
-  # The cluster's default class by default.
+  # Defaults to the cluster's default StorageClass.
   className: ""
 
 resources:
   requests: {cpu: 100m, memory: 128Mi}
   limits: {memory: 1Gi}
 
-# Where the pods may run. Without an `affinity` they prefer different hosts and zones.
+# Pod scheduling. Without an `affinity`, the pods prefer different hosts and zones.
 nodeSelector: {}
 tolerations: []
 affinity: {}
@@ -100,14 +100,15 @@ networkPolicy:
   apiFrom: []
   # Peers that may read metrics; empty for any pod of the cluster.
   monitoringFrom: []
-  # Further egress rules, for a collector or a Prometheus in `settings`.
+  # Extra egress rules, for a collector or Prometheus server named in `settings`.
   extraEgress: []
 
-# How Prometheus finds the metrics of the bridge; deploy/prometheus/ has alerts and dashboards.
+# How Prometheus discovers the control plane's metrics. deploy/prometheus/ has alerts and
+# dashboards.
 monitoring:
-  # A PodMonitor, for the Prometheus operator, whose resources the cluster must know.
+  # Create a PodMonitor. Requires the Prometheus Operator's CRDs.
   podMonitor: false
-  # What the operator's `podMonitorSelector` asks for, such as `release: prometheus`.
+  # Labels that match the operator's `podMonitorSelector`, such as `release: prometheus`.
   labels: {}
-  # `prometheus.io/scrape` and the like on the pods, for a Prometheus that goes by them.
+  # Add `prometheus.io/scrape` and related annotations to the pods.
   annotations: false

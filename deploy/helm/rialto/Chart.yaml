@@ -1,6 +1,6 @@
 apiVersion: v2
 name: rialto
-description: Makes a Kubernetes cluster part of a Rialto federation - agent, gateways and DNS proxies.
+description: Joins a Kubernetes cluster to a Rialto federation - agent, gateways and DNS proxies.
 type: application
 version: 0.0.0
 appVersion: 0.0.0

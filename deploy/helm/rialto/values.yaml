@@ -1,42 +1,43 @@
-# What `rialto join kubernetes NAME` fills in.
+# `rialto join kubernetes NAME` fills in the first values.
 # The cluster's name in the federation.
 cluster: ""
-# SHA-256 of the cluster's issuer certificate, in hex: gateways and DNS proxies know the agent by it.
-# Optional: without it they wait until the agent has joined, and read the CA from its Secret.
+# The SHA-256 fingerprint of the cluster's CA certificate, in hex. Gateways and DNS proxies use it
+# to verify the agent. Optional: without it they wait until the agent has joined, and read the CA
+# from its Secret.
 anchor: ""
-# The one-use token of the first installation. It ends up in a Secret; the identity that it brings
-# is kept in another one, so that an upgrade needs no token.
+# The single-use join token for the first installation. It is stored in a Secret. The identity that
+# the agent gets for it is stored in another Secret, so upgrades need no token.
 joinToken: ""
-# Instead: a Secret of the release's namespace that has the token under the key `token`.
+# Alternatively, a Secret in the release's namespace with the token under the key `token`.
 joinTokenSecret: ""
 
-# Observe: show all, write nothing. Control: also make a Service for each service that other
-# clusters export, by which pods reach it.
+# Observe: report everything, write nothing. Control: also create a Service for each service that
+# other clusters export, so that pods can reach it.
 mode: Control
 
 image:
   repository: rialto
-  # The chart's appVersion by default.
+  # Defaults to the chart's appVersion.
   tag: ""
-  # `sha256:…`; takes the place of the tag.
+  # `sha256:…`; overrides the tag.
   digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# IPv4 or IPv6: which family pods have, by default as the cluster itself says. Set it where the
-# chart is rendered without the cluster.
+# The pods' IP family, IPv4 or IPv6. Detected from the cluster by default; set it when you render
+# the chart without access to the cluster.
 ipFamily: ""
 
-# How long certificates are believed after their end while the control plane is away: `168h` by
-# default, `0s` for not at all. Alike in the whole federation.
+# How long expired certificates are still trusted while the control plane is down: `168h` by
+# default, `0s` to disable. Use the same value across the federation.
 certificateGrace: ""
 
-# What is logged: a level, or directives such as `info,rialto_gateway=debug`.
+# A log level, or directives such as `info,rialto_gateway=debug`.
 log: info
 
 crds:
-  # With `--skip-crds`: install the CRDs of the Multi-Cluster Services API only where they are
-  # missing, and leave alone those that somebody else installed. They stay after an uninstall.
+  # Use with `--skip-crds`: installs the Multi-Cluster Services API's CRDs only if they are missing,
+  # and leaves existing ones alone. They are kept after an uninstall.
   ifMissing: false
 
 # Each component also takes `nodeSelector`, `tolerations`, `affinity`, `priorityClassName`,
@@ -45,58 +46,59 @@ crds:
 # 65532. On OpenShift use `podSecurityContext: {runAsNonRoot: true, seccompProfile: {type:
 # RuntimeDefault}}`.
 agent:
-  # A second agent stands by, and takes over within 20 seconds when the first one's host is lost.
+  # A second replica is a standby. It takes over within 20 seconds if the first one's host is lost.
   replicas: 1
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 512Mi}
 
 gateway:
-  # With two, calls go on while one is replaced.
+  # With two replicas, traffic keeps flowing while one is replaced.
   replicas: 2
-  # Each gateway has a Service of its own, by which the gateways of other clusters reach it.
+  # Each gateway has its own Service, through which gateways in other clusters reach it.
   service:
     type: LoadBalancer
     port: 9443
-    # Whether the port is open by TCP, too: where UDP is blocked nothing else gets through. By default
-    # it is, but for load balancers, not all of which take both protocols.
+    # Whether to expose the port over TCP as well, the only transport that works where UDP is
+    # blocked. On by default, except for load balancers, because not all of them support both
+    # protocols.
     # tcp: true
     annotations: {}
     loadBalancerClass: ""
     loadBalancerSourceRanges: []
-    # Of the first gateway; the next ones count up from it.
+    # The first gateway's node port; the others count up from it.
     nodePort: null
     # `loadBalancerIP`, `nodePort` and `annotations` of each gateway, in order.
     perGateway: []
-  # Where the platform assigns no address: `HOST:PORT` of each gateway, in order.
+  # If the platform assigns no address: the `HOST:PORT` of each gateway, in order.
   advertise: []
-  # Threads that carry traffic, 1 to 12; null for as many as the container may use cores.
+  # Worker threads, 1 to 12; null for one per core that the container may use.
   workers: null
-  # What the buffers of all flows may hold together; null for a quarter of the memory limit.
+  # The total buffer memory of all flows; null for a quarter of the memory limit.
   memoryBudgetBytes: null
   # Limits on UDP flows in each worker: flowsPerClientMax, outboundFlowsMax, inboundFlowsMax.
   udp: {}
   # HTTP limits, as in the gateway's configuration: for example {http2: {streamsMax: 1000}}.
   http: {}
-  # `stdout`, `off`, or `otlp`: to the collector below.
+  # `stdout`, `off`, or `otlp` to send it to the collector below.
   accessLog: stdout
-  # The collector of traces, by OTLP. Also takes `protocol`, `pathPrefix` and `compression`.
+  # The OTLP collector for traces. Also takes `protocol`, `pathPrefix` and `compression`.
   otlp:
-    # `http://HOST:4317`, or `https` for TLS; empty: none.
+    # `http://HOST:4317`, or `https` for TLS; empty to disable.
     endpoint: ""
-    # A Secret of the release's namespace with what the collector asks to be sent under the key
-    # `headers`, as lines of `NAME: VALUE`.
+    # A Secret in the release's namespace with the headers to send to the collector, as lines of
+    # `NAME: VALUE` under the key `headers`.
     headersSecret: ""
-    # A ConfigMap of the release's namespace with who vouches for a collector with `https`, in PEM
-    # under the key `ca.crt`; empty: the authorities that every browser believes.
+    # A ConfigMap in the release's namespace with the CA certificates for an `https` collector, in
+    # PEM under the key `ca.crt`; empty for the public CAs that browsers trust.
     caConfigMap: ""
-  # Of requests that come without a trace, how many begin one that is followed, from 0 to 1; what
-  # fails always is. null: no traces.
+  # The sampling rate, from 0 to 1, for requests that arrive without a trace context. Failed
+  # requests are always sampled. null disables tracing.
   traceShare: null
-  # For how long at most a gateway whose pod ends keeps listening while Kubernetes moves its imports
-  # to the others, at about twenty a second.
+  # The maximum time that a terminating gateway keeps listening while Kubernetes moves its imports
+  # to the other gateways, at about twenty a second.
   handoverSeconds: 300
-  # For how long connections that are open may end by themselves when a gateway's pod ends.
+  # How long a terminating gateway waits for open connections to finish.
   drainSeconds: 25
   resources:
     requests: {cpu: 100m, memory: 64Mi}
@@ -106,7 +108,7 @@ dns:
   replicas: 2
   # A fixed address for the Service, from the cluster's Service range.
   clusterIP: ""
-  # Who is answered: the ranges of the pods. Others get REFUSED.
+  # The client ranges that may query, normally the pod CIDRs. Other clients get REFUSED.
   clients: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10, "fc00::/7"]
   resources:
     requests: {cpu: 20m, memory: 32Mi}
@@ -119,14 +121,15 @@ networkPolicy:
   apiServerPorts: [443, 6443]
   # NetworkPolicy peers that may read metrics; empty for any pod of the cluster.
   monitoringFrom: []
-  # Further egress rules for the agent, which also connects to pods of imported headless services.
+  # Extra egress rules for the agent, which also connects to pods of imported headless services.
   extraEgress: []
 
-# How Prometheus finds the metrics of the agent, gateways and DNS proxies; deploy/prometheus/ has alerts and dashboards.
+# How Prometheus discovers the metrics of the agent, gateways and DNS proxies. deploy/prometheus/
+# has alerts and dashboards.
 monitoring:
-  # A PodMonitor, for the Prometheus operator, whose resources the cluster must know.
+  # Create a PodMonitor. Requires the Prometheus Operator's CRDs.
   podMonitor: false
-  # What the operator's `podMonitorSelector` asks for, such as `release: prometheus`.
+  # Labels that match the operator's `podMonitorSelector`, such as `release: prometheus`.
   labels: {}
-  # `prometheus.io/scrape` and the like on the pods, for a Prometheus that goes by them.
+  # Add `prometheus.io/scrape` and related annotations to the pods.
   annotations: false

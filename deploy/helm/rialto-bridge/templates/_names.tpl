@@ -10,7 +10,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 app.kubernetes.io/part-of: rialto
 {{- end }}
 
-{{- /* Every address of the pod. Where the cluster cannot be asked, as by `helm template`, `ipFamily` says. */ -}}
+{{- /* The wildcard address to listen on. Without cluster access, as in `helm template`, set `ipFamily`. */ -}}
 {{- define "rialto-bridge.any" -}}
 {{- $service := lookup "v1" "Service" "default" "kubernetes" | default dict }}
 {{- $found := ternary "IPv6" "IPv4" (contains ":" (dig "spec" "clusterIP" "" $service)) }}
@@ -20,10 +20,10 @@ app.kubernetes.io/part-of: rialto
 {{- define "rialto-bridge.replicas" -}}
 {{- $replicas := .Values.replicas | default (ternary 1 3 (empty .Values.adminTokenSecret)) | int }}
 {{- if and (gt $replicas 1) (not .Values.adminTokenSecret) }}
-{{- fail "adminTokenSecret: several nodes need a Secret with the administrator's token" }}
+{{- fail "adminTokenSecret: several nodes need a Secret with the administrator token" }}
 {{- end }}
 {{- if and (gt $replicas 1) (dig "restore" "" (.Values.backup | default dict)) }}
-{{- fail "backup.restore: restore with replicas=1, then remove it and ask for more nodes" }}
+{{- fail "backup.restore: restore with replicas=1, then unset backup.restore and scale up" }}
 {{- end }}
 {{- $replicas }}
 {{- end }}
@@ -32,7 +32,7 @@ app.kubernetes.io/part-of: rialto
 {{ dig "existingClaim" "" (.Values.backup | default dict) | default (printf "%s-backup" .Release.Name) }}
 {{- end }}
 
-{{- /* What every pod of the release has. */ -}}
+{{- /* The pod spec fields that all pods of the release share. */ -}}
 {{- define "rialto-bridge.pod" -}}
 serviceAccountName: {{ .Release.Name }}
 automountServiceAccountToken: false
@@ -55,7 +55,7 @@ securityContext:
 {{- end }}
 {{- end }}
 
-{{- /* What every container of the release has. */ -}}
+{{- /* The fields that all containers of the release share. */ -}}
 {{- define "rialto-bridge.container" -}}
 {{- $image := .Values.image -}}
 image: {{ $image.repository }}{{ with $image.digest }}@{{ . }}{{ else }}:{{ $image.tag | default .Chart.AppVersion }}{{ end }}
@@ -116,8 +116,7 @@ group:
 {{- .Values.adminTokenSecret | default (dig "tlsSecret" "" $api) | default (dig "ingress" "host" "" $api) }}
 {{- end }}
 
-{{- /* `helm upgrade --reuse-values` keeps the values of a chart that did not have it. Takes the
-port: (dict "root" $ "port" 9903) */ -}}
+{{- /* The value may be missing after `helm upgrade --reuse-values` from an older chart. Takes the port: (dict "root" $ "port" 9903) */ -}}
 {{- define "rialto-bridge.scraped" -}}
 {{- if dig "annotations" false (.root.Values.monitoring | default dict) -}}
 prometheus.io/scrape: "true"

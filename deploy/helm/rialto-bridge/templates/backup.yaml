@@ -49,7 +49,7 @@ spec:
   {{- end }}
   resources: {requests: {storage: {{ dig "size" "2Gi" $backup }}}}
 {{- end }}
-{{- /* During a restore the node has the volume. */}}
+{{- /* During a restore, the control plane node mounts the volume. */}}
 {{- if not $backup.restore }}
 {{- $job := include "rialto-bridge.backupJob" . }}
 ---
@@ -66,8 +66,8 @@ spec:
   jobTemplate:
     spec: {{- $job | nindent 6 }}
 ---
-# A first backup at once. It also binds a claim that waits for its first consumer, which `helm
-# --wait` would wait for. A Job cannot be changed, so its name follows its content.
+# Takes a first backup immediately. This also binds a WaitForFirstConsumer claim, which would
+# otherwise block `helm --wait`. Jobs are immutable, so the name is derived from the content.
 apiVersion: batch/v1
 kind: Job
 metadata:

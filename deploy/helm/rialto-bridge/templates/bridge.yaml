@@ -2,7 +2,7 @@
 {{- $replicas := include "rialto-bridge.replicas" . | int }}
 {{- $tls := dig "tlsSecret" "" (.Values.api | default dict) }}
 {{- $restore := dig "restore" "" (.Values.backup | default dict) }}
-# It asks nothing of the cluster that it runs in.
+# The control plane needs no access to the Kubernetes API.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -22,7 +22,7 @@ data:
   {{ $name }}-{{ . }}.yaml: {{- include "rialto-bridge.config" (dict "root" $ "ordinal" .) | toYaml | indent 2 }}
   {{- end }}
 ---
-# Where every cluster reaches the bridge.
+# The address at which every cluster reaches the control plane.
 apiVersion: v1
 kind: Service
 metadata:
@@ -40,14 +40,14 @@ spec:
   {{- end }}
   {{- end }}
   selector: {{- include "rialto-bridge.selector" . | nindent 4 }}
-  # A member that starts is asked by the parts before it is ready in every other respect.
+  # Components connect to a starting node before it reports ready.
   publishNotReadyAddresses: true
   ports:
   - {name: grpc, port: {{ .Values.service.port }}, targetPort: grpc{{ with .Values.service.nodePort }}, nodePort: {{ . }}{{ end }}}
 {{- if .Values.adminTokenSecret }}
 {{- range until $replicas }}
 ---
-# Where the other nodes reach this one. Its address outlives the pod, so no DNS cache goes stale.
+# The address at which other nodes reach this one. It outlives the pod, so no DNS cache goes stale.
 apiVersion: v1
 kind: Service
 metadata:
@@ -87,7 +87,7 @@ metadata:
 spec:
   replicas: {{ $replicas }}
   {{- if gt $replicas 1 }}
-  # Components return to a node within this time, before the next one is replaced.
+  # Gives components time to reconnect to a node before the next one is replaced.
   minReadySeconds: 5
   {{- end }}
   serviceName: {{ $name }}

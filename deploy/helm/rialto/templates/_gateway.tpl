@@ -1,4 +1,4 @@
-{{- /* `helm upgrade --reuse-values` keeps the values of a chart that did not have it. */ -}}
+{{- /* The value may be missing after `helm upgrade --reuse-values` from an older chart. */ -}}
 {{- define "rialto.drainSeconds" -}}
 {{ dig "drainSeconds" 25 .Values.gateway }}
 {{- end }}
@@ -53,7 +53,7 @@ traceShare: {{ $.Values.gateway.traceShare }}
 {{- end }}
 {{- else }}
 {{- if or .Values.gateway.traceShare (eq (toString .Values.gateway.accessLog) "otlp") }}
-{{- fail "gateway.otlp.endpoint: state the collector that traces and logs go to" }}
+{{- fail "gateway.otlp.endpoint: set the collector that receives traces and logs" }}
 {{- end }}
 {{- end }}
 handoverTimeMax: {{ include "rialto.handoverSeconds" . }}s

@@ -6,14 +6,14 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 app.kubernetes.io/part-of: rialto
 {{- end }}
 
-{{- /* Labels that select the pods of one part: (dict "root" $ "part" "agent") */ -}}
+{{- /* Labels that select the pods of one component: (dict "root" $ "part" "agent") */ -}}
 {{- define "rialto.selector" -}}
 app.kubernetes.io/name: rialto
 app.kubernetes.io/instance: {{ .root.Release.Name }}
 app.kubernetes.io/component: {{ .part }}
 {{- end }}
 
-{{- /* Every address of a pod. Where the cluster cannot be asked, as by `helm template`, `ipFamily` says. */ -}}
+{{- /* The wildcard address to listen on. Without cluster access, as in `helm template`, set `ipFamily`. */ -}}
 {{- define "rialto.any" -}}
 {{- $service := lookup "v1" "Service" "default" "kubernetes" | default dict }}
 {{- $found := ternary "IPv6" "IPv4" (contains ":" (dig "spec" "clusterIP" "" $service)) }}
@@ -33,7 +33,7 @@ annotations:
   {{- with $values.podAnnotations }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- end }}
 
-{{- /* What the pods of every component have: (dict "root" $ "part" "agent") */ -}}
+{{- /* The pod spec fields that all components share: (dict "root" $ "part" "agent") */ -}}
 {{- define "rialto.pod" -}}
 {{- $values := index .root.Values .part -}}
 serviceAccountName: {{ .root.Release.Name }}-{{ .part }}
@@ -69,7 +69,7 @@ securityContext:
 {{- end }}
 {{- end }}
 
-{{- /* What their containers have: (dict "root" $ "part" "agent") */ -}}
+{{- /* The container fields that all components share: (dict "root" $ "part" "agent") */ -}}
 {{- define "rialto.container" -}}
 {{- $values := index .root.Values .part }}
 {{- $image := .root.Values.image -}}
@@ -86,7 +86,7 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 resources: {{- toYaml $values.resources | nindent 2 }}
-# Gateways and DNS proxies answer only when the agent has given them their identity.
+# Gateways and DNS proxies respond only after the agent has issued their identity.
 startupProbe:
   httpGet: {path: /livez, port: admin}
   periodSeconds: 1
@@ -96,14 +96,14 @@ livenessProbe:
   periodSeconds: 10
   timeoutSeconds: 5
   failureThreshold: 6
-# An agent that stands by for the Lease is ready, so that a rollout goes on to stop the old one.
+# A standby agent counts as ready, so that a rolling update goes on to stop the old one.
 readinessProbe:
   httpGet: {path: "/readyz?peers=optional", port: admin}
   periodSeconds: 1
   timeoutSeconds: 5
 {{- end }}
 
-{{- /* How a gateway or DNS proxy finds the agent and proves itself. */ -}}
+{{- /* How a gateway or DNS proxy finds the agent and authenticates to it. */ -}}
 {{- define "rialto.introduction" -}}
 cluster: {{ .Values.cluster | quote }}
 address: {{ .Release.Name }}-agent.{{ .Release.Namespace }}.svc:9905
@@ -124,8 +124,7 @@ projected:
       items: [{key: anchors.pem, path: anchors.pem}]
 {{- end }}
 
-{{- /* `helm upgrade --reuse-values` keeps the values of a chart that did not have it. Takes the
-port: (dict "root" $ "port" 9903) */ -}}
+{{- /* The value may be missing after `helm upgrade --reuse-values` from an older chart. Takes the port: (dict "root" $ "port" 9903) */ -}}
 {{- define "rialto.scraped" -}}
 {{- if dig "annotations" false (.root.Values.monitoring | default dict) -}}
 prometheus.io/scrape: "true"

@@ -10,51 +10,52 @@ metadata:
   labels: {{- include "rialto.labels" . | nindent 4 }}
 automountServiceAccountToken: false
 ---
-# What the cluster has, to read; whose token a pod shows, to ask.
+# Cluster-wide permissions: read the cluster's resources, and review the tokens that pods present.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ .Release.Namespace }}-{{ $name }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 rules:
-# Services and their endpoints are the registry; pods say who calls; namespaces where names are.
+# Services and endpoints are the registry, pods identify callers, and namespaces determine where
+# services are imported.
 - apiGroups: [""]
   resources: [namespaces, services, pods]
   verbs: [list, watch]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
-# How busy pods are, for limits that ask for it.
+# Pod metrics, for rate limits that depend on load.
 - apiGroups: [metrics.k8s.io]
   resources: [pods]
   verbs: [list]
-# What is offered to the other clusters.
+# The services exported to other clusters.
 - apiGroups: [multicluster.x-k8s.io]
   resources: [serviceexports]
   verbs: [list, watch]
 {{- if eq .Values.mode "Control" }}
-# What other clusters offer, in every namespace that has the service's name; and how exports fare.
+# Imports, in every namespace that has the service's name, and the status of exports.
 - apiGroups: [multicluster.x-k8s.io]
   resources: [serviceimports]
   verbs: [list, create, patch, delete]
 - apiGroups: [multicluster.x-k8s.io]
   resources: [serviceimports/status, serviceexports/status]
   verbs: [patch]
-# To say on the object itself that another controller makes imports.
+# To record an event on an import that another controller manages.
 - apiGroups: [""]
   resources: [events]
   verbs: [create]
-# Endpoints of imports, beside them.
+# The endpoints of imports, in the same namespaces.
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [create, patch, delete]
-# This role owns them, so that they go with the release: the owner is named by its uid.
+# This role owns them, so that they are deleted with the release. The owner reference needs its UID.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles]
   resourceNames: [{{ .Release.Namespace }}-{{ $name }}]
   verbs: [get]
 {{- end }}
-# Gateways and DNS proxies prove themselves by their service account's token.
+# Gateways and DNS proxies authenticate with their service account tokens.
 - apiGroups: [authentication.k8s.io]
   resources: [tokenreviews]
   verbs: [create]
@@ -81,7 +82,7 @@ rules:
   resourceNames: [{{ $name }}]
   verbs: [get, patch]
 {{- if eq .Values.mode "Control" }}
-# A Service for each service that other clusters export; a name cannot be told beforehand.
+# A Service for each service that other clusters export. The names are not known in advance.
 - apiGroups: [""]
   resources: [services]
   verbs: [list, create, patch, delete]
@@ -91,16 +92,16 @@ rules:
   resources: [services]
   verbs: [list, patch]
 {{- end }}
-# What has to be put right is told as events on the Lease.
+# Problems that need fixing are reported as events on the Lease.
 - apiGroups: [""]
   resources: [events]
   verbs: [create]
-# One agent at a time.
+# Leader election: one active agent at a time.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [{{ $name }}]
   verbs: [get, patch]
-# People delete the Lease to have a new leader; a name cannot be told where one is made.
+# Operators delete the Lease to force a new leader, and RBAC cannot restrict `create` by name.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [create]
@@ -161,7 +162,7 @@ metadata:
   labels: {{- include "rialto.labels" . | nindent 4 }}
 spec:
   selector: {{- include "rialto.selector" $selector | nindent 4 }}
-  # Parts get their first certificates before the agent is ready in every other respect.
+  # Components get their first certificates before the agent reports ready.
   publishNotReadyAddresses: true
   ports:
   - {name: local, port: 9905, targetPort: local}
@@ -174,7 +175,7 @@ metadata:
   labels: {{- include "rialto.labels" . | nindent 4 }}
 spec:
   replicas: {{ dig "replicas" 1 .Values.agent }}
-  # The new agent stands by before the old one stops and frees the Lease.
+  # The new agent is on standby before the old one stops and releases the Lease.
   strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
   selector:
     matchLabels: {{- include "rialto.selector" $selector | nindent 6 }}
@@ -189,7 +190,7 @@ spec:
         ports:
         - {name: local, containerPort: 9905}
         - {name: admin, containerPort: 9902}
-        # Until the Service leads to its successor.
+        # Keep serving until the Service routes to the new agent.
         lifecycle: {preStop: {sleep: {seconds: 3}}}
         volumeMounts:
         - {name: config, mountPath: /etc/rialto, readOnly: true}

@@ -1,4 +1,4 @@
-{{- /* Helm 4 would overwrite the CRDs of `crds/`, and fails where somebody else manages them. */}}
+{{- /* Helm 4 would overwrite the CRDs in `crds/`, and fails if something else manages them. */}}
 {{- if dig "ifMissing" false (.Values.crds | default dict) }}
 {{- range $path, $_ := .Files.Glob "crds/*.yaml" }}
 {{- $crd := $.Files.Get $path | fromYaml }}

@@ -3,7 +3,7 @@
 {{- $config := include "rialto.gatewayConfig" . }}
 {{- $headers := dig "otlp" "headersSecret" "" .Values.gateway }}
 {{- $authorities := dig "otlp" "caConfigMap" "" .Values.gateway }}
-# Gateways can be reached by strangers: they hold no credentials of the cluster.
+# Unauthenticated clients can reach the gateways, so gateways get no Kubernetes API credentials.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -20,11 +20,11 @@ metadata:
   labels: {{- include "rialto.labels" . | nindent 4 }}
 data:
   gateway.yaml: {{- $config | toYaml | indent 1 }}
-{{- /* Not every platform's load balancers take both protocols on one address. */}}
+{{- /* Not every platform's load balancers support both protocols on one address. */}}
 {{- $tcp := .Values.gateway.service.tcp }}
 {{- if kindIs "invalid" $tcp }}{{ $tcp = ne .Values.gateway.service.type "LoadBalancer" }}{{ end }}
 {{- range $at := until (int .Values.gateway.replicas) }}
-{{- /* Helm would change a port of a standing Service into another one of the same number. */}}
+{{- /* On an existing Service, Helm would confuse two ports that have the same number. */}}
 {{- $standing := lookup "v1" "Service" $.Release.Namespace (printf "%s-%d" $name $at) }}
 {{- $both := $tcp }}
 {{- if $standing }}{{ $both = gt (len $standing.spec.ports) 1 }}{{ end }}
@@ -33,7 +33,7 @@ data:
 {{- if lt $at (len ($service.perGateway | default list)) }}{{ $own = index $service.perGateway $at }}{{ end }}
 {{- $nodePort := $own.nodePort | default (and $service.nodePort (add $service.nodePort $at)) }}
 ---
-# By this gateway's own address the gateways of other clusters reach it.
+# This gateway's own address, at which gateways in other clusters reach it.
 apiVersion: v1
 kind: Service
 metadata:
@@ -72,7 +72,8 @@ spec:
   selector:
     {{- include "rialto.selector" $selector | nindent 4 }}
     apps.kubernetes.io/pod-index: {{ $at | quote }}
-  # Whether a gateway lives the others find out by its tunnel; a control plane may be wrong of it.
+  # Peers detect a dead gateway through its tunnel; a control plane's view of readiness may be
+  # wrong.
   publishNotReadyAddresses: true
   ports:
   - {name: tunnel, protocol: UDP, port: {{ $.Values.gateway.service.port }}, targetPort: tunnel{{ with $nodePort }}, nodePort: {{ . }}{{ end }}}
@@ -81,8 +82,8 @@ spec:
   {{- end }}
 {{- end }}
 ---
-# Tells the agent from where gateways see pods call: the platform must keep source addresses. Also
-# for monitoring.
+# Lets the agent learn the source address that gateways see for pods, which the platform must
+# preserve. Also used for monitoring.
 apiVersion: v1
 kind: Service
 metadata:
@@ -120,7 +121,7 @@ spec:
     metadata: {{- include "rialto.podMetadata" (dict "root" $ "part" "gateway" "config" $config "port" 9903) | nindent 6 }}
     spec:
       {{- include "rialto.pod" $selector | nindent 6 }}
-      # The handover, then open connections, and some time to close.
+      # Time for the handover, then for draining open connections, then for shutdown.
       terminationGracePeriodSeconds: {{ add (include "rialto.handoverSeconds" .) (include "rialto.drainSeconds" .) 5 }}
       containers:
       - {{ include "rialto.container" $selector | indent 8 | trim }}
