@@ -1,6 +1,6 @@
-# The image of every part, from the root of the repository:
+# The container image for all components. Build it from the repository root:
 # `docker build --file deploy/Dockerfile --tag registry.example.net/rialto:v1 .`
-# Without a container engine, `make image-root` makes the same content as a folder.
+# Without a container engine, `make image-root` writes the same files to a directory.
 FROM node:22-bookworm AS page
 WORKDIR /src
 COPY api/openapi.json api/

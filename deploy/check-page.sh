@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Whether a binary serves the very page that ui/dist holds: nothing is packaged without it.
+# Checks that a binary serves exactly the web UI in ui/dist. Packaging requires this.
 #
 #   check-page.sh BINARY
 set -euo pipefail

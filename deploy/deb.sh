@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# The Debian package: the binary with its web page, the units, a user for them, charts, examples and docs.
-# Nothing starts by itself: `rialto join machine` makes the machine a node, and a member of the
-# control plane needs its settings first.
+# Builds the Debian package: the binary with its web UI, the systemd units and their user, charts,
+# examples and docs. No service starts automatically: `rialto join machine` makes the machine a
+# node, and a control plane node must be configured first.
 #
 #   deb.sh BINARY FILE.deb
 set -euo pipefail
@@ -23,7 +23,7 @@ cp -r --no-preserve=mode deploy/examples deploy/logs deploy/prometheus \
 install -d -m 0755 "$root/etc/rialto" "$root/usr/share/rialto"
 cp -r --no-preserve=mode deploy/helm "$root/usr/share/rialto"
 
-# Later commits are later versions.
+# The version sorts by commit date.
 version="$("$binary" --version | cut -d ' ' -f 2)~$(git log -1 --date=format:%Y%m%d%H%M --format=%cd.%h)"
 libc="$(dpkg-query -W -f '${Version}' libc6)"
 install -d "$root/DEBIAN"
@@ -46,7 +46,7 @@ set -e
 systemd-sysusers rialto.conf
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
-  # After an upgrade: each part ends its calls in order and starts as the new release.
+  # After an upgrade, each component drains its calls and restarts as the new release.
   [ -z "$2" ] || systemctl try-restart 'rialto-*.service'
 fi
 POSTINST

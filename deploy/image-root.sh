@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# The content of the image as a folder: the binary, the libraries that it loads, a user, and the
-# certificate authorities of this machine.
-# Fails if the binary does not have the web page, unless WITHOUT_PAGE is set: for tests.
+# Writes the image's root file system to a directory: the binary, its shared libraries, a user, and
+# this machine's CA certificates.
+# Fails if the binary lacks the web UI, unless WITHOUT_PAGE is set (for tests).
 #
 #   image-root.sh BINARY FOLDER
 set -euo pipefail

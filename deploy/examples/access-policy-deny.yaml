@@ -1,4 +1,4 @@
-# Nobody from the VM fleet may call ratings, whatever else allows it.
+# Denies all calls to ratings from the VM fleet, even if another policy allows them.
 apiVersion: rialto.dev/v1alpha1
 kind: AccessPolicy
 metadata:

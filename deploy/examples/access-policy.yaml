@@ -1,5 +1,5 @@
-# Only productpage may call reviews, and only to read. As soon as one ALLOW policy selects a
-# service, what no rule fits is refused.
+# Only productpage may call reviews, and only to read. Once an ALLOW policy selects a service, calls
+# that match no rule are denied.
 apiVersion: rialto.dev/v1alpha1
 kind: AccessPolicy
 metadata:

@@ -1,5 +1,5 @@
-# When the own cluster cannot serve details, west comes before all others. Traffic spills when fewer
-# than 72 % of the endpoints can serve (100 / 140).
+# Failover: when the local cluster cannot serve details, west is tried first. Traffic starts to
+# spill over when fewer than 72 % of the endpoints are healthy (100 / 140).
 apiVersion: rialto.dev/v1alpha1
 kind: FailoverPolicy
 metadata:

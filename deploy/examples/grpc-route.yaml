@@ -1,4 +1,4 @@
-# Has one method served by another cluster while it can, and all others by any.
+# Routes one gRPC method to cluster west while west can serve it, and all others to any cluster.
 apiVersion: gateway.networking.k8s.io/v1
 kind: GRPCRoute
 metadata:

@@ -1,4 +1,4 @@
-# An API for pages of another origin: repeated when it is busy, with a session for each client.
+# An API for cross-origin browser clients, with CORS, timeouts, retries and session persistence.
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:

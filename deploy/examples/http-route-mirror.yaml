@@ -1,4 +1,4 @@
-# Has version 3 of reviews answer a tenth of what version 1 is asked, and nobody see the answers.
+# Mirrors 10 % of the requests for reviews-v1 to reviews-v3, and discards the mirror's responses.
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:

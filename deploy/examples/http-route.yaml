@@ -1,4 +1,4 @@
-# Sends one user's requests for reviews to version 3, and a tenth of all others.
+# A canary: sends one user's requests for reviews to version 3, along with 10 % of all others.
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata:

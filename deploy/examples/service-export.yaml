@@ -1,5 +1,5 @@
-# Offers books/ledger to the federation from the named clusters; without `clusters`, from every
-# cluster that has it.
+# Exports books/ledger to the federation from the listed clusters. Without `clusters`, every cluster
+# that has the service exports it.
 apiVersion: multicluster.x-k8s.io/v1beta1
 kind: ServiceExport
 metadata:

@@ -1,5 +1,5 @@
-# Divides connections to one port by the server name that their clients ask for in TLS, which ends
-# at the workload. Who asks for another name goes where a TCPRoute says, and nowhere without one.
+# Routes connections on one port by their TLS server name (SNI). The workload terminates TLS.
+# Connections for any other name follow a TCPRoute, and are refused if there is none.
 apiVersion: gateway.networking.k8s.io/v1
 kind: TLSRoute
 metadata:

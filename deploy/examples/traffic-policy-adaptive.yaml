@@ -1,5 +1,6 @@
-# The gateways next to the endpoints of productpage let as many requests wait as these answer in about
-# twice their usual time. Where that is too few, batch jobs give way first and purchases last.
+# Adaptive concurrency limit: the destination gateways allow as many outstanding requests as the
+# endpoints of productpage can serve in about twice their usual latency. Under overload, batch jobs
+# are shed first and purchases last.
 apiVersion: rialto.dev/v1alpha1
 kind: TrafficPolicy
 metadata:

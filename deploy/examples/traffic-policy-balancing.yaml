@@ -1,5 +1,6 @@
-# Requests go to the endpoint of reviews that has fewer under way, and new endpoints begin slowly.
-# west takes 100 requests a second, whoever calls: what is beyond goes to another cluster, or gets 503.
+# Least-request load balancing for reviews, with slow start for new endpoints. Cluster west accepts
+# 100 requests a second from all callers together. Requests over that go to another cluster, or get
+# 503.
 apiVersion: rialto.dev/v1alpha1
 kind: TrafficPolicy
 metadata:

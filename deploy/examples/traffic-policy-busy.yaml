@@ -1,5 +1,6 @@
-# While the endpoints of productpage use more than 80 % of their CPU, and for a minute after, each of
-# them gets at most 30 requests a second. Who is refused is told when to come again.
+# A load-dependent rate limit: while the endpoints of productpage use more than 80 % of their CPU,
+# and for a minute after, each gets at most 30 requests a second. Refused callers are told when to
+# retry.
 apiVersion: rialto.dev/v1alpha1
 kind: TrafficPolicy
 metadata:

@@ -1,6 +1,6 @@
-# One in ten calls that productpage makes to reviews waits for two seconds and then fails, until the
-# time stated. This one is long past, so that nothing fails: state one that is an hour ahead at most,
-# or let `rialto fault` write the policy.
+# Fault injection: 10 % of the calls from productpage to reviews are delayed by two seconds and then
+# fail, up to the time in `until`. The time here is in the past, so nothing fails. Set one at most
+# an hour ahead, or let `rialto fault` write the policy.
 apiVersion: rialto.dev/v1alpha1
 kind: TrafficPolicy
 metadata:

@@ -1,5 +1,5 @@
-# All clusters together let 1,000 requests a second through to ratings: their gateways hold shares of
-# the limit, which follow the callers.
+# A global rate limit: 1,000 requests a second to ratings across all clusters. Each gateway holds a
+# share of the limit, and the shares adapt to where the callers are.
 apiVersion: rialto.dev/v1alpha1
 kind: TrafficPolicy
 metadata:

@@ -1,5 +1,5 @@
-# Each caller may send 50 requests a second to details, and all callers together 100 searches a minute.
-# Limits hold in each cluster that serves details, whose gateways divide them.
+# Rate limits: each caller may send 50 requests a second to details, and all callers together 100
+# searches a minute. The limits apply per cluster that serves details, shared among its gateways.
 apiVersion: rialto.dev/v1alpha1
 kind: TrafficPolicy
 metadata:

@@ -1,5 +1,5 @@
-# Peaks wait for two seconds at most, slow or flaky endpoints are ejected, retries stay few, and each
-# caller has 10 MB a second.
+# Handling traffic peaks: requests queue for at most two seconds, outlier detection ejects slow or
+# flaky endpoints, a budget limits retries, and each caller is limited to 10 MB a second.
 apiVersion: rialto.dev/v1alpha1
 kind: TrafficPolicy
 metadata:

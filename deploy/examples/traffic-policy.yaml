@@ -1,5 +1,5 @@
-# At most 200 requests at a time reach reviews through each gateway next to its endpoints, and an
-# endpoint that fails three requests in a row rests for 30 s.
+# Circuit breaker: at most 200 concurrent requests reach reviews through each destination gateway.
+# Outlier detection: an endpoint that fails three requests in a row is ejected for 30 s.
 apiVersion: rialto.dev/v1alpha1
 kind: TrafficPolicy
 metadata:

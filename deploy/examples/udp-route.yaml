@@ -1,4 +1,4 @@
-# Moves new flows of datagrams for the games' servers to their second version.
+# Moves new UDP flows for the game servers to their second version.
 apiVersion: gateway.networking.k8s.io/v1
 kind: UDPRoute
 metadata:

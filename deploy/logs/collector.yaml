@@ -1,5 +1,5 @@
-# An OpenTelemetry collector that takes traces and logs from gateways and bridges by OTLP, and reads
-# an access log; all goes on by OTLP.
+# An OpenTelemetry collector that receives traces and logs from gateways and control plane nodes
+# over OTLP, tails an access log, and exports everything over OTLP.
 receivers:
   otlp:
     protocols:

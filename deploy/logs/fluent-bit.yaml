@@ -1,4 +1,4 @@
-# The access log of a gateway, or the audit log of a bridge, to a collector by OTLP.
+# Ships a gateway's access log, or a control plane node's audit log, to an OTLP collector.
 parsers:
   - name: rialto
     format: json
@@ -10,7 +10,7 @@ pipeline:
       tag: rialto
       path: /var/log/rialto/access.log
       parser: rialto
-      # Where it was before a restart.
+      # Remembers the read position across restarts.
       db: /var/lib/fluent-bit/rialto.db
   outputs:
     - name: opentelemetry

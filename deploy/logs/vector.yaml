@@ -1,4 +1,4 @@
-# The access log of a gateway, or the audit log of a bridge, to Loki.
+# Ships a gateway's access log, or a control plane node's audit log, to Loki.
 sources:
   lines:
     type: file

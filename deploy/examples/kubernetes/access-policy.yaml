@@ -1,5 +1,5 @@
-# Of all pods of the federation only those of east with the service account `buyer` of namespace
-# `shop` may call hello; nothing is added to the pods to prove it. For `rialto apply -f`.
+# Only pods in cluster east with the service account `buyer` in namespace `shop` may call hello. The
+# pods need no sidecar or other change to prove their identity. Apply with `rialto apply -f`.
 apiVersion: rialto.dev/v1alpha1
 kind: AccessPolicy
 metadata:

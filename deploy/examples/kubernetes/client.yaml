@@ -1,4 +1,4 @@
-# A pod that calls: nothing of ours is in it.
+# A client pod. It contains nothing specific to Rialto.
 apiVersion: v1
 kind: Pod
 metadata: {name: client, namespace: shop}

@@ -1,4 +1,4 @@
-# A service that is offered to the other clusters.
+# A service that is exported to the other clusters.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: hello, namespace: shop}

@@ -1,4 +1,4 @@
-# The one agent of a cluster. The token is needed until it has joined.
+# An agent; each cluster has one. The token is only needed until the agent has joined.
 id: agent
 dataFolder: /var/lib/rialto/agent
 registry:

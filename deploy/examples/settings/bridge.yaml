@@ -1,4 +1,4 @@
-# A member of the control plane. The first one starts alone; each further one has `joinTokenFile`.
+# A control plane node. The first one starts on its own; each further one sets `joinTokenFile`.
 id: bridge-1
 listen: 0.0.0.0:7600
 advertise: bridge-1.example.net:7600

@@ -1,11 +1,12 @@
-# What a VM fleet has: read by its agent, looked at each second, kept if a new version is not good.
-# Write a change aside and rename it into place.
+# The static service registry of a VM fleet. The agent checks this file every second, and keeps the
+# previous version if the new one is invalid. To update it, write a new file and rename it over
+# this.
 namespaces: [books]
 services:
 - namespace: books
   name: details
   export: true
-  # ClientIP: one caller's address stays with one endpoint; None is the default.
+  # ClientIP keeps each client address on one endpoint. The default is None.
   sessionAffinity: ClientIP
   labels: {tier: backend}
   ports:
@@ -25,10 +26,10 @@ services:
   name: search
   ports:
   - {name: grpc, port: 50051, protocol: grpc}
-  # grpc.health.v1; without `service` it asks about the whole server.
+  # A grpc.health.v1 health check. Without `service`, it checks the whole server.
   check: {type: grpc, service: books.v1.Search}
   endpoints:
   - {address: 10.0.0.9}
-# Who calls from which address; an address that is not here has no proven identity.
+# Maps client addresses to identities. An address that is not listed has no verified identity.
 callers:
 - {address: 10.0.0.7, namespace: books, account: productpage}
