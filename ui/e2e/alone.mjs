@@ -7,9 +7,9 @@ import { launch } from './browser.mjs';
 import {
   TIMEOUT_MS,
   accessible,
-  complaints,
+  consoleErrors,
   expect,
-  fits,
+  fitsScreen,
   run,
   shot,
   tabTo,
@@ -151,7 +151,7 @@ const checks = [
           `every_page_at_${width}_in_${theme}`,
           async () => {
             const on = await open(width, height, theme);
-            const said = complaints(on);
+            const output = consoleErrors(on);
             await signIn(on);
             for (const [name, path] of Object.entries(PAGES)) {
               await on.goto(server.address + path);
@@ -165,10 +165,10 @@ const checks = [
                   .getByRole('button', { name: /Shift traffic|Create token/ })
                   .waitFor();
               await shot(on, `${name}-${theme}-${width}`);
-              await fits(on, `${name} at ${width}`);
+              await fitsScreen(on, `${name} at ${width}`);
               if (width < 2000) await accessible(on, `${name} in ${theme} at ${width}`);
             }
-            expect(said.length === 0, `the console says: ${said.join('; ')}`);
+            expect(output.length === 0, `the console says: ${output.join('; ')}`);
           },
         ]),
     ),
@@ -325,7 +325,7 @@ const checks = [
     },
   ],
   [
-    'every_number_has_its_unit_and_every_part_its_time',
+    'every_number_has_its_unit_and_every_panel_its_time_range',
     async () => {
       for (const [width, height] of SIZES) {
         const on = await open(width, height);
@@ -344,7 +344,7 @@ const checks = [
     },
   ],
   [
-    'a_lost_connection_is_said_the_data_kept_and_the_recovery_seen',
+    'a_lost_connection_is_reported_keeps_the_data_and_recovers',
     async () => {
       const on = await open();
       const last = on.waitForResponse(/assets\/revert-/);
@@ -363,7 +363,7 @@ const checks = [
     },
   ],
   [
-    'a_part_that_does_not_come_leaves_the_rest_and_is_asked_for_again',
+    'a_chunk_that_fails_to_load_is_retried_while_the_rest_works',
     async () => {
       const on = await open();
       let isAway = true;
@@ -378,7 +378,7 @@ const checks = [
     },
   ],
   [
-    'every_page_opens_while_the_bridge_is_away',
+    'every_page_opens_while_the_control_plane_is_down',
     async () => {
       const on = await open();
       const last = on.waitForResponse(/assets\/revert-/);

@@ -24,18 +24,18 @@ export async function startFederation(minutes, sizes = []) {
   };
   process.once('exit', () => end('SIGKILL'));
   const gone = new Promise((resolve) => child.once('exit', resolve));
-  let said = '';
+  let output = '';
   /** @type {string} */
   const link = await new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`no federation: ${said}`)), READY_MS);
+    const timer = setTimeout(() => reject(new Error(`no federation: ${output}`)), READY_MS);
     child.stdout.on('data', (data) => {
-      said += data;
-      const found = /http:\/\/[\d.]+:\d+\/#code=\S+/.exec(said)?.[0];
+      output += data;
+      const found = /http:\/\/[\d.]+:\d+\/#code=\S+/.exec(output)?.[0];
       if (!found) return;
       clearTimeout(timer);
       resolve(found);
     });
-    void gone.then(() => reject(new Error(`the federation ended: ${said}`)));
+    void gone.then(() => reject(new Error(`the federation ended: ${output}`)));
   });
   const stop = () => {
     end('SIGTERM');

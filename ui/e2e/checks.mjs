@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 const SHOTS = fileURLToPath(new URL('../dist-shots/', import.meta.url));
-const GRAVE = new Set(['serious', 'critical']);
+const SEVERE = new Set(['serious', 'critical']);
 
 export const TIMEOUT_MS = 60_000;
 
@@ -65,17 +65,17 @@ export async function accessible(page, where) {
     const { violations } = await window.axe.run(document, { resultTypes: ['violations'] });
     return violations;
   });
-  const grave = found.filter(({ impact }) => impact !== null && GRAVE.has(impact));
-  const lines = grave.flatMap(({ id, nodes }) =>
+  const severe = found.filter(({ impact }) => impact !== null && SEVERE.has(impact));
+  const lines = severe.flatMap(({ id, nodes }) =>
     nodes
       .slice(0, 4)
       .map((node) => `${id}: ${node.html.slice(0, 200)}\n    ${node.failureSummary}`),
   );
-  expect(grave.length === 0, `axe on ${where}:\n  ${lines.join('\n  ')}`);
+  expect(severe.length === 0, `axe on ${where}:\n  ${lines.join('\n  ')}`);
 }
 
 /** Fails if the page needs horizontal scrolling. @param {import('playwright-core').Page} page @param {string} where */
-export async function fits(page, where) {
+export async function fitsScreen(page, where) {
   const over = await page.evaluate(() => document.documentElement.scrollWidth - window.innerWidth);
   expect(over <= 0, `${where} is ${over} pixels wider than the screen`);
 }
@@ -95,7 +95,7 @@ export async function topOf(page, selector) {
 }
 
 /** Collects console errors, including CSP violations. @param {import('playwright-core').Page} page */
-export function complaints(page) {
+export function consoleErrors(page) {
   /** @type {string[]} */
   const found = [];
   page.on('console', (message) => {

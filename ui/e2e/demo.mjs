@@ -13,37 +13,38 @@ const END_MS = 30_000;
 export async function startDemo() {
   const binary = process.env.RIALTO_BIN;
   if (!binary) throw new Error('RIALTO_BIN does not name the binary of rialto');
-  const folder = join(mkdtempSync(join(tmpdir(), 'rialto-page-')), 'demo');
-  const child = spawn(binary, ['demo', '--rest', '127.0.0.1:0', '--folder', folder], {
+  const directory = join(mkdtempSync(join(tmpdir(), 'rialto-page-')), 'demo');
+  const child = spawn(binary, ['demo', '--rest', '127.0.0.1:0', '--folder', directory], {
     stdio: ['ignore', 'pipe', 'pipe'],
   });
-  let said = '';
+  let output = '';
   const gone = new Promise((resolve) => child.once('exit', resolve));
   /** @type {string} */
   const link = await new Promise((resolve, reject) => {
     const timer = setTimeout(() => {
       child.kill('SIGTERM');
-      reject(new Error(`no sign-in link within ${READY_MS} ms: ${said}`));
+      reject(new Error(`no sign-in link within ${READY_MS} ms: ${output}`));
     }, READY_MS);
-    const hear = (/** @type {Buffer} */ data) => {
-      said += data;
-      const found = /http:\/\/[\d.]+:\d+\/#code=\S+/.exec(said)?.[0];
+    const onData = (/** @type {Buffer} */ data) => {
+      output += data;
+      const found = /http:\/\/[\d.]+:\d+\/#code=\S+/.exec(output)?.[0];
       if (!found) return;
       clearTimeout(timer);
       resolve(found);
     };
-    child.stdout.on('data', hear);
-    child.stderr.on('data', hear);
-    void gone.then(() => reject(new Error(`the demo ended: ${said}`)));
+    child.stdout.on('data', onData);
+    child.stderr.on('data', onData);
+    void gone.then(() => reject(new Error(`the demo ended: ${output}`)));
   });
   /** Runs a subcommand such as `rialto demo kill`. @param {string} verb @param {string[]} words */
-  const ask = (verb, ...words) => execute(binary, ['demo', verb, '--folder', folder, ...words]);
+  const command = (verb, ...words) =>
+    execute(binary, ['demo', verb, '--folder', directory, ...words]);
   const stop = async () => {
     child.kill('SIGTERM');
     const timer = setTimeout(() => child.kill('SIGKILL'), END_MS);
     await gone;
     clearTimeout(timer);
-    rmSync(join(folder, '..'), { recursive: true, force: true });
+    rmSync(join(directory, '..'), { recursive: true, force: true });
   };
-  return { link, address: new URL(link).origin, ask, stop };
+  return { link, address: new URL(link).origin, command, stop };
 }

@@ -2,7 +2,7 @@
 // actions take effect. Everything after the sign-in is done by keyboard.
 
 import { launch } from './browser.mjs';
-import { accessible, complaints, expect, fits, run, shot, tabTo } from './checks.mjs';
+import { accessible, consoleErrors, expect, fitsScreen, run, shot, tabTo } from './checks.mjs';
 import { startDemo } from './demo.mjs';
 
 /** A gateway counts as unreachable only after its lease expires, and debug builds are slow. */
@@ -16,7 +16,7 @@ const context = await browser.newContext({
 });
 const page = await context.newPage();
 page.setDefaultTimeout(SEEN_MS);
-const said = complaints(page);
+const output = consoleErrors(page);
 const { keyboard } = page;
 
 /** @param {string} keys */
@@ -81,17 +81,17 @@ async function confirm(verb, reason) {
 async function call() {
   const url = 'http://reviews.books.svc.clusterset.local:9080/about';
   const curl = ['curl', '-s', '-o', '/dev/null', '-w', '%{http_code}', url];
-  return (await demo.ask('exec', 'east', '--as', 'console', '--', ...curl)).stdout;
+  return (await demo.command('exec', 'east', '--as', 'console', '--', ...curl)).stdout;
 }
 
 /** Checks the page at phone and desktop size in both themes, ending at the defaults. @param {string} name */
-async function inAllLooks(name) {
+async function inAllViewports(name) {
   for (const width of [390, 1440]) {
     for (const colorScheme of /** @type {const} */ (['dark', 'light'])) {
       await page.setViewportSize({ width, height: 900 });
       await page.emulateMedia({ colorScheme });
       await shot(page, `demo-${name}-${colorScheme}-${width}`);
-      await fits(page, `${name} at ${width}`);
+      await fitsScreen(page, `${name} at ${width}`);
       await accessible(page, `${name} in ${colorScheme} at ${width}`);
     }
   }
@@ -125,20 +125,20 @@ const checks = [
       const west = page.locator('.overview-clusters li', {
         has: page.getByRole('link', { name: 'west', exact: true }),
       });
-      await demo.ask('kill', 'west.gateway-1');
+      await demo.command('kill', 'west.gateway-1');
       await west.locator('.level[data-level="degraded"], .level[data-level="failing"]').waitFor();
       await panel('Needs attention').getByText('gateway-1').first().waitFor();
       await shot(page, 'demo-gateway-killed');
       await accessible(page, 'the overview with a killed gateway');
-      await demo.ask('start', 'west.gateway-1');
+      await demo.command('start', 'west.gateway-1');
       await west.locator('.level[data-level="healthy"]').waitFor();
       await page.locator('.overview-say[data-level="healthy"]').waitFor();
     },
   ],
   [
-    'a_killed_endpoint_is_named_with_what_its_check_got',
+    'a_killed_endpoint_is_named_with_its_health_check_result',
     async () => {
-      await demo.ask('kill', 'vms.ratings-1');
+      await demo.command('kill', 'vms.ratings-1');
       await jump('books ratings', 'books/ratings', '/services/books/ratings');
       await page.locator('h1 .level[data-level="failing"]').waitFor();
       await page.getByText(/^no endpoint can serve.*, for \d+ (s|min)$/).waitFor();
@@ -148,14 +148,14 @@ const checks = [
         .waitFor();
       await shot(page, 'demo-endpoint-killed');
       await accessible(page, 'a service whose endpoint was killed');
-      await demo.ask('start', 'vms.ratings-1');
+      await demo.command('start', 'vms.ratings-1');
       await page.locator('h1 .level[data-level="healthy"]').waitFor();
     },
   ],
   [
     'clusters_that_are_cut_off_are_named_and_the_map_shows_the_link',
     async () => {
-      await demo.ask('link', 'east', 'vms', '--loss', '100%');
+      await demo.command('link', 'east', 'vms', '--loss', '100%');
       await page.goto(demo.address);
       const item = panel('Needs attention').getByText(/east and vms: no gateway of one/);
       await item.waitFor();
@@ -174,7 +174,7 @@ const checks = [
       );
       expect(drawn === legend, `a failing link is ${drawn}, and ${legend} in the legend`);
       await shot(page, 'demo-cut-off');
-      await demo.ask('link', 'east', 'vms', '--loss', '0%');
+      await demo.command('link', 'east', 'vms', '--loss', '0%');
       await page.goto(demo.address);
       await page.locator('.overview-say').waitFor();
       await item.waitFor({ state: 'detached' });
@@ -208,7 +208,7 @@ const checks = [
     },
   ],
   [
-    'the_change_is_told_and_taken_back',
+    'the_change_is_listed_and_reverted',
     async () => {
       await press('g h');
       await page.waitForURL('**/changes*');
@@ -225,13 +225,13 @@ const checks = [
     },
   ],
   [
-    'a_rollout_is_followed_and_taken_back',
+    'a_rollout_is_paused_and_rolled_back',
     async () => {
       const begun = await api('PUT', 'namespaces/books/rollouts/reviews', {
         to: 'reviews-v3',
         plan: { steps: [10, 100], every: '1h' },
       });
-      expect(begun < 300, `the rollout was answered ${begun}`);
+      expect(begun < 300, `the rollout returned ${begun}`);
       await jump('books reviews', 'books/reviews', '/services/books/reviews');
       const rollout = panel('Rollout');
       await rollout.getByText('10 %').waitFor();
@@ -247,26 +247,26 @@ const checks = [
     },
   ],
   [
-    'a_fault_is_started_met_and_stopped',
+    'a_fault_is_injected_hits_a_call_and_is_stopped',
     async () => {
       await page.goto(`${demo.address}/services/books/reviews`);
       await page.getByRole('button', { name: 'Inject a fault…' }).press('Enter');
       await dialog.getByLabel('Duration').fill('2h');
       await dialog.getByText(/cannot last for 2h/).waitFor();
       // The browser logs every HTTP error to the console.
-      said.splice(0, said.length, ...said.filter((line) => !line.includes('422')));
+      output.splice(0, output.length, ...output.filter((line) => !line.includes('422')));
       await dialog.getByLabel('Duration').fill('10m');
       await dialog.getByLabel('Status').fill('418');
       await dialog.getByLabel('Percentage of calls').fill('100');
       await dialog.getByLabel('Caller').fill('spiffe://*/ns/books/sa/console');
       await dialog.getByText(/--abort 418 --from \S+console' --percent 100 --for 10m/).waitFor();
-      await inAllLooks('fault-start');
+      await inAllViewports('fault-start');
       await confirm('Inject fault', 'to see it borne');
       const faults = panel('Fault injection');
       await faults.getByText(/^100 % of the calls from \S+console get 418$/).waitFor();
       await faults.getByText(/^in \d+ min, at /).waitFor();
       expect((await call()) === '418', 'the caller meets no fault');
-      await inAllLooks('fault');
+      await inAllViewports('fault');
       await faults.getByRole('button', { name: 'Stop…' }).press('Enter');
       await confirm('Stop faults', 'it was borne');
       await faults.waitFor({ state: 'detached' });
@@ -288,10 +288,10 @@ const checks = [
           rules: [{ from: [{ identities: ['spiffe://*/ns/books/sa/productpage'] }] }],
         },
       });
-      expect(written === 201, `the policy was answered ${written}`);
+      expect(written === 201, `the policy returned ${written}`);
       let status = '';
       for (let calls = 0; calls < 100 && status !== '403'; calls += 1) status = await call();
-      expect(status === '403', `a stranger is still answered ${status}`);
+      expect(status === '403', `a caller that is not allowed still gets ${status}`);
       for (let calls = 0; calls < 5; calls += 1) await call();
       await jump('books reviews', 'books/reviews', '/services/books/reviews');
       const refused = panel('Refused calls')
@@ -304,7 +304,7 @@ const checks = [
       await shot(page, 'demo-refused');
       await accessible(page, 'a service with a refused caller');
       const deleted = await api('DELETE', policy);
-      expect(deleted === 200, `deleting the policy was answered ${deleted}`);
+      expect(deleted === 200, `deleting the policy returned ${deleted}`);
     },
   ],
   [
@@ -384,7 +384,7 @@ const checks = [
             await page.locator('.explain-steps li').first().waitFor();
           }
           await shot(page, `demo-${name}-${theme}-${width}`);
-          await fits(page, `${name} at ${width}`);
+          await fitsScreen(page, `${name} at ${width}`);
           if (width < 2000) await accessible(page, `${name} in ${theme} at ${width}`);
         }
       }
@@ -393,7 +393,7 @@ const checks = [
   [
     'the_console_is_silent',
     async () => {
-      expect(said.length === 0, `the console says: ${said.join('; ')}`);
+      expect(output.length === 0, `the console says: ${output.join('; ')}`);
     },
   ],
   [
@@ -409,7 +409,7 @@ const checks = [
     },
   ],
   [
-    'who_signed_out_is_out_with_a_kept_cookie_too',
+    'signing_out_invalidates_a_saved_cookie',
     async () => {
       const kept = await context.cookies();
       await page.goto(demo.address);
@@ -418,8 +418,8 @@ const checks = [
       await page.getByRole('heading', { name: 'Sign in to Rialto' }).waitFor();
       expect((await page.getByRole('alert').count()) === 0, 'signing out met a problem');
       await context.addCookies(kept);
-      const answer = await page.request.get(`${demo.address}/api/v1/session`);
-      expect(answer.status() === 401, `the kept cookie is answered ${answer.status()}`);
+      const response = await page.request.get(`${demo.address}/api/v1/session`);
+      expect(response.status() === 401, `the kept cookie is answered ${response.status()}`);
     },
   ],
 ];

@@ -2,7 +2,7 @@
 
 import type { Level, Proportions } from './api/views';
 
-export const GLYPHS: Record<Level, string> = {
+export const LEVEL_SYMBOLS: Record<Level, string> = {
   healthy: '✓',
   degraded: '!',
   failing: '✕',
@@ -11,7 +11,7 @@ export const GLYPHS: Record<Level, string> = {
   draining: '↧',
 };
 
-export const WORDS: Record<Level, string> = {
+export const LEVEL_LABELS: Record<Level, string> = {
   healthy: 'Healthy',
   degraded: 'Degraded',
   failing: 'Failing',
@@ -21,10 +21,10 @@ export const WORDS: Record<Level, string> = {
 };
 
 /** Levels for which a reason is shown. */
-export const TROUBLED: ReadonlySet<Level> = new Set(['failing', 'degraded', 'unknown']);
+export const PROBLEM_LEVELS: ReadonlySet<Level> = new Set(['failing', 'degraded', 'unknown']);
 
 /** Worst first, as bars and lists show them. */
-export const COUNTED = [
+export const LEVELS_WORST_FIRST = [
   'failing',
   'degraded',
   'unknown',
@@ -34,12 +34,12 @@ export const COUNTED = [
 ] as const satisfies readonly (keyof Proportions)[];
 
 export function total(proportions: Proportions): number {
-  return COUNTED.reduce((sum, level) => sum + proportions[level], 0);
+  return LEVELS_WORST_FIRST.reduce((sum, level) => sum + proportions[level], 0);
 }
 
 /** The text alternative of a health bar, such as `2 failing, 38 healthy`. */
 export function proportionsText(proportions: Proportions): string {
-  const parts = COUNTED.filter((level) => proportions[level] > 0).map(
+  const parts = LEVELS_WORST_FIRST.filter((level) => proportions[level] > 0).map(
     (level) => `${proportions[level]} ${level}`,
   );
   return parts.length === 0 ? 'none' : parts.join(', ');
@@ -52,7 +52,7 @@ export function widths(
 ): { level: keyof Proportions; width: number }[] {
   const all = total(proportions);
   if (all === 0) return [];
-  const present = COUNTED.filter((level) => proportions[level] > 0);
+  const present = LEVELS_WORST_FIRST.filter((level) => proportions[level] > 0);
   const raised = present.map((level) => ({
     level,
     width: Math.max(thinnest, (proportions[level] / all) * 100),

@@ -1,15 +1,19 @@
 import { expect, test } from 'vitest';
-import { type Press, meaning } from './keys';
+import { type KeyPress, matchShortcut } from './keys';
 
 const BOUND = ['/', '?', 'g o', 'g s', 't'];
 
 function check(
-  press: Partial<Press> & { key: string },
+  press: Partial<KeyPress> & { key: string },
   before: string | undefined,
   expected: string | undefined,
 ) {
   expect(
-    meaning({ isTyping: false, isModified: false, isInDialog: false, ...press }, before, BOUND),
+    matchShortcut(
+      { isTyping: false, isModified: false, isInDialog: false, ...press },
+      before,
+      BOUND,
+    ),
   ).toBe(expected);
 }
 

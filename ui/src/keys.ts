@@ -2,19 +2,19 @@
 
 import { useEffect, useRef } from 'react';
 
-const KEPT = 'rialto.keys';
+const STORAGE_KEY = 'rialto.keys';
 /** The maximum time between the keys of a two-key shortcut. */
 const PAIR_MS = 1_200;
 
-export function areKeysOn(): boolean {
-  return window.localStorage.getItem(KEPT) !== 'off';
+export function areShortcutsOn(): boolean {
+  return window.localStorage.getItem(STORAGE_KEY) !== 'off';
 }
 
-export function setKeysOn(isOn: boolean): void {
-  window.localStorage.setItem(KEPT, isOn ? 'on' : 'off');
+export function setShortcutsOn(isOn: boolean): void {
+  window.localStorage.setItem(STORAGE_KEY, isOn ? 'on' : 'off');
 }
 
-export interface Press {
+export interface KeyPress {
   key: string;
   isTyping: boolean;
   isModified: boolean;
@@ -22,8 +22,8 @@ export interface Press {
 }
 
 /** The bound shortcut (`/`, `g o`) that a key press triggers, given the previous key. */
-export function meaning(
-  press: Press,
+export function matchShortcut(
+  press: KeyPress,
   before: string | undefined,
   bound: readonly string[],
 ): string | undefined {
@@ -33,7 +33,7 @@ export function meaning(
   return bound.includes(press.key) ? press.key : undefined;
 }
 
-export function pressOf(event: KeyboardEvent): Press {
+export function toKeyPress(event: KeyboardEvent): KeyPress {
   const target = event.target instanceof Element ? event.target : undefined;
   const isTyping =
     target?.closest(
@@ -47,7 +47,7 @@ export function pressOf(event: KeyboardEvent): Press {
   };
 }
 
-export function useKeys(bindings: Record<string, () => void>): void {
+export function useShortcuts(bindings: Record<string, () => void>): void {
   const latest = useRef(bindings);
   useEffect(() => {
     latest.current = bindings;
@@ -55,10 +55,10 @@ export function useKeys(bindings: Record<string, () => void>): void {
   useEffect(() => {
     let before: { key: string; at: number } | undefined;
     const listen = (event: KeyboardEvent) => {
-      if (event.defaultPrevented || !areKeysOn()) return;
-      const press = pressOf(event);
+      if (event.defaultPrevented || !areShortcutsOn()) return;
+      const press = toKeyPress(event);
       const last = before && event.timeStamp - before.at < PAIR_MS ? before.key : undefined;
-      const name = meaning(press, last, Object.keys(latest.current));
+      const name = matchShortcut(press, last, Object.keys(latest.current));
       before =
         press.isTyping || press.isModified ? undefined : { key: event.key, at: event.timeStamp };
       if (name === undefined) return;

@@ -8,8 +8,8 @@ import { QueryClient, QueryClientProvider } from '@tanstack/react-query';
 import { RouterProvider } from '@tanstack/react-router';
 import { StrictMode } from 'react';
 import { createRoot } from 'react-dom/client';
-import { Refused } from './api/request';
-import { SessionProvider, useAccess } from './api/session';
+import { ApiError } from './api/request';
+import { SessionProvider, useSession } from './api/session';
 import { LiveProvider } from './live/live';
 import { SignIn } from './pages/sign-in';
 import { router } from './router';
@@ -28,13 +28,13 @@ const client = new QueryClient({
       refetchOnWindowFocus: false,
       retry: (failures, error) =>
         failures < 3 &&
-        !(error instanceof Refused && error.problem.status >= 400 && error.problem.status < 500),
+        !(error instanceof ApiError && error.problem.status >= 400 && error.problem.status < 500),
     },
   },
 });
 
 function Root() {
-  const { state, expire } = useAccess();
+  const { state, expire } = useSession();
   if (state.kind === 'asking') return null;
   if (state.kind !== 'in') return <SignIn />;
   return (

@@ -7,13 +7,13 @@ import {
   createRouter,
   lazyRouteComponent,
 } from '@tanstack/react-router';
-import { RANGES, type Range, type Span, span } from './api/paths';
+import { RANGES, type Range, type Span, parseSpan } from './api/paths';
 import { apiBase } from './api/request';
 import type { Level } from './api/views';
-import { Broken } from './pages/broken';
+import { ErrorPage } from './pages/broken';
 import { NotFound } from './pages/not-found';
 import { OverviewPage } from './pages/overview';
-import { late } from './parts/late';
+import { lazyChunk } from './parts/late';
 import { Shell } from './parts/shell';
 
 type Search = Record<string, unknown>;
@@ -54,8 +54,8 @@ function text(value: unknown): string | undefined {
   return typeof value === 'string' && value !== '' ? value : undefined;
 }
 
-function oneOf<T extends string>(value: unknown, among: readonly T[]): T | undefined {
-  return among.find((one) => one === value);
+function oneOf<T extends string>(value: unknown, options: readonly T[]): T | undefined {
+  return options.find((one) => one === value);
 }
 
 const LEVELS = ['healthy', 'degraded', 'failing', 'idle', 'unknown', 'draining'] as const;
@@ -67,7 +67,7 @@ const root = createRootRoute({ component: Shell, notFoundComponent: NotFound });
 const overview = createRoute({
   getParentRoute: () => root,
   path: '/',
-  validateSearch: (search: Search): SpanSearch => ({ over: span(search.over) }),
+  validateSearch: (search: Search): SpanSearch => ({ over: parseSpan(search.over) }),
   component: OverviewPage,
 });
 
@@ -84,7 +84,7 @@ const services = createRoute({
     over: oneOf(search.over, RANGES),
   }),
   component: lazyRouteComponent(
-    late(() => import('./pages/services')),
+    lazyChunk(() => import('./pages/services')),
     'ServicesPage',
   ),
 });
@@ -94,10 +94,10 @@ const service = createRoute({
   path: '/services/$namespace/$name',
   validateSearch: (search: Search): SpanSearch & { act?: (typeof SERVICE_ACTS)[number] } => ({
     act: oneOf(search.act, SERVICE_ACTS),
-    over: span(search.over),
+    over: parseSpan(search.over),
   }),
   component: lazyRouteComponent(
-    late(() => import('./pages/service')),
+    lazyChunk(() => import('./pages/service')),
     'ServicePageView',
   ),
 });
@@ -110,7 +110,7 @@ const clusters = createRoute({
     over: oneOf(search.over, RANGES),
   }),
   component: lazyRouteComponent(
-    late(() => import('./pages/clusters')),
+    lazyChunk(() => import('./pages/clusters')),
     'ClustersPage',
   ),
 });
@@ -120,7 +120,7 @@ const cluster = createRoute({
   path: '/clusters/$name',
   validateSearch: (search: Search): RangeSearch => ({ over: oneOf(search.over, RANGES) }),
   component: lazyRouteComponent(
-    late(() => import('./pages/cluster')),
+    lazyChunk(() => import('./pages/cluster')),
     'ClusterPageView',
   ),
 });
@@ -139,7 +139,7 @@ const topology = createRoute({
     over: oneOf(search.over, RANGES),
   }),
   component: lazyRouteComponent(
-    late(() => import('./pages/topology')),
+    lazyChunk(() => import('./pages/topology')),
     'TopologyPage',
   ),
 });
@@ -154,7 +154,7 @@ const changes = createRoute({
     open: text(search.open),
   }),
   component: lazyRouteComponent(
-    late(() => import('./pages/changes')),
+    lazyChunk(() => import('./pages/changes')),
     'ChangesPage',
   ),
 });
@@ -172,7 +172,7 @@ export const router = createRouter({
     return whole === '' ? '' : `?${whole}`;
   },
   defaultPreload: 'intent',
-  defaultErrorComponent: Broken,
+  defaultErrorComponent: ErrorPage,
   scrollRestoration: false,
 });
 

@@ -2,7 +2,7 @@
 // what would happen and the equivalent command.
 
 import type { components } from '../api.gen';
-import { api, take } from './request';
+import { api, unwrap } from './request';
 import type {
   Convergence,
   DrainResult,
@@ -13,7 +13,7 @@ import type {
   Reverted,
   Rollouts,
   Shifted,
-  Steer,
+  RolloutAction,
   Written,
 } from './views';
 
@@ -31,7 +31,7 @@ export function shift(
   isPreview: boolean,
   reason = '',
 ): Promise<Shifted> {
-  return take<Shifted>(
+  return unwrap<Shifted>(
     api.POST('/api/v1/namespaces/{namespace}/services/{name}', {
       params: { path: { namespace, name: `${name}:shift` }, query: query(isPreview, reason) },
       body: { weights },
@@ -40,19 +40,19 @@ export function shift(
 }
 
 export function rollouts(): Promise<Rollouts> {
-  return take(api.GET('/api/v1/rollouts'));
+  return unwrap(api.GET('/api/v1/rollouts'));
 }
 
-export function steerRollout(
+export function controlRollout(
   service: string,
-  how: Steer,
+  action: RolloutAction,
   isPreview: boolean,
   reason = '',
 ): Promise<Written> {
   const [namespace = '', name = ''] = service.split('/');
-  return take(
+  return unwrap(
     api.POST('/api/v1/namespaces/{namespace}/rollouts/{name}', {
-      params: { path: { namespace, name: `${name}:${how}` }, query: query(isPreview, reason) },
+      params: { path: { namespace, name: `${name}:${action}` }, query: query(isPreview, reason) },
     }),
   );
 }
@@ -64,7 +64,7 @@ export function startFault(
   isPreview: boolean,
   reason = '',
 ): Promise<FaultsChanged> {
-  return take<FaultsChanged>(
+  return unwrap<FaultsChanged>(
     api.PUT('/api/v1/namespaces/{namespace}/faults/{name}', {
       params: { path: { namespace, name }, query: query(isPreview, reason) },
       body,
@@ -78,7 +78,7 @@ export function stopFaults(
   isPreview: boolean,
   reason = '',
 ): Promise<FaultsChanged> {
-  return take<FaultsChanged>(
+  return unwrap<FaultsChanged>(
     api.DELETE('/api/v1/namespaces/{namespace}/faults/{name}', {
       params: { path: { namespace, name }, query: query(isPreview, reason) },
     }),
@@ -91,7 +91,7 @@ export function drain(
   isPreview: boolean,
   reason = '',
 ): Promise<DrainResult> {
-  return take(
+  return unwrap(
     api.POST('/api/v1/clusters/{name}', {
       params: { path: { name: `${name}:${verb}` }, query: query(isPreview, reason) },
     }),
@@ -99,7 +99,7 @@ export function drain(
 }
 
 export function revert(revision: string, isPreview: boolean, reason = ''): Promise<Reverted> {
-  return take(
+  return unwrap(
     api.POST('/api/v1/revisions/{name}', {
       params: { path: { name: `${revision}:revert` }, query: query(isPreview, reason) },
     }),
@@ -107,15 +107,15 @@ export function revert(revision: string, isPreview: boolean, reason = ''): Promi
 }
 
 export function convergence(revision: string): Promise<Convergence> {
-  return take(api.GET('/api/v1/convergence', { params: { query: { revision } } }));
+  return unwrap(api.GET('/api/v1/convergence', { params: { query: { revision } } }));
 }
 
 export function explain(body: ExplainRequest): Promise<Explanation> {
-  return take(api.POST('/api/v1/explain', { body }));
+  return unwrap(api.POST('/api/v1/explain', { body }));
 }
 
 export function createCluster(name: string, region: string): Promise<Written> {
-  return take(
+  return unwrap(
     api.PUT('/api/v1/clusters/{name}', {
       params: { path: { name } },
       body: {
@@ -131,7 +131,7 @@ export function createCluster(name: string, region: string): Promise<Written> {
 export type Platform = components['schemas']['JoinTokenRequest']['platform'];
 
 export function issueToken(cluster: string, platform: Platform): Promise<JoinTokenIssued> {
-  return take(
+  return unwrap(
     api.POST('/api/v1/jointokens', {
       params: { query: {} },
       body: { cluster, platform, role: 'agent', ttl: '15m' },

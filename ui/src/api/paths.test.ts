@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { span, viewPath, views } from './paths';
+import { parseSpan, viewPath, views } from './paths';
 
 test('equal parameters give equal paths, in any order', () => {
   expect(
@@ -15,8 +15,8 @@ test('names are escaped in paths', () => {
 });
 
 test('any time is written as the API reads it, and only minutes are asked of views', () => {
-  expect(['90 min', '36h', ' 14 d'].map(span)).toEqual(['90m', '36h', '336h']);
+  expect(['90 min', '36h', ' 14 d'].map(parseSpan)).toEqual(['90m', '36h', '336h']);
   for (const wrong of ['', '0h', '3', '-1h', '1 week', undefined])
-    expect(span(wrong)).toBeUndefined();
+    expect(parseSpan(wrong)).toBeUndefined();
   expect([views.overview('3m'), views.overview('15m')]).toEqual(['overview?over=3m', 'overview']);
 });

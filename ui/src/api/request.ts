@@ -5,15 +5,15 @@ import createClient from 'openapi-fetch';
 import type { paths } from '../api.gen';
 import type { Problem } from './views';
 
-const GUARDED = new Set(['POST', 'PUT', 'DELETE', 'PATCH']);
-let guard: string | undefined;
+const MUTATING_METHODS = new Set(['POST', 'PUT', 'DELETE', 'PATCH']);
+let csrfToken: string | undefined;
 
 /** Sets the session's CSRF token, which is sent with every mutating request. */
-export function setGuard(csrf: string | undefined): void {
-  guard = csrf;
+export function setCsrfToken(csrf: string | undefined): void {
+  csrfToken = csrf;
 }
 
-export class Refused extends Error {
+export class ApiError extends Error {
   readonly problem: Problem;
 
   constructor(problem: Problem) {
@@ -42,28 +42,29 @@ export function unreachable(): Problem {
   };
 }
 
-export async function problemOf(answer: Response): Promise<Problem> {
-  const body: unknown = await answer.json().catch(() => undefined);
+export async function problemFromResponse(response: Response): Promise<Problem> {
+  const body: unknown = await response.json().catch(() => undefined);
   if (isProblem(body)) return body;
   return {
     ...unreachable(),
-    status: answer.status,
-    title: `The server responded with ${answer.status} ${answer.statusText}`,
+    status: response.status,
+    title: `The server responded with ${response.status} ${response.statusText}`,
     detail: 'The response contained no details.',
   };
 }
 
 /** The problem to show for a caught error. */
-export function problemIn(error: unknown): Problem {
-  return error instanceof Refused ? error.problem : unreachable();
+export function problemFromError(error: unknown): Problem {
+  return error instanceof ApiError ? error.problem : unreachable();
 }
 
 export function isProblem(value: unknown): value is Problem {
   return typeof value === 'object' && value !== null && 'title' in value && 'status' in value;
 }
 
-function guarded(input: Request): Promise<Response> {
-  if (guard && GUARDED.has(input.method)) input.headers.set('X-Rialto-CSRF', guard);
+function fetchWithCsrf(input: Request): Promise<Response> {
+  if (csrfToken && MUTATING_METHODS.has(input.method))
+    input.headers.set('X-Rialto-CSRF', csrfToken);
   return fetch(input);
 }
 
@@ -84,18 +85,18 @@ export async function call<T>(
     cache: 'no-store',
     body: body === undefined ? undefined : JSON.stringify(body),
   });
-  const answer = await guarded(request).catch((error: unknown) => {
+  const response = await fetchWithCsrf(request).catch((error: unknown) => {
     if (signal?.aborted) throw error;
-    throw new Refused(unreachable());
+    throw new ApiError(unreachable());
   });
-  if (!answer.ok) throw new Refused(await problemOf(answer));
-  return (answer.status === 204 ? undefined : await answer.json()) as T;
+  if (!response.ok) throw new ApiError(await problemFromResponse(response));
+  return (response.status === 204 ? undefined : await response.json()) as T;
 }
 
 /** Typed by api/openapi.json: a path that the API does not have does not compile. */
 export const api = createClient<paths>({
   baseUrl: typeof document === 'undefined' ? '' : apiBase(),
-  fetch: guarded,
+  fetch: fetchWithCsrf,
   // Custom methods are written `NAME:verb` in the last segment, so the colon must not be escaped.
   pathSerializer: (pathname, params) =>
     Object.entries(params).reduce(
@@ -106,12 +107,12 @@ export const api = createClient<paths>({
 });
 
 /** Returns the data of a typed client's response, or throws its problem as an `ApiError`. */
-export async function take<T>(
-  answer: Promise<{ data?: T; error?: unknown; response: Response }>,
+export async function unwrap<T>(
+  response: Promise<{ data?: T; error?: unknown; response: Response }>,
 ): Promise<T> {
-  const { data, error } = await answer.catch(() => {
-    throw new Refused(unreachable());
+  const { data, error } = await response.catch(() => {
+    throw new ApiError(unreachable());
   });
-  if (error !== undefined) throw new Refused(isProblem(error) ? error : unreachable());
+  if (error !== undefined) throw new ApiError(isProblem(error) ? error : unreachable());
   return data as T;
 }

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { takeCode } from './session';
+import { takeSignInCode } from './session';
 
 function check(address: string, code: string | undefined, left: string) {
-  const place = new URL(address) as unknown as Location;
+  const location = new URL(address) as unknown as Location;
   let shown = address.replace('http://h', '');
   const history = {
     state: null,
@@ -10,7 +10,7 @@ function check(address: string, code: string | undefined, left: string) {
       shown = path;
     },
   } as unknown as History;
-  expect(takeCode(place, history)).toBe(code);
+  expect(takeSignInCode(location, history)).toBe(code);
   expect(shown).toBe(left);
 }
 

@@ -10,7 +10,7 @@ import {
   useMemo,
   useState,
 } from 'react';
-import { Refused, call, setGuard, unreachable } from './request';
+import { ApiError, call, setCsrfToken, unreachable } from './request';
 import type { Problem, Session } from './views';
 
 type State =
@@ -19,7 +19,7 @@ type State =
   | { kind: 'unreachable'; problem: Problem }
   | { kind: 'in'; session: Session };
 
-interface Access {
+interface SessionControls {
   state: State;
   signIn(secret: { token: string } | { code: string }): Promise<void>;
   signOut(): Promise<void>;
@@ -28,18 +28,19 @@ interface Access {
   retry(): void;
 }
 
-const Context = createContext<Access | undefined>(undefined);
+const Context = createContext<SessionControls | undefined>(undefined);
 
 /** Takes a sign-in link's one-time code out of the URL, to keep it out of the browser history. */
-export function takeCode(place: Location, history: History): string | undefined {
-  const code = new URLSearchParams(place.hash.replace(/^#/, '')).get('code') ?? undefined;
-  if (code !== undefined) history.replaceState(history.state, '', place.pathname + place.search);
+export function takeSignInCode(location: Location, history: History): string | undefined {
+  const code = new URLSearchParams(location.hash.replace(/^#/, '')).get('code') ?? undefined;
+  if (code !== undefined)
+    history.replaceState(history.state, '', location.pathname + location.search);
   return code;
 }
 
 /** The problem to show when signing out did not end the session everywhere. */
 function notSignedOut(error: unknown): Problem {
-  const problem = error instanceof Refused ? error.problem : unreachable();
+  const problem = error instanceof ApiError ? error.problem : unreachable();
   const title =
     problem.status === 0
       ? 'The sign-out did not reach the control plane'
@@ -50,53 +51,53 @@ function notSignedOut(error: unknown): Problem {
 export function SessionProvider({ children }: { children: ReactNode }) {
   const [state, setState] = useState<State>({ kind: 'asking' });
 
-  const enter = useCallback((session: Session) => {
-    setGuard(session.csrf);
+  const setSession = useCallback((session: Session) => {
+    setCsrfToken(session.csrf);
     setState({ kind: 'in', session });
   }, []);
 
-  const ask = useCallback(async () => {
-    const code = takeCode(window.location, window.history);
+  const loadSession = useCallback(async () => {
+    const code = takeSignInCode(window.location, window.history);
     try {
-      enter(
+      setSession(
         code === undefined
           ? await call<Session>('GET', 'session')
           : await call<Session>('POST', 'session', { code }),
       );
     } catch (error) {
-      const problem = error instanceof Refused ? error.problem : unreachable();
+      const problem = error instanceof ApiError ? error.problem : unreachable();
       if (problem.status === 0 || problem.status >= 500) setState({ kind: 'unreachable', problem });
       else setState({ kind: 'out', problem: code === undefined ? undefined : problem });
     }
-  }, [enter]);
+  }, [setSession]);
 
-  useEffect(() => void ask(), [ask]);
+  useEffect(() => void loadSession(), [loadSession]);
   useEffect(() => {
     if (state.kind !== 'unreachable') return;
-    const timer = setTimeout(() => void ask(), 2_000);
+    const timer = setTimeout(() => void loadSession(), 2_000);
     return () => clearTimeout(timer);
-  }, [state, ask]);
+  }, [state, loadSession]);
 
-  const access = useMemo<Access>(
+  const controls = useMemo<SessionControls>(
     () => ({
       state,
-      signIn: async (secret) => enter(await call<Session>('POST', 'session', secret)),
+      signIn: async (secret) => setSession(await call<Session>('POST', 'session', secret)),
       signOut: async () => {
         const problem = await call('DELETE', 'session').then(() => undefined, notSignedOut);
-        setGuard(undefined);
+        setCsrfToken(undefined);
         setState({ kind: 'out', problem });
       },
       expire: () =>
         setState((before) => (before.kind === 'in' ? { kind: 'out', ended: true } : before)),
-      retry: () => void ask(),
+      retry: () => void loadSession(),
     }),
-    [state, enter, ask],
+    [state, setSession, loadSession],
   );
-  return <Context value={access}>{children}</Context>;
+  return <Context value={controls}>{children}</Context>;
 }
 
-export function useAccess(): Access {
-  const access = useContext(Context);
-  if (!access) throw new Error('outside of SessionProvider');
-  return access;
+export function useSession(): SessionControls {
+  const controls = useContext(Context);
+  if (!controls) throw new Error('outside of SessionProvider');
+  return controls;
 }

@@ -1,10 +1,13 @@
 import { expect, test } from 'vitest';
-import { type Connection, retryDelay, shown } from './connection';
+import { type Connection, retryDelay, connectionStatus } from './connection';
 
 function check(connection: Partial<Connection>, silence: number | undefined, expected: string) {
   const now = 1_000_000;
-  const heardAt = silence === undefined ? undefined : now - silence;
-  const { state, text, stale } = shown({ phase: 'open', attempt: 0, heardAt, ...connection }, now);
+  const lastSeenAt = silence === undefined ? undefined : now - silence;
+  const { state, text, stale } = connectionStatus(
+    { phase: 'open', attempt: 0, lastSeenAt, ...connection },
+    now,
+  );
   expect(`${state}: ${text}${stale ? ' (stale)' : ''}`).toBe(expected);
 }
 

@@ -5,7 +5,7 @@ export type Phase = 'opening' | 'open' | 'waiting' | 'paused';
 export interface Connection {
   phase: Phase;
   /** When data last arrived, including heartbeats. */
-  heardAt?: number;
+  lastSeenAt?: number;
   /** When the next attempt is due, while waiting. */
   retryAt?: number;
   attempt: number;
@@ -16,25 +16,25 @@ export const LATE_MS = 8_000;
 /** After two missed heartbeats plus some slack, the stream is considered dead and reopened. */
 export const DEAD_MS = 16_000;
 const RETRY_MS_FIRST = 500;
-const RETRY_MS_LAST = 10_000;
+const RETRY_MS_MAX = 10_000;
 
 /**
  * Capped exponential backoff. `random` (0 to 1) adds jitter, so that tabs do not retry together.
  */
-export function retryDelay(attempt: number, draw: number): number {
-  const full = Math.min(RETRY_MS_LAST, RETRY_MS_FIRST * 2 ** Math.min(attempt, 10));
-  return full / 2 + (full / 2) * draw;
+export function retryDelay(attempt: number, random: number): number {
+  const full = Math.min(RETRY_MS_MAX, RETRY_MS_FIRST * 2 ** Math.min(attempt, 10));
+  return full / 2 + (full / 2) * random;
 }
 
-export interface Shown {
+export interface ConnectionStatus {
   state: 'live' | 'late' | 'offline' | 'paused' | 'opening';
   text: string;
   stale: boolean;
 }
 
-export function shown(connection: Connection, now: number): Shown {
-  const { phase, heardAt } = connection;
-  const silence = heardAt === undefined ? undefined : Math.max(0, now - heardAt);
+export function connectionStatus(connection: Connection, now: number): ConnectionStatus {
+  const { phase, lastSeenAt } = connection;
+  const silence = lastSeenAt === undefined ? undefined : Math.max(0, now - lastSeenAt);
   if (phase === 'paused') return { state: 'paused', text: 'Paused', stale: false };
   if (silence === undefined) {
     return phase === 'waiting'
@@ -43,8 +43,8 @@ export function shown(connection: Connection, now: number): Shown {
   }
   const seconds = Math.round(silence / 1000);
   // Reconnecting after a failed attempt does not count as connected.
-  const isHeard = phase === 'open' || (phase === 'opening' && connection.attempt === 0);
-  if (isHeard && silence < DEAD_MS) {
+  const isConnected = phase === 'open' || (phase === 'opening' && connection.attempt === 0);
+  if (isConnected && silence < DEAD_MS) {
     return silence < LATE_MS
       ? { state: 'live', text: 'Live', stale: false }
       : { state: 'late', text: `${seconds} s behind`, stale: true };

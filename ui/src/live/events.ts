@@ -12,16 +12,16 @@ export interface Parsed {
 
 /** Returns a parser that buffers incomplete input, up to `limit` characters. */
 export function eventReader(limit = 16 * 1024 * 1024) {
-  let kept = '';
+  let buffer = '';
   let name = '';
   let data: string[] = [];
   return (chunk: string): Parsed => {
-    kept += chunk;
-    if (kept.length > limit) throw new Error('the event exceeds the size limit of the web UI');
+    buffer += chunk;
+    if (buffer.length > limit) throw new Error('the event exceeds the size limit of the web UI');
     const parsed: Parsed = { events: [], heartbeats: 0 };
     let start = 0;
-    for (let end = kept.indexOf('\n', start); end !== -1; end = kept.indexOf('\n', start)) {
-      const line = kept.slice(start, end).replace(/\r$/, '');
+    for (let end = buffer.indexOf('\n', start); end !== -1; end = buffer.indexOf('\n', start)) {
+      const line = buffer.slice(start, end).replace(/\r$/, '');
       start = end + 1;
       if (line === '') {
         if (data.length > 0) parsed.events.push({ name: name || 'message', data: data.join('\n') });
@@ -37,7 +37,7 @@ export function eventReader(limit = 16 * 1024 * 1024) {
         if (field === 'data') data.push(value);
       }
     }
-    kept = kept.slice(start);
+    buffer = buffer.slice(start);
     return parsed;
   };
 }

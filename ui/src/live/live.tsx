@@ -9,12 +9,19 @@ import {
   useMemo,
   useSyncExternalStore,
 } from 'react';
-import { Refused, apiPath, call, isProblem, problemOf, unreachable } from '../api/request';
+import {
+  ApiError,
+  apiPath,
+  call,
+  isProblem,
+  problemFromResponse,
+  unreachable,
+} from '../api/request';
 import type { Problem } from '../api/views';
-import { type Shown, shown } from './connection';
+import { type ConnectionStatus, connectionStatus } from './connection';
 import { Stream } from './stream';
 
-export interface Kept<T> {
+export interface CachedView<T> {
   data?: T;
   problem?: Problem;
   at: number;
@@ -24,18 +31,18 @@ const Context = createContext<Stream | undefined>(undefined);
 
 async function open(views: string[], signal: AbortSignal): Promise<ReadableStream<Uint8Array>> {
   const query = views.map((view) => `view=${encodeURIComponent(view)}`).join('&');
-  const answer = await fetch(apiPath(`live?${query}`), {
+  const response = await fetch(apiPath(`live?${query}`), {
     signal,
     credentials: 'same-origin',
     cache: 'no-store',
     headers: { Accept: 'text/event-stream' },
   });
-  if (!answer.ok || !answer.body)
+  if (!response.ok || !response.body)
     throw Object.assign(new Error('refused'), {
-      status: answer.status,
-      problem: await problemOf(answer),
+      status: response.status,
+      problem: await problemFromResponse(response),
     });
-  return answer.body;
+  return response.body;
 }
 
 export function LiveProvider({
@@ -52,10 +59,10 @@ export function LiveProvider({
         open,
         onUnauthorized,
         now: () => Date.now(),
-        draw: () => Math.random(),
+        random: () => Math.random(),
         onEvent({ name, data }, at) {
           const event = JSON.parse(data) as { view: string; data?: unknown; problem?: unknown };
-          client.setQueryData<Kept<unknown>>(['view', event.view], (before) =>
+          client.setQueryData<CachedView<unknown>>(['view', event.view], (before) =>
             name === 'problem' && isProblem(event.problem)
               ? { ...before, problem: event.problem, at: before?.at ?? at }
               : { data: event.data, at },
@@ -94,18 +101,18 @@ export interface View<T> {
  */
 export function useView<T>(path: string | undefined): View<T> {
   const stream = useStream();
-  useEffect(() => (path === undefined ? undefined : stream.want(path)), [stream, path]);
+  useEffect(() => (path === undefined ? undefined : stream.addView(path)), [stream, path]);
   const query = useQuery({
     queryKey: ['view', path],
     enabled: path !== undefined,
     placeholderData: keepPreviousData,
-    queryFn: async ({ signal }): Promise<Kept<T>> => {
+    queryFn: async ({ signal }): Promise<CachedView<T>> => {
       const data = await call<T>('GET', `views/${path}`, undefined, signal);
       return { data, at: Date.now() };
     },
   });
   const failure =
-    query.error instanceof Refused ? query.error.problem : query.error ? unreachable() : undefined;
+    query.error instanceof ApiError ? query.error.problem : query.error ? unreachable() : undefined;
   return {
     data: query.data?.data,
     problem: query.data?.problem ?? failure,
@@ -141,11 +148,11 @@ export function useNow(): number {
   return Date.now();
 }
 
-export function useShown(): Shown {
+export function useConnectionStatus(): ConnectionStatus {
   const stream = useStream();
   const connection = useSyncExternalStore(
     (listener) => stream.subscribe(listener),
     () => stream.connection,
   );
-  return shown(connection, useNow());
+  return connectionStatus(connection, useNow());
 }

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { type Hooks, Stream } from './stream';
+import { type StreamOptions, Stream } from './stream';
 
 interface Opened {
   views: string[];
@@ -12,7 +12,7 @@ function harness(refuse?: () => Error | undefined) {
   const opened: Opened[] = [];
   const events: string[] = [];
   let isUnauthorized = false;
-  const hooks: Hooks = {
+  const options: StreamOptions = {
     open(views, signal) {
       const error = refuse?.();
       if (error) return Promise.reject(error);
@@ -42,9 +42,9 @@ function harness(refuse?: () => Error | undefined) {
       isUnauthorized = true;
     },
     now: () => Date.now(),
-    draw: () => 1,
+    random: () => 1,
   };
-  const stream = new Stream(hooks);
+  const stream = new Stream(options);
   return { stream, opened, events, isUnauthorized: () => isUnauthorized };
 }
 
@@ -59,15 +59,15 @@ afterEach(() => {
 
 test('several views share one stream, and a change of views opens one new stream', async () => {
   const { stream, opened, events } = harness();
-  stream.want('overview');
-  const drop = stream.want('services');
+  stream.addView('overview');
+  const drop = stream.addView('services');
   await pass(200);
   expect(opened.map((one) => one.views)).toEqual([['overview', 'services']]);
   opened[0]!.send('event: view\ndata: 1\n\n');
   await pass(1);
   expect(events).toEqual(['1']);
   drop();
-  stream.want('clusters');
+  stream.addView('clusters');
   await pass(200);
   expect(opened.map((one) => one.views)).toEqual([
     ['overview', 'services'],
@@ -80,7 +80,7 @@ test('several views share one stream, and a change of views opens one new stream
 test('an ended stream is opened again, with backoff, until it connects', async () => {
   let isDown = false;
   const { stream, opened } = harness(() => (isDown ? new Error('refused') : undefined));
-  stream.want('overview');
+  stream.addView('overview');
   await pass(200);
   isDown = true;
   opened[0]!.end();
@@ -97,7 +97,7 @@ test('an ended stream is opened again, with backoff, until it connects', async (
 
 test('a stream without data or heartbeats is considered dead', async () => {
   const { stream, opened } = harness();
-  stream.want('overview');
+  stream.addView('overview');
   await pass(200);
   await pass(20_000);
   expect(opened[0]!.signal.aborted).toBe(true);
@@ -107,7 +107,7 @@ test('a stream without data or heartbeats is considered dead', async () => {
 
 test('heartbeats keep a stream alive', async () => {
   const { stream, opened } = harness();
-  stream.want('overview');
+  stream.addView('overview');
   await pass(200);
   for (let beat = 0; beat < 10; beat += 1) {
     opened[0]!.send(': beat\n\n');
@@ -119,7 +119,7 @@ test('heartbeats keep a stream alive', async () => {
 
 test('a hidden tab has no stream, and a shown one has it again', async () => {
   const { stream, opened } = harness();
-  stream.want('overview');
+  stream.addView('overview');
   await pass(200);
   stream.pause(true);
   await pass(60_000);
@@ -135,7 +135,7 @@ test('a refused session ends in the sign-in, not in attempts', async () => {
   const { stream, opened, isUnauthorized } = harness(() =>
     Object.assign(new Error('no'), { status: 401 }),
   );
-  stream.want('overview');
+  stream.addView('overview');
   await pass(60_000);
   expect(isUnauthorized()).toBe(true);
   expect(opened.length).toBe(0);

@@ -7,21 +7,21 @@ import { eventReader, type StreamEvent } from './events';
 /** The API takes at most this many views in one stream. */
 export const VIEWS_MAX = 8;
 /** Debounce: a page changes its views in several steps, and the stream should reopen only once. */
-const SETTLE_MS = 120;
+const DEBOUNCE_MS = 120;
 const WATCH_MS = 1_000;
 
-export interface Hooks {
+export interface StreamOptions {
   /** Opens the stream for these views. Rejects with a `status` on an HTTP error. */
   open(views: string[], signal: AbortSignal): Promise<ReadableStream<Uint8Array>>;
   onEvent(event: StreamEvent, at: number): void;
   onUnauthorized(): void;
   now(): number;
-  draw(): number;
+  random(): number;
 }
 
 export class Stream {
-  #hooks: Hooks;
-  #wanted = new Map<string, number>();
+  #options: StreamOptions;
+  #viewCounts = new Map<string, number>();
   #opened = '';
   #abort: AbortController | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -31,8 +31,8 @@ export class Stream {
   #isPaused = false;
   #isClosed = false;
 
-  constructor(hooks: Hooks) {
-    this.#hooks = hooks;
+  constructor(options: StreamOptions) {
+    this.#options = options;
   }
 
   get connection(): Connection {
@@ -45,14 +45,14 @@ export class Stream {
   }
 
   /** Subscribes to a view until the returned function is called. */
-  want(view: string): () => void {
-    this.#wanted.set(view, (this.#wanted.get(view) ?? 0) + 1);
-    this.#schedule(SETTLE_MS);
+  addView(view: string): () => void {
+    this.#viewCounts.set(view, (this.#viewCounts.get(view) ?? 0) + 1);
+    this.#schedule(DEBOUNCE_MS);
     return () => {
-      const left = (this.#wanted.get(view) ?? 1) - 1;
-      if (left > 0) this.#wanted.set(view, left);
-      else this.#wanted.delete(view);
-      this.#schedule(SETTLE_MS);
+      const left = (this.#viewCounts.get(view) ?? 1) - 1;
+      if (left > 0) this.#viewCounts.set(view, left);
+      else this.#viewCounts.delete(view);
+      this.#schedule(DEBOUNCE_MS);
     };
   }
 
@@ -99,7 +99,7 @@ export class Stream {
   }
 
   async #run(): Promise<void> {
-    const views = [...this.#wanted.keys()].sort().slice(0, VIEWS_MAX);
+    const views = [...this.#viewCounts.keys()].sort().slice(0, VIEWS_MAX);
     const key = views.join('\n');
     if (key === this.#opened && this.#abort) return;
     this.#drop();
@@ -109,15 +109,19 @@ export class Stream {
     this.#abort = abort;
     this.#set({ phase: 'opening', retryAt: undefined });
     this.#watch = setInterval(() => {
-      const { heardAt, phase } = this.#connection;
-      if (phase === 'open' && heardAt !== undefined && this.#hooks.now() - heardAt > DEAD_MS)
+      const { lastSeenAt, phase } = this.#connection;
+      if (
+        phase === 'open' &&
+        lastSeenAt !== undefined &&
+        this.#options.now() - lastSeenAt > DEAD_MS
+      )
         abort.abort('silent');
     }, WATCH_MS);
     try {
       await this.#read(views, abort);
     } catch (error) {
       if ((error as { status?: number }).status === 401) {
-        this.#hooks.onUnauthorized();
+        this.#options.onUnauthorized();
         return;
       }
     }
@@ -125,27 +129,27 @@ export class Stream {
   }
 
   async #read(views: string[], abort: AbortController): Promise<void> {
-    const body = await this.#hooks.open(views, abort.signal);
+    const body = await this.#options.open(views, abort.signal);
     const reader = body
       .pipeThrough(new TextDecoderStream() as ReadableWritablePair<string, Uint8Array>)
       .getReader();
     const read = eventReader();
-    this.#set({ phase: 'open', attempt: 0, heardAt: this.#hooks.now() });
+    this.#set({ phase: 'open', attempt: 0, lastSeenAt: this.#options.now() });
     for (;;) {
       const { done, value } = await reader.read();
       if (done || abort.signal.aborted) return;
-      const at = this.#hooks.now();
+      const at = this.#options.now();
       const { events } = read(value);
-      this.#set({ heardAt: at });
-      for (const event of events) this.#hooks.onEvent(event, at);
+      this.#set({ lastSeenAt: at });
+      for (const event of events) this.#options.onEvent(event, at);
     }
   }
 
   #wait(): void {
     const { attempt } = this.#connection;
-    const delay = retryDelay(attempt, this.#hooks.draw());
+    const delay = retryDelay(attempt, this.#options.random());
     this.#drop();
-    this.#set({ phase: 'waiting', attempt: attempt + 1, retryAt: this.#hooks.now() + delay });
+    this.#set({ phase: 'waiting', attempt: attempt + 1, retryAt: this.#options.now() + delay });
     this.#schedule(delay);
   }
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Attention, Level } from '../api/views';
-import { causes, changeBefore } from './attention';
+import { groupByCause, changeBefore } from './attention';
 
 function item(kind: string, name: string, level: Level, cluster?: string): Attention {
   const namespace = kind === 'Service' ? 'books' : undefined;
@@ -14,10 +14,12 @@ function item(kind: string, name: string, level: Level, cluster?: string): Atten
 }
 
 function names(items: Attention[]) {
-  const { found, unheard } = causes(items);
+  const { found, unknownServices } = groupByCause(items);
   return {
-    found: found.map((cause) => [cause.item, ...cause.parts].map(({ title }) => title).join(' < ')),
-    unheard: unheard.map(({ title }) => title),
+    found: found.map((cause) =>
+      [cause.item, ...cause.components].map(({ title }) => title).join(' < '),
+    ),
+    unknownServices: unknownServices.map(({ title }) => title),
   };
 }
 
@@ -32,12 +34,12 @@ test('the effects of an unreachable cluster are grouped, and independent failure
   ];
   expect(names(items)).toEqual({
     found: ['vms < dns < gateway-1', 'details', 'gateway-2'],
-    unheard: ['ratings'],
+    unknownServices: ['ratings'],
   });
   // Without a cluster that explains it, it is a cause of its own.
   expect(names([item('Service', 'ratings', 'unknown')])).toEqual({
     found: ['ratings'],
-    unheard: [],
+    unknownServices: [],
   });
 });
 

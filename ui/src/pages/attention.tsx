@@ -5,23 +5,23 @@ import { Link } from '@tanstack/react-router';
 import { useState } from 'react';
 import type { Attention } from '../api/views';
 import { perSecond } from '../format';
-import { WORDS } from '../health';
-import { lineOf } from '../parts/changes';
+import { LEVEL_LABELS } from '../health';
+import { changeSearch } from '../parts/changes';
 import { Command } from '../parts/command';
 import { Age } from '../parts/figures';
-import { Glyph } from '../parts/level';
+import { HealthIcon } from '../parts/level';
 import { RefLink } from '../parts/links';
 import { Empty, Panel } from '../parts/panel';
 
 const SHOWN = 6;
-const UNHEARD_SHOWN = 12;
+const UNKNOWN_SHOWN = 12;
 /** A change counts as a possible cause if the problem began within this time after it. */
 const EFFECT_MS = 120_000;
 
 interface Cause {
   item: Attention;
   /** The gateways and DNS proxies of the cluster that the item is about. */
-  parts: Attention[];
+  components: Attention[];
 }
 
 /**
@@ -29,25 +29,28 @@ interface Cause {
  * health is unknown only when its clusters are unreachable, so such services are listed separately
  * as a consequence.
  */
-export function causes(items: Attention[]): { found: Cause[]; unheard: Attention[] } {
+export function groupByCause(items: Attention[]): { found: Cause[]; unknownServices: Attention[] } {
   const clusters = new Set(
     items.filter(({ subject }) => subject.kind === 'Cluster').map(({ subject }) => subject.name),
   );
-  const isPart = ({ subject }: Attention) =>
+  const isComponent = ({ subject }: Attention) =>
     subject.cluster != null && clusters.has(subject.cluster);
-  const isUnheard = ({ subject, level }: Attention) =>
+  const isUnknownService = ({ subject, level }: Attention) =>
     subject.kind === 'Service' && level === 'unknown' && clusters.size > 0;
   return {
     found: items
-      .filter((item) => !isPart(item) && !isUnheard(item))
+      .filter((item) => !isComponent(item) && !isUnknownService(item))
       .map((item) => ({
         item,
-        parts:
+        components:
           item.subject.kind === 'Cluster'
-            ? items.filter((part) => isPart(part) && part.subject.cluster === item.subject.name)
+            ? items.filter(
+                (component) =>
+                  isComponent(component) && component.subject.cluster === item.subject.name,
+              )
             : [],
       })),
-    unheard: items.filter(isUnheard),
+    unknownServices: items.filter(isUnknownService),
   };
 }
 
@@ -80,8 +83,8 @@ export function AttentionPanel({
   omitted: number;
   at: number;
 }) {
-  const [isWhole, setWhole] = useState(false);
-  const { found, unheard } = causes(items);
+  const [isExpanded, setExpanded] = useState(false);
+  const { found, unknownServices } = groupByCause(items);
   const hidden = found.length - SHOWN;
   return (
     <Panel
@@ -99,19 +102,23 @@ export function AttentionPanel({
         </Empty>
       ) : (
         <ul>
-          {(isWhole ? found : found.slice(0, SHOWN)).map(({ item, parts }) => (
-            <AttentionItem key={keyOf(item)} item={item} parts={parts} at={at} />
+          {(isExpanded ? found : found.slice(0, SHOWN)).map(({ item, components }) => (
+            <AttentionItem key={keyOf(item)} item={item} components={components} at={at} />
           ))}
         </ul>
       )}
       {hidden > 0 && (
         <div className="members">
-          <Button variant="default" aria-expanded={isWhole} onClick={() => setWhole(!isWhole)}>
-            {isWhole ? 'Show fewer' : `Show ${hidden} more`}
+          <Button
+            variant="default"
+            aria-expanded={isExpanded}
+            onClick={() => setExpanded(!isExpanded)}
+          >
+            {isExpanded ? 'Show fewer' : `Show ${hidden} more`}
           </Button>
         </div>
       )}
-      {unheard.length > 0 && <Unheard services={unheard} />}
+      {unknownServices.length > 0 && <UnknownServices services={unknownServices} />}
       {omitted > 0 && (
         <p className="members dim">
           and {omitted} more:{' '}
@@ -124,13 +131,13 @@ export function AttentionPanel({
   );
 }
 
-function AttentionItem({ item, parts, at }: Cause & { at: number }) {
+function AttentionItem({ item, components, at }: Cause & { at: number }) {
   const change = changeBefore(item);
   return (
     <li className="attention">
-      <Glyph level={item.level} />
+      <HealthIcon level={item.level} />
       <div className="wrap">
-        <span className="visually-hidden">{WORDS[item.level]}: </span>
+        <span className="visually-hidden">{LEVEL_LABELS[item.level]}: </span>
         <RefLink of={item.subject} text={item.title} />: {item.detail}
       </div>
       <div className="dim small number">
@@ -149,12 +156,12 @@ function AttentionItem({ item, parts, at }: Cause & { at: number }) {
           </p>
         ))}
         {item.fix != null && <p className="small wrap">What to do: {item.fix}</p>}
-        {parts.length > 0 && (
+        {components.length > 0 && (
           <ul className="small dim">
-            {parts.map((part) => (
-              <li key={keyOf(part)} className="wrap">
-                {part.title}: {part.detail}
-                {part.fix != null && <> ({part.fix})</>}
+            {components.map((component) => (
+              <li key={keyOf(component)} className="wrap">
+                {component.title}: {component.detail}
+                {component.fix != null && <> ({component.fix})</>}
               </li>
             ))}
           </ul>
@@ -162,7 +169,7 @@ function AttentionItem({ item, parts, at }: Cause & { at: number }) {
         {change != null && (
           <p className="small dim">
             Changed just before:{' '}
-            <Link to="/changes" search={lineOf(change)}>
+            <Link to="/changes" search={changeSearch(change)}>
               {change.summary}
             </Link>
             , <Age ms={change.ageMs} at={at} /> by {change.actor}
@@ -175,15 +182,15 @@ function AttentionItem({ item, parts, at }: Cause & { at: number }) {
 }
 
 /** Services affected by an unreachable cluster. No command is shown: the fix is listed above. */
-function Unheard({ services }: { services: Attention[] }) {
+function UnknownServices({ services }: { services: Attention[] }) {
   return (
     <div className="members attention-after">
       <span className="dim">As a result, health is unknown for</span>
-      {services.slice(0, UNHEARD_SHOWN).map((service) => (
+      {services.slice(0, UNKNOWN_SHOWN).map((service) => (
         <RefLink key={keyOf(service)} of={service.subject} />
       ))}
-      {services.length > UNHEARD_SHOWN && (
-        <span className="dim">and {services.length - UNHEARD_SHOWN} more</span>
+      {services.length > UNKNOWN_SHOWN && (
+        <span className="dim">and {services.length - UNKNOWN_SHOWN} more</span>
       )}
     </div>
   );

@@ -2,21 +2,21 @@
 import { Button } from '@mantine/core';
 import type { ErrorComponentProps } from '@tanstack/react-router';
 import { useEffect } from 'react';
-import { PartMissing, isBridgeThere } from '../parts/late';
+import { ChunkMissingError, isControlPlaneUp } from '../parts/late';
 import { Note } from '../parts/panel';
 
-const PATIENCE_MS = 10_000;
+const RETRY_MS = 10_000;
 
 /** Recovers automatically, because nobody can press a button on a wall display. */
-export function Broken({ error, reset }: ErrorComponentProps) {
-  const isMissing = error instanceof PartMissing;
+export function ErrorPage({ error, reset }: ErrorComponentProps) {
+  const isMissing = error instanceof ChunkMissingError;
   useEffect(() => {
-    const again = async () => {
+    const retry = async () => {
       if (!isMissing) return reset();
       // Reloading while the control plane is down would strand the tab on the browser's error page.
-      if (await isBridgeThere()) window.location.reload();
+      if (await isControlPlaneUp()) window.location.reload();
     };
-    const timer = setInterval(() => void again(), PATIENCE_MS);
+    const timer = setInterval(() => void retry(), RETRY_MS);
     return () => clearInterval(timer);
   }, [isMissing, reset]);
   return (

@@ -10,28 +10,28 @@ import { Diff } from '../parts/changes';
 import { Command } from '../parts/command';
 import { Age } from '../parts/figures';
 import { RefLink } from '../parts/links';
-import { late } from '../parts/late';
+import { lazyChunk } from '../parts/late';
 import { Empty, Loading, Panel, ProblemNote } from '../parts/panel';
-import { PageHead } from '../parts/shell';
+import { PageHeader } from '../parts/shell';
 import './pages.css';
 
-const RevertDialog = lazy(late(() => import('./revert')));
+const RevertDialog = lazy(lazyChunk(() => import('./revert')));
 const route = getRouteApi('/changes');
-const PAGE = 50;
+const PAGE_SIZE = 50;
 
 export function ChangesPage() {
   const { before, subject, open, by } = route.useSearch();
   const navigate = route.useNavigate();
   const [reverting, setReverting] = useState<string>();
   const { data, problem, at } = useView<Changes>(
-    views.changes({ before, subject, by: by ?? 'people', limit: PAGE }),
+    views.changes({ before, subject, by: by ?? 'people', limit: PAGE_SIZE }),
   );
   const oldest = data?.items.at(-1)?.revision;
   const setOpen = (revision: string | undefined) =>
     void navigate({ search: (was) => ({ ...was, open: revision }), replace: true });
   return (
     <>
-      <PageHead title="Changes" name="Changes" at={at}>
+      <PageHeader title="Changes" name="Changes" at={at}>
         <SegmentedControl
           aria-label="Changes to show"
           value={by ?? 'people'}
@@ -54,7 +54,7 @@ export function ChangesPage() {
             </Button>
           </span>
         )}
-      </PageHead>
+      </PageHeader>
       {problem && <ProblemNote problem={problem} hasRetry={!data} />}
       {!data && !problem && <Loading label="changes" rows={14} />}
       {data && (

@@ -1,7 +1,7 @@
 // The failures and warnings of `rialto check`.
 
 import type { Check } from '../api/views';
-import { LevelMark } from '../parts/level';
+import { HealthBadge } from '../parts/level';
 import { Panel } from '../parts/panel';
 
 export function ChecksPanel({ checks }: { checks: Check[] }) {
@@ -16,7 +16,7 @@ export function ChecksPanel({ checks }: { checks: Check[] }) {
         <ul>
           {checks.map(({ level, text, fix }) => (
             <li key={text} className="check">
-              <LevelMark level={level === 'failed' ? 'failing' : 'degraded'} text={text} />
+              <HealthBadge level={level === 'failed' ? 'failing' : 'degraded'} text={text} />
               {fix != null && <p className="small wrap">What to do: {fix}</p>}
             </li>
           ))}

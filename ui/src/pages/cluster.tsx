@@ -3,24 +3,24 @@ import { Button } from '@mantine/core';
 import { getRouteApi } from '@tanstack/react-router';
 import { Suspense, lazy, useState } from 'react';
 import { RANGES, views } from '../api/paths';
-import type { ClusterPage, Finding, GatewayLine } from '../api/views';
+import type { ClusterPage, Finding, ComponentLine } from '../api/views';
 import { age, count } from '../format';
 import { useView } from '../live/live';
 import { ChangeList } from '../parts/changes';
 import { Copyable } from '../parts/command';
 import { type Column, DataTable } from '../parts/data-table';
-import { ContactText, RateFigures } from '../parts/figures';
-import { late } from '../parts/late';
-import { Glyph, LevelMark, ProportionsBar } from '../parts/level';
+import { ContactText, RateMetrics } from '../parts/figures';
+import { lazyChunk } from '../parts/late';
+import { HealthIcon, HealthBadge, HealthBar } from '../parts/level';
 import { LinkTable } from '../parts/link-table';
-import { Empty, Gaps, Loading, Panel, ProblemNote } from '../parts/panel';
-import { RangeChoice } from '../parts/range';
+import { Empty, MissingReports, Loading, Panel, ProblemNote } from '../parts/panel';
+import { RangePicker } from '../parts/range';
 import { ServiceTable } from '../parts/service-table';
-import { PageHead } from '../parts/shell';
+import { PageHeader } from '../parts/shell';
 import './pages.css';
 
-const DrainDialog = lazy(late(() => import('./drain')));
-const JoinDialog = lazy(late(() => import('./join')));
+const DrainDialog = lazy(lazyChunk(() => import('./drain')));
+const JoinDialog = lazy(lazyChunk(() => import('./join')));
 const route = getRouteApi('/clusters/$name');
 
 export function ClusterPageView() {
@@ -32,7 +32,7 @@ export function ClusterPageView() {
   const page = data?.card.name === name ? data : undefined;
   return (
     <>
-      <PageHead
+      <PageHeader
         name={`Cluster ${name}`}
         at={at}
         title={
@@ -40,7 +40,7 @@ export function ClusterPageView() {
             <span>{name}</span>
             {page?.card.region != null && <span className="tag">{page.card.region}</span>}
             {page?.card.drained && <span className="tag">drained</span>}
-            {page && <LevelMark level={page.card.level} text={page.card.text} />}
+            {page && <HealthBadge level={page.card.level} text={page.card.text} />}
           </>
         }
       >
@@ -54,12 +54,12 @@ export function ClusterPageView() {
             </Button>
           </div>
         )}
-      </PageHead>
+      </PageHeader>
       {problem && <ProblemNote problem={problem} hasRetry={!page} />}
       {!page && !problem && <Loading label={`cluster ${name}`} rows={14} />}
       {page && (
         <>
-          <Gaps gaps={page.gaps} />
+          <MissingReports gaps={page.gaps} />
           {page.examined != null && <Findings found={page.examined.findings} />}
           <div className="two">
             <div className="column">
@@ -67,19 +67,19 @@ export function ClusterPageView() {
                 title="Traffic"
                 note={`last ${age(page.overMs)}, into this cluster`}
                 actions={
-                  <RangeChoice
-                    among={RANGES}
+                  <RangePicker
+                    options={RANGES}
                     value={over}
-                    onChoose={(chosen) =>
+                    onChange={(chosen) =>
                       void navigate({ search: { over: chosen }, replace: true })
                     }
                   />
                 }
               >
-                <RateFigures rates={page.card.rates} />
+                <RateMetrics rates={page.card.rates} />
               </Panel>
               <Panel title="Gateways and DNS proxies" isFlush>
-                <Parts lines={[...page.card.gateways, ...page.card.dns]} at={at} />
+                <ComponentTable lines={[...page.card.gateways, ...page.card.dns]} at={at} />
               </Panel>
             </div>
             <div className="column">
@@ -103,10 +103,10 @@ export function ClusterPageView() {
                   )}
                   <dt>Exports</dt>
                   <dd>{count(page.exports)} services</dd>
-                  <InOrder found={page.examined?.findings ?? []} />
+                  <PassedChecks found={page.examined?.findings ?? []} />
                   <dt>Health</dt>
                   <dd>
-                    <ProportionsBar of={page.card.services} />
+                    <HealthBar of={page.card.services} />
                   </dd>
                 </dl>
               </Panel>
@@ -154,14 +154,14 @@ export function ClusterPageView() {
 
 /** The problems that the cluster's components report about themselves, each with its fix. */
 function Findings({ found }: { found: Finding[] }) {
-  const wrong = found.filter(({ level }) => level === 'Failed' || level === 'Warning');
-  if (wrong.length === 0) return null;
+  const problems = found.filter(({ level }) => level === 'Failed' || level === 'Warning');
+  if (problems.length === 0) return null;
   return (
     <Panel title="Problems found" note="reported by the agent" isFlush>
       <ul>
-        {wrong.map(({ about, level, text, fix }) => (
+        {problems.map(({ about, level, text, fix }) => (
           <li key={`${about} ${text}`} className="attention">
-            <Glyph level={level === 'Failed' ? 'failing' : 'degraded'} />
+            <HealthIcon level={level === 'Failed' ? 'failing' : 'degraded'} />
             <div className="wrap">
               <span className="strong">{about}</span>: {text}
             </div>
@@ -173,7 +173,7 @@ function Findings({ found }: { found: Finding[] }) {
   );
 }
 
-function InOrder({ found }: { found: Finding[] }) {
+function PassedChecks({ found }: { found: Finding[] }) {
   const names = found.filter(({ level }) => level === 'Good').map(({ about }) => about);
   if (names.length === 0) return null;
   return (
@@ -184,7 +184,7 @@ function InOrder({ found }: { found: Finding[] }) {
   );
 }
 
-function partColumns(at: number): Column<GatewayLine>[] {
+function componentColumns(at: number): Column<ComponentLine>[] {
   return [
     {
       name: 'Component',
@@ -196,7 +196,7 @@ function partColumns(at: number): Column<GatewayLine>[] {
         </>
       ),
     },
-    { name: 'State', cell: ({ level, text }) => <LevelMark level={level} text={text} /> },
+    { name: 'State', cell: ({ level, text }) => <HealthBadge level={level} text={text} /> },
     { name: 'Connection', cell: ({ contact }) => <ContactText contact={contact} at={at} /> },
     {
       name: 'Revision served',
@@ -220,7 +220,7 @@ function partColumns(at: number): Column<GatewayLine>[] {
   ];
 }
 
-function Parts({ lines, at }: { lines: GatewayLine[]; at: number }) {
+function ComponentTable({ lines, at }: { lines: ComponentLine[]; at: number }) {
   if (lines.length === 0)
     return (
       <Empty title="No gateways or DNS proxies">
@@ -233,7 +233,7 @@ function Parts({ lines, at }: { lines: GatewayLine[]; at: number }) {
   return (
     <DataTable
       label="Gateways and DNS proxies"
-      columns={partColumns(at)}
+      columns={componentColumns(at)}
       rows={lines}
       keyOf={({ role, id }) => `${role}/${id}`}
     />

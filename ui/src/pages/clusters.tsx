@@ -7,13 +7,13 @@ import type { Clusters } from '../api/views';
 import { age } from '../format';
 import { useView } from '../live/live';
 import { ClusterSummary } from '../parts/cluster-card';
-import { late } from '../parts/late';
-import { Empty, Gaps, Loading, ProblemNote } from '../parts/panel';
-import { RangeChoice } from '../parts/range';
-import { PageHead } from '../parts/shell';
+import { lazyChunk } from '../parts/late';
+import { Empty, MissingReports, Loading, ProblemNote } from '../parts/panel';
+import { RangePicker } from '../parts/range';
+import { PageHeader } from '../parts/shell';
 import './pages.css';
 
-const JoinDialog = lazy(late(() => import('./join')));
+const JoinDialog = lazy(lazyChunk(() => import('./join')));
 const route = getRouteApi('/clusters');
 
 export function ClustersPage() {
@@ -24,19 +24,19 @@ export function ClustersPage() {
     void navigate({ search: { act: next, over }, replace: true });
   return (
     <>
-      <PageHead title="Clusters" name="Clusters" at={at}>
+      <PageHeader title="Clusters" name="Clusters" at={at}>
         <div className="row tools">
           <span className="dim">{data ? `rates over the last ${age(data.overMs)}` : ' '}</span>
-          <RangeChoice
-            among={RANGES}
+          <RangePicker
+            options={RANGES}
             value={over}
-            onChoose={(chosen) => void navigate({ search: { act, over: chosen }, replace: true })}
+            onChange={(chosen) => void navigate({ search: { act, over: chosen }, replace: true })}
           />
           <Button onClick={() => setAct('join')}>Join a cluster…</Button>
         </div>
-      </PageHead>
+      </PageHeader>
       {problem && <ProblemNote problem={problem} hasRetry={!data} />}
-      {data && <Gaps gaps={data.gaps} />}
+      {data && <MissingReports gaps={data.gaps} />}
       {!data && !problem && <Loading label="clusters" rows={8} />}
       {data?.items.length === 0 && (
         <Empty title="No cluster yet">

@@ -3,7 +3,7 @@ import { drain } from '../api/actions';
 import type { ClusterCard, DrainResult } from '../api/views';
 import { ActionDialog } from '../parts/action';
 
-function Names({ title, names }: { title: string; names: string[] }) {
+function ServiceNames({ title, names }: { title: string; names: string[] }) {
   return (
     <div className="stack">
       <p className="strong">{title}</p>
@@ -20,21 +20,27 @@ function Names({ title, names }: { title: string; names: string[] }) {
   );
 }
 
-function Moved({ result, isBack }: { result: DrainResult | undefined; isBack: boolean }) {
+function DrainPreview({
+  result,
+  isUndrain,
+}: {
+  result: DrainResult | undefined;
+  isUndrain: boolean;
+}) {
   if (!result) return <p className="dim">Loading the preview…</p>;
   const { moved, kept } = result;
   return (
     <div className="stack" style={{ gap: 12 }}>
-      <Names
+      <ServiceNames
         title={
           moved.length === 0
-            ? `No traffic ${isBack ? 'returns' : 'moves'}`
-            : `Traffic of ${moved.length} ${moved.length === 1 ? 'service' : 'services'} ${isBack ? 'returns to' : 'moves away from'} ${result.cluster}`
+            ? `No traffic ${isUndrain ? 'returns' : 'moves'}`
+            : `Traffic of ${moved.length} ${moved.length === 1 ? 'service' : 'services'} ${isUndrain ? 'returns to' : 'moves away from'} ${result.cluster}`
         }
         names={moved}
       />
       {kept.length > 0 && (
-        <Names
+        <ServiceNames
           title={`${kept.length} ${kept.length === 1 ? 'service runs' : 'services run'} only in this cluster and will still be served from it`}
           names={kept}
         />
@@ -50,10 +56,10 @@ export default function DrainDialog({ card, onClose }: { card: ClusterCard; onCl
       title={card.drained ? `Undrain ${card.name}` : `Drain ${card.name}`}
       verb={card.drained ? 'Undrain' : 'Drain'}
       onClose={onClose}
-      wish={[card.name, verb]}
+      inputs={[card.name, verb]}
       preview={(reason) => drain(card.name, verb, true, reason)}
       apply={(reason) => drain(card.name, verb, false, reason)}
-      describe={(result) => <Moved result={result} isBack={card.drained} />}
+      describe={(result) => <DrainPreview result={result} isUndrain={card.drained} />}
     />
   );
 }

@@ -3,9 +3,9 @@
 import { Button, NativeSelect, TextInput } from '@mantine/core';
 import { type FormEvent, useState } from 'react';
 import { explain } from '../api/actions';
-import { Refused, unreachable } from '../api/request';
+import { ApiError, unreachable } from '../api/request';
 import type { Explanation, Problem, ServicePage } from '../api/views';
-import { LevelMark } from '../parts/level';
+import { HealthBadge } from '../parts/level';
 import { Panel, ProblemNote } from '../parts/panel';
 
 export function Explain({ page }: { page: ServicePage }) {
@@ -19,31 +19,31 @@ export function Explain({ page }: { page: ServicePage }) {
   const callers = [
     ...new Set(page.callers.map(({ identity }) => identity).filter((identity) => identity != null)),
   ];
-  const [wish, setWish] = useState({ fromCluster: '', caller: '', method: 'GET', path: '/' });
-  const [answer, setAnswer] = useState<Explanation>();
+  const [form, setForm] = useState({ fromCluster: '', caller: '', method: 'GET', path: '/' });
+  const [explanation, setExplanation] = useState<Explanation>();
   const [problem, setProblem] = useState<Problem>();
   const [isBusy, setBusy] = useState(false);
   const isHttp = page.row.ports.includes('http');
-  const set = (change: Partial<typeof wish>) => setWish((before) => ({ ...before, ...change }));
+  const set = (change: Partial<typeof form>) => setForm((before) => ({ ...before, ...change }));
 
   const submit = async (event: FormEvent) => {
     event.preventDefault();
     setBusy(true);
     setProblem(undefined);
     try {
-      setAnswer(
+      setExplanation(
         await explain({
-          fromCluster: wish.fromCluster || clusters[0]!,
+          fromCluster: form.fromCluster || clusters[0]!,
           service: `${page.row.namespace}/${page.row.name}`,
-          caller: wish.caller.trim() || null,
-          method: isHttp ? wish.method : null,
-          path: isHttp ? wish.path : null,
+          caller: form.caller.trim() || null,
+          method: isHttp ? form.method : null,
+          path: isHttp ? form.path : null,
           headers: {},
         }),
       );
     } catch (error) {
-      setAnswer(undefined);
-      setProblem(error instanceof Refused ? error.problem : unreachable());
+      setExplanation(undefined);
+      setProblem(error instanceof ApiError ? error.problem : unreachable());
     } finally {
       setBusy(false);
     }
@@ -56,14 +56,14 @@ export function Explain({ page }: { page: ServicePage }) {
           <NativeSelect
             label="From cluster"
             data={clusters}
-            value={wish.fromCluster || clusters[0]}
+            value={form.fromCluster || clusters[0]}
             onChange={(event) => set({ fromCluster: event.currentTarget.value })}
           />
           <TextInput
             label="Caller (SPIFFE ID)"
             placeholder="unknown caller"
             list="explain-callers"
-            value={wish.caller}
+            value={form.caller}
             onChange={(event) => set({ caller: event.currentTarget.value })}
             spellCheck={false}
           />
@@ -76,14 +76,14 @@ export function Explain({ page }: { page: ServicePage }) {
             <NativeSelect
               label="Method"
               data={['GET', 'POST', 'PUT', 'PATCH', 'DELETE', 'HEAD', 'OPTIONS']}
-              value={wish.method}
+              value={form.method}
               onChange={(event) => set({ method: event.currentTarget.value })}
             />
           )}
           {isHttp && (
             <TextInput
               label="Path"
-              value={wish.path}
+              value={form.path}
               onChange={(event) => set({ path: event.currentTarget.value })}
               spellCheck={false}
             />
@@ -95,13 +95,20 @@ export function Explain({ page }: { page: ServicePage }) {
           </Button>
         </div>
       </form>
-      <div aria-live="polite" className="stack" style={{ marginTop: answer || problem ? 12 : 0 }}>
+      <div
+        aria-live="polite"
+        className="stack"
+        style={{ marginTop: explanation || problem ? 12 : 0 }}
+      >
         {problem && <ProblemNote problem={problem} />}
-        {answer && (
+        {explanation && (
           <>
-            <LevelMark level={answer.allowed ? 'healthy' : 'failing'} text={answer.outcome} />
+            <HealthBadge
+              level={explanation.allowed ? 'healthy' : 'failing'}
+              text={explanation.outcome}
+            />
             <ol className="explain-steps">
-              {answer.steps.map((step, index) => (
+              {explanation.steps.map((step, index) => (
                 <li key={index}>
                   <span className="dim">{step.stage}</span>
                   <span className="wrap">{step.text}</span>
@@ -109,10 +116,10 @@ export function Explain({ page }: { page: ServicePage }) {
               ))}
             </ol>
             <p className="small dim">
-              {answer.gateway != null
-                ? `Evaluated by gateway ${answer.gateway}`
+              {explanation.gateway != null
+                ? `Evaluated by gateway ${explanation.gateway}`
                 : 'Evaluated by the control plane: no gateway responded, so health is unknown'}
-              , revision {answer.revision}
+              , revision {explanation.revision}
             </p>
           </>
         )}

@@ -14,8 +14,8 @@ const KINDS = [
   { value: 'reset', label: 'Reset' },
   { value: 'loss', label: 'Loss: no response' },
 ];
-const FIRST = { kind: 'abort', status: '503', delay: '2s', percent: '10', from: '', time: '5m' };
-type Form = typeof FIRST;
+const DEFAULTS = { kind: 'abort', status: '503', delay: '2s', percent: '10', from: '', time: '5m' };
+type Form = typeof DEFAULTS;
 
 /** Builds the request without validating it; the dry run reports invalid values. */
 function request({ kind, status, delay, percent, from, time }: Form): FaultRequest {
@@ -38,8 +38,8 @@ export default function StartFaultDialog({
   onClose: () => void;
 }) {
   const { namespace, name } = page.row;
-  const [form, setForm] = useState(FIRST);
-  const [wish] = useDebouncedValue(form, TYPING_MS);
+  const [form, setForm] = useState(DEFAULTS);
+  const [inputs] = useDebouncedValue(form, TYPING_MS);
   const field = (key: keyof Form) => ({
     value: form[key],
     onChange: (event: ChangeEvent<HTMLInputElement | HTMLSelectElement>) =>
@@ -51,11 +51,11 @@ export default function StartFaultDialog({
       title={`Inject a fault into ${namespace}/${name}`}
       verb="Inject fault"
       onClose={onClose}
-      wish={[namespace, name, wish]}
-      preview={(reason) => startFault(namespace, name, request(wish), true, reason)}
-      apply={(reason) => startFault(namespace, name, request(wish), false, reason)}
-      isNothing={() => wish !== form}
-      describe={(preview) => <Started preview={preview} />}
+      inputs={[namespace, name, inputs]}
+      preview={(reason) => startFault(namespace, name, request(inputs), true, reason)}
+      apply={(reason) => startFault(namespace, name, request(inputs), false, reason)}
+      isNoOp={() => inputs !== form}
+      describe={(preview) => <StartPreview preview={preview} />}
     >
       <div className="fault-fields">
         <NativeSelect data-autofocus label="Fault type" data={KINDS} {...field('kind')} />
@@ -79,7 +79,7 @@ export default function StartFaultDialog({
   );
 }
 
-function Started({ preview }: { preview: FaultsChanged | undefined }) {
+function StartPreview({ preview }: { preview: FaultsChanged | undefined }) {
   if (!preview) return <p className="dim">Loading the preview…</p>;
   return (
     <>

@@ -17,16 +17,16 @@ export default function StopFaultsDialog({
       title={`Stop fault injection for ${namespace}/${name}`}
       verb="Stop faults"
       onClose={onClose}
-      wish={[namespace, name]}
+      inputs={[namespace, name]}
       preview={(reason) => stopFaults(namespace, name, true, reason)}
       apply={(reason) => stopFaults(namespace, name, false, reason)}
-      isNothing={(preview) => preview.written.length === 0}
-      describe={(preview) => <Stopped preview={preview} />}
+      isNoOp={(preview) => preview.written.length === 0}
+      describe={(preview) => <StopPreview preview={preview} />}
     />
   );
 }
 
-function Stopped({ preview }: { preview: FaultsChanged | undefined }) {
+function StopPreview({ preview }: { preview: FaultsChanged | undefined }) {
   if (!preview) return <p className="dim">Loading the preview…</p>;
   if (preview.written.length === 0) return <p>Nothing: this service has no injected faults.</p>;
   return (

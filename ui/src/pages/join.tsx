@@ -4,13 +4,13 @@ import { Button, Modal, NativeSelect, TextInput } from '@mantine/core';
 import { type FormEvent, useState } from 'react';
 import { type Platform, createCluster, issueToken } from '../api/actions';
 import { views } from '../api/paths';
-import { Refused, unreachable } from '../api/request';
+import { ApiError, unreachable } from '../api/request';
 import type { ClusterPage, Clusters, JoinTokenIssued, Problem } from '../api/views';
 import { age } from '../format';
 import { useNow, useView } from '../live/live';
 import { Command } from '../parts/command';
 import { ContactText } from '../parts/figures';
-import { Glyph } from '../parts/level';
+import { HealthIcon } from '../parts/level';
 import { ClusterLink } from '../parts/links';
 import { ProblemNote } from '../parts/panel';
 
@@ -36,7 +36,7 @@ export default function JoinDialog({ onClose, only }: { onClose: () => void; onl
       setChosen(cluster);
       setIssued({ ...(await issueToken(cluster, platform)), cluster });
     } catch (error) {
-      setProblem(error instanceof Refused ? error.problem : unreachable());
+      setProblem(error instanceof ApiError ? error.problem : unreachable());
     } finally {
       setBusy(false);
     }
@@ -108,13 +108,13 @@ export default function JoinDialog({ onClose, only }: { onClose: () => void; onl
             </div>
           </form>
         )}
-        {issued && <Issued issued={issued} onClose={onClose} />}
+        {issued && <JoinInstructions issued={issued} onClose={onClose} />}
       </div>
     </Modal>
   );
 }
 
-function Issued({
+function JoinInstructions({
   issued,
   onClose,
 }: {
@@ -124,16 +124,16 @@ function Issued({
   const now = useNow();
   const { data, at } = useView<ClusterPage>(views.cluster(issued.cluster));
   const left = Date.parse(issued.expiresAt) - now;
-  const isHeard = data?.card.agent.state === 'Connected';
+  const isConnected = data?.card.agent.state === 'Connected';
   return (
     <>
       <p>
         Run this command in cluster <strong>{issued.cluster}</strong>:
       </p>
       <Command text={issued.command} label="join command" />
-      <div className="waiting" data-done={isHeard} role="status">
-        <Glyph level={isHeard ? 'healthy' : 'unknown'} />
-        {isHeard && data ? (
+      <div className="waiting" data-done={isConnected} role="status">
+        <HealthIcon level={isConnected ? 'healthy' : 'unknown'} />
+        {isConnected && data ? (
           <span>
             The agent of <ClusterLink name={issued.cluster} /> is connected:{' '}
             <ContactText contact={data.card.agent} at={at} />, {data.card.gateways.length} gateways,{' '}

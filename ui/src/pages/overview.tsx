@@ -7,20 +7,20 @@ import { age } from '../format';
 import { useView } from '../live/live';
 import { ChangeList } from '../parts/changes';
 import { ClusterSummary } from '../parts/cluster-card';
-import { AsOf, RateFigures, Since } from '../parts/figures';
-import { Glyph, LevelMark, ProportionsBar } from '../parts/level';
+import { AsOf, RateMetrics, Since } from '../parts/figures';
+import { HealthIcon, HealthBadge, HealthBar } from '../parts/level';
 import { ClusterLink } from '../parts/links';
-import { Gaps, Loading, Panel, ProblemNote } from '../parts/panel';
-import { SpanChoice } from '../parts/range';
+import { MissingReports, Loading, Panel, ProblemNote } from '../parts/panel';
+import { SpanPicker } from '../parts/range';
 import { usePageTitle } from '../parts/shell';
 import { TrafficCharts } from '../parts/traffic';
-import { WORDS } from '../health';
+import { LEVEL_LABELS } from '../health';
 import { AttentionPanel } from './attention';
 import { ChecksPanel } from './checks';
 import './pages.css';
 
 const route = getRouteApi('/');
-const CLUSTERS_WHOLE = 8;
+const CLUSTER_CARDS_MAX = 8;
 
 export function OverviewPage() {
   usePageTitle('Overview');
@@ -35,9 +35,9 @@ export function OverviewPage() {
     );
   return (
     <div className="overview">
-      <Sentence overview={data} at={at} />
+      <HealthSummary overview={data} at={at} />
       {problem && <ProblemNote problem={problem} />}
-      <Gaps gaps={data.gaps} />
+      <MissingReports gaps={data.gaps} />
       {data.clusters.length === 0 ? (
         <FirstCluster />
       ) : (
@@ -49,14 +49,14 @@ export function OverviewPage() {
               note={`all clusters, metrics over the last ${age(data.traffic.overMs)}`}
               className="overview-traffic"
               actions={
-                <SpanChoice
+                <SpanPicker
                   value={over}
-                  onChoose={(chosen) => void navigate({ search: { over: chosen }, replace: true })}
+                  onChange={(chosen) => void navigate({ search: { over: chosen }, replace: true })}
                 />
               }
             >
               <div className="stack" style={{ gap: 14 }}>
-                <RateFigures
+                <RateMetrics
                   rates={data.traffic.now}
                   remoteShare={data.traffic.remoteShare ?? null}
                 />
@@ -94,27 +94,27 @@ export function OverviewPage() {
         </div>
       )}
       <ChecksPanel checks={data.checks ?? []} />
-      <Members members={data.members} revision={data.revision} />
+      <ControlPlaneNodes members={data.members} revision={data.revision} />
     </div>
   );
 }
 
-function Sentence({ overview, at }: { overview: Overview; at: number }) {
+function HealthSummary({ overview, at }: { overview: Overview; at: number }) {
   return (
     <section
       className="overview-say"
       data-level={overview.level}
       aria-label="State of the federation"
     >
-      <Glyph level={overview.level} />
+      <HealthIcon level={overview.level} />
       <div>
         <h1>{overview.sentence}</h1>
         <p className="dim">
-          {WORDS[overview.level]} <Since time={overview.since} />, <AsOf at={at} />
+          {LEVEL_LABELS[overview.level]} <Since time={overview.since} />, <AsOf at={at} />
         </p>
       </div>
       <div className="overview-bar">
-        <ProportionsBar of={overview.services} />
+        <HealthBar of={overview.services} />
       </div>
     </section>
   );
@@ -122,14 +122,14 @@ function Sentence({ overview, at }: { overview: Overview; at: number }) {
 
 /** Shows a card per cluster, or one line each when there are many. */
 function ClusterList({ cards, at }: { cards: ClusterCard[]; at: number }) {
-  if (cards.length > CLUSTERS_WHOLE) {
+  if (cards.length > CLUSTER_CARDS_MAX) {
     return (
       <ul className="cards-list">
         {cards.map((card) => (
           <li key={card.name} className="card-line">
             <ClusterLink name={card.name} />
-            <ProportionsBar of={card.services} hasCounts={false} />
-            <LevelMark level={card.level} text={card.text} />
+            <HealthBar of={card.services} hasCounts={false} />
+            <HealthBadge level={card.level} text={card.text} />
           </li>
         ))}
       </ul>
@@ -146,7 +146,7 @@ function ClusterList({ cards, at }: { cards: ClusterCard[]; at: number }) {
   );
 }
 
-function Members({ members, revision }: { members: MemberStatus[]; revision: string }) {
+function ControlPlaneNodes({ members, revision }: { members: MemberStatus[]; revision: string }) {
   return (
     <section className="panel members" aria-label="Control plane nodes">
       <span className="strong">Control plane</span>

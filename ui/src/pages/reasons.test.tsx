@@ -1,7 +1,7 @@
 import { cleanup, render, screen } from '@testing-library/react';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { ServiceRow } from '../api/views';
-import { Reasons } from './reasons';
+import { HealthReasons } from './reasons';
 
 vi.mock('../live/live', () => ({ useNow: () => 0 }));
 vi.mock('../parts/links', () => ({ ClusterLink: ({ name }: { name: string }) => name }));
@@ -26,7 +26,7 @@ test('a failing service says since when, which endpoint and why', () => {
     },
     { cluster: 'west', level: 'degraded' as const, text: '3 of 6 requests fail' },
   ];
-  render(<Reasons page={{ row, sinceMs: 125_000, reasons }} at={0} />);
+  render(<HealthReasons page={{ row, sinceMs: 125_000, reasons }} at={0} />);
   expect(screen.getAllByRole('listitem').map(({ textContent }) => textContent)).toEqual([
     'vms: 0 of 1 endpoints, for 1 min: connecting to 10.0.0.1:80: refused',
     'west: 3 of 6 requests fail',

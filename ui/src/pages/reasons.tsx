@@ -5,7 +5,7 @@ import { Age } from '../parts/figures';
 import { ClusterLink } from '../parts/links';
 import { Note } from '../parts/panel';
 
-export function Reasons({
+export function HealthReasons({
   page: { row, sinceMs, reasons },
   at,
 }: {

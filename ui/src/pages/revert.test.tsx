@@ -1,7 +1,7 @@
 import { cleanup, render, screen } from '@testing-library/react';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { ChangeLine } from '../api/views';
-import { TakenBack } from './revert';
+import { RevertedChanges } from './revert';
 
 vi.mock('../live/live', () => ({ useNow: () => 0, useView: () => ({ at: 0 }) }));
 afterEach(cleanup);
@@ -25,7 +25,7 @@ test('a revert lists every later change that it undoes, and no other', () => {
     change('1.8', 'created JoinToken north', false),
     change('1.7', 'shifted books/reviews'),
   ];
-  render(<TakenBack changes={changes} isMore={false} at={0} />);
+  render(<RevertedChanges changes={changes} isMore={false} at={0} />);
   screen.getByText('This reverts 2 changes, everything since then:');
   expect(screen.getAllByRole('listitem').map(({ textContent }) => textContent)).toEqual([
     'drained Cluster west by token:admin, 1 min ago',

@@ -8,7 +8,7 @@ import { Diff } from '../parts/changes';
 import { Age } from '../parts/figures';
 
 /** The API's maximum page size. */
-const LATER = 200;
+const PAGE_SIZE = 200;
 const SHOWN = 10;
 
 export default function RevertDialog({ to, onClose }: { to: string; onClose: () => void }) {
@@ -17,14 +17,14 @@ export default function RevertDialog({ to, onClose }: { to: string; onClose: () 
       title={`Revert to revision ${to}`}
       verb="Revert"
       onClose={onClose}
-      wish={[to]}
+      inputs={[to]}
       preview={(reason) => revert(to, true, reason)}
       apply={(reason) => revert(to, false, reason)}
-      isNothing={(preview) => preview.changes.length === 0}
+      isNoOp={(preview) => preview.changes.length === 0}
       describe={(preview) => (
         <>
-          <Later than={to} />
-          <Returned preview={preview} />
+          <LaterChanges than={to} />
+          <RevertPreview preview={preview} />
         </>
       )}
     />
@@ -32,12 +32,14 @@ export default function RevertDialog({ to, onClose }: { to: string; onClose: () 
 }
 
 /** Lists the changes that a revert undoes: the selected one and all later ones. */
-function Later({ than }: { than: string }) {
-  const { data, at } = useView<Changes>(views.changes({ after: than, by: 'people', limit: LATER }));
-  return data ? <TakenBack changes={data.items} isMore={data.more} at={at} /> : null;
+function LaterChanges({ than }: { than: string }) {
+  const { data, at } = useView<Changes>(
+    views.changes({ after: than, by: 'people', limit: PAGE_SIZE }),
+  );
+  return data ? <RevertedChanges changes={data.items} isMore={data.more} at={at} /> : null;
 }
 
-export function TakenBack({
+export function RevertedChanges({
   changes,
   isMore,
   at,
@@ -46,19 +48,19 @@ export function TakenBack({
   isMore: boolean;
   at: number;
 }) {
-  const taken = changes.filter(({ undo }) => undo != null);
-  const count = `${taken.length}${isMore ? ' or more' : ''}`;
-  const hidden = taken.length - SHOWN;
-  if (taken.length === 0) return null;
+  const reverted = changes.filter(({ undo }) => undo != null);
+  const count = `${reverted.length}${isMore ? ' or more' : ''}`;
+  const hidden = reverted.length - SHOWN;
+  if (reverted.length === 0) return null;
   return (
     <>
       <p className="strong">
-        {taken.length === 1 && !isMore
+        {reverted.length === 1 && !isMore
           ? 'This reverts one change, the only one since then:'
           : `This reverts ${count} changes, everything since then:`}
       </p>
       <ol className="taken" aria-label="Changes to revert">
-        {taken.slice(0, SHOWN).map((change) => (
+        {reverted.slice(0, SHOWN).map((change) => (
           <li key={change.revision} className="wrap">
             {change.summary}{' '}
             <span className="dim">
@@ -74,7 +76,7 @@ export function TakenBack({
   );
 }
 
-function Returned({ preview }: { preview: Reverted | undefined }) {
+function RevertPreview({ preview }: { preview: Reverted | undefined }) {
   if (!preview) return <p className="dim">Loading the preview…</p>;
   if (preview.changes.length === 0)
     return <p>Nothing: every object already matches that revision.</p>;

@@ -1,6 +1,6 @@
 // The dialog that ends a rollout, by rolling back or by keeping the current weights.
-import { steerRollout } from '../api/actions';
-import type { Rollout, Steer, Written } from '../api/views';
+import { controlRollout } from '../api/actions';
+import type { Rollout, RolloutAction, Written } from '../api/views';
 import { ActionDialog } from '../parts/action';
 
 type Ended = Written & { command: string };
@@ -13,32 +13,32 @@ function quoted(text: string): string {
 /** Confirms the end of a rollout, and shows what will happen to the traffic. */
 export default function RolloutDialog({
   rollout,
-  how,
+  action,
   onClose,
 }: {
   rollout: Rollout;
-  how: Steer;
+  action: RolloutAction;
   onClose: () => void;
 }) {
   const { service, to, percent, before } = rollout;
-  const isBack = how === 'stop';
+  const isRollback = action === 'stop';
   const command = (reason: string) =>
-    `rialto rollout stop ${service}${isBack ? '' : ' --keep'}${reason === '' ? '' : ` --reason ${quoted(reason)}`}`;
+    `rialto rollout stop ${service}${isRollback ? '' : ' --keep'}${reason === '' ? '' : ` --reason ${quoted(reason)}`}`;
   const weights = Object.entries(before).map(([name, weight]) => `${name}=${weight}`);
   return (
     <ActionDialog<Ended>
       title={`End the rollout to ${to}`}
-      verb={isBack ? 'Roll back' : 'Keep current weights'}
+      verb={isRollback ? 'Roll back' : 'Keep current weights'}
       onClose={onClose}
-      wish={[service, how]}
+      inputs={[service, action]}
       preview={async (reason) => {
-        const written = await steerRollout(service, how, true, reason);
+        const written = await controlRollout(service, action, true, reason);
         return { ...written, command: command(reason) };
       }}
-      apply={(reason) => steerRollout(service, how, false, reason)}
+      apply={(reason) => controlRollout(service, action, false, reason)}
       describe={() => (
         <p>
-          {isBack
+          {isRollback
             ? `The previous weights are restored: ${weights.join(', ')}.`
             : `${to} keeps ${percent} % of the traffic, and no further steps run.`}
         </p>

@@ -4,10 +4,10 @@ import { cleanup, render, screen } from '@testing-library/react';
 import userEvent from '@testing-library/user-event';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { Rollout } from '../api/views';
-import { RolloutPanel, Steered } from './rollout';
+import { RolloutPanel, RolloutSection } from './rollout';
 
 vi.mock('../live/live', () => ({ useNow: () => 0, useStream: () => undefined }));
-vi.mock('../api/actions', () => ({ steerRollout: () => Promise.reject(new Error('lost')) }));
+vi.mock('../api/actions', () => ({ controlRollout: () => Promise.reject(new Error('lost')) }));
 afterEach(cleanup);
 
 const ROLLOUT: Rollout = {
@@ -29,24 +29,24 @@ test.each<[Rollout['phase'], string[]]>([
   ['paused', ['Resume', 'Roll back…', 'Keep current weights…']],
   ['wentBack', ['Dismiss']],
 ])('a rollout that is %s can be steered as far as that makes sense', async (phase, buttons) => {
-  const onSteer = vi.fn();
+  const onAction = vi.fn();
   render(
     <MantineProvider>
-      <RolloutPanel rollout={{ ...ROLLOUT, phase }} onSteer={onSteer} />
+      <RolloutPanel rollout={{ ...ROLLOUT, phase }} onAction={onAction} />
     </MantineProvider>,
   );
   screen.getByText('this step lasts another 3m');
   const shown = screen.getAllByRole('button');
   expect(shown.map(({ textContent }) => textContent)).toEqual(buttons);
   await userEvent.click(screen.getByRole('button', { name: buttons.at(-1) }));
-  expect(onSteer).toHaveBeenCalledWith(phase === 'wentBack' ? 'stop' : 'keep');
+  expect(onAction).toHaveBeenCalledWith(phase === 'wentBack' ? 'stop' : 'keep');
 });
 
 test('a pause that did not reach the control plane shows an error', async () => {
   render(
     <MantineProvider>
       <QueryClientProvider client={new QueryClient()}>
-        <Steered rollout={ROLLOUT} />
+        <RolloutSection rollout={ROLLOUT} />
       </QueryClientProvider>
     </MantineProvider>,
   );

@@ -3,19 +3,19 @@
 import { Button } from '@mantine/core';
 import { useQuery, useQueryClient } from '@tanstack/react-query';
 import { Suspense, lazy, useState } from 'react';
-import { rollouts, steerRollout } from '../api/actions';
-import { problemIn } from '../api/request';
-import type { Level, Problem, Rollout, Steer } from '../api/views';
+import { rollouts, controlRollout } from '../api/actions';
+import { problemFromError } from '../api/request';
+import type { Level, Problem, Rollout, RolloutAction } from '../api/views';
 import { count } from '../format';
-import { Absent, Age, ShareBar } from '../parts/figures';
-import { late } from '../parts/late';
-import { LevelMark } from '../parts/level';
+import { NoValue, Age, ShareBar } from '../parts/figures';
+import { lazyChunk } from '../parts/late';
+import { HealthBadge } from '../parts/level';
 import { Panel, ProblemNote } from '../parts/panel';
 
-const RolloutDialog = lazy(late(() => import('./rollout-end')));
+const RolloutDialog = lazy(lazyChunk(() => import('./rollout-end')));
 
-const FOLLOW_MS = 2_000;
-const LOOK_MS = 10_000;
+const POLL_ACTIVE_MS = 2_000;
+const POLL_IDLE_MS = 10_000;
 
 const PHASES: Record<Rollout['phase'], { level: Level; text: string }> = {
   running: { level: 'healthy', text: 'running' },
@@ -26,7 +26,7 @@ const PHASES: Record<Rollout['phase'], { level: Level; text: string }> = {
   givenUp: { level: 'degraded', text: 'abandoned' },
 };
 
-export function isOpen({ phase }: Rollout): boolean {
+export function isActive({ phase }: Rollout): boolean {
   return phase === 'running' || phase === 'paused';
 }
 
@@ -36,30 +36,31 @@ export function useRollout(service: string): { rollout?: Rollout; isPending: boo
     queryKey: ['rollouts'],
     queryFn: rollouts,
     retry: false,
-    refetchInterval: ({ state }) => (state.data?.items.some(isOpen) ? FOLLOW_MS : LOOK_MS),
+    refetchInterval: ({ state }) =>
+      state.data?.items.some(isActive) ? POLL_ACTIVE_MS : POLL_IDLE_MS,
   });
   return { rollout: data?.items.find((one) => one.service === service), isPending };
 }
 
-export function Steered({ rollout }: { rollout: Rollout }) {
+export function RolloutSection({ rollout }: { rollout: Rollout }) {
   const client = useQueryClient();
-  const [ending, setEnding] = useState<Steer>();
+  const [ending, setEnding] = useState<RolloutAction>();
   const [problem, setProblem] = useState<Problem>();
-  const steer = async (how: Steer) => {
-    if (isOpen(rollout) && (how === 'stop' || how === 'keep')) return setEnding(how);
+  const act = async (action: RolloutAction) => {
+    if (isActive(rollout) && (action === 'stop' || action === 'keep')) return setEnding(action);
     setProblem(undefined);
-    await steerRollout(rollout.service, how, false).catch((error: unknown) =>
-      setProblem(problemIn(error)),
+    await controlRollout(rollout.service, action, false).catch((error: unknown) =>
+      setProblem(problemFromError(error)),
     );
     await client.invalidateQueries({ queryKey: ['rollouts'] });
   };
   return (
     <>
       {problem && <ProblemNote problem={problem} />}
-      <RolloutPanel rollout={rollout} onSteer={(how) => void steer(how)} />
+      <RolloutPanel rollout={rollout} onAction={(action) => void act(action)} />
       {ending && (
         <Suspense fallback={null}>
-          <RolloutDialog rollout={rollout} how={ending} onClose={() => setEnding(undefined)} />
+          <RolloutDialog rollout={rollout} action={ending} onClose={() => setEnding(undefined)} />
         </Suspense>
       )}
     </>
@@ -68,13 +69,13 @@ export function Steered({ rollout }: { rollout: Rollout }) {
 
 export function RolloutPanel({
   rollout,
-  onSteer,
+  onAction,
 }: {
   rollout: Rollout;
-  onSteer: (how: Steer) => void;
+  onAction: (action: RolloutAction) => void;
 }) {
   const { to, plan, step, percent, phase, since, why, rates } = rollout;
-  const buttons: [Steer, string][] = isOpen(rollout)
+  const buttons: [RolloutAction, string][] = isActive(rollout)
     ? [
         phase === 'paused' ? ['resume', 'Resume'] : ['pause', 'Pause'],
         ['stop', 'Roll back…'],
@@ -87,8 +88,8 @@ export function RolloutPanel({
       note={`to ${to}, in steps of ${plan.steps.join(', ')} %`}
       actions={
         <span className="row">
-          {buttons.map(([how, text]) => (
-            <Button key={how} variant="default" size="sm" onClick={() => onSteer(how)}>
+          {buttons.map(([action, text]) => (
+            <Button key={action} variant="default" size="sm" onClick={() => onAction(action)}>
               {text}
             </Button>
           ))}
@@ -97,22 +98,22 @@ export function RolloutPanel({
     >
       <div className="stack" style={{ gap: 10 }}>
         <p className="row">
-          <LevelMark level={PHASES[phase].level} text={PHASES[phase].text} />
+          <HealthBadge level={PHASES[phase].level} text={PHASES[phase].text} />
           <span className="dim">
-            {isOpen(rollout) ? 'step' : 'ended at step'} {step} of {plan.steps.length},{' '}
-            {isOpen(rollout) && 'started '}
+            {isActive(rollout) ? 'step' : 'ended at step'} {step} of {plan.steps.length},{' '}
+            {isActive(rollout) && 'started '}
             <Age ms={0} at={Date.parse(since)} />
           </span>
         </p>
         <ShareBar value={percent / 100} label={to} />
         <p className="wrap">{why}</p>
-        {isOpen(rollout) && (
+        {isActive(rollout) && (
           <p className="dim small">
             {(plan.guards ?? []).length === 0
               ? 'No guards: steps advance on a timer.'
               : `Rolls back unless ${(plan.guards ?? []).join(' and ')}.`}{' '}
             Requests in this step:{' '}
-            {rates ? count(rates.requests) : <Absent why="no gateway reported" />}
+            {rates ? count(rates.requests) : <NoValue why="no gateway reported" />}
           </p>
         )}
       </div>

@@ -5,28 +5,28 @@ import { Suspense, lazy } from 'react';
 import { views } from '../api/paths';
 import type { ServicePage } from '../api/views';
 import { age, callerName, count, perSecond } from '../format';
-import { TROUBLED } from '../health';
+import { PROBLEM_LEVELS } from '../health';
 import { useView } from '../live/live';
 import { ChangeList } from '../parts/changes';
 import { Copyable } from '../parts/command';
 import { type Column, DataTable, rateColumns } from '../parts/data-table';
-import { Absent, Age, RateFigures, RateText, ShareBar } from '../parts/figures';
-import { late } from '../parts/late';
-import { Glyph, LevelMark } from '../parts/level';
+import { NoValue, Age, RateMetrics, RateText, ShareBar } from '../parts/figures';
+import { lazyChunk } from '../parts/late';
+import { HealthIcon, HealthBadge } from '../parts/level';
 import { ClusterLink, RefLink, ServiceLink } from '../parts/links';
-import { Empty, Gaps, Loading, Note, Panel, ProblemNote } from '../parts/panel';
-import { SpanChoice } from '../parts/range';
-import { PageHead } from '../parts/shell';
+import { Empty, MissingReports, Loading, Note, Panel, ProblemNote } from '../parts/panel';
+import { SpanPicker } from '../parts/range';
+import { PageHeader } from '../parts/shell';
 import { TrafficCharts } from '../parts/traffic';
 import { Explain } from './explain';
 import { Faults } from './faults';
-import { Reasons } from './reasons';
-import { Steered, useRollout } from './rollout';
+import { HealthReasons } from './reasons';
+import { RolloutSection, useRollout } from './rollout';
 import './pages.css';
 
-const ShiftDialog = lazy(late(() => import('./shift')));
-const StartFaultDialog = lazy(late(() => import('./fault-start')));
-const StopFaultsDialog = lazy(late(() => import('./fault-stop')));
+const ShiftDialog = lazy(lazyChunk(() => import('./shift')));
+const StartFaultDialog = lazy(lazyChunk(() => import('./fault-start')));
+const StopFaultsDialog = lazy(lazyChunk(() => import('./fault-stop')));
 const route = getRouteApi('/services/$namespace/$name');
 
 export function ServicePageView() {
@@ -42,14 +42,14 @@ export function ServicePageView() {
   // Wait for both the view and the rollout, to avoid a layout shift.
   const page = isOther || isPending ? undefined : data;
   const level = page?.row.level ?? 'unknown';
-  const isWell = !TROUBLED.has(level);
+  const isHealthy = !PROBLEM_LEVELS.has(level);
   const setAct = (next: typeof act) =>
     void navigate({ search: { act: next, over }, replace: true });
   const close = () => setAct(undefined);
 
   return (
     <>
-      <PageHead
+      <PageHeader
         name={title}
         at={at}
         title={
@@ -59,7 +59,7 @@ export function ServicePageView() {
               {name}
             </span>
             {page?.row.workspace != null && <span className="tag">{page.row.workspace}</span>}
-            {page && <LevelMark level={level} text={isWell ? page.row.text : undefined} />}
+            {page && <HealthBadge level={level} text={isHealthy ? page.row.text : undefined} />}
           </>
         }
       >
@@ -71,13 +71,13 @@ export function ServicePageView() {
             </Button>
           </div>
         )}
-      </PageHead>
+      </PageHeader>
       {problem && <ProblemNote problem={problem} hasRetry={!page} />}
       {!page && !problem && <Loading label={title} rows={16} />}
       {page && (
         <>
-          {!isWell && <Reasons page={page} at={at} />}
-          <Gaps gaps={page.gaps} />
+          {!isHealthy && <HealthReasons page={page} at={at} />}
+          <MissingReports gaps={page.gaps} />
           {page.conflicts.map((conflict) => (
             <Note key={conflict} level="degraded" title={conflict} />
           ))}
@@ -87,23 +87,23 @@ export function ServicePageView() {
           {page.faults && (
             <Faults faults={page.faults} at={at} onStop={() => setAct('stop-faults')} />
           )}
-          {rollout && <Steered rollout={rollout} />}
+          {rollout && <RolloutSection rollout={rollout} />}
           <div className="two">
             <div className="column">
               <Panel
                 title="Traffic"
                 note={`from all clusters, metrics over the last ${age(page.traffic.overMs)}`}
                 actions={
-                  <SpanChoice
+                  <SpanPicker
                     value={over}
-                    onChoose={(chosen) =>
+                    onChange={(chosen) =>
                       void navigate({ search: { act, over: chosen }, replace: true })
                     }
                   />
                 }
               >
                 <div className="stack" style={{ gap: 14 }}>
-                  <RateFigures
+                  <RateMetrics
                     rates={page.traffic.now}
                     remoteShare={page.row.remoteShare ?? null}
                   />
@@ -114,7 +114,7 @@ export function ServicePageView() {
               <Refusals page={page} />
             </div>
             <div className="column">
-              <Facts page={page} />
+              <Addresses page={page} />
               <Endpoints page={page} at={at} />
               <Routes page={page} />
               <Failover page={page} />
@@ -138,7 +138,7 @@ export function ServicePageView() {
   );
 }
 
-function Facts({ page }: { page: ServicePage }) {
+function Addresses({ page }: { page: ServicePage }) {
   return (
     <Panel title="Name and address">
       <dl className="facts">
@@ -182,7 +182,7 @@ function endpointColumns(at: number): Column<EndpointsLine>[] {
     {
       name: 'Healthy endpoints',
       cell: ({ level, healthy, total }) => (
-        <LevelMark
+        <HealthBadge
           level={level}
           text={healthy == null || total == null ? 'unknown' : `${healthy} of ${total}`}
         />
@@ -201,7 +201,7 @@ function endpointColumns(at: number): Column<EndpointsLine>[] {
       name: 'Reported',
       isNumber: true,
       cell: ({ ageMs }) =>
-        ageMs == null ? <Absent why="report time unknown" /> : <Age ms={ageMs} at={at} />,
+        ageMs == null ? <NoValue why="report time unknown" /> : <Age ms={ageMs} at={at} />,
     },
   ];
 }
@@ -256,7 +256,7 @@ function Backend({ backend }: { backend: ServicePage['routes'][number]['backends
   return (
     <li>
       <span className="row">
-        <Glyph level={backend.level} />
+        <HealthIcon level={backend.level} />
         <ServiceLink namespace={namespace} name={name} />
         {backend.cluster && <span className="dim">in {backend.cluster}</span>}
       </span>
@@ -292,7 +292,7 @@ function Failover({ page }: { page: ServicePage }) {
             <ol>
               {order.map((one, index) => (
                 <li key={one.cluster}>
-                  <Glyph level={one.level} />
+                  <HealthIcon level={one.level} />
                   <span className="wrap">
                     <span className="dim">{index + 1}. </span>
                     {one.cluster}
@@ -322,7 +322,7 @@ const CALLERS: Column<ServicePage['callers'][number]>[] = [
     name: 'Served by',
     cell: ({ cluster, destination }) => (
       <>
-        {destination ?? <Absent why="not served" />}
+        {destination ?? <NoValue why="not served" />}
         {destination != null && destination !== cluster && <span className="dim"> ⇄</span>}
       </>
     ),

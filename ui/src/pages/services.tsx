@@ -6,39 +6,41 @@ import type { Services } from '../api/views';
 import { age, count } from '../format';
 import { useView } from '../live/live';
 import { Filters } from '../parts/filters';
-import { Empty, Gaps, Loading, Panel, ProblemNote } from '../parts/panel';
-import { RangeChoice } from '../parts/range';
+import { Empty, MissingReports, Loading, Panel, ProblemNote } from '../parts/panel';
+import { RangePicker } from '../parts/range';
 import { ServiceTable } from '../parts/service-table';
-import { PageHead } from '../parts/shell';
+import { PageHeader } from '../parts/shell';
 import './pages.css';
 
 const route = getRouteApi('/services');
-const PAGE = 50;
+const PAGE_SIZE = 50;
 
 export function ServicesPage() {
-  const wishes = route.useSearch();
+  const filters = route.useSearch();
   const navigate = route.useNavigate();
   const path = views.services({
-    search: wishes.search,
-    cluster: wishes.cluster,
-    workspace: wishes.workspace,
-    health: wishes.health,
-    sort: wishes.sort ?? 'health',
-    limit: PAGE,
-    continue: wishes.from,
-    over: wishes.over,
+    search: filters.search,
+    cluster: filters.cluster,
+    workspace: filters.workspace,
+    health: filters.health,
+    sort: filters.sort ?? 'health',
+    limit: PAGE_SIZE,
+    continue: filters.from,
+    over: filters.over,
   });
   const { data, problem, at, isPrevious } = useView<Services>(path);
-  const set = (change: Partial<typeof wishes>) =>
+  const set = (change: Partial<typeof filters>) =>
     void navigate({
       search: (before) => ({ ...before, from: undefined, ...change }),
       replace: true,
     });
-  const isFiltered = Boolean(wishes.search || wishes.cluster || wishes.workspace || wishes.health);
+  const isFiltered = Boolean(
+    filters.search || filters.cluster || filters.workspace || filters.health,
+  );
 
   return (
     <>
-      <PageHead title="Services" name="Services" at={at}>
+      <PageHeader title="Services" name="Services" at={at}>
         <p className="dim" role="status">
           {data
             ? data.matched === data.total
@@ -46,18 +48,18 @@ export function ServicesPage() {
               : `${count(data.matched)} of ${count(data.total)} services`
             : ' '}
         </p>
-      </PageHead>
+      </PageHeader>
       <Filters
         label="Service filters"
-        wishes={{ ...wishes, level: wishes.health }}
+        filters={{ ...filters, level: filters.health }}
         facets={data?.facets}
         hasCounts
         onChange={({ level: health, ...change }) => set({ ...change, health })}
       >
         <NativeSelect
           label="Sort by"
-          value={wishes.sort ?? 'health'}
-          onChange={(event) => set({ sort: event.currentTarget.value as typeof wishes.sort })}
+          value={filters.sort ?? 'health'}
+          onChange={(event) => set({ sort: event.currentTarget.value as typeof filters.sort })}
           data={[
             { value: 'health', label: 'Worst first' },
             { value: 'errors', label: 'Most errors' },
@@ -67,14 +69,14 @@ export function ServicesPage() {
         />
       </Filters>
       {problem && <ProblemNote problem={problem} hasRetry={!data} />}
-      {data && <Gaps gaps={data.gaps} />}
+      {data && <MissingReports gaps={data.gaps} />}
       {!data && !problem && <Loading label="services" rows={14} />}
       {data && (
         <Panel
           title="Services"
           note={`rates over the last ${age(data.overMs)}`}
           actions={
-            <RangeChoice among={RANGES} value={wishes.over} onChoose={(over) => set({ over })} />
+            <RangePicker options={RANGES} value={filters.over} onChange={(over) => set({ over })} />
           }
           isFlush
         >
@@ -87,7 +89,7 @@ export function ServicesPage() {
                     variant="default"
                     onClick={() =>
                       void navigate({
-                        search: { sort: wishes.sort, over: wishes.over },
+                        search: { sort: filters.sort, over: filters.over },
                         replace: true,
                       })
                     }
@@ -110,9 +112,9 @@ export function ServicesPage() {
               <ServiceTable rows={data.items} at={at} />
             </div>
           )}
-          {(wishes.from !== undefined || data.continue != null) && (
+          {(filters.from !== undefined || data.continue != null) && (
             <div className="members">
-              {wishes.from !== undefined && (
+              {filters.from !== undefined && (
                 <Button variant="default" onClick={() => set({ from: undefined })}>
                   First page
                 </Button>
@@ -127,7 +129,7 @@ export function ServicesPage() {
                     window.scrollTo(0, 0);
                   }}
                 >
-                  Next {PAGE}
+                  Next {PAGE_SIZE}
                 </Button>
               )}
             </div>

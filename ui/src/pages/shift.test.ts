@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { begin, withWeight } from './shift';
+import { initialWeights, withWeight } from './shift';
 
 test('two backends share a whole, more have weights of their own', () => {
   expect(withWeight({ v1: 100, v3: 0 }, 'v3', 30)).toEqual({ v1: 70, v3: 30 });
@@ -12,11 +12,15 @@ test('traffic is divided between the clusters that export the service, or betwee
     { name: 'west', weight: 9, share: 0.9 },
   ];
   const itself = [{ name: 'details', weight: 1, share: 1 }];
-  expect(begin('details', { backends: itself, clusters, byCluster: false, command: '' })).toEqual({
+  expect(
+    initialWeights('details', { backends: itself, clusters, byCluster: false, command: '' }),
+  ).toEqual({
     services: { details: 100 },
     clusters: { east: 10, west: 90 },
   });
-  expect(begin('details', { backends: clusters, clusters, byCluster: true, command: '' })).toEqual({
+  expect(
+    initialWeights('details', { backends: clusters, clusters, byCluster: true, command: '' }),
+  ).toEqual({
     services: { details: 100 },
     clusters: { east: 10, west: 90 },
   });

@@ -10,9 +10,9 @@ import { ActionDialog } from '../parts/action';
 import { Diff } from '../parts/changes';
 
 const TYPING_MS = 150;
-const WHOLE = 100;
+const TOTAL_WEIGHT = 100;
 /** The API's maximum page size. */
-const CHOICES = 500;
+const PAGE_SIZE = 500;
 
 /** Sets one weight. With two backends the weights sum to 100; with more they are independent. */
 export function withWeight(
@@ -22,7 +22,9 @@ export function withWeight(
 ): Record<string, number> {
   const names = Object.keys(weights);
   if (names.length !== 2) return { ...weights, [name]: weight };
-  return Object.fromEntries(names.map((one) => [one, one === name ? weight : WHOLE - weight]));
+  return Object.fromEntries(
+    names.map((one) => [one, one === name ? weight : TOTAL_WEIGHT - weight]),
+  );
 }
 
 type Between = 'services' | 'clusters';
@@ -30,14 +32,16 @@ type Between = 'services' | 'clusters';
 /**
  * Initial weights for each kind of split: the current ones, or everything to the service itself.
  */
-export function begin(
+export function initialWeights(
   name: string,
   { backends, clusters, byCluster }: NonNullable<ServicePage['shift']>,
 ): Record<Between, Record<string, number>> {
   const weights = (of: typeof backends) =>
-    Object.fromEntries(of.map((backend) => [backend.name, Math.round(backend.share * WHOLE)]));
+    Object.fromEntries(
+      of.map((backend) => [backend.name, Math.round(backend.share * TOTAL_WEIGHT)]),
+    );
   return {
-    services: byCluster ? { [name]: WHOLE } : weights(backends),
+    services: byCluster ? { [name]: TOTAL_WEIGHT } : weights(backends),
     clusters: weights(clusters),
   };
 }
@@ -45,32 +49,32 @@ export function begin(
 export default function ShiftDialog({ page, onClose }: { page: ServicePage; onClose: () => void }) {
   const { namespace, name } = page.row;
   const shiftable = page.shift ?? { backends: [], clusters: [], byCluster: false, command: '' };
-  const canDivide = shiftable.clusters.length > 0;
+  const canSplitByCluster = shiftable.clusters.length > 0;
   const [between, setBetween] = useState<Between>(
-    canDivide && shiftable.byCluster ? 'clusters' : 'services',
+    canSplitByCluster && shiftable.byCluster ? 'clusters' : 'services',
   );
-  const [all, setAll] = useState(() => begin(name, shiftable));
+  const [all, setAll] = useState(() => initialWeights(name, shiftable));
   const weights = all[between];
   const setWeights = (change: (before: Record<string, number>) => Record<string, number>) =>
     setAll((before) => ({ ...before, [between]: change(before[between]) }));
   const names = Object.keys(weights);
   const sum = Object.values(weights).reduce((all, weight) => all + weight, 0);
-  const [wish] = useDebouncedValue(weights, TYPING_MS);
+  const [inputs] = useDebouncedValue(weights, TYPING_MS);
   return (
     <ActionDialog<Shifted>
       title={`Shift traffic of ${namespace}/${name}`}
       verb="Shift traffic"
       onClose={onClose}
-      wish={[namespace, name, JSON.stringify(wish)]}
-      preview={(reason) => shift(namespace, name, wish, true, reason)}
+      inputs={[namespace, name, JSON.stringify(inputs)]}
+      preview={(reason) => shift(namespace, name, inputs, true, reason)}
       apply={(reason) => shift(namespace, name, weights, false, reason)}
-      isNothing={(preview) =>
-        preview.outcome === 'unchanged' || JSON.stringify(wish) !== JSON.stringify(weights)
+      isNoOp={(preview) =>
+        preview.outcome === 'unchanged' || JSON.stringify(inputs) !== JSON.stringify(weights)
       }
-      describe={(preview) => <Changed preview={preview} />}
+      describe={(preview) => <ShiftPreview preview={preview} />}
     >
       <div className="weights">
-        {canDivide && (
+        {canSplitByCluster && (
           <div className="stack" style={{ gap: 6 }}>
             <SegmentedControl
               aria-label="Split traffic between"
@@ -98,7 +102,7 @@ export default function ShiftDialog({ page, onClose }: { page: ServicePage; onCl
               value={weights[backend] ?? 0}
               onChange={(weight) => setWeights((before) => withWeight(before, backend, weight))}
               min={0}
-              max={WHOLE}
+              max={TOTAL_WEIGHT}
               step={1}
               label={null}
               thumbProps={{
@@ -114,7 +118,7 @@ export default function ShiftDialog({ page, onClose }: { page: ServicePage; onCl
           </div>
         ))}
         {between === 'services' && (
-          <Another
+          <AddBackend
             namespace={namespace}
             taken={[name, ...names]}
             onAdd={(added) => setWeights((before) => ({ ...before, [added]: 0 }))}
@@ -126,7 +130,7 @@ export default function ShiftDialog({ page, onClose }: { page: ServicePage; onCl
 }
 
 /** Adds another service of the namespace as a backend. The dry run checks that it is eligible. */
-function Another({
+function AddBackend({
   namespace,
   taken,
   onAdd,
@@ -135,7 +139,7 @@ function Another({
   taken: string[];
   onAdd: (name: string) => void;
 }) {
-  const { data } = useView<Services>(views.services({ search: namespace, limit: CHOICES }));
+  const { data } = useView<Services>(views.services({ search: namespace, limit: PAGE_SIZE }));
   const free = (data?.items ?? []).filter(
     (row) => row.namespace === namespace && !taken.includes(row.name),
   );
@@ -165,7 +169,7 @@ function Another({
   );
 }
 
-function Changed({ preview }: { preview: Shifted | undefined }) {
+function ShiftPreview({ preview }: { preview: Shifted | undefined }) {
   if (!preview) return <p className="dim">Loading the preview…</p>;
   if (preview.outcome === 'unchanged')
     return <p>Nothing: traffic is already split this way. Move a slider.</p>;

@@ -1,13 +1,13 @@
 // The sign-in form. Also shown while the control plane is unreachable at startup.
 import { Button, PasswordInput } from '@mantine/core';
 import { type FormEvent, useState } from 'react';
-import { Refused, unreachable } from '../api/request';
-import { useAccess } from '../api/session';
+import { ApiError, unreachable } from '../api/request';
+import { useSession } from '../api/session';
 import type { Problem } from '../api/views';
 import { Note } from '../parts/panel';
 import mark from '../style/mark.svg';
 
-function Trouble({ problem }: { problem: Problem }) {
+function SignInError({ problem }: { problem: Problem }) {
   return (
     <div role="alert">
       <Note level="failing" title={problem.title}>
@@ -19,7 +19,7 @@ function Trouble({ problem }: { problem: Problem }) {
 }
 
 export function SignIn() {
-  const { state, signIn, retry } = useAccess();
+  const { state, signIn, retry } = useSession();
   const [token, setToken] = useState('');
   const [isBusy, setBusy] = useState(false);
   const [refused, setRefused] = useState<Problem>();
@@ -43,7 +43,7 @@ export function SignIn() {
     try {
       await signIn({ token: token.trim() });
     } catch (error) {
-      setRefused(error instanceof Refused ? error.problem : unreachable());
+      setRefused(error instanceof ApiError ? error.problem : unreachable());
     } finally {
       setBusy(false);
     }
@@ -61,7 +61,7 @@ export function SignIn() {
             <p>Sign in again to continue where you left off.</p>
           </Note>
         )}
-        {problem && <Trouble problem={problem} />}
+        {problem && <SignInError problem={problem} />}
         {state.kind === 'unreachable' ? (
           <div>
             <Button onClick={retry}>Retry now</Button>

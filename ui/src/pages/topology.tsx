@@ -5,46 +5,46 @@ import { Suspense, lazy, useCallback } from 'react';
 import { RANGES, views } from '../api/paths';
 import type { Level, Services, Topology } from '../api/views';
 import { age } from '../format';
-import { useKeys } from '../keys';
+import { useShortcuts } from '../keys';
 import { useView } from '../live/live';
-import { Filters, NONE } from '../parts/filters';
-import { RateFigures, RateText } from '../parts/figures';
-import { late } from '../parts/late';
-import { LevelMark, ProportionsBar } from '../parts/level';
+import { Filters, NO_WORKSPACE } from '../parts/filters';
+import { RateMetrics, RateText } from '../parts/figures';
+import { lazyChunk } from '../parts/late';
+import { HealthBadge, HealthBar } from '../parts/level';
 import { ClusterLink, ServiceLink } from '../parts/links';
-import { Empty, Gaps, Loading, ProblemNote } from '../parts/panel';
-import { RangeChoice } from '../parts/range';
-import { PageHead } from '../parts/shell';
+import { Empty, MissingReports, Loading, ProblemNote } from '../parts/panel';
+import { RangePicker } from '../parts/range';
+import { PageHeader } from '../parts/shell';
 import { Tables } from '../topology/tables';
 import '../topology/topology.css';
 import './pages.css';
 
-const Graph = lazy(late(() => import('../topology/graph')));
+const Graph = lazy(lazyChunk(() => import('../topology/graph')));
 const route = getRouteApi('/topology');
 const FLOWS_SHOWN = 8;
 const BAD_SHOWN = 10;
 
 export function TopologyPage() {
-  const wishes = route.useSearch();
+  const filters = route.useSearch();
   const navigate = route.useNavigate();
   const { data, problem, at } = useView<Topology>(
     views.topology({
-      search: wishes.search,
-      cluster: wishes.cluster,
-      workspace: wishes.workspace,
-      level: wishes.level,
-      group: wishes.group,
-      over: wishes.over,
+      search: filters.search,
+      cluster: filters.cluster,
+      workspace: filters.workspace,
+      level: filters.level,
+      group: filters.group,
+      over: filters.over,
     }),
   );
   const facets = useView<Services>(views.services({ limit: 1 })).data?.facets;
   const set = useCallback(
-    (change: Partial<typeof wishes>) =>
+    (change: Partial<typeof filters>) =>
       void navigate({ search: (before) => ({ ...before, ...change }), replace: true }),
     [navigate],
   );
-  const isTable = wishes.show === 'table';
-  useKeys({ v: () => set({ show: isTable ? undefined : 'table' }) });
+  const isTable = filters.show === 'table';
+  useShortcuts({ v: () => set({ show: isTable ? undefined : 'table' }) });
 
   const onSelect = useCallback((node: string | undefined) => set({ node }), [set]);
   const onOpen = useCallback(
@@ -60,7 +60,7 @@ export function TopologyPage() {
         });
       else if (node)
         set({
-          workspace: node.workspace ?? NONE,
+          workspace: node.workspace ?? NO_WORKSPACE,
           cluster: id.split('/')[0],
           group: 'none',
           node: undefined,
@@ -71,12 +71,12 @@ export function TopologyPage() {
 
   return (
     <>
-      <PageHead title="Topology" name="Topology" at={at}>
+      <PageHeader title="Topology" name="Topology" at={at}>
         <div className="row tools">
           <p className="dim" role="status">
             {data?.sentence ?? ' '}
           </p>
-          <RangeChoice among={RANGES} value={wishes.over} onChoose={(over) => set({ over })} />
+          <RangePicker options={RANGES} value={filters.over} onChange={(over) => set({ over })} />
           <SegmentedControl
             aria-label="Show as"
             value={isTable ? 'table' : 'graph'}
@@ -87,13 +87,13 @@ export function TopologyPage() {
             ]}
           />
         </div>
-      </PageHead>
-      <Filters label="Map filters" wishes={wishes} facets={facets} onChange={set}>
+      </PageHeader>
+      <Filters label="Map filters" filters={filters} facets={facets} onChange={set}>
         <NativeSelect
           label="Show"
-          value={wishes.group ?? ''}
+          value={filters.group ?? ''}
           onChange={(event) =>
-            set({ group: (event.currentTarget.value || undefined) as typeof wishes.group })
+            set({ group: (event.currentTarget.value || undefined) as typeof filters.group })
           }
           data={[
             { value: '', label: 'Automatic' },
@@ -103,20 +103,20 @@ export function TopologyPage() {
         />
       </Filters>
       {problem && <ProblemNote problem={problem} hasRetry={!data} />}
-      {data && <Gaps gaps={data.gaps} />}
+      {data && <MissingReports gaps={data.gaps} />}
       {!data && !problem && <Loading label="the map" rows={18} />}
       {data && data.clusters.length === 0 && (
         <Empty title="Nothing to show">
           <p>
             No cluster{' '}
-            {wishes.search || wishes.cluster || wishes.workspace || wishes.level
+            {filters.search || filters.cluster || filters.workspace || filters.level
               ? 'has a service that matches the filter.'
               : 'has joined yet.'}
           </p>
           <div>
             <Button
               variant="default"
-              onClick={() => void navigate({ search: { over: wishes.over }, replace: true })}
+              onClick={() => void navigate({ search: { over: filters.over }, replace: true })}
             >
               Clear the filter
             </Button>
@@ -130,14 +130,14 @@ export function TopologyPage() {
         ) : (
           <div className="map-frame">
             <Suspense fallback={<div className="map" role="status" aria-label="Loading the map" />}>
-              <Graph topology={data} selected={wishes.node} onSelect={onSelect} onOpen={onOpen} />
+              <Graph topology={data} selected={filters.node} onSelect={onSelect} onOpen={onOpen} />
             </Suspense>
-            {wishes.node === undefined ? (
+            {filters.node === undefined ? (
               <Legend topology={data} onSelect={onSelect} />
             ) : (
-              <Selected
+              <SelectionPanel
                 topology={data}
-                id={wishes.node}
+                id={filters.node}
                 onOpen={onOpen}
                 onClose={() => onSelect(undefined)}
               />
@@ -187,7 +187,7 @@ function Legend({ topology, onSelect }: { topology: Topology; onSelect: (id: str
           {bad.slice(0, BAD_SHOWN).map(({ id, level, name }) => (
             <li key={name}>
               <button type="button" className="pick" onClick={() => onSelect(id)}>
-                <LevelMark level={level} text={name} />
+                <HealthBadge level={level} text={name} />
               </button>
             </li>
           ))}
@@ -221,7 +221,7 @@ function Legend({ topology, onSelect }: { topology: Topology; onSelect: (id: str
   );
 }
 
-function Selected({
+function SelectionPanel({
   topology,
   id,
   onOpen,
@@ -278,14 +278,14 @@ function Selected({
         </Button>
       </div>
       <div className="panel-body stack" style={{ gap: 12 }}>
-        <LevelMark level={node?.level ?? cluster.level} text={node ? undefined : cluster.text} />
+        <HealthBadge level={node?.level ?? cluster.level} text={node ? undefined : cluster.text} />
         {(!node || node.kind === 'workspace') && (
-          <ProportionsBar of={node?.services ?? cluster.services} />
+          <HealthBar of={node?.services ?? cluster.services} />
         )}
         {node && (
           <>
             <p className="small dim">rates over the last {age(topology.overMs)}</p>
-            <RateFigures rates={node.rates} />
+            <RateMetrics rates={node.rates} />
             <h3>Called by</h3>
             {flows(
               topology.edges.filter((edge) => edge.to === id),

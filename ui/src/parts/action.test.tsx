@@ -3,7 +3,7 @@ import { QueryClient, QueryClientProvider } from '@tanstack/react-query';
 import { cleanup, render, screen, waitFor } from '@testing-library/react';
 import userEvent from '@testing-library/user-event';
 import { afterEach, expect, test, vi } from 'vitest';
-import { Refused } from '../api/request';
+import { ApiError } from '../api/request';
 import type { Problem } from '../api/views';
 import { ActionDialog, type Preview } from './action';
 
@@ -35,10 +35,10 @@ function show(
         <ActionDialog
           title="Drain west"
           verb="Drain"
-          wish={['west']}
+          inputs={['west']}
           preview={preview}
           apply={apply}
-          isNothing={() => false}
+          isNoOp={() => false}
           describe={(of) => <p>{of ? 'two services move' : 'asking'}</p>}
           onClose={() => undefined}
         />
@@ -89,7 +89,7 @@ test('undo reverts to the revision that the preview read', async () => {
 
 test('a refusal is shown where it arose, with what to do', async () => {
   const applied = vi.fn(() => Promise.resolve({ revision: '1.8' }));
-  show(() => Promise.reject(new Refused(PROBLEM)), applied);
+  show(() => Promise.reject(new ApiError(PROBLEM)), applied);
   await screen.findByText('There is no such cluster');
   screen.getByText('List them: rialto get clusters.');
   expect(verb().disabled).toBe(true);

@@ -6,7 +6,7 @@ import { useDebouncedValue } from '@mantine/hooks';
 import { useQuery } from '@tanstack/react-query';
 import { type ReactNode, useState } from 'react';
 import { convergence, revert } from '../api/actions';
-import { problemIn } from '../api/request';
+import { problemFromError } from '../api/request';
 import type { Problem } from '../api/views';
 import { Command } from './command';
 import { Note, ProblemNote } from './panel';
@@ -21,36 +21,36 @@ interface Props<T extends Preview> {
   title: string;
   verb: string;
   /** The action's inputs. A change to them triggers a new preview. */
-  wish: readonly unknown[];
+  inputs: readonly unknown[];
   preview: (reason: string) => Promise<T>;
   apply: (reason: string) => Promise<{ revision: string }>;
   describe: (preview: T | undefined) => ReactNode;
-  isNothing?: (preview: T) => boolean;
+  isNoOp?: (preview: T) => boolean;
   children?: ReactNode;
   onClose: () => void;
 }
 
 const CONVERGENCE_MS = 1_000;
-const SETTLE_MS = 300;
+const DEBOUNCE_MS = 300;
 
 export function ActionDialog<T extends Preview>({
   title,
   verb,
-  wish,
+  inputs,
   preview,
   apply,
   describe,
-  isNothing,
+  isNoOp,
   children,
   onClose,
 }: Props<T>) {
   const [reason, setReason] = useState('');
-  const [settled] = useDebouncedValue(reason.trim(), SETTLE_MS);
+  const [settled] = useDebouncedValue(reason.trim(), DEBOUNCE_MS);
   const [done, setDone] = useState<{ revision: string; before: string }>();
   const [problem, setProblem] = useState<Problem>();
   const [isBusy, setBusy] = useState(false);
-  const asked = useQuery({
-    queryKey: ['preview', title, settled, ...wish],
+  const dryRun = useQuery({
+    queryKey: ['preview', title, settled, ...inputs],
     queryFn: () => preview(settled),
     enabled: done === undefined,
     gcTime: 0,
@@ -58,9 +58,9 @@ export function ActionDialog<T extends Preview>({
     retry: false,
     placeholderData: (before) => before,
   });
-  const shown = problem ?? (asked.error ? problemIn(asked.error) : undefined);
-  const isCurrent = asked.data !== undefined && !asked.isPlaceholderData && !asked.isFetching;
-  const nothing = asked.data !== undefined && (isNothing?.(asked.data) ?? false);
+  const shown = problem ?? (dryRun.error ? problemFromError(dryRun.error) : undefined);
+  const isCurrent = dryRun.data !== undefined && !dryRun.isPlaceholderData && !dryRun.isFetching;
+  const nothing = dryRun.data !== undefined && (isNoOp?.(dryRun.data) ?? false);
 
   const act = async (call: () => Promise<{ revision: string }>, before: string) => {
     setBusy(true);
@@ -68,7 +68,7 @@ export function ActionDialog<T extends Preview>({
     try {
       setDone({ revision: (await call()).revision, before });
     } catch (error) {
-      setProblem(problemIn(error));
+      setProblem(problemFromError(error));
     } finally {
       setBusy(false);
     }
@@ -80,17 +80,17 @@ export function ActionDialog<T extends Preview>({
         {done === undefined ? (
           <>
             {children}
-            <section aria-label="What will happen" aria-busy={!isCurrent} className="stack late">
+            <section aria-label="What will happen" aria-busy={!isCurrent} className="stack preview">
               <h3>What will happen</h3>
-              {describe(asked.data)}
-              {(asked.data?.warnings ?? []).map((warning) => (
+              {describe(dryRun.data)}
+              {(dryRun.data?.warnings ?? []).map((warning) => (
                 <Note key={warning} level="degraded" title={warning} />
               ))}
             </section>
-            {(asked.data === undefined || asked.data.command != null) && (
+            {(dryRun.data === undefined || dryRun.data.command != null) && (
               <section aria-label="Equivalent command" className="stack">
                 <h3>Equivalent command</h3>
-                <Command text={asked.data?.command ?? 'rialto …'} />
+                <Command text={dryRun.data?.command ?? 'rialto …'} />
               </section>
             )}
             <TextInput
@@ -109,8 +109,8 @@ export function ActionDialog<T extends Preview>({
               <Button
                 size="sm"
                 loading={isBusy}
-                disabled={!isCurrent || nothing || asked.error !== null}
-                onClick={() => void act(() => apply(reason), asked.data?.revision ?? '')}
+                disabled={!isCurrent || nothing || dryRun.error !== null}
+                onClick={() => void act(() => apply(reason), dryRun.data?.revision ?? '')}
               >
                 {verb}
               </Button>
@@ -118,7 +118,7 @@ export function ActionDialog<T extends Preview>({
           </>
         ) : (
           <>
-            <Applied revision={done.revision} />
+            <ConvergenceStatus revision={done.revision} />
             {shown && <ProblemNote problem={shown} />}
             <div className="dialog-foot">
               {done.before !== '' && done.before !== done.revision && (
@@ -145,7 +145,7 @@ export function ActionDialog<T extends Preview>({
 }
 
 /** Polls until all gateways and DNS proxies serve the revision. */
-export function Applied({ revision }: { revision: string }) {
+export function ConvergenceStatus({ revision }: { revision: string }) {
   const { data, error } = useQuery({
     queryKey: ['convergence', revision],
     queryFn: () => convergence(revision),

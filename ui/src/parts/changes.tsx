@@ -7,7 +7,7 @@ import { Age } from './figures';
 import { Empty } from './panel';
 
 /** The search parameters that open this change on the Changes page. */
-export function lineOf({ revision, automatic }: ChangeLine): ChangesSearch {
+export function changeSearch({ revision, automatic }: ChangeLine): ChangesSearch {
   return { open: revision, by: automatic ? 'all' : undefined };
 }
 
@@ -29,7 +29,7 @@ export function ChangeList({ changes, at }: { changes: ChangeLine[]; at: number 
           </time>
           <div>
             <p>
-              <Link to="/changes" search={lineOf(change)}>
+              <Link to="/changes" search={changeSearch(change)}>
                 {change.summary}
               </Link>
               {change.refused != null && (

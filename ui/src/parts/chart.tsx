@@ -3,10 +3,10 @@
 import { Suspense, lazy } from 'react';
 import type { Series } from '../api/views';
 import { age, milliseconds, perSecond } from '../format';
-import { late } from './late';
+import { lazyChunk } from './late';
 import { usePainted } from './painted';
 
-const Plot = lazy(late(() => import('./plot')));
+const Plot = lazy(lazyChunk(() => import('./plot')));
 export const CHART_HEIGHT = 150;
 const UNREPORTED = 'No gateway reported in this time range.';
 
@@ -86,14 +86,14 @@ function Chart({
   );
 }
 
-interface Shown {
+interface ChartProps {
   series: Series;
   at: number;
   /** The text shown when there is no data. */
   none?: string;
 }
 
-export function TrafficChart({ series, at, none = UNREPORTED }: Shown) {
+export function TrafficChart({ series, at, none = UNREPORTED }: ChartProps) {
   return (
     <Chart
       series={series}
@@ -113,7 +113,7 @@ export function TrafficChart({ series, at, none = UNREPORTED }: Shown) {
   );
 }
 
-export function LatencyChart({ series, at, none = UNREPORTED }: Shown) {
+export function LatencyChart({ series, at, none = UNREPORTED }: ChartProps) {
   return (
     <Chart
       series={series}

@@ -1,13 +1,13 @@
 // The summary of a cluster on the Overview and Clusters pages.
-import type { ClusterCard, GatewayLine } from '../api/views';
+import type { ClusterCard, ComponentLine } from '../api/views';
 import { perSecond, share } from '../format';
-import { GLYPHS } from '../health';
+import { LEVEL_SYMBOLS } from '../health';
 import { ContactText } from './figures';
-import { LevelMark, ProportionsBar } from './level';
+import { HealthBadge, HealthBar } from './level';
 import { ClusterLink } from './links';
 
-function partsText(name: string, lines: GatewayLine[]) {
-  const levels = lines.map((line) => GLYPHS[line.level]).join(' ');
+function componentsText(name: string, lines: ComponentLine[]) {
+  const levels = lines.map((line) => LEVEL_SYMBOLS[line.level]).join(' ');
   const text = lines.map((line) => `${line.id} ${line.level}`).join(', ');
   return lines.length === 0 ? null : (
     <span key={name} title={text}>
@@ -27,15 +27,15 @@ export function ClusterSummary({ card, at }: { card: ClusterCard; at: number }) 
           {card.region != null && <span className="tag">{card.region}</span>}
           {card.drained && <span className="tag">drained</span>}
         </span>
-        <LevelMark level={card.level} text={card.text} />
+        <HealthBadge level={card.level} text={card.text} />
       </div>
-      <ProportionsBar of={card.services} />
+      <HealthBar of={card.services} />
       <div className="card-parts">
         <span>
           agent <ContactText contact={card.agent} at={at} />
         </span>
-        {partsText('gateways', card.gateways)}
-        {partsText('DNS', card.dns)}
+        {componentsText('gateways', card.gateways)}
+        {componentsText('DNS', card.dns)}
         {card.rates ? (
           <span>
             {perSecond(card.rates.requestsPerSecond)}

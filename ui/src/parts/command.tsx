@@ -14,24 +14,26 @@ async function copy(text: string): Promise<boolean> {
 }
 
 export function CopyButton({ text, what }: { text: string; what: string }) {
-  const [said, setSaid] = useState<'copied' | 'not copied: select the text and copy it manually'>();
+  const [status, setStatus] = useState<
+    'copied' | 'not copied: select the text and copy it manually'
+  >();
   return (
     <button
       type="button"
       className="copy"
-      data-done={said === 'copied'}
+      data-done={status === 'copied'}
       aria-label={`Copy ${what}`}
       title={`Copy ${what}`}
       onClick={() => {
         void copy(text).then((isDone) => {
-          setSaid(isDone ? 'copied' : 'not copied: select the text and copy it manually');
-          setTimeout(() => setSaid(undefined), 2_000);
+          setStatus(isDone ? 'copied' : 'not copied: select the text and copy it manually');
+          setTimeout(() => setStatus(undefined), 2_000);
         });
       }}
     >
-      {said === 'copied' ? <CheckIcon /> : <CopyIcon />}
+      {status === 'copied' ? <CheckIcon /> : <CopyIcon />}
       <span className="visually-hidden" aria-live="polite">
-        {said ?? ''}
+        {status ?? ''}
       </span>
     </button>
   );

@@ -4,7 +4,7 @@
 import type { ReactNode } from 'react';
 import type { Maybe, Rates } from '../api/views';
 import { ErrorShare, LatencyText, RateText } from './figures';
-import { TableBox } from './panel';
+import { ScrollableTable } from './panel';
 
 export interface Column<T> {
   name: string;
@@ -31,7 +31,7 @@ export function DataTable<T>({
   none?: string;
 }) {
   return (
-    <TableBox label={label}>
+    <ScrollableTable label={label}>
       <table className="cards-on-phone">
         <thead>
           <tr>
@@ -65,7 +65,7 @@ export function DataTable<T>({
           )}
         </tbody>
       </table>
-    </TableBox>
+    </ScrollableTable>
   );
 }
 

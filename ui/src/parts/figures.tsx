@@ -5,7 +5,7 @@ import type { Contact, Maybe, Rates } from '../api/views';
 import { age, bytesPerSecond, clock, milliseconds, perSecond, share, timeOfDay } from '../format';
 import { useNow } from '../live/live';
 
-export function Absent({ why = 'unknown' }: { why?: string }) {
+export function NoValue({ why = 'unknown' }: { why?: string }) {
   return (
     <span className="dim" title={why}>
       <span aria-hidden="true">—</span>
@@ -85,7 +85,7 @@ export function ContactText({ contact, at }: { contact: Contact; at: number }) {
   );
 }
 
-export function Figure({
+export function Metric({
   name,
   children,
   isBad = false,
@@ -102,7 +102,7 @@ export function Figure({
   );
 }
 
-export function RateFigures({
+export function RateMetrics({
   rates,
   remoteShare,
 }: {
@@ -110,37 +110,37 @@ export function RateFigures({
   remoteShare?: Maybe<number>;
 }) {
   const latency = (value: Maybe<number>) =>
-    value == null ? <Absent why="no requests to measure" /> : milliseconds(value);
+    value == null ? <NoValue why="no requests to measure" /> : milliseconds(value);
   return (
     <dl className="figures">
-      <Figure name="Requests">
-        {rates ? perSecond(rates.requestsPerSecond) : <Absent why="no gateway reported" />}
-      </Figure>
-      <Figure name="Errors" isBad={(rates?.errorsPerSecond ?? 0) > 0}>
+      <Metric name="Requests">
+        {rates ? perSecond(rates.requestsPerSecond) : <NoValue why="no gateway reported" />}
+      </Metric>
+      <Metric name="Errors" isBad={(rates?.errorsPerSecond ?? 0) > 0}>
         {rates && rates.requests > 0 ? (
           share(rates.errorShare)
         ) : (
-          <Absent why={rates ? 'no requests to measure' : 'no gateway reported'} />
+          <NoValue why={rates ? 'no requests to measure' : 'no gateway reported'} />
         )}
-      </Figure>
-      <Figure name="Latency p50">{latency(rates?.p50Ms)}</Figure>
-      <Figure name="Latency p95">{latency(rates?.p95Ms)}</Figure>
-      <Figure name="Latency p99">{latency(rates?.p99Ms)}</Figure>
-      <Figure name="Throughput">
-        {rates ? bytesPerSecond(rates.bytesPerSecond) : <Absent why="no gateway reported" />}
-      </Figure>
+      </Metric>
+      <Metric name="Latency p50">{latency(rates?.p50Ms)}</Metric>
+      <Metric name="Latency p95">{latency(rates?.p95Ms)}</Metric>
+      <Metric name="Latency p99">{latency(rates?.p99Ms)}</Metric>
+      <Metric name="Throughput">
+        {rates ? bytesPerSecond(rates.bytesPerSecond) : <NoValue why="no gateway reported" />}
+      </Metric>
       {remoteShare !== undefined && (
-        <Figure name="Cross-cluster">
-          {remoteShare == null ? <Absent why="no traffic to measure" /> : share(remoteShare)}
-        </Figure>
+        <Metric name="Cross-cluster">
+          {remoteShare == null ? <NoValue why="no traffic to measure" /> : share(remoteShare)}
+        </Metric>
       )}
     </dl>
   );
 }
 
 export function ErrorShare({ rates }: { rates: Maybe<Rates> }) {
-  if (!rates) return <Absent why="no gateway reported" />;
-  if (rates.requests === 0) return <Absent why="no requests to measure" />;
+  if (!rates) return <NoValue why="no gateway reported" />;
+  if (rates.requests === 0) return <NoValue why="no requests to measure" />;
   if (rates.errorShare === 0) return <span className="dim">0 %</span>;
   return (
     <span className="strong" style={{ color: 'var(--failing)' }}>
@@ -161,9 +161,13 @@ export function ShareBar({ value, label }: { value: number; label: string }) {
 }
 
 export function RateText({ rates }: { rates: Maybe<Rates> }) {
-  return rates ? perSecond(rates.requestsPerSecond) : <Absent why="no gateway reported" />;
+  return rates ? perSecond(rates.requestsPerSecond) : <NoValue why="no gateway reported" />;
 }
 
 export function LatencyText({ rates }: { rates: Maybe<Rates> }) {
-  return rates?.p95Ms == null ? <Absent why="no requests to measure" /> : milliseconds(rates.p95Ms);
+  return rates?.p95Ms == null ? (
+    <NoValue why="no requests to measure" />
+  ) : (
+    milliseconds(rates.p95Ms)
+  );
 }

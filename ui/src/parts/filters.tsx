@@ -4,11 +4,11 @@ import { Button, NativeSelect, TextInput } from '@mantine/core';
 import { type ReactNode, useEffect, useRef, useState } from 'react';
 import type { Level, Services } from '../api/views';
 import { count } from '../format';
-import { COUNTED, WORDS } from '../health';
-import { useKeys } from '../keys';
+import { LEVELS_WORST_FIRST, LEVEL_LABELS } from '../health';
+import { useShortcuts } from '../keys';
 
 /** The API's workspace name for services that belong to no workspace. */
-export const NONE = '-';
+export const NO_WORKSPACE = '-';
 const TYPING_MS = 120;
 
 /** A text field that writes its value to the URL once typing pauses. */
@@ -26,7 +26,7 @@ function SearchField({
   const [text, setText] = useState(value);
   const field = useRef<HTMLInputElement>(null);
   const sent = useRef(value);
-  useKeys({ f: () => field.current?.focus() });
+  useShortcuts({ f: () => field.current?.focus() });
   useEffect(() => {
     if (value !== sent.current) {
       sent.current = value;
@@ -56,7 +56,7 @@ function SearchField({
   );
 }
 
-interface Wishes {
+interface FilterValues {
   search?: string;
   cluster?: string;
   workspace?: string;
@@ -66,23 +66,23 @@ interface Wishes {
 /** `onChange` always receives all filter values, not only the one that changed. */
 export function Filters({
   label,
-  wishes,
+  filters,
   facets,
   hasCounts = false,
   onChange,
   children,
 }: {
   label: string;
-  wishes: Wishes;
+  filters: FilterValues;
   facets: Services['facets'] | undefined;
   hasCounts?: boolean;
-  onChange: (wishes: Wishes) => void;
+  onChange: (filters: FilterValues) => void;
   children?: ReactNode;
 }) {
-  const { search, cluster, workspace, level } = wishes;
+  const { search, cluster, workspace, level } = filters;
   const [isOpen, setOpen] = useState(false);
-  const chosen = [cluster, workspace, level].filter((wish) => wish !== undefined).length;
-  const set = (change: Wishes) => onChange({ search, cluster, workspace, level, ...change });
+  const chosen = [cluster, workspace, level].filter((value) => value !== undefined).length;
+  const set = (change: FilterValues) => onChange({ search, cluster, workspace, level, ...change });
   const name = (text: string, counted: number | undefined) =>
     hasCounts ? `${text} (${count(counted ?? 0)})` : text;
   return (
@@ -119,7 +119,10 @@ export function Filters({
         onChange={(event) => set({ level: (event.currentTarget.value || undefined) as Level })}
         data={[
           { value: '', label: 'Any' },
-          ...COUNTED.map((one) => ({ value: one, label: name(WORDS[one], facets?.levels[one]) })),
+          ...LEVELS_WORST_FIRST.map((one) => ({
+            value: one,
+            label: name(LEVEL_LABELS[one], facets?.levels[one]),
+          })),
         ]}
       />
       {children}
@@ -135,7 +138,7 @@ function choices(
 ) {
   const list = (facets ?? []).map((facet) => ({
     value: facet.name,
-    label: name(facet.name === NONE ? 'No workspace' : facet.name, facet.count),
+    label: name(facet.name === NO_WORKSPACE ? 'No workspace' : facet.name, facet.count),
   }));
   if (chosen !== undefined && !list.some(({ value }) => value === chosen))
     list.push({ value: chosen, label: chosen });

@@ -72,7 +72,7 @@ export const SearchIcon = icon(
     <path d="m10.500 10.500 3 3" />
   </>,
 );
-export const OutIcon = icon(
+export const SignOutIcon = icon(
   <>
     <path d="M6 2.500H3.500a1 1 0 0 0-1 1v9a1 1 0 0 0 1 1H6M10.500 11l3-3-3-3M13.500 8H6" />
   </>,

@@ -8,8 +8,8 @@ import { useId, useState } from 'react';
 import { views } from '../api/paths';
 import type { Clusters, Level, Services } from '../api/views';
 import { useView } from '../live/live';
-import { NONE } from './filters';
-import { Glyph } from './level';
+import { NO_WORKSPACE } from './filters';
+import { HealthIcon } from './level';
 
 interface Target {
   key: string;
@@ -22,7 +22,7 @@ const SHOWN = 12;
 const WORKSPACES_SHOWN = 4;
 
 /** The next selected index. Arrows wrap around; Home and End go to the first and last item. */
-export function moved(key: string, position: number, length: number): number | undefined {
+export function nextPosition(key: string, position: number, length: number): number | undefined {
   if (length === 0) return undefined;
   if (key === 'ArrowDown') return (position + 1) % length;
   if (key === 'ArrowUp') return (position - 1 + length) % length;
@@ -40,7 +40,7 @@ export default function Jump({ onClose }: { onClose: () => void }) {
   const services = useView<Services>(views.services({ search, limit: SHOWN }));
   const clusters = useView<Clusters>(views.clusters());
 
-  const fits = (name: string) =>
+  const matches = (name: string) =>
     text
       .trim()
       .toLowerCase()
@@ -55,7 +55,7 @@ export default function Jump({ onClose }: { onClose: () => void }) {
   ] as const;
   const targets: Target[] = [
     ...(clusters.data?.items ?? [])
-      .filter((card) => fits(card.name))
+      .filter((card) => matches(card.name))
       .slice(0, 6)
       .map((card) => ({
         key: `cluster ${card.name}`,
@@ -77,7 +77,7 @@ export default function Jump({ onClose }: { onClose: () => void }) {
         }),
     })),
     ...(services.data?.facets.workspaces ?? [])
-      .filter(({ name }) => name !== NONE && text.trim() !== '' && fits(name))
+      .filter(({ name }) => name !== NO_WORKSPACE && text.trim() !== '' && matches(name))
       .slice(0, WORKSPACES_SHOWN)
       .map(({ name }) => ({
         key: `workspace ${name}`,
@@ -86,7 +86,7 @@ export default function Jump({ onClose }: { onClose: () => void }) {
         go: () => void navigate({ to: '/services', search: { workspace: name } }),
       })),
     ...pages
-      .filter(([name]) => fits(name))
+      .filter(([name]) => matches(name))
       .map(([name, to]) => ({ key: to, name, kind: 'Page', go: () => void navigate({ to }) })),
   ];
   const selected = Math.min(position, Math.max(0, targets.length - 1));
@@ -114,7 +114,7 @@ export default function Jump({ onClose }: { onClose: () => void }) {
           setPosition(0);
         }}
         onKeyDown={(event) => {
-          const next = moved(event.key, selected, targets.length);
+          const next = nextPosition(event.key, selected, targets.length);
           if (next !== undefined && !(event.key === 'Home' || event.key === 'End')) {
             event.preventDefault();
             setPosition(next);
@@ -135,7 +135,7 @@ export default function Jump({ onClose }: { onClose: () => void }) {
             onClick={() => open(target)}
             onMouseMove={() => setPosition(index)}
           >
-            {target.level ? <Glyph level={target.level} /> : <span style={{ width: 18 }} />}
+            {target.level ? <HealthIcon level={target.level} /> : <span style={{ width: 18 }} />}
             <span className="wrap">{target.name}</span>
             <span className="jump-kind">{target.kind}</span>
           </div>

@@ -3,16 +3,16 @@
 
 import { apiBase } from '../api/request';
 
-const AGAIN_MS = 2_000;
+const RETRY_MS = 2_000;
 
-export interface Surroundings {
+export interface Environment {
   /** Whether the address that served the web UI responds at all. */
-  answers(): Promise<boolean>;
+  isReachable(): Promise<boolean>;
   wait(ms: number): Promise<void>;
 }
 
-const browser: Surroundings = {
-  answers: () =>
+const browser: Environment = {
+  isReachable: () =>
     fetch(`${apiBase()}/`, { method: 'HEAD', cache: 'no-store' }).then(
       ({ ok }) => ok,
       () => false,
@@ -21,39 +21,39 @@ const browser: Surroundings = {
 };
 
 /** The control plane is up but lacks the chunk, for example after an upgrade. Reload to recover. */
-export class PartMissing extends Error {}
+export class ChunkMissingError extends Error {}
 
 /**
  * Retries `load` for as long as the control plane is down. Rejects with `ChunkMissingError` if it
  * fails twice in a row while the control plane is up.
  */
-export async function insist<T>(load: () => Promise<T>, around = browser): Promise<T> {
-  for (let wasThere = false; ;) {
+export async function loadWithRetry<T>(load: () => Promise<T>, environment = browser): Promise<T> {
+  for (let wasUp = false; ;) {
     try {
       return await load();
     } catch (error) {
-      const isThere = await around.answers();
-      if (isThere && wasThere) throw new PartMissing(String(error), { cause: error });
-      wasThere = isThere;
+      const isUp = await environment.isReachable();
+      if (isUp && wasUp) throw new ChunkMissingError(String(error), { cause: error });
+      wasUp = isUp;
     }
-    await around.wait(AGAIN_MS);
+    await environment.wait(RETRY_MS);
   }
 }
 
-const parts: (() => Promise<unknown>)[] = [];
+const chunks: (() => Promise<unknown>)[] = [];
 
 /** Registers a dynamic import for prefetching and adds retries. For `lazy` and for routes. */
-export function late<T>(load: () => Promise<T>): () => Promise<T> {
-  parts.push(load);
-  return () => insist(load);
+export function lazyChunk<T>(load: () => Promise<T>): () => Promise<T> {
+  chunks.push(load);
+  return () => loadWithRetry(load);
 }
 
 /** Prefetches every chunk, including those that other chunks register. */
-export async function fetchParts(): Promise<void> {
+export async function prefetchChunks(): Promise<void> {
   // Ignore failures: the chunk is requested again when it is needed.
-  for (const load of parts) await load().catch(() => undefined);
+  for (const load of chunks) await load().catch(() => undefined);
 }
 
-export async function isBridgeThere(): Promise<boolean> {
-  return browser.answers();
+export async function isControlPlaneUp(): Promise<boolean> {
+  return browser.isReachable();
 }

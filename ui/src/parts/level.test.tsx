@@ -1,7 +1,7 @@
 import { cleanup, render, screen } from '@testing-library/react';
 import { afterEach, expect, test } from 'vitest';
 import type { Level } from '../api/views';
-import { LevelMark, ProportionsBar } from './level';
+import { HealthBadge, HealthBar } from './level';
 
 afterEach(cleanup);
 
@@ -11,7 +11,7 @@ test('no two levels differ by colour alone', () => {
   const { container } = render(
     <>
       {LEVELS.map((level) => (
-        <LevelMark key={level} level={level} />
+        <HealthBadge key={level} level={level} />
       ))}
     </>,
   );
@@ -22,7 +22,7 @@ test('no two levels differ by colour alone', () => {
 });
 
 test('a level is spoken also where a reason stands in its place', () => {
-  render(<LevelMark level="failing" text="no healthy endpoint" />);
+  render(<HealthBadge level="failing" text="no healthy endpoint" />);
   expect(screen.getByText('no healthy endpoint').closest('.level')?.textContent).toBe(
     '✕Failing: no healthy endpoint',
   );
@@ -30,9 +30,7 @@ test('a level is spoken also where a reason stands in its place', () => {
 
 test('a bar says its numbers, and what they count', () => {
   const { container } = render(
-    <ProportionsBar
-      of={{ healthy: 3, degraded: 0, failing: 1, idle: 0, unknown: 0, draining: 0 }}
-    />,
+    <HealthBar of={{ healthy: 3, degraded: 0, failing: 1, idle: 0, unknown: 0, draining: 0 }} />,
   );
   screen.getByRole('img', { name: 'services: 1 failing, 3 healthy' });
   expect(container.querySelector('.proportions-counts')?.textContent).toBe(

@@ -1,26 +1,32 @@
 // Health indicators: the icon, the badge, and the bar that counts services by health.
 import type { ReactNode } from 'react';
 import type { Level, Proportions } from '../api/views';
-import { COUNTED, GLYPHS, WORDS, proportionsText, widths } from '../health';
+import {
+  LEVELS_WORST_FIRST,
+  LEVEL_SYMBOLS,
+  LEVEL_LABELS,
+  proportionsText,
+  widths,
+} from '../health';
 
-export function Glyph({ level }: { level: Level }) {
+export function HealthIcon({ level }: { level: Level }) {
   return (
     <span className="level-glyph" data-level={level} aria-hidden="true">
-      {GLYPHS[level]}
+      {LEVEL_SYMBOLS[level]}
     </span>
   );
 }
 
 /** A health level as colour, symbol and label. With `text`, only screen readers get the label. */
-export function LevelMark({ level, text }: { level: Level; text?: ReactNode }) {
+export function HealthBadge({ level, text }: { level: Level; text?: ReactNode }) {
   return (
     <span className="level" data-level={level}>
-      <Glyph level={level} />
+      <HealthIcon level={level} />
       {text === undefined ? (
-        WORDS[level]
+        LEVEL_LABELS[level]
       ) : (
         <>
-          <span className="visually-hidden">{WORDS[level]}: </span>
+          <span className="visually-hidden">{LEVEL_LABELS[level]}: </span>
           <span className="level-text">{text}</span>
         </>
       )}
@@ -29,7 +35,7 @@ export function LevelMark({ level, text }: { level: Level; text?: ReactNode }) {
 }
 
 /** A stacked bar with the count at each health level, rather than only the worst level. */
-export function ProportionsBar({
+export function HealthBar({
   of,
   what = 'services',
   hasCounts = true,
@@ -49,9 +55,9 @@ export function ProportionsBar({
       {hasCounts && (
         <div className="proportions-counts" aria-hidden="true">
           {widths(of).length > 0 && <span className="dim">{what}</span>}
-          {COUNTED.filter((level) => of[level] > 0).map((level) => (
+          {LEVELS_WORST_FIRST.filter((level) => of[level] > 0).map((level) => (
             <span key={level} data-level={level}>
-              <span>{GLYPHS[level]}</span>
+              <span>{LEVEL_SYMBOLS[level]}</span>
               <span>
                 {of[level]} {level}
               </span>

@@ -2,8 +2,8 @@
 import type { Link as ClusterLinkView } from '../api/views';
 import { milliseconds, share } from '../format';
 import { type Column, DataTable } from './data-table';
-import { Absent, Age, RateText } from './figures';
-import { LevelMark } from './level';
+import { NoValue, Age, RateText } from './figures';
+import { HealthBadge } from './level';
 import { ClusterLink } from './links';
 import { Empty } from './panel';
 
@@ -21,18 +21,18 @@ function columns(at: number): Column<ClusterLinkView>[] {
       name: 'State',
       // The text of a healthy link is its round trip, which has a column.
       cell: ({ level, text }) => (
-        <LevelMark level={level} text={level === 'healthy' ? undefined : text} />
+        <HealthBadge level={level} text={level === 'healthy' ? undefined : text} />
       ),
     },
     {
       name: 'Round trip',
       isNumber: true,
-      cell: (link) => (link.roundTripMs == null ? <Absent /> : milliseconds(link.roundTripMs)),
+      cell: (link) => (link.roundTripMs == null ? <NoValue /> : milliseconds(link.roundTripMs)),
     },
     {
       name: 'Loss',
       isNumber: true,
-      cell: (link) => (link.lossShare == null ? <Absent /> : share(link.lossShare)),
+      cell: (link) => (link.lossShare == null ? <NoValue /> : share(link.lossShare)),
     },
     { name: 'Requests', isNumber: true, cell: (link) => <RateText rates={link.rates} /> },
     { name: 'Measured', isNumber: true, cell: (link) => <Age ms={ageMs(link)} at={at} /> },

@@ -3,7 +3,7 @@ import { Button, Skeleton } from '@mantine/core';
 import { type ReactNode, useId } from 'react';
 import type { Gap, Level, Problem } from '../api/views';
 import { useStream } from '../live/live';
-import { Glyph } from './level';
+import { HealthIcon } from './level';
 
 export function Panel({
   title,
@@ -36,7 +36,7 @@ export function Panel({
 }
 
 /** Scrolls horizontally, also by keyboard, when the table is wider than the screen. */
-export function TableBox({ label, children }: { label: string; children: ReactNode }) {
+export function ScrollableTable({ label, children }: { label: string; children: ReactNode }) {
   return (
     <div className="table" role="group" aria-label={label} tabIndex={0}>
       {children}
@@ -55,7 +55,7 @@ export function Note({
 }) {
   return (
     <div className="note" data-level={level}>
-      <Glyph level={level} />
+      <HealthIcon level={level} />
       <p className="strong">{title}</p>
       {children && <div className="stack">{children}</div>}
     </div>
@@ -113,7 +113,7 @@ export function Empty({ title, children }: { title: string; children: ReactNode 
 }
 
 /** Lists the components that did not respond, and whose metrics are therefore missing. */
-export function Gaps({ gaps }: { gaps: Gap[] }) {
+export function MissingReports({ gaps }: { gaps: Gap[] }) {
   if (gaps.length === 0) return null;
   return (
     <Note

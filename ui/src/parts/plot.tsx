@@ -38,7 +38,7 @@ const TIME = new Intl.DateTimeFormat(undefined, {
 const DATE = new Intl.DateTimeFormat(undefined, { day: 'numeric', month: 'short' });
 const DAY_S = 86_400;
 
-function moments(ticks: number[]): string[] {
+function timeLabels(ticks: number[]): string[] {
   const isLong = (ticks.at(-1) ?? 0) - (ticks[0] ?? 0) > 1.5 * DAY_S;
   return ticks.map((seconds) => (isLong ? DATE : TIME).format(seconds * 1000));
 }
@@ -87,7 +87,7 @@ export default function Plot({
             font,
             size: 24,
             space: 90,
-            values: (_, ticks) => moments(ticks),
+            values: (_, ticks) => timeLabels(ticks),
           },
           {
             stroke: text,

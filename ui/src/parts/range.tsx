@@ -2,12 +2,12 @@
 
 import { SegmentedControl, TextInput } from '@mantine/core';
 import { useState } from 'react';
-import { SPANS, type Span, span } from '../api/paths';
+import { SPANS, type Span, parseSpan } from '../api/paths';
 
 /**
  * By default the API returns rates over 30 s and charts over 5 min, so no single range names it.
  */
-const USUAL = { value: 'usual', label: 'Now' };
+const DEFAULT_RANGE = { value: 'usual', label: 'Now' };
 
 function name(over: Span): string {
   const number = Number.parseInt(over, 10);
@@ -15,49 +15,49 @@ function name(over: Span): string {
   return number % 24 === 0 ? `${number / 24} d` : `${number} h`;
 }
 
-export function RangeChoice<T extends Span>({
-  among,
+export function RangePicker<T extends Span>({
+  options,
   value,
-  onChoose,
+  onChange,
 }: {
-  among: readonly T[];
+  options: readonly T[];
   value: T | undefined;
-  onChoose: (over: T | undefined) => void;
+  onChange: (over: T | undefined) => void;
 }) {
   return (
     <SegmentedControl
       size="xs"
       aria-label="Time range"
-      value={value ?? USUAL.value}
-      onChange={(chosen) => onChoose(among.find((range) => range === chosen))}
-      data={[USUAL, ...among.map((range) => ({ value: range, label: name(range) }))]}
+      value={value ?? DEFAULT_RANGE.value}
+      onChange={(chosen) => onChange(options.find((range) => range === chosen))}
+      data={[DEFAULT_RANGE, ...options.map((range) => ({ value: range, label: name(range) }))]}
     />
   );
 }
 
 /** The preset ranges, plus a field for a custom one. */
-export function SpanChoice({
+export function SpanPicker({
   value,
-  onChoose,
+  onChange,
 }: {
   value: Span | undefined;
-  onChoose: (over: Span | undefined) => void;
+  onChange: (over: Span | undefined) => void;
 }) {
   const other = value === undefined || SPANS.some((one) => one === value) ? '' : name(value);
   const [typed, setTyped] = useState<string>();
-  const take = (field: HTMLInputElement) => {
-    const over = span(field.value);
+  const submit = (field: HTMLInputElement) => {
+    const over = parseSpan(field.value);
     if (over === undefined && field.value !== '') {
       field.setCustomValidity('Enter a number followed by min, h or d, such as 36 h');
       field.reportValidity();
       return;
     }
     setTyped(undefined);
-    onChoose(over);
+    onChange(over);
   };
   return (
     <div className="row">
-      <RangeChoice<Span> among={SPANS} value={value} onChoose={onChoose} />
+      <RangePicker<Span> options={SPANS} value={value} onChange={onChange} />
       <TextInput
         size="xs"
         w={92}
@@ -69,7 +69,7 @@ export function SpanChoice({
           currentTarget.setCustomValidity('');
           setTyped(currentTarget.value);
         }}
-        onKeyDown={({ key, currentTarget }) => key === 'Enter' && take(currentTarget)}
+        onKeyDown={({ key, currentTarget }) => key === 'Enter' && submit(currentTarget)}
         onBlur={() => setTyped(undefined)}
       />
     </div>

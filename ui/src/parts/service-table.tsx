@@ -2,11 +2,11 @@
 import { memo } from 'react';
 import type { ServiceRow } from '../api/views';
 import { age, share } from '../format';
-import { Absent, ErrorShare, LatencyText, RateText } from './figures';
-import { Glyph, LevelMark } from './level';
+import { NoValue, ErrorShare, LatencyText, RateText } from './figures';
+import { HealthIcon, HealthBadge } from './level';
 import { ServiceLink } from './links';
 import { usePainted } from './painted';
-import { TableBox } from './panel';
+import { ScrollableTable } from './panel';
 
 /** The minimum height of a row, in CSS pixels. */
 const ROW_HEIGHT = 34;
@@ -24,10 +24,10 @@ export function ClusterChips({ clusters }: { clusters: ServiceRow['clusters'] })
           healthy == null || total == null
             ? 'endpoints unknown'
             : `${healthy} of ${total} endpoints healthy`;
-        const said = `${name}: ${level}, ${text ?? counts}${ageMs == null ? '' : `, reported ${age(ageMs)} ago`}${exported ? '' : ', not exported'}`;
+        const description = `${name}: ${level}, ${text ?? counts}${ageMs == null ? '' : `, reported ${age(ageMs)} ago`}${exported ? '' : ', not exported'}`;
         return (
-          <span key={name} className={exported ? 'chip' : 'chip chip-muted'} title={said}>
-            <Glyph level={level} />
+          <span key={name} className={exported ? 'chip' : 'chip chip-muted'} title={description}>
+            <HealthIcon level={level} />
             <span aria-hidden="true">
               {name}{' '}
               {healthy != null && total != null && (
@@ -36,7 +36,7 @@ export function ClusterChips({ clusters }: { clusters: ServiceRow['clusters'] })
                 </span>
               )}
             </span>
-            <span className="visually-hidden">{said}</span>
+            <span className="visually-hidden">{description}</span>
           </span>
         );
       })}
@@ -58,7 +58,7 @@ const Row = memo(function Row({ row }: { row: ServiceRow }) {
         )}
       </td>
       <td className="whole">
-        <LevelMark level={level} text={text} />
+        <HealthBadge level={level} text={text} />
       </td>
       <td className="whole">
         <ClusterChips clusters={row.clusters} />
@@ -76,7 +76,7 @@ const Row = memo(function Row({ row }: { row: ServiceRow }) {
         <LatencyText rates={rates} />
       </td>
       <td className="number" data-name="Cross-cluster">
-        {row.remoteShare == null ? <Absent why="no traffic to measure" /> : share(row.remoteShare)}
+        {row.remoteShare == null ? <NoValue why="no traffic to measure" /> : share(row.remoteShare)}
       </td>
     </tr>
   );
@@ -86,7 +86,7 @@ export function ServiceTable({ rows }: { rows: ServiceRow[]; at: number }) {
   const isPainted = usePainted();
   const shown = isPainted ? rows : rows.slice(0, screenful());
   return (
-    <TableBox label="Services">
+    <ScrollableTable label="Services">
       <table className="cards-on-phone">
         <thead>
           <tr>
@@ -118,6 +118,6 @@ export function ServiceTable({ rows }: { rows: ServiceRow[]; at: number }) {
           ))}
         </tbody>
       </table>
-    </TableBox>
+    </ScrollableTable>
   );
 }

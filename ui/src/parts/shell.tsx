@@ -12,29 +12,29 @@ import {
   useState,
 } from 'react';
 import { views } from '../api/paths';
-import { useAccess } from '../api/session';
+import { useSession } from '../api/session';
 import type { Overview } from '../api/views';
-import { GLYPHS } from '../health';
-import { areKeysOn, setKeysOn, useKeys } from '../keys';
-import { useShown, useStream, useView } from '../live/live';
+import { LEVEL_SYMBOLS } from '../health';
+import { areShortcutsOn, setShortcutsOn, useShortcuts } from '../keys';
+import { useConnectionStatus, useStream, useView } from '../live/live';
 import mark from '../style/mark.svg';
 import {
   ChangesIcon,
   ClustersIcon,
   KeysIcon,
-  OutIcon,
+  SignOutIcon,
   OverviewIcon,
   SearchIcon,
   ServicesIcon,
   TopologyIcon,
 } from './icons';
 import { AsOf } from './figures';
-import { fetchParts, late } from './late';
-import { LevelMark } from './level';
+import { prefetchChunks, lazyChunk } from './late';
+import { HealthBadge } from './level';
 import { usePainted } from './painted';
 import './shell.css';
 
-const Jump = lazy(late(() => import('./jump')));
+const Jump = lazy(lazyChunk(() => import('./jump')));
 
 const PAGES = [
   { to: '/', name: 'Overview', key: 'o', Icon: OverviewIcon },
@@ -52,7 +52,7 @@ export function usePageTitle(title: string): void {
   useEffect(() => set(title), [set, title]);
 }
 
-export function PageHead({
+export function PageHeader({
   title,
   children,
   name,
@@ -92,10 +92,11 @@ export function Shell() {
       '?': () => setHelping(true),
     };
   }, [navigate]);
-  useKeys(bindings);
+  useShortcuts(bindings);
 
   useEffect(() => {
-    const level = overview && overview.level !== 'healthy' ? `${GLYPHS[overview.level]} ` : '';
+    const level =
+      overview && overview.level !== 'healthy' ? `${LEVEL_SYMBOLS[overview.level]} ` : '';
     document.title = `${level}${title} · Rialto`;
   }, [overview, title]);
   useEffect(() => {
@@ -103,7 +104,7 @@ export function Shell() {
   }, [path]);
   const isSeen = usePainted() && overview !== undefined;
   useEffect(() => {
-    if (isSeen) void fetchParts();
+    if (isSeen) void prefetchChunks();
   }, [isSeen]);
 
   return (
@@ -138,7 +139,7 @@ export function Shell() {
           ))}
         </nav>
         <main id="main" className="main" tabIndex={-1}>
-          <LostBanner />
+          <OfflineBanner />
           <Content>
             <Outlet />
           </Content>
@@ -158,7 +159,7 @@ export function Shell() {
 }
 
 function Content({ children }: { children: ReactNode }) {
-  const { stale } = useShown();
+  const { stale } = useConnectionStatus();
   return (
     <div className={stale ? 'content stale' : 'content'} data-stale={stale}>
       {children}
@@ -175,7 +176,7 @@ function TopBar({
   onJump: () => void;
   onHelp: () => void;
 }) {
-  const { state, signOut } = useAccess();
+  const { state, signOut } = useSession();
   const isOverview = useRouterState({ select: (router) => router.location.pathname === '/' });
   const federation = state.kind === 'in' ? state.session.federation : '';
   return (
@@ -194,11 +195,11 @@ function TopBar({
         {overview && !isOverview && (
           <div className="topbar-sentence">
             <Link to="/">
-              <LevelMark level={overview.level} text={overview.sentence} />
+              <HealthBadge level={overview.level} text={overview.sentence} />
             </Link>
           </div>
         )}
-        <LiveMark />
+        <ConnectionIndicator />
         <button
           type="button"
           className="icon-button topbar-keys"
@@ -215,15 +216,15 @@ function TopBar({
           aria-label="Sign out"
           title={state.kind === 'in' ? `Sign out ${state.session.actor}` : 'Sign out'}
         >
-          <OutIcon />
+          <SignOutIcon />
         </button>
       </div>
     </header>
   );
 }
 
-function LiveMark() {
-  const { state, text } = useShown();
+function ConnectionIndicator() {
+  const { state, text } = useConnectionStatus();
   return (
     <span className="live" data-state={state} role="status" aria-label={`Connection: ${text}`}>
       {text}
@@ -231,9 +232,9 @@ function LiveMark() {
   );
 }
 
-function LostBanner() {
+function OfflineBanner() {
   const stream = useStream();
-  const { state, text } = useShown();
+  const { state, text } = useConnectionStatus();
   if (state !== 'offline') return null;
   return (
     <div className="banner" role="alert">
@@ -263,7 +264,7 @@ const KEYS: [string, string][] = [
 ];
 
 function Help({ isOpen, onClose }: { isOpen: boolean; onClose: () => void }) {
-  const [isOn, setOn] = useState(areKeysOn);
+  const [isOn, setOn] = useState(areShortcutsOn);
   return (
     <Modal opened={isOpen} onClose={onClose} title="Shortcuts and symbols" size="md">
       <div className="stack" style={{ gap: 18 }}>
@@ -277,13 +278,13 @@ function Help({ isOpen, onClose }: { isOpen: boolean; onClose: () => void }) {
           checked={isOn}
           onChange={(event) => {
             setOn(event.currentTarget.checked);
-            setKeysOn(event.currentTarget.checked);
+            setShortcutsOn(event.currentTarget.checked);
           }}
         />
         <div className="row" style={{ gap: 14 }}>
           {(['healthy', 'degraded', 'failing', 'idle', 'unknown', 'draining'] as const).map(
             (level) => (
-              <LevelMark key={level} level={level} />
+              <HealthBadge key={level} level={level} />
             ),
           )}
         </div>

@@ -3,14 +3,14 @@ import { QueryClient, QueryClientProvider } from '@tanstack/react-query';
 import { cleanup, render, screen } from '@testing-library/react';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { Span } from '../api/paths';
-import { Refused, unreachable } from '../api/request';
+import { ApiError, unreachable } from '../api/request';
 import { TrafficCharts } from './traffic';
 
 const asked = vi.hoisted(() => vi.fn());
 vi.mock('../api/request', async (original) => ({
   ...(await original<object>()),
   api: { GET: asked },
-  take: (answer: Promise<unknown>) => answer,
+  unwrap: (answer: Promise<unknown>) => answer,
 }));
 vi.mock('./plot', () => ({ default: () => null }));
 afterEach(cleanup);
@@ -51,7 +51,7 @@ test('a range of a day is read from Prometheus', async () => {
 
 test('without Prometheus, a hint explains how to configure it', async () => {
   const hint = 'name one by `prometheus.url`';
-  asked.mockRejectedValueOnce(new Refused({ ...unreachable(), hint }));
+  asked.mockRejectedValueOnce(new ApiError({ ...unreachable(), hint }));
   show('1h');
   await screen.findByText(hint);
 });

@@ -2,8 +2,8 @@
 // come from the Prometheus server configured in the control plane.
 
 import { useQuery } from '@tanstack/react-query';
-import { type Span, lately } from '../api/paths';
-import { api, problemIn, take } from '../api/request';
+import { type Span, recentSpan } from '../api/paths';
+import { api, problemFromError, unwrap } from '../api/request';
 import type { Series } from '../api/views';
 import { LatencyChart, TrafficChart } from './chart';
 import { Note } from './panel';
@@ -22,17 +22,17 @@ export function TrafficCharts({
   /** If set, the charts are for this service and include its latency. */
   service?: string;
 }) {
-  const past = lately(over) === undefined ? over : undefined;
+  const past = recentSpan(over) === undefined ? over : undefined;
   const { data, error, dataUpdatedAt } = useQuery({
     queryKey: ['past', service, past],
     enabled: past !== undefined,
     refetchInterval: REFRESH_MS,
     retry: false,
     queryFn: () =>
-      take(api.GET('/api/v1/traffic/past', { params: { query: { service, over: past ?? '' } } })),
+      unwrap(api.GET('/api/v1/traffic/past', { params: { query: { service, over: past ?? '' } } })),
   });
   if (past !== undefined && error) {
-    const problem = problemIn(error);
+    const problem = problemFromError(error);
     return (
       <Note level="unknown" title={problem.detail}>
         {problem.expected != null && <p>Expected: {problem.expected}</p>}

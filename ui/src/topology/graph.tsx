@@ -24,11 +24,11 @@ import {
 } from 'react';
 import type { Level, Rates, TopoCluster, TopoEdge, TopoNode, Topology } from '../api/views';
 import { milliseconds, perSecond, share } from '../format';
-import { WORDS, proportionsText } from '../health';
-import { Glyph, ProportionsBar } from '../parts/level';
-import { type Box, type LaidOut, type Point, type Size, layout } from './layout';
+import { LEVEL_LABELS, proportionsText } from '../health';
+import { HealthIcon, HealthBar } from '../parts/level';
+import { type Box, type Layout, type Point, type Size, layout } from './layout';
 import './topology.css';
-import { apart, path, trunks } from './trunks';
+import { separateLabels, path, trunks } from './trunks';
 import { nearest } from './walk';
 
 /** Above this many nodes, clusters are drawn collapsed until the user filters to one cluster. */
@@ -36,22 +36,25 @@ export const NODES_DRAWN = 240;
 /** Above this many links, only unhealthy links and those of the selection are drawn. */
 const TRUNKS_DRAWN = 60;
 const LABELS_DRAWN = 12;
-const FAR = 0.62;
-const ZOOM_LEAST = 0.08;
+const ZOOM_FAR = 0.62;
+const ZOOM_MIN = 0.08;
 const ZOOM_FIT = 1.4;
 const LABEL: Size = { width: 118, height: 24 };
 /** Loss and errors go on a second line, so that the label does not cover its link. */
 const LABEL_OF_TWO_LINES: Size = { width: 118, height: 41 };
 
-interface Shared {
+interface Selection {
   selected?: string;
-  near: ReadonlySet<string>;
+  neighbours: ReadonlySet<string>;
   focused?: string;
   onSelect: (id: string | undefined) => void;
   onOpen: (id: string) => void;
 }
-type ClusterNode = Node<{ cluster: TopoCluster; shared: Shared; isHollow: boolean }, 'cluster'>;
-type ItemNode = Node<{ node: TopoNode; cluster: string; shared: Shared }, 'item'>;
+type ClusterNode = Node<
+  { cluster: TopoCluster; selection: Selection; isCollapsed: boolean },
+  'cluster'
+>;
+type ItemNode = Node<{ node: TopoNode; cluster: string; selection: Selection }, 'item'>;
 
 export function clusterId(name: string): string {
   return `@${name}`;
@@ -59,13 +62,13 @@ export function clusterId(name: string): string {
 
 function Pressable({
   id,
-  shared,
+  selection,
   className,
   level,
   children,
 }: {
   id: string;
-  shared: Shared;
+  selection: Selection;
   className: string;
   level: Level;
   children: ReactNode;
@@ -76,61 +79,63 @@ function Pressable({
       role="button"
       data-item={id}
       data-level={level}
-      aria-pressed={shared.selected === id}
-      data-near={shared.near.has(id)}
-      tabIndex={shared.focused === id ? 0 : -1}
+      aria-pressed={selection.selected === id}
+      data-near={selection.neighbours.has(id)}
+      tabIndex={selection.focused === id ? 0 : -1}
       onClick={(event) => {
         event.stopPropagation();
-        shared.onSelect(id);
+        selection.onSelect(id);
       }}
-      onDoubleClick={() => shared.onOpen(id)}
+      onDoubleClick={() => selection.onOpen(id)}
     >
       {children}
     </div>
   );
 }
 
-function Said({ children }: { children: ReactNode }) {
+function VisuallyHidden({ children }: { children: ReactNode }) {
   return <span className="visually-hidden">{children}</span>;
 }
 
 const Cluster = memo(function Cluster({
-  data: { cluster, shared, isHollow },
+  data: { cluster, selection, isCollapsed },
 }: NodeProps<ClusterNode>) {
   return (
     <Pressable
       id={clusterId(cluster.name)}
-      shared={shared}
+      selection={selection}
       className="map-cluster"
       level={cluster.level}
     >
       <div className="map-cluster-title">
-        <Glyph level={cluster.level} />
-        <Said>Cluster </Said>
+        <HealthIcon level={cluster.level} />
+        <VisuallyHidden>Cluster </VisuallyHidden>
         <strong>{cluster.name}</strong>
-        <Said>, {WORDS[cluster.level]}, </Said>
+        <VisuallyHidden>, {LEVEL_LABELS[cluster.level]}, </VisuallyHidden>
         <small>{cluster.text}</small>
-        {!isHollow && <Said>, services: {proportionsText(cluster.services)}</Said>}
+        {!isCollapsed && (
+          <VisuallyHidden>, services: {proportionsText(cluster.services)}</VisuallyHidden>
+        )}
       </div>
-      {isHollow && <ProportionsBar of={cluster.services} hasCounts={false} />}
+      {isCollapsed && <HealthBar of={cluster.services} hasCounts={false} />}
     </Pressable>
   );
 });
 
-const Item = memo(function Item({ data: { node, cluster, shared } }: NodeProps<ItemNode>) {
+const Item = memo(function Item({ data: { node, cluster, selection } }: NodeProps<ItemNode>) {
   const { rates } = node;
   return (
-    <Pressable id={node.id} shared={shared} className="map-node" level={node.level}>
-      <Glyph level={node.level} />
+    <Pressable id={node.id} selection={selection} className="map-node" level={node.level}>
+      <HealthIcon level={node.level} />
       <b title={node.label}>
-        <Said>{node.kind === 'workspace' ? 'Workspace' : 'Service'} </Said>
+        <VisuallyHidden>{node.kind === 'workspace' ? 'Workspace' : 'Service'} </VisuallyHidden>
         {node.name ?? node.label}
-        <Said>
+        <VisuallyHidden>
           {' '}
-          in {cluster}, {WORDS[node.level]},{' '}
-        </Said>
+          in {cluster}, {LEVEL_LABELS[node.level]},{' '}
+        </VisuallyHidden>
       </b>
-      {node.kind === 'workspace' && <ProportionsBar of={node.services} hasCounts={false} />}
+      {node.kind === 'workspace' && <HealthBar of={node.services} hasCounts={false} />}
       <small>
         {rates ? perSecond(rates.requestsPerSecond) : 'no traffic data'}
         {rates && rates.errorShare > 0 && (
@@ -146,7 +151,7 @@ const Item = memo(function Item({ data: { node, cluster, shared } }: NodeProps<I
   );
 });
 
-const TYPES = { cluster: Cluster, item: Item };
+const NODE_TYPES = { cluster: Cluster, item: Item };
 
 /**
  * The curve of a call within a cluster, or of a selected cross-cluster call, between facing sides.
@@ -192,9 +197,9 @@ interface Label {
 
 function lines(
   topology: Topology,
-  placed: LaidOut,
+  placed: Layout,
   selected: string | undefined,
-  isHollow: boolean,
+  isCollapsed: boolean,
 ): { lines: Line[]; labels: Label[] } {
   const nodes = new Map(placed.nodes.map((node) => [node.id, node]));
   const boxes = new Map(placed.clusters.map((box) => [box.id, box]));
@@ -227,12 +232,12 @@ function lines(
       isStrong: isChosen(link),
     });
   }
-  const loudest = [...routed].sort(
+  const busiest = [...routed].sort(
     (a, b) =>
       (byId.get(b.id)!.rates?.requestsPerSecond ?? 0) -
       (byId.get(a.id)!.rates?.requestsPerSecond ?? 0),
   );
-  for (const trunk of nodeSelected ? [] : loudest.slice(0, LABELS_DRAWN)) {
+  for (const trunk of nodeSelected ? [] : busiest.slice(0, LABELS_DRAWN)) {
     const link = byId.get(trunk.id)!;
     const parts = [
       link.rates ? perSecond(link.rates.requestsPerSecond) : undefined,
@@ -251,7 +256,7 @@ function lines(
         link.rates && link.rates.errorShare > 0 ? `${share(link.rates.errorShare)} err` : undefined,
     });
   }
-  if (isHollow) return { lines: found, labels };
+  if (isCollapsed) return { lines: found, labels };
 
   for (const edge of topology.edges) {
     const isInside = edge.fromCluster === edge.toCluster;
@@ -302,20 +307,20 @@ function Lines({
   topology,
   placed,
   selected,
-  isHollow,
+  isCollapsed,
 }: {
   topology: Topology;
-  placed: LaidOut;
+  placed: Layout;
   selected?: string;
-  isHollow: boolean;
+  isCollapsed: boolean;
 }) {
   const drawn = useMemo(
-    () => lines(topology, placed, selected, isHollow),
-    [topology, placed, selected, isHollow],
+    () => lines(topology, placed, selected, isCollapsed),
+    [topology, placed, selected, isCollapsed],
   );
   const places = useMemo(
     () =>
-      apart(
+      separateLabels(
         drawn.labels.map(({ at }) => at),
         drawn.labels.some(({ loss, errors }) => loss ?? errors) ? LABEL_OF_TWO_LINES : LABEL,
       ),
@@ -376,7 +381,7 @@ function Lines({
 }
 
 /** The bounding box of the map, including links that run outside the cluster boxes. */
-function around(placed: LaidOut, links: { from: string; to: string }[]) {
+function mapBounds(placed: Layout, links: { from: string; to: string }[]) {
   const points = [
     ...placed.clusters.flatMap((box) => [box, { x: box.x + box.width, y: box.y + box.height }]),
     ...trunks(links, placed.clusters, placed.gutter).flatMap((trunk) => [
@@ -412,17 +417,17 @@ interface Props {
   onOpen: (id: string) => void;
 }
 
-function Drawing({ topology, selected, onSelect, onOpen }: Props) {
+function MapCanvas({ topology, selected, onSelect, onOpen }: Props) {
   const [box, size] = useSize();
   const { setCenter, setViewport, getZoom, zoomIn, zoomOut } = useReactFlow();
-  const isFar = useStore((state) => state.transform[2] < FAR);
+  const isFar = useStore((state) => state.transform[2] < ZOOM_FAR);
   const count = topology.clusters.reduce((sum, { nodes }) => sum + nodes.length, 0);
-  const isHollow = count > NODES_DRAWN;
+  const isCollapsed = count > NODES_DRAWN;
   const [focused, setFocused] = useState<string>();
 
   const shape = JSON.stringify([
     topology.clusters.map(({ name, nodes }) => [name, nodes.map(({ id }) => id)]),
-    isHollow
+    isCollapsed
       ? []
       : topology.edges
           .filter((edge) => edge.fromCluster === edge.toCluster)
@@ -435,8 +440,8 @@ function Drawing({ topology, selected, onSelect, onOpen }: Props) {
       layout(
         topology.clusters.map(({ name, nodes }) => ({
           cluster: name,
-          nodes: isHollow ? [] : nodes.map(({ id }) => id),
-          edges: isHollow
+          nodes: isCollapsed ? [] : nodes.map(({ id }) => id),
+          edges: isCollapsed
             ? []
             : topology.edges
                 .filter((edge) => edge.fromCluster === name && edge.toCluster === name)
@@ -451,31 +456,31 @@ function Drawing({ topology, selected, onSelect, onOpen }: Props) {
   const linkShape = topology.links.map(({ from, to }) => `${from}→${to}`).join();
   const fit = useCallback(() => {
     const links = linkShape.split(',').map((link) => link.split('→'));
-    const bounds = around(
+    const bounds = mapBounds(
       placed,
-      isHollow ? [] : links.map(([from = '', to = '']) => ({ from, to })),
+      isCollapsed ? [] : links.map(([from = '', to = '']) => ({ from, to })),
     );
     void setViewport(
-      getViewportForBounds(bounds, size.width, size.height, ZOOM_LEAST, ZOOM_FIT, 0.04),
+      getViewportForBounds(bounds, size.width, size.height, ZOOM_MIN, ZOOM_FIT, 0.04),
     );
-  }, [placed, linkShape, isHollow, size.width, size.height, setViewport]);
+  }, [placed, linkShape, isCollapsed, size.width, size.height, setViewport]);
 
-  const walk = useMemo<Box[]>(
+  const focusTargets = useMemo<Box[]>(
     () => [
       ...placed.nodes,
       ...placed.clusters.map((one) => ({
         ...one,
         id: clusterId(one.id),
-        height: isHollow ? one.height : 40,
-        width: isHollow ? one.width : Math.min(one.width, 170),
+        height: isCollapsed ? one.height : 40,
+        width: isCollapsed ? one.width : Math.min(one.width, 170),
       })),
     ],
-    [placed, isHollow],
+    [placed, isCollapsed],
   );
-  const tabStop = walk.some(({ id }) => id === (focused ?? selected))
+  const tabStop = focusTargets.some(({ id }) => id === (focused ?? selected))
     ? (focused ?? selected)
-    : walk[0]?.id;
-  const near = useMemo(
+    : focusTargets[0]?.id;
+  const neighbours = useMemo(
     () =>
       new Set(
         topology.edges.flatMap((edge) =>
@@ -484,10 +489,10 @@ function Drawing({ topology, selected, onSelect, onOpen }: Props) {
       ),
     [topology, selected],
   );
-  const nearKey = [...near].sort().join();
-  const shared = useMemo<Shared>(
-    () => ({ selected, near, focused: tabStop, onSelect, onOpen }),
-    [selected, nearKey, tabStop, onSelect, onOpen],
+  const neighboursKey = [...neighbours].sort().join();
+  const selection = useMemo<Selection>(
+    () => ({ selected, neighbours, focused: tabStop, onSelect, onOpen }),
+    [selected, neighboursKey, tabStop, onSelect, onOpen],
   );
 
   const nodes = useMemo<Node[]>(() => {
@@ -503,9 +508,9 @@ function Drawing({ topology, selected, onSelect, onOpen }: Props) {
         width: at.width,
         height: at.height,
         zIndex: 0,
-        data: { cluster, shared, isHollow },
+        data: { cluster, selection, isCollapsed },
       };
-      if (isHollow) return [own];
+      if (isCollapsed) return [own];
       return [
         own,
         ...cluster.nodes.flatMap((node) => {
@@ -519,14 +524,14 @@ function Drawing({ topology, selected, onSelect, onOpen }: Props) {
                   width: place.width,
                   height: place.height,
                   zIndex: 2,
-                  data: { node, cluster: cluster.name, shared },
+                  data: { node, cluster: cluster.name, selection },
                 },
               ]
             : [];
         }),
       ];
     });
-  }, [topology, placed, shared, isHollow]);
+  }, [topology, placed, selection, isCollapsed]);
 
   useEffect(() => {
     if (size.width === 0) return;
@@ -541,10 +546,10 @@ function Drawing({ topology, selected, onSelect, onOpen }: Props) {
     if (event.key === 'Enter') onOpen(here);
     else if (event.key === ' ') onSelect(selected === here ? undefined : here);
     else {
-      const next = nearest(walk, here, event.key);
+      const next = nearest(focusTargets, here, event.key);
       if (next === undefined) return;
       setFocused(next);
-      const place = walk.find(({ id }) => id === next)!;
+      const place = focusTargets.find(({ id }) => id === next)!;
       if (!isInView(box.current, next))
         void setCenter(place.x + place.width / 2, place.y + place.height / 2, { zoom: getZoom() });
       requestAnimationFrame(() =>
@@ -569,8 +574,8 @@ function Drawing({ topology, selected, onSelect, onOpen }: Props) {
       <ReactFlow
         nodes={nodes}
         edges={[]}
-        nodeTypes={TYPES}
-        minZoom={ZOOM_LEAST}
+        nodeTypes={NODE_TYPES}
+        minZoom={ZOOM_MIN}
         maxZoom={2}
         nodesDraggable={false}
         nodesConnectable={false}
@@ -584,7 +589,7 @@ function Drawing({ topology, selected, onSelect, onOpen }: Props) {
         onPaneClick={() => onSelect(undefined)}
         role="presentation"
       >
-        <Lines topology={topology} placed={placed} selected={selected} isHollow={isHollow} />
+        <Lines topology={topology} placed={placed} selected={selected} isCollapsed={isCollapsed} />
       </ReactFlow>
       <div className="map-tools">
         <button type="button" aria-label="Zoom in" onClick={() => void zoomIn()}>
@@ -617,7 +622,7 @@ function isInView(map: HTMLElement | null, id: string): boolean {
 export default function Graph(props: Props) {
   return (
     <ReactFlowProvider>
-      <Drawing {...props} />
+      <MapCanvas {...props} />
     </ReactFlowProvider>
   );
 }

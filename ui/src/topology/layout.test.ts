@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type Box, type Wish, columns, layers, layout } from './layout';
+import { type Box, type ClusterGraph, columns, layers, layout } from './layout';
 
 const WIDE = { width: 1400, height: 800 };
 
@@ -25,7 +25,7 @@ test('nodes without edges do not widen the map', () => {
 
 test('nothing overlaps and nothing is lost, whatever the shape', () => {
   for (const clusters of [1, 2, 3, 5, 13]) {
-    const wishes: Wish[] = Array.from({ length: clusters }, (_, cluster) => {
+    const graphs: ClusterGraph[] = Array.from({ length: clusters }, (_, cluster) => {
       const nodes = Array.from(
         { length: (cluster * 7) % 31 },
         (_node, index) => `${cluster}/${index}`,
@@ -36,8 +36,8 @@ test('nothing overlaps and nothing is lost, whatever the shape', () => {
         edges: nodes.slice(1).map((node, index) => [nodes[Math.floor(index / 2)]!, node]),
       };
     });
-    const found = layout(wishes, WIDE);
-    expect(found.nodes.length).toBe(wishes.reduce((sum, { nodes }) => sum + nodes.length, 0));
+    const found = layout(graphs, WIDE);
+    expect(found.nodes.length).toBe(graphs.reduce((sum, { nodes }) => sum + nodes.length, 0));
     for (const [index, box] of found.clusters.entries()) {
       expect(found.clusters.slice(index + 1).some((other) => overlaps(box, other))).toBe(false);
     }
@@ -55,13 +55,13 @@ test('nothing overlaps and nothing is lost, whatever the shape', () => {
 });
 
 test('a wide screen gets rows, a tall one columns', () => {
-  const wishes: Wish[] = ['a', 'b', 'c'].map((cluster) => ({
+  const graphs: ClusterGraph[] = ['a', 'b', 'c'].map((cluster) => ({
     cluster,
     nodes: [`${cluster}/1`, `${cluster}/2`],
     edges: [],
   }));
-  const wide = layout(wishes, { width: 2400, height: 500 });
-  const tall = layout(wishes, { width: 390, height: 800 });
+  const wide = layout(graphs, { width: 2400, height: 500 });
+  const tall = layout(graphs, { width: 390, height: 800 });
   expect(new Set(wide.clusters.map(({ y }) => y)).size).toBe(1);
   expect(new Set(tall.clusters.map(({ x }) => x)).size).toBe(1);
 });

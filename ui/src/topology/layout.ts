@@ -13,7 +13,7 @@ export interface Box extends Point, Size {
   id: string;
 }
 
-export interface LaidOut {
+export interface Layout {
   /** The space between cluster boxes, where the links run. */
   gutter: number;
   clusters: Box[];
@@ -21,7 +21,7 @@ export interface LaidOut {
   width: number;
   height: number;
 }
-export interface Wish {
+export interface ClusterGraph {
   cluster: string;
   nodes: string[];
   edges: [string, string][];
@@ -110,9 +110,9 @@ export function columns(ids: string[], edges: [string, string][]): string[][] {
   return found;
 }
 
-function inside(wish: Wish): { size: Size; nodes: Box[] } {
-  if (wish.nodes.length === 0) return { size: EMPTY, nodes: [] };
-  const found = columns(wish.nodes, wish.edges);
+function layoutCluster(graph: ClusterGraph): { size: Size; nodes: Box[] } {
+  if (graph.nodes.length === 0) return { size: EMPTY, nodes: [] };
+  const found = columns(graph.nodes, graph.edges);
   const tallest = Math.max(...found.map((column) => column.length));
   const height = tallest * NODE.height + (tallest - 1) * GAP_Y;
   const nodes = found.flatMap((column, x) => {
@@ -158,13 +158,13 @@ function place(sizes: Size[], count: number, gutter: number): { points: Point[];
 }
 
 /** Lays out the map, choosing the column count that allows the largest zoom on this screen. */
-export function layout(wishes: Wish[], screen: Size): LaidOut {
-  if (wishes.length === 0) return { clusters: [], nodes: [], width: 0, height: 0, gutter: GUTTER };
-  const gutter = wishes.length > MANY ? GUTTER_OF_MANY : GUTTER;
-  const boxes = wishes.map(inside);
+export function layout(graphs: ClusterGraph[], screen: Size): Layout {
+  if (graphs.length === 0) return { clusters: [], nodes: [], width: 0, height: 0, gutter: GUTTER };
+  const gutter = graphs.length > MANY ? GUTTER_OF_MANY : GUTTER;
+  const boxes = graphs.map(layoutCluster);
   const sizes = boxes.map(({ size }) => size);
   let best: { points: Point[]; size: Size; scale: number } | undefined;
-  for (let count = 1; count <= wishes.length; count += 1) {
+  for (let count = 1; count <= graphs.length; count += 1) {
     const placed = place(sizes, count, gutter);
     const scale = Math.min(
       screen.width / (placed.size.width + gutter),
@@ -176,15 +176,15 @@ export function layout(wishes: Wish[], screen: Size): LaidOut {
   return {
     ...size,
     gutter,
-    clusters: wishes.map((wish, index) => ({
-      id: wish.cluster,
+    clusters: graphs.map((graph, index) => ({
+      id: graph.cluster,
       ...points[index]!,
       ...sizes[index]!,
     })),
-    nodes: wishes.flatMap((wish, index) =>
+    nodes: graphs.flatMap((graph, index) =>
       boxes[index]!.nodes.map((node) => ({
         ...node,
-        cluster: wish.cluster,
+        cluster: graph.cluster,
         x: node.x + points[index]!.x,
         y: node.y + points[index]!.y,
       })),

@@ -3,7 +3,7 @@
 import type { TopoCluster, TopoEdge, TopoNode, Topology } from '../api/views';
 import { age } from '../format';
 import { type Column, DataTable, rateColumns } from '../parts/data-table';
-import { LevelMark, ProportionsBar } from '../parts/level';
+import { HealthBadge, HealthBar } from '../parts/level';
 import { LinkTable } from '../parts/link-table';
 import { ClusterLink, ServiceLink } from '../parts/links';
 import { Panel } from '../parts/panel';
@@ -31,7 +31,7 @@ function nodeColumns(isGrouped: boolean): Column<Placed>[] {
     {
       name: 'Health',
       cell: ({ kind, services, level }) =>
-        kind === 'workspace' ? <ProportionsBar of={services} /> : <LevelMark level={level} />,
+        kind === 'workspace' ? <HealthBar of={services} /> : <HealthBadge level={level} />,
     },
     ...rateColumns<Placed>(),
   ];
@@ -53,7 +53,7 @@ function edgeColumns(name: (id: string) => string): Column<TopoEdge>[] {
       name: 'State',
       // The text of a healthy call is its rate, which has a column.
       cell: ({ level, text }) => (
-        <LevelMark level={level} text={level === 'healthy' ? undefined : text} />
+        <HealthBadge level={level} text={level === 'healthy' ? undefined : text} />
       ),
     },
     ...rateColumns<TopoEdge>(),

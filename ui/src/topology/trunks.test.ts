@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { type Box, type Point, type Wish, layout } from './layout';
-import { apart, middle, path, trunks } from './trunks';
+import { type Box, type Point, type ClusterGraph, layout } from './layout';
+import { separateLabels, middle, path, trunks } from './trunks';
 
 function crosses(a: Point, b: Point, box: Box): boolean {
   for (let step = 0; step <= 200; step += 1) {
@@ -15,7 +15,7 @@ function crosses(a: Point, b: Point, box: Box): boolean {
 test.each([2, 3, 4, 5, 6, 9, 14])(
   'no link of %i clusters runs through a box that is not its own',
   (count) => {
-    const wishes: Wish[] = Array.from({ length: count }, (_, index) => ({
+    const wishes: ClusterGraph[] = Array.from({ length: count }, (_, index) => ({
       cluster: `c${index}`,
       nodes: [`${index}/a`, `${index}/b`],
       edges: [],
@@ -74,7 +74,7 @@ test('labels go to the middle of the longest part, and apart', () => {
     ]),
   ).toEqual({ x: 10, y: 50 });
   expect(
-    apart(
+    separateLabels(
       [
         { x: 0, y: 0 },
         { x: 5, y: 3 },

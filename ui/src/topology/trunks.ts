@@ -41,23 +41,23 @@ interface Planned {
   to: string;
   a: Box;
   b: Box;
-  by: Way;
+  by: Shape;
   fromSide: Side;
   toSide: Side;
 }
 /** Facing sides that overlap by less than this are joined with bends. */
 const STRAIGHT = 60;
 
-type Way = 'across' | 'down' | 'over' | 'beside' | 'corner';
+type Shape = 'across' | 'down' | 'over' | 'beside' | 'corner';
 
-function way(a: Box, b: Box, others: Box[]): Way {
+function shapeOf(a: Box, b: Box, others: Box[]): Shape {
   const isBlocked = isBetween(a, b, others);
   if (isSameRow(a, b)) return isBlocked ? 'over' : 'across';
   if (isSameColumn(a, b)) return isBlocked ? 'beside' : 'down';
   return 'corner';
 }
 
-function sides(a: Box, b: Box, by: Way): [Side, Side] {
+function sides(a: Box, b: Box, by: Shape): [Side, Side] {
   const isRight = centre(b).x >= centre(a).x;
   const isBelow = centre(b).y >= centre(a).y;
   switch (by) {
@@ -87,7 +87,7 @@ function port(box: Box, side: Side, index: number, count: number): Point {
 function bends(
   start: Point,
   end: Point,
-  by: Way,
+  by: Shape,
   lane: number,
   top: number,
   left: number,
@@ -162,7 +162,7 @@ export function trunks(
   const planned = links.flatMap(({ from, to }): Planned[] => {
     const [a, b] = [byId.get(from), byId.get(to)];
     if (!a || !b || a === b) return [];
-    const by = way(a, b, boxes);
+    const by = shapeOf(a, b, boxes);
     const [fromSide, toSide] = sides(a, b, by);
     return [{ id: `${from}→${to}`, from, to, a, b, by, fromSide, toSide }];
   });
@@ -273,7 +273,7 @@ export function path(points: Point[], radius = 12): string {
 }
 
 /** Moves overlapping labels apart by pushing the later ones down. */
-export function apart(labels: Point[], size: { width: number; height: number }): Point[] {
+export function separateLabels(labels: Point[], size: { width: number; height: number }): Point[] {
   const placed: Point[] = [];
   for (const label of labels) {
     let point = label;
