@@ -18,7 +18,7 @@ export default defineConfig({
   test: {
     environment: 'happy-dom',
     include: ['src/**/*.test.{ts,tsx}', 'build/**/*.test.ts'],
-    setupFiles: ['test/patience.ts'],
+    setupFiles: ['test/setup.ts'],
     testTimeout: 60_000,
     restoreMocks: true,
   },

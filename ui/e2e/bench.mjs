@@ -4,7 +4,7 @@
 //   node e2e/bench.mjs [--minutes 10] [--clusters 50] [--services 2000] [--events 500]
 
 import { parseArgs } from 'node:util';
-import { startFederation } from './bridge.mjs';
+import { startFederation } from './control-plane.mjs';
 import { launch } from './browser.mjs';
 
 const ROUNDS = 40;

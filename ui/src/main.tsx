@@ -2,7 +2,7 @@
 import './style/mantine.css';
 import './style/tokens.css';
 import './style/base.css';
-import './parts/parts.css';
+import './components/components.css';
 import { MantineProvider } from '@mantine/core';
 import { QueryClient, QueryClientProvider } from '@tanstack/react-query';
 import { RouterProvider } from '@tanstack/react-router';

@@ -10,11 +10,11 @@ import {
 import { RANGES, type Range, type Span, parseSpan } from './api/paths';
 import { apiBase } from './api/request';
 import type { Level } from './api/views';
-import { ErrorPage } from './pages/broken';
+import { ErrorPage } from './pages/error-page';
 import { NotFound } from './pages/not-found';
 import { OverviewPage } from './pages/overview';
-import { lazyChunk } from './parts/late';
-import { Shell } from './parts/shell';
+import { lazyChunk } from './components/lazy-chunk';
+import { Shell } from './components/shell';
 
 type Search = Record<string, unknown>;
 

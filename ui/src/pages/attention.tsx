@@ -6,12 +6,12 @@ import { useState } from 'react';
 import type { Attention } from '../api/views';
 import { perSecond } from '../format';
 import { LEVEL_LABELS } from '../health';
-import { changeSearch } from '../parts/changes';
-import { Command } from '../parts/command';
-import { Age } from '../parts/figures';
-import { HealthIcon } from '../parts/level';
-import { RefLink } from '../parts/links';
-import { Empty, Panel } from '../parts/panel';
+import { changeSearch } from '../components/changes';
+import { Command } from '../components/command';
+import { Age } from '../components/metrics';
+import { HealthIcon } from '../components/health-indicators';
+import { RefLink } from '../components/links';
+import { Empty, Panel } from '../components/panel';
 
 const SHOWN = 6;
 const UNKNOWN_SHOWN = 12;

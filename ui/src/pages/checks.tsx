@@ -1,8 +1,8 @@
 // The failures and warnings of `rialto check`.
 
 import type { Check } from '../api/views';
-import { HealthBadge } from '../parts/level';
-import { Panel } from '../parts/panel';
+import { HealthBadge } from '../components/health-indicators';
+import { Panel } from '../components/panel';
 
 export function ChecksPanel({ checks }: { checks: Check[] }) {
   if (checks.length === 0) return null;

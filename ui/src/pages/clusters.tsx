@@ -6,11 +6,11 @@ import { RANGES, views } from '../api/paths';
 import type { Clusters } from '../api/views';
 import { age } from '../format';
 import { useView } from '../live/live';
-import { ClusterSummary } from '../parts/cluster-card';
-import { lazyChunk } from '../parts/late';
-import { Empty, MissingReports, Loading, ProblemNote } from '../parts/panel';
-import { RangePicker } from '../parts/range';
-import { PageHeader } from '../parts/shell';
+import { ClusterSummary } from '../components/cluster-card';
+import { lazyChunk } from '../components/lazy-chunk';
+import { Empty, MissingReports, Loading, ProblemNote } from '../components/panel';
+import { RangePicker } from '../components/time-range';
+import { PageHeader } from '../components/shell';
 import './pages.css';
 
 const JoinDialog = lazy(lazyChunk(() => import('./join')));

@@ -1,7 +1,7 @@
 // The dialog that drains or undrains a cluster.
 import { drain } from '../api/actions';
 import type { ClusterCard, DrainResult } from '../api/views';
-import { ActionDialog } from '../parts/action';
+import { ActionDialog } from '../components/action';
 
 function ServiceNames({ title, names }: { title: string; names: string[] }) {
   return (

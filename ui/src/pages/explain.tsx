@@ -5,8 +5,8 @@ import { type FormEvent, useState } from 'react';
 import { explain } from '../api/actions';
 import { ApiError, unreachable } from '../api/request';
 import type { Explanation, Problem, ServicePage } from '../api/views';
-import { HealthBadge } from '../parts/level';
-import { Panel, ProblemNote } from '../parts/panel';
+import { HealthBadge } from '../components/health-indicators';
+import { Panel, ProblemNote } from '../components/panel';
 
 export function Explain({ page }: { page: ServicePage }) {
   const clusters = [

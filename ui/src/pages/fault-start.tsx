@@ -4,8 +4,8 @@ import { useDebouncedValue } from '@mantine/hooks';
 import { type ChangeEvent, useState } from 'react';
 import { startFault } from '../api/actions';
 import type { FaultRequest, FaultsChanged, ServicePage } from '../api/views';
-import { ActionDialog } from '../parts/action';
-import { Diff } from '../parts/changes';
+import { ActionDialog } from '../components/action';
+import { Diff } from '../components/changes';
 
 const TYPING_MS = 300;
 const KINDS = [

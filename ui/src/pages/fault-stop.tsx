@@ -1,8 +1,8 @@
 // The dialog that stops all fault injection for a service.
 import { stopFaults } from '../api/actions';
 import type { FaultsChanged, ServicePage } from '../api/views';
-import { ActionDialog } from '../parts/action';
-import { Diff } from '../parts/changes';
+import { ActionDialog } from '../components/action';
+import { Diff } from '../components/changes';
 
 export default function StopFaultsDialog({
   page,

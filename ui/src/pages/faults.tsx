@@ -2,9 +2,9 @@
 
 import { Button } from '@mantine/core';
 import type { FaultLine } from '../api/views';
-import { Until } from '../parts/figures';
-import { RefLink } from '../parts/links';
-import { Note, Panel } from '../parts/panel';
+import { Until } from '../components/metrics';
+import { RefLink } from '../components/links';
+import { Note, Panel } from '../components/panel';
 
 export function Faults({
   faults,

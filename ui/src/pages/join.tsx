@@ -8,11 +8,11 @@ import { ApiError, unreachable } from '../api/request';
 import type { ClusterPage, Clusters, JoinTokenIssued, Problem } from '../api/views';
 import { age } from '../format';
 import { useNow, useView } from '../live/live';
-import { Command } from '../parts/command';
-import { ContactText } from '../parts/figures';
-import { HealthIcon } from '../parts/level';
-import { ClusterLink } from '../parts/links';
-import { ProblemNote } from '../parts/panel';
+import { Command } from '../components/command';
+import { ContactText } from '../components/metrics';
+import { HealthIcon } from '../components/health-indicators';
+import { ClusterLink } from '../components/links';
+import { ProblemNote } from '../components/panel';
 
 const NEW = '';
 

@@ -4,7 +4,7 @@ import type { ServiceRow } from '../api/views';
 import { HealthReasons } from './reasons';
 
 vi.mock('../live/live', () => ({ useNow: () => 0 }));
-vi.mock('../parts/links', () => ({ ClusterLink: ({ name }: { name: string }) => name }));
+vi.mock('../components/links', () => ({ ClusterLink: ({ name }: { name: string }) => name }));
 afterEach(cleanup);
 
 test('a failing service says since when, which endpoint and why', () => {

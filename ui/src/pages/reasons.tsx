@@ -1,9 +1,9 @@
 // Explains why a service is unhealthy: since when, in which clusters, and the health check results.
 
 import type { ServicePage } from '../api/views';
-import { Age } from '../parts/figures';
-import { ClusterLink } from '../parts/links';
-import { Note } from '../parts/panel';
+import { Age } from '../components/metrics';
+import { ClusterLink } from '../components/links';
+import { Note } from '../components/panel';
 
 export function HealthReasons({
   page: { row, sinceMs, reasons },

@@ -3,9 +3,9 @@ import { revert } from '../api/actions';
 import { views } from '../api/paths';
 import type { ChangeLine, Changes, Reverted } from '../api/views';
 import { useView } from '../live/live';
-import { ActionDialog } from '../parts/action';
-import { Diff } from '../parts/changes';
-import { Age } from '../parts/figures';
+import { ActionDialog } from '../components/action';
+import { Diff } from '../components/changes';
+import { Age } from '../components/metrics';
 
 /** The API's maximum page size. */
 const PAGE_SIZE = 200;

@@ -1,7 +1,7 @@
 // The dialog that ends a rollout, by rolling back or by keeping the current weights.
 import { controlRollout } from '../api/actions';
 import type { Rollout, RolloutAction, Written } from '../api/views';
-import { ActionDialog } from '../parts/action';
+import { ActionDialog } from '../components/action';
 
 type Ended = Written & { command: string };
 

@@ -7,10 +7,10 @@ import { rollouts, controlRollout } from '../api/actions';
 import { problemFromError } from '../api/request';
 import type { Level, Problem, Rollout, RolloutAction } from '../api/views';
 import { count } from '../format';
-import { NoValue, Age, ShareBar } from '../parts/figures';
-import { lazyChunk } from '../parts/late';
-import { HealthBadge } from '../parts/level';
-import { Panel, ProblemNote } from '../parts/panel';
+import { NoValue, Age, ShareBar } from '../components/metrics';
+import { lazyChunk } from '../components/lazy-chunk';
+import { HealthBadge } from '../components/health-indicators';
+import { Panel, ProblemNote } from '../components/panel';
 
 const RolloutDialog = lazy(lazyChunk(() => import('./rollout-end')));
 

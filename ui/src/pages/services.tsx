@@ -5,11 +5,11 @@ import { RANGES, views } from '../api/paths';
 import type { Services } from '../api/views';
 import { age, count } from '../format';
 import { useView } from '../live/live';
-import { Filters } from '../parts/filters';
-import { Empty, MissingReports, Loading, Panel, ProblemNote } from '../parts/panel';
-import { RangePicker } from '../parts/range';
-import { ServiceTable } from '../parts/service-table';
-import { PageHeader } from '../parts/shell';
+import { Filters } from '../components/filters';
+import { Empty, MissingReports, Loading, Panel, ProblemNote } from '../components/panel';
+import { RangePicker } from '../components/time-range';
+import { ServiceTable } from '../components/service-table';
+import { PageHeader } from '../components/shell';
 import './pages.css';
 
 const route = getRouteApi('/services');

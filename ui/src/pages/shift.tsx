@@ -6,8 +6,8 @@ import { shift } from '../api/actions';
 import { views } from '../api/paths';
 import type { ServicePage, Services, Shifted } from '../api/views';
 import { useView } from '../live/live';
-import { ActionDialog } from '../parts/action';
-import { Diff } from '../parts/changes';
+import { ActionDialog } from '../components/action';
+import { Diff } from '../components/changes';
 
 const TYPING_MS = 150;
 const TOTAL_WEIGHT = 100;

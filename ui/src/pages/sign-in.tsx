@@ -4,7 +4,7 @@ import { type FormEvent, useState } from 'react';
 import { ApiError, unreachable } from '../api/request';
 import { useSession } from '../api/session';
 import type { Problem } from '../api/views';
-import { Note } from '../parts/panel';
+import { Note } from '../components/panel';
 import mark from '../style/mark.svg';
 
 function SignInError({ problem }: { problem: Problem }) {

@@ -25,11 +25,11 @@ import {
 import type { Level, Rates, TopoCluster, TopoEdge, TopoNode, Topology } from '../api/views';
 import { milliseconds, perSecond, share } from '../format';
 import { LEVEL_LABELS, proportionsText } from '../health';
-import { HealthIcon, HealthBar } from '../parts/level';
+import { HealthIcon, HealthBar } from '../components/health-indicators';
 import { type Box, type Layout, type Point, type Size, layout } from './layout';
 import './topology.css';
 import { separateLabels, path, trunks } from './trunks';
-import { nearest } from './walk';
+import { nearest } from './navigation';
 
 /** Above this many nodes, clusters are drawn collapsed until the user filters to one cluster. */
 export const NODES_DRAWN = 240;

@@ -2,11 +2,11 @@
 
 import type { TopoCluster, TopoEdge, TopoNode, Topology } from '../api/views';
 import { age } from '../format';
-import { type Column, DataTable, rateColumns } from '../parts/data-table';
-import { HealthBadge, HealthBar } from '../parts/level';
-import { LinkTable } from '../parts/link-table';
-import { ClusterLink, ServiceLink } from '../parts/links';
-import { Panel } from '../parts/panel';
+import { type Column, DataTable, rateColumns } from '../components/data-table';
+import { HealthBadge, HealthBar } from '../components/health-indicators';
+import { LinkTable } from '../components/link-table';
+import { ClusterLink, ServiceLink } from '../components/links';
+import { Panel } from '../components/panel';
 
 interface Placed extends TopoNode {
   cluster: string;

@@ -15,7 +15,7 @@ import { views } from '../api/paths';
 import { useSession } from '../api/session';
 import type { Overview } from '../api/views';
 import { LEVEL_SYMBOLS } from '../health';
-import { areShortcutsOn, setShortcutsOn, useShortcuts } from '../keys';
+import { areShortcutsOn, setShortcutsOn, useShortcuts } from '../shortcuts';
 import { useConnectionStatus, useStream, useView } from '../live/live';
 import mark from '../style/mark.svg';
 import {
@@ -28,10 +28,10 @@ import {
   ServicesIcon,
   TopologyIcon,
 } from './icons';
-import { AsOf } from './figures';
-import { prefetchChunks, lazyChunk } from './late';
-import { HealthBadge } from './level';
-import { usePainted } from './painted';
+import { AsOf } from './metrics';
+import { prefetchChunks, lazyChunk } from './lazy-chunk';
+import { HealthBadge } from './health-indicators';
+import { usePainted } from './use-painted';
 import './shell.css';
 
 const Jump = lazy(lazyChunk(() => import('./jump')));

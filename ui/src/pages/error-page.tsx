@@ -2,8 +2,8 @@
 import { Button } from '@mantine/core';
 import type { ErrorComponentProps } from '@tanstack/react-router';
 import { useEffect } from 'react';
-import { ChunkMissingError, isControlPlaneUp } from '../parts/late';
-import { Note } from '../parts/panel';
+import { ChunkMissingError, isControlPlaneUp } from '../components/lazy-chunk';
+import { Note } from '../components/panel';
 
 const RETRY_MS = 10_000;
 

@@ -1,7 +1,7 @@
 import { cleanup, render, screen } from '@testing-library/react';
 import { afterEach, expect, test } from 'vitest';
 import type { Level } from '../api/views';
-import { HealthBadge, HealthBar } from './level';
+import { HealthBadge, HealthBar } from './health-indicators';
 
 afterEach(cleanup);
 

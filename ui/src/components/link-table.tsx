@@ -2,8 +2,8 @@
 import type { Link as ClusterLinkView } from '../api/views';
 import { milliseconds, share } from '../format';
 import { type Column, DataTable } from './data-table';
-import { NoValue, Age, RateText } from './figures';
-import { HealthBadge } from './level';
+import { NoValue, Age, RateText } from './metrics';
+import { HealthBadge } from './health-indicators';
 import { ClusterLink } from './links';
 import { Empty } from './panel';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type KeyPress, matchShortcut } from './keys';
+import { type KeyPress, matchShortcut } from './shortcuts';
 
 const BOUND = ['/', '?', 'g o', 'g s', 't'];
 

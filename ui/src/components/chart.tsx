@@ -3,8 +3,8 @@
 import { Suspense, lazy } from 'react';
 import type { Series } from '../api/views';
 import { age, milliseconds, perSecond } from '../format';
-import { lazyChunk } from './late';
-import { usePainted } from './painted';
+import { lazyChunk } from './lazy-chunk';
+import { usePainted } from './use-painted';
 
 const Plot = lazy(lazyChunk(() => import('./plot')));
 export const CHART_HEIGHT = 150;

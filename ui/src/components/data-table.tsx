@@ -3,7 +3,7 @@
 
 import type { ReactNode } from 'react';
 import type { Maybe, Rates } from '../api/views';
-import { ErrorShare, LatencyText, RateText } from './figures';
+import { ErrorShare, LatencyText, RateText } from './metrics';
 import { ScrollableTable } from './panel';
 
 export interface Column<T> {

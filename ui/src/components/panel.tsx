@@ -3,7 +3,7 @@ import { Button, Skeleton } from '@mantine/core';
 import { type ReactNode, useId } from 'react';
 import type { Gap, Level, Problem } from '../api/views';
 import { useStream } from '../live/live';
-import { HealthIcon } from './level';
+import { HealthIcon } from './health-indicators';
 
 export function Panel({
   title,

@@ -2,10 +2,10 @@
 import { memo } from 'react';
 import type { ServiceRow } from '../api/views';
 import { age, share } from '../format';
-import { NoValue, ErrorShare, LatencyText, RateText } from './figures';
-import { HealthIcon, HealthBadge } from './level';
+import { NoValue, ErrorShare, LatencyText, RateText } from './metrics';
+import { HealthIcon, HealthBadge } from './health-indicators';
 import { ServiceLink } from './links';
-import { usePainted } from './painted';
+import { usePainted } from './use-painted';
 import { ScrollableTable } from './panel';
 
 /** The minimum height of a row, in CSS pixels. */

@@ -9,7 +9,7 @@ import { views } from '../api/paths';
 import type { Clusters, Level, Services } from '../api/views';
 import { useView } from '../live/live';
 import { NO_WORKSPACE } from './filters';
-import { HealthIcon } from './level';
+import { HealthIcon } from './health-indicators';
 
 interface Target {
   key: string;

@@ -3,7 +3,7 @@ import { Link } from '@tanstack/react-router';
 import type { ChangeLine } from '../api/views';
 import type { ChangesSearch } from '../router';
 import { clock } from '../format';
-import { Age } from './figures';
+import { Age } from './metrics';
 import { Empty } from './panel';
 
 /** The search parameters that open this change on the Changes page. */

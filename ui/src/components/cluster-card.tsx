@@ -2,8 +2,8 @@
 import type { ClusterCard, ComponentLine } from '../api/views';
 import { perSecond, share } from '../format';
 import { LEVEL_SYMBOLS } from '../health';
-import { ContactText } from './figures';
-import { HealthBadge, HealthBar } from './level';
+import { ContactText } from './metrics';
+import { HealthBadge, HealthBar } from './health-indicators';
 import { ClusterLink } from './links';
 
 function componentsText(name: string, lines: ComponentLine[]) {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ChunkMissingError, prefetchChunks, loadWithRetry, lazyChunk } from './late';
+import { ChunkMissingError, prefetchChunks, loadWithRetry, lazyChunk } from './lazy-chunk';
 
 /** A fake control plane whose reachability follows the list, then keeps the last value. */
 function environment(...there: boolean[]) {

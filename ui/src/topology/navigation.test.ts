@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Box } from './layout';
-import { nearest } from './walk';
+import { nearest } from './navigation';
 
 const boxes: Box[] = ['a b c', 'd e f'].flatMap((row, y) =>
   row.split(' ').map((id, x) => ({ id, x: x * 200, y: y * 70, width: 170, height: 54 })),
