@@ -25,6 +25,6 @@ describe('events out of a stream', () => {
   });
 
   test('an oversized event is rejected', () => {
-    expect(() => eventReader(10)('data: 0123456789')).toThrow(/larger/);
+    expect(() => eventReader(10)('data: 0123456789')).toThrow(/size limit/);
   });
 });
