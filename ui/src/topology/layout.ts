@@ -191,3 +191,8 @@ export function layout(graphs: ClusterGraph[], screen: Size): Layout {
     ),
   };
 }
+
+/** The node ID of a cluster's box. */
+export function clusterId(name: string): string {
+  return `@${name}`;
+}
