@@ -10,6 +10,7 @@ import {
 import { RANGES, type Range, type Span, parseSpan } from './api/paths';
 import { apiBase } from './api/request';
 import type { Level } from './api/views';
+import type { ChangesSearch } from './components/changes';
 import { ErrorPage } from './pages/error-page';
 import { NotFound } from './pages/not-found';
 import { OverviewPage } from './pages/overview';
@@ -41,14 +42,6 @@ export interface TopologySearch extends RangeSearch {
   show?: 'table';
   node?: string;
 }
-export interface ChangesSearch {
-  /** Includes automatic changes, which agents and control plane nodes report. */
-  by?: 'all';
-  before?: string;
-  subject?: string;
-  open?: string;
-}
-
 function text(value: unknown): string | undefined {
   if (typeof value === 'number') return String(value);
   return typeof value === 'string' && value !== '' ? value : undefined;

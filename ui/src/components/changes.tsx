@@ -1,10 +1,18 @@
 // A compact list of changes, and a coloured unified diff.
 import { Link } from '@tanstack/react-router';
 import type { ChangeLine } from '../api/views';
-import type { ChangesSearch } from '../router';
 import { clock } from '../format';
 import { Age } from './metrics';
 import { Empty } from './panel';
+
+/** The query string of the Changes page. */
+export interface ChangesSearch {
+  /** Includes automatic changes, which agents and control plane nodes report. */
+  by?: 'all';
+  before?: string;
+  subject?: string;
+  open?: string;
+}
 
 /** The search parameters that open this change on the Changes page. */
 export function changeSearch({ revision, automatic }: ChangeLine): ChangesSearch {

@@ -3,19 +3,12 @@
 import { Suspense, lazy } from 'react';
 import type { Series } from '../api/views';
 import { age, milliseconds, perSecond } from '../format';
+import { CHART_HEIGHT, type Line } from './chart-line';
 import { lazyChunk } from './lazy-chunk';
 import { usePainted } from './use-painted';
 
 const Plot = lazy(lazyChunk(() => import('./plot')));
-export const CHART_HEIGHT = 150;
 const UNREPORTED = 'No gateway reported in this time range.';
-
-export interface Line {
-  name: string;
-  values: (number | null)[];
-  color: string;
-  isDashed?: boolean;
-}
 
 function last(values: (number | null)[]): number | undefined {
   return values.findLast((value) => value !== null) ?? undefined;

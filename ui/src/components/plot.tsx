@@ -3,7 +3,7 @@ import uPlot from 'uplot';
 import 'uplot/dist/uPlot.min.css';
 import { useEffect, useRef } from 'react';
 import { useColorScheme } from '@mantine/hooks';
-import { CHART_HEIGHT, type Line } from './chart';
+import { CHART_HEIGHT, type Line } from './chart-line';
 
 type Scheme = 'light' | 'dark';
 const colors: Record<Scheme, Map<string, string>> = { light: new Map(), dark: new Map() };
