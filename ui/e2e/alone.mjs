@@ -1,5 +1,5 @@
-// The built page against made-up answers: what needs no federation. Sizes, themes, keys, axe, a
-// lost connection. `federation.mjs` has the rest.
+// Browser tests of the built web UI against a mock API: screen sizes, themes, keyboard use,
+// accessibility (axe) and a lost connection. `federation.mjs` has the tests that need a federation.
 
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -7,9 +7,9 @@ import { launch } from './browser.mjs';
 import {
   TIMEOUT_MS,
   accessible,
-  complaints,
+  consoleErrors,
   expect,
-  fits,
+  fitsScreen,
   run,
   shot,
   tabTo,
@@ -30,7 +30,7 @@ const PAGES = {
   join: '/clusters?act=join',
   nothing: '/no/such/page',
 };
-/** Of the layout, added up; what browsers call good is up to 0.1. */
+/** The maximum cumulative layout shift. Browsers rate up to 0.1 as good. */
 const JUMP_MAX = 0.05;
 /** @type {[number, number][]} */
 const SIZES = [
@@ -78,11 +78,11 @@ async function open(width = 1440, height = 900, colorScheme = 'light') {
 }
 
 /**
- * Texts that are a number and nothing else, and panels with rates that do not say of which time
- * they are. Runs in the page.
+ * Finds numbers without a unit, and panels that show rates without a time range. Runs in the
+ * browser.
  */
 function unexplained() {
-  /** Names that happen to be numbers, and what a person types or chooses. */
+  /** Identifiers that happen to be numbers, and form controls. */
   const names = 'code, kbd, .mono, option, select, input, [aria-hidden="true"]';
   const isShown = (/** @type {Element} */ element) => element.getClientRects().length > 0;
   const bare = [...document.querySelectorAll('main *, [role=dialog] *')].filter((element) => {
@@ -93,15 +93,15 @@ function unexplained() {
       .trim();
     if (!/^[<>~+-]?\d[\d.,:\u2009 /]*[kMGT]?$/.test(text) || !isShown(element)) return false;
     if (element.closest(names)) return false;
-    // A place in a list.
+    // The number of a list item.
     if (text.endsWith('.') && element.closest('ol')) return false;
-    // What its column, or on a phone its own head, calls by the name of a number.
+    // A number that its column header explains.
     const cell = element.closest('td');
     const column = cell && cell.closest('table')?.rows[0]?.cells[cell.cellIndex]?.textContent;
     return column !== 'Port';
   });
   const rates = /\d ?(\/s|ms|B\/s)|\d %/;
-  const times = /last \d+ (s|min)|\d+ (s|min|h|d) ago|measured|begin now/i;
+  const times = /last \d+ (s|min)|\d+ (s|min|h|d) ago|measured|share of new calls/i;
   const parts = [...document.querySelectorAll('main .panel, main .cards, main .overview-say')];
   const timeless = parts.filter((part) => {
     const text = /** @type {HTMLElement} */ (part).innerText;
@@ -151,7 +151,7 @@ const checks = [
           `every_page_at_${width}_in_${theme}`,
           async () => {
             const on = await open(width, height, theme);
-            const said = complaints(on);
+            const output = consoleErrors(on);
             await signIn(on);
             for (const [name, path] of Object.entries(PAGES)) {
               await on.goto(server.address + path);
@@ -162,13 +162,13 @@ const checks = [
               if (name === 'shift' || name === 'join')
                 await on
                   .getByRole('dialog')
-                  .getByRole('button', { name: /Shift traffic|Make a token/ })
+                  .getByRole('button', { name: /Shift traffic|Create token/ })
                   .waitFor();
               await shot(on, `${name}-${theme}-${width}`);
-              await fits(on, `${name} at ${width}`);
+              await fitsScreen(on, `${name} at ${width}`);
               if (width < 2000) await accessible(on, `${name} in ${theme} at ${width}`);
             }
-            expect(said.length === 0, `the console says: ${said.join('; ')}`);
+            expect(output.length === 0, `the console says: ${output.join('; ')}`);
           },
         ]),
     ),
@@ -211,7 +211,7 @@ const checks = [
       await on.getByRole('complementary', { name: 'Selection' }).waitFor();
       expect(on.url().includes('node='), 'the selection is not in the address');
       await on.keyboard.press('Escape');
-      await on.getByRole('complementary', { name: 'Worth a look' }).waitFor();
+      await on.getByRole('complementary', { name: 'Problems' }).waitFor();
       await on.keyboard.press('v');
       await on.getByRole('region', { name: 'Calls' }).waitFor();
       expect(on.url().includes('show=table'), 'the table is not in the address');
@@ -226,7 +226,7 @@ const checks = [
       await on.getByText('1 of 8 services', { exact: true }).waitFor();
       await on.keyboard.press('f');
       await on.keyboard.type('nothing like it');
-      await on.getByText('No service fits').waitFor();
+      await on.getByText('No matching services').waitFor();
       // The address follows once typing pauses.
       await on.waitForURL(/search=nothing/);
       await on.getByRole('button', { name: 'Clear the filter' }).click();
@@ -268,11 +268,11 @@ const checks = [
           }).observe({ type: 'layout-shift', buffered: true });
         });
         await signIn(on);
-        // Answers come after the first picture, however fast the machine is.
+        // Delay responses until after the first paint, however fast the machine is.
         await on.route(/\/api\/v1\/(views|live)/, async (route) => {
           const drawn = () =>
             new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)));
-          // The page may be on its way to another address.
+          // The page may be navigating away.
           await on.evaluate(drawn).catch(() => undefined);
           await route.continue().catch(() => undefined);
         });
@@ -280,7 +280,7 @@ const checks = [
           await on.goto(server.address + path);
           await on.locator('[role=status][aria-label^="Connection: Live"]').waitFor();
           await on.locator('[aria-label^="Loading"]').waitFor({ state: 'detached' });
-          // What loads late has come and is drawn once the browser has nothing to do.
+          // Lazy chunks have loaded and rendered once the browser is idle.
           await on.evaluate(() => new Promise((done) => requestIdleCallback(done)));
           /** @type {{ shifted: number, jumps: string[] }} */
           const { shifted, jumps } = await on.evaluate(() => {
@@ -308,7 +308,7 @@ const checks = [
       ])) {
         await on.goto(server.address + PAGES[name]);
         await on.getByText('last 30 s').first().waitFor();
-        // Charts beside it are of a longer time.
+        // The default is labelled "Now", because the charts cover a longer range than the rates.
         await on.getByRole('radio', { name: 'Now', checked: true }).waitFor({ state: 'attached' });
         await on.getByText('5 min', { exact: true }).first().click();
         await on.waitForURL('**over=5m');
@@ -325,7 +325,7 @@ const checks = [
     },
   ],
   [
-    'every_number_has_its_unit_and_every_part_its_time',
+    'every_number_has_its_unit_and_every_panel_its_time_range',
     async () => {
       for (const [width, height] of SIZES) {
         const on = await open(width, height);
@@ -344,7 +344,7 @@ const checks = [
     },
   ],
   [
-    'a_lost_connection_is_said_the_data_kept_and_the_recovery_seen',
+    'a_lost_connection_is_reported_keeps_the_data_and_recovers',
     async () => {
       const on = await open();
       const last = on.waitForResponse(/assets\/revert-/);
@@ -353,7 +353,7 @@ const checks = [
       await on.locator('[aria-label="Connection: Live"]').waitFor();
       const { port } = server;
       await server.stop();
-      await on.getByRole('alert').getByText('The bridge cannot be reached.').waitFor();
+      await on.getByRole('alert').getByText('The control plane is unreachable.').waitFor();
       expect((await on.locator('.content.stale').count()) === 1, 'old data is not greyed');
       await on.getByRole('heading', { level: 1, name: /services failing/ }).waitFor();
       await shot(on, 'lost');
@@ -363,7 +363,7 @@ const checks = [
     },
   ],
   [
-    'a_part_that_does_not_come_leaves_the_rest_and_is_asked_for_again',
+    'a_chunk_that_fails_to_load_is_retried_while_the_rest_works',
     async () => {
       const on = await open();
       let isAway = true;
@@ -378,7 +378,7 @@ const checks = [
     },
   ],
   [
-    'every_page_opens_while_the_bridge_is_away',
+    'every_page_opens_while_the_control_plane_is_down',
     async () => {
       const on = await open();
       const last = on.waitForResponse(/assets\/revert-/);
@@ -390,7 +390,7 @@ const checks = [
         await on.getByRole('navigation', { name: 'Pages' }).getByRole('link', { name }).click();
         await on.getByRole('heading', { level: 1, name }).waitFor();
       }
-      await on.getByText('The bridge cannot be reached').first().waitFor();
+      await on.getByText('The control plane is unreachable').first().waitFor();
       server = await serve(port);
       await on.getByText('apply AccessPolicy books/ratings-callers').first().waitFor();
     },

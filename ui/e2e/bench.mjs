@@ -1,10 +1,10 @@
-// How fast the page answers, and what it keeps, in front of a real bridge to which a made-up, seeded
-// federation is played (`bench/page`). Prints a table; judges nothing.
+// Measures the web UI's input latency and heap size against a real control plane that is fed a
+// simulated, seeded federation (`bench/page`). Prints a table and asserts nothing.
 //
 //   node e2e/bench.mjs [--minutes 10] [--clusters 50] [--services 2000] [--events 500]
 
 import { parseArgs } from 'node:util';
-import { startFederation } from './bridge.mjs';
+import { startFederation } from './control-plane.mjs';
 import { launch } from './browser.mjs';
 
 const ROUNDS = 40;
@@ -119,7 +119,7 @@ await measure(
         .locator('tbody tr a')
         .nth(round % 20)
         .click();
-      await page.getByText('Where it lives').waitFor();
+      await page.getByRole('heading', { name: 'Endpoints', exact: true }).waitFor();
       await page.waitForTimeout(120);
       await page.goBack();
       await page.locator('tbody tr').first().waitFor();

@@ -1,5 +1,5 @@
-// Every address of the page. The search part holds filters and positions, so that a link shows
-// another person the same.
+// The routes of the web UI. Filters and positions are in the query string, so that a shared link
+// shows the same view.
 
 import {
   createRootRoute,
@@ -7,14 +7,15 @@ import {
   createRouter,
   lazyRouteComponent,
 } from '@tanstack/react-router';
-import { RANGES, type Range, type Span, span } from './api/paths';
+import { RANGES, type Range, type Span, parseSpan } from './api/paths';
 import { apiBase } from './api/request';
 import type { Level } from './api/views';
-import { Broken } from './pages/broken';
+import type { ChangesSearch } from './components/changes';
+import { ErrorPage } from './pages/error-page';
 import { NotFound } from './pages/not-found';
 import { OverviewPage } from './pages/overview';
-import { late } from './parts/late';
-import { Shell } from './parts/shell';
+import { lazyChunk } from './components/lazy-chunk';
+import { Shell } from './components/shell';
 
 type Search = Record<string, unknown>;
 
@@ -41,21 +42,13 @@ export interface TopologySearch extends RangeSearch {
   show?: 'table';
   node?: string;
 }
-export interface ChangesSearch {
-  /** What agents and members report is left out otherwise. */
-  by?: 'all';
-  before?: string;
-  subject?: string;
-  open?: string;
-}
-
 function text(value: unknown): string | undefined {
   if (typeof value === 'number') return String(value);
   return typeof value === 'string' && value !== '' ? value : undefined;
 }
 
-function oneOf<T extends string>(value: unknown, among: readonly T[]): T | undefined {
-  return among.find((one) => one === value);
+function oneOf<T extends string>(value: unknown, options: readonly T[]): T | undefined {
+  return options.find((one) => one === value);
 }
 
 const LEVELS = ['healthy', 'degraded', 'failing', 'idle', 'unknown', 'draining'] as const;
@@ -67,7 +60,7 @@ const root = createRootRoute({ component: Shell, notFoundComponent: NotFound });
 const overview = createRoute({
   getParentRoute: () => root,
   path: '/',
-  validateSearch: (search: Search): SpanSearch => ({ over: span(search.over) }),
+  validateSearch: (search: Search): SpanSearch => ({ over: parseSpan(search.over) }),
   component: OverviewPage,
 });
 
@@ -84,7 +77,7 @@ const services = createRoute({
     over: oneOf(search.over, RANGES),
   }),
   component: lazyRouteComponent(
-    late(() => import('./pages/services')),
+    lazyChunk(() => import('./pages/services')),
     'ServicesPage',
   ),
 });
@@ -94,10 +87,10 @@ const service = createRoute({
   path: '/services/$namespace/$name',
   validateSearch: (search: Search): SpanSearch & { act?: (typeof SERVICE_ACTS)[number] } => ({
     act: oneOf(search.act, SERVICE_ACTS),
-    over: span(search.over),
+    over: parseSpan(search.over),
   }),
   component: lazyRouteComponent(
-    late(() => import('./pages/service')),
+    lazyChunk(() => import('./pages/service')),
     'ServicePageView',
   ),
 });
@@ -110,7 +103,7 @@ const clusters = createRoute({
     over: oneOf(search.over, RANGES),
   }),
   component: lazyRouteComponent(
-    late(() => import('./pages/clusters')),
+    lazyChunk(() => import('./pages/clusters')),
     'ClustersPage',
   ),
 });
@@ -120,7 +113,7 @@ const cluster = createRoute({
   path: '/clusters/$name',
   validateSearch: (search: Search): RangeSearch => ({ over: oneOf(search.over, RANGES) }),
   component: lazyRouteComponent(
-    late(() => import('./pages/cluster')),
+    lazyChunk(() => import('./pages/cluster')),
     'ClusterPageView',
   ),
 });
@@ -139,7 +132,7 @@ const topology = createRoute({
     over: oneOf(search.over, RANGES),
   }),
   component: lazyRouteComponent(
-    late(() => import('./pages/topology')),
+    lazyChunk(() => import('./pages/topology')),
     'TopologyPage',
   ),
 });
@@ -154,7 +147,7 @@ const changes = createRoute({
     open: text(search.open),
   }),
   component: lazyRouteComponent(
-    late(() => import('./pages/changes')),
+    lazyChunk(() => import('./pages/changes')),
     'ChangesPage',
   ),
 });
@@ -172,7 +165,7 @@ export const router = createRouter({
     return whole === '' ? '' : `?${whole}`;
   },
   defaultPreload: 'intent',
-  defaultErrorComponent: Broken,
+  defaultErrorComponent: ErrorPage,
   scrollRestoration: false,
 });
 

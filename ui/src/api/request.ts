@@ -1,19 +1,19 @@
-// Calls of the REST API: paths relative to `<base>`, the session's guard against forged requests,
-// problems as values that a part can show.
+// The REST client. Resolves paths relative to `<base>`, sends the CSRF token, and turns failures
+// into `Problem` values that a component can display.
 
 import createClient from 'openapi-fetch';
 import type { paths } from '../api.gen';
 import type { Problem } from './views';
 
-const GUARDED = new Set(['POST', 'PUT', 'DELETE', 'PATCH']);
-let guard: string | undefined;
+const MUTATING_METHODS = new Set(['POST', 'PUT', 'DELETE', 'PATCH']);
+let csrfToken: string | undefined;
 
-/** The token that the session gave; sent with every call that changes something. */
-export function setGuard(csrf: string | undefined): void {
-  guard = csrf;
+/** Sets the session's CSRF token, which is sent with every mutating request. */
+export function setCsrfToken(csrf: string | undefined): void {
+  csrfToken = csrf;
 }
 
-export class Refused extends Error {
+export class ApiError extends Error {
   readonly problem: Problem;
 
   constructor(problem: Problem) {
@@ -30,44 +30,45 @@ export function apiPath(path: string): string {
   return `${apiBase()}/api/v1/${path}`;
 }
 
-/** What the page says when nothing, or something unreadable, came back. */
+/** The problem to show when there was no response, or an unreadable one. */
 export function unreachable(): Problem {
   return {
     type: 'about:blank',
-    title: 'The bridge cannot be reached',
+    title: 'The control plane is unreachable',
     status: 0,
     code: 'RIA6001',
-    detail: 'No answer came from the address that served this page.',
-    hint: 'Check the network and that a member of the bridge runs there; the page tries again by itself.',
+    detail: 'The address that served the web UI did not respond.',
+    hint: 'Check the network and that a control plane node is running there. The web UI retries automatically.',
   };
 }
 
-export async function problemOf(answer: Response): Promise<Problem> {
-  const body: unknown = await answer.json().catch(() => undefined);
+export async function problemFromResponse(response: Response): Promise<Problem> {
+  const body: unknown = await response.json().catch(() => undefined);
   if (isProblem(body)) return body;
   return {
     ...unreachable(),
-    status: answer.status,
-    title: `The answer was ${answer.status} ${answer.statusText}`,
-    detail: 'It carried no explanation.',
+    status: response.status,
+    title: `The server responded with ${response.status} ${response.statusText}`,
+    detail: 'The response contained no details.',
   };
 }
 
-/** What a call that was thrown says to people. */
-export function problemIn(error: unknown): Problem {
-  return error instanceof Refused ? error.problem : unreachable();
+/** The problem to show for a caught error. */
+export function problemFromError(error: unknown): Problem {
+  return error instanceof ApiError ? error.problem : unreachable();
 }
 
 export function isProblem(value: unknown): value is Problem {
   return typeof value === 'object' && value !== null && 'title' in value && 'status' in value;
 }
 
-function guarded(input: Request): Promise<Response> {
-  if (guard && GUARDED.has(input.method)) input.headers.set('X-Rialto-CSRF', guard);
+function fetchWithCsrf(input: Request): Promise<Response> {
+  if (csrfToken && MUTATING_METHODS.has(input.method))
+    input.headers.set('X-Rialto-CSRF', csrfToken);
   return fetch(input);
 }
 
-/** A call by path, for what the typed client does not know: views and sessions. */
+/** An untyped request, for the paths that the typed client lacks: views and sessions. */
 export async function call<T>(
   method: string,
   path: string,
@@ -84,19 +85,19 @@ export async function call<T>(
     cache: 'no-store',
     body: body === undefined ? undefined : JSON.stringify(body),
   });
-  const answer = await guarded(request).catch((error: unknown) => {
+  const response = await fetchWithCsrf(request).catch((error: unknown) => {
     if (signal?.aborted) throw error;
-    throw new Refused(unreachable());
+    throw new ApiError(unreachable());
   });
-  if (!answer.ok) throw new Refused(await problemOf(answer));
-  return (answer.status === 204 ? undefined : await answer.json()) as T;
+  if (!response.ok) throw new ApiError(await problemFromResponse(response));
+  return (response.status === 204 ? undefined : await response.json()) as T;
 }
 
 /** Typed by api/openapi.json: a path that the API does not have does not compile. */
 export const api = createClient<paths>({
   baseUrl: typeof document === 'undefined' ? '' : apiBase(),
-  fetch: guarded,
-  // A verb stands in the last segment as `NAME:verb`; the colon is part of the path.
+  fetch: fetchWithCsrf,
+  // Custom methods are written `NAME:verb` in the last segment, so the colon must not be escaped.
   pathSerializer: (pathname, params) =>
     Object.entries(params).reduce(
       (path, [name, value]) =>
@@ -105,13 +106,13 @@ export const api = createClient<paths>({
     ),
 });
 
-/** The data of an answer of the typed client, or its problem thrown. */
-export async function take<T>(
-  answer: Promise<{ data?: T; error?: unknown; response: Response }>,
+/** Returns the data of a typed client's response, or throws its problem as an `ApiError`. */
+export async function unwrap<T>(
+  response: Promise<{ data?: T; error?: unknown; response: Response }>,
 ): Promise<T> {
-  const { data, error } = await answer.catch(() => {
-    throw new Refused(unreachable());
+  const { data, error } = await response.catch(() => {
+    throw new ApiError(unreachable());
   });
-  if (error !== undefined) throw new Refused(isProblem(error) ? error : unreachable());
+  if (error !== undefined) throw new ApiError(isProblem(error) ? error : unreachable());
   return data as T;
 }

@@ -1,4 +1,4 @@
-// The shapes of the API under short names, all of them generated from api/openapi.json.
+// Short aliases for the API's types, which are generated from api/openapi.json.
 
 import type { components } from '../api.gen';
 
@@ -22,7 +22,7 @@ export type FaultRequest = Schemas['FaultRequest'];
 export type FaultsChanged = Schemas['FaultsChanged'];
 export type Finding = Schemas['Finding'];
 export type Gap = Schemas['Gap'];
-export type GatewayLine = Schemas['PartLine'];
+export type ComponentLine = Schemas['PartLine'];
 export type JoinTokenIssued = Schemas['JoinTokenIssued'];
 export type Level = Schemas['Level'];
 export type Link = Schemas['Link'];
@@ -42,7 +42,7 @@ export type ServiceRow = Schemas['ServiceRow'];
 export type Services = Schemas['Services'];
 export type Session = Schemas['Session'];
 export type Shifted = Schemas['Shifted'];
-export type Steer = 'pause' | 'resume' | 'stop' | 'keep';
+export type RolloutAction = 'pause' | 'resume' | 'stop' | 'keep';
 export type TopoCluster = Schemas['TopologyCluster'];
 export type TopoEdge = Schemas['TopologyEdge'];
 export type TopoNode = Schemas['TopologyNode'];

@@ -1,14 +1,17 @@
 import { expect, test } from 'vitest';
-import { type Connection, retryDelay, shown } from './connection';
+import { type Connection, retryDelay, connectionStatus } from './connection';
 
 function check(connection: Partial<Connection>, silence: number | undefined, expected: string) {
   const now = 1_000_000;
-  const heardAt = silence === undefined ? undefined : now - silence;
-  const { state, text, stale } = shown({ phase: 'open', attempt: 0, heardAt, ...connection }, now);
+  const lastSeenAt = silence === undefined ? undefined : now - silence;
+  const { state, text, stale } = connectionStatus(
+    { phase: 'open', attempt: 0, lastSeenAt, ...connection },
+    now,
+  );
   expect(`${state}: ${text}${stale ? ' (stale)' : ''}`).toBe(expected);
 }
 
-test('what the page says of its connection', () => {
+test('the connection status follows the phase and the last data received', () => {
   check({}, 100, 'live: Live');
   check({}, 9_000, 'late: 9 s behind (stale)');
   check({}, 20_000, 'offline: Offline, 20 s old (stale)');
@@ -22,7 +25,7 @@ test('what the page says of its connection', () => {
   check({ phase: 'paused' }, 90_000, 'paused: Paused');
 });
 
-test('attempts become rarer, stay bounded and differ between tabs', () => {
+test('the retry delay grows, is capped and has jitter', () => {
   expect(retryDelay(0, 1)).toBe(500);
   expect(retryDelay(3, 1)).toBe(4_000);
   expect(retryDelay(50, 1)).toBe(10_000);

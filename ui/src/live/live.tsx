@@ -1,4 +1,4 @@
-// Views in React: each is fetched once, then kept fresh by the tab's one stream.
+// React hooks for live views. Each is fetched once, then updated by the tab's single event stream.
 
 import { useQuery, useQueryClient, keepPreviousData } from '@tanstack/react-query';
 import {
@@ -9,12 +9,19 @@ import {
   useMemo,
   useSyncExternalStore,
 } from 'react';
-import { Refused, apiPath, call, isProblem, problemOf, unreachable } from '../api/request';
+import {
+  ApiError,
+  apiPath,
+  call,
+  isProblem,
+  problemFromResponse,
+  unreachable,
+} from '../api/request';
 import type { Problem } from '../api/views';
-import { type Shown, shown } from './connection';
+import { type ConnectionStatus, connectionStatus } from './connection';
 import { Stream } from './stream';
 
-export interface Kept<T> {
+export interface CachedView<T> {
   data?: T;
   problem?: Problem;
   at: number;
@@ -24,18 +31,18 @@ const Context = createContext<Stream | undefined>(undefined);
 
 async function open(views: string[], signal: AbortSignal): Promise<ReadableStream<Uint8Array>> {
   const query = views.map((view) => `view=${encodeURIComponent(view)}`).join('&');
-  const answer = await fetch(apiPath(`live?${query}`), {
+  const response = await fetch(apiPath(`live?${query}`), {
     signal,
     credentials: 'same-origin',
     cache: 'no-store',
     headers: { Accept: 'text/event-stream' },
   });
-  if (!answer.ok || !answer.body)
+  if (!response.ok || !response.body)
     throw Object.assign(new Error('refused'), {
-      status: answer.status,
-      problem: await problemOf(answer),
+      status: response.status,
+      problem: await problemFromResponse(response),
     });
-  return answer.body;
+  return response.body;
 }
 
 export function LiveProvider({
@@ -52,10 +59,10 @@ export function LiveProvider({
         open,
         onUnauthorized,
         now: () => Date.now(),
-        draw: () => Math.random(),
+        random: () => Math.random(),
         onEvent({ name, data }, at) {
           const event = JSON.parse(data) as { view: string; data?: unknown; problem?: unknown };
-          client.setQueryData<Kept<unknown>>(['view', event.view], (before) =>
+          client.setQueryData<CachedView<unknown>>(['view', event.view], (before) =>
             name === 'problem' && isProblem(event.problem)
               ? { ...before, problem: event.problem, at: before?.at ?? at }
               : { data: event.data, at },
@@ -89,21 +96,23 @@ export interface View<T> {
   isPrevious: boolean;
 }
 
-/** A view by its path. While another one of the same kind loads, the one before stays in place. */
+/**
+ * Subscribes to a view. When the path changes, the previous data stays until the new data loads.
+ */
 export function useView<T>(path: string | undefined): View<T> {
   const stream = useStream();
-  useEffect(() => (path === undefined ? undefined : stream.want(path)), [stream, path]);
+  useEffect(() => (path === undefined ? undefined : stream.addView(path)), [stream, path]);
   const query = useQuery({
     queryKey: ['view', path],
     enabled: path !== undefined,
     placeholderData: keepPreviousData,
-    queryFn: async ({ signal }): Promise<Kept<T>> => {
+    queryFn: async ({ signal }): Promise<CachedView<T>> => {
       const data = await call<T>('GET', `views/${path}`, undefined, signal);
       return { data, at: Date.now() };
     },
   });
   const failure =
-    query.error instanceof Refused ? query.error.problem : query.error ? unreachable() : undefined;
+    query.error instanceof ApiError ? query.error.problem : query.error ? unreachable() : undefined;
   return {
     data: query.data?.data,
     problem: query.data?.problem ?? failure,
@@ -133,17 +142,17 @@ function onTick(listener: () => void): () => void {
   };
 }
 
-/** The wall clock, once a second, for texts that say an age. */
+/** The current time. Re-renders once a second, for texts that show an age. */
 export function useNow(): number {
   useSyncExternalStore(onTick, () => seconds);
   return Date.now();
 }
 
-export function useShown(): Shown {
+export function useConnectionStatus(): ConnectionStatus {
   const stream = useStream();
   const connection = useSyncExternalStore(
     (listener) => stream.subscribe(listener),
     () => stream.connection,
   );
-  return shown(connection, useNow());
+  return connectionStatus(connection, useNow());
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Attention, Level } from '../api/views';
-import { causes, changeBefore } from './attention';
+import { groupByCause, changeBefore } from './attention';
 
 function item(kind: string, name: string, level: Level, cluster?: string): Attention {
   const namespace = kind === 'Service' ? 'books' : undefined;
@@ -14,14 +14,16 @@ function item(kind: string, name: string, level: Level, cluster?: string): Atten
 }
 
 function names(items: Attention[]) {
-  const { found, unheard } = causes(items);
+  const { found, unknownServices } = groupByCause(items);
   return {
-    found: found.map((cause) => [cause.item, ...cause.parts].map(({ title }) => title).join(' < ')),
-    unheard: unheard.map(({ title }) => title),
+    found: found.map((cause) =>
+      [cause.item, ...cause.components].map(({ title }) => title).join(' < '),
+    ),
+    unknownServices: unknownServices.map(({ title }) => title),
   };
 }
 
-test('what follows from a silent cluster is told as that, and what fails by itself is not', () => {
+test('the effects of an unreachable cluster are grouped, and independent failures are not', () => {
   const items = [
     item('Cluster', 'vms', 'failing'),
     item('Service', 'details', 'failing'),
@@ -32,12 +34,12 @@ test('what follows from a silent cluster is told as that, and what fails by itse
   ];
   expect(names(items)).toEqual({
     found: ['vms < dns < gateway-1', 'details', 'gateway-2'],
-    unheard: ['ratings'],
+    unknownServices: ['ratings'],
   });
   // Without a cluster that explains it, it is a cause of its own.
   expect(names([item('Service', 'ratings', 'unknown')])).toEqual({
     found: ['ratings'],
-    unheard: [],
+    unknownServices: [],
   });
 });
 

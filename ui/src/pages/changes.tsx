@@ -1,3 +1,4 @@
+// The Changes page: the change history, with diffs and a way to revert.
 import { Button, SegmentedControl } from '@mantine/core';
 import { Link, getRouteApi } from '@tanstack/react-router';
 import { Suspense, lazy, useState } from 'react';
@@ -5,41 +6,41 @@ import { views } from '../api/paths';
 import type { ChangeLine, Changes } from '../api/views';
 import { clock } from '../format';
 import { useView } from '../live/live';
-import { Diff } from '../parts/changes';
-import { Command } from '../parts/command';
-import { Age } from '../parts/figures';
-import { RefLink } from '../parts/links';
-import { late } from '../parts/late';
-import { Empty, Loading, Panel, ProblemNote } from '../parts/panel';
-import { PageHead } from '../parts/shell';
+import { Diff } from '../components/changes';
+import { Command } from '../components/command';
+import { Age } from '../components/metrics';
+import { RefLink } from '../components/links';
+import { lazyChunk } from '../components/lazy-chunk';
+import { Empty, Loading, Panel, ProblemNote } from '../components/panel';
+import { PageHeader } from '../components/shell';
 import './pages.css';
 
-const RevertDialog = lazy(late(() => import('./revert')));
+const RevertDialog = lazy(lazyChunk(() => import('./revert')));
 const route = getRouteApi('/changes');
-const PAGE = 50;
+const PAGE_SIZE = 50;
 
 export function ChangesPage() {
   const { before, subject, open, by } = route.useSearch();
   const navigate = route.useNavigate();
   const [reverting, setReverting] = useState<string>();
   const { data, problem, at } = useView<Changes>(
-    views.changes({ before, subject, by: by ?? 'people', limit: PAGE }),
+    views.changes({ before, subject, by: by ?? 'people', limit: PAGE_SIZE }),
   );
   const oldest = data?.items.at(-1)?.revision;
   const setOpen = (revision: string | undefined) =>
     void navigate({ search: (was) => ({ ...was, open: revision }), replace: true });
   return (
     <>
-      <PageHead title="Changes" name="Changes" at={at}>
+      <PageHeader title="Changes" name="Changes" at={at}>
         <SegmentedControl
-          aria-label="Whose changes"
+          aria-label="Changes to show"
           value={by ?? 'people'}
           onChange={(of) =>
             void navigate({ search: { subject, by: of === 'all' ? 'all' : undefined } })
           }
           data={[
-            { value: 'people', label: 'By people' },
-            { value: 'all', label: 'All, with reports' },
+            { value: 'people', label: 'By users' },
+            { value: 'all', label: 'All, including automatic' },
           ]}
         />
         {subject !== undefined && (
@@ -49,21 +50,21 @@ export function ChangesPage() {
               renderRoot={(props) => <Link to="/changes" search={{ by }} {...props} />}
               variant="default"
             >
-              Every object
+              All objects
             </Button>
           </span>
         )}
-      </PageHead>
+      </PageHeader>
       {problem && <ProblemNote problem={problem} hasRetry={!data} />}
       {!data && !problem && <Loading label="changes" rows={14} />}
       {data && (
-        <Panel title="History" note="newest first: who, why, what" isFlush>
+        <Panel title="History" note="newest first" isFlush>
           {data.items.length === 0 ? (
-            <Empty title="No change">
+            <Empty title="No changes">
               <p>
                 {subject === undefined
-                  ? 'What is applied, shifted, drained or reverted is kept here.'
-                  : 'Nothing of what is kept touched this object.'}
+                  ? 'Every apply, traffic shift, drain and revert is recorded here.'
+                  : 'No change in the retained history affects this object.'}
               </p>
             </Empty>
           ) : (
@@ -161,13 +162,13 @@ function ChangeRow({
           {change.refused != null && (
             <p style={{ color: 'var(--failing)' }}>Refused, nothing changed: {change.refused}</p>
           )}
-          {change.diff ? <Diff text={change.diff} /> : <p className="dim">No object differs.</p>}
+          {change.diff ? <Diff text={change.diff} /> : <p className="dim">No objects changed.</p>}
           {change.undo != null && (
             <>
               <Command text={change.undo.command} />
               <div>
                 <Button variant="default" onClick={onRevert}>
-                  Go back to before this and all after it…
+                  Revert this and all later changes…
                 </Button>
               </div>
             </>

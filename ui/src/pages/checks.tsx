@@ -1,8 +1,8 @@
 // The failures and warnings of `rialto check`.
 
 import type { Check } from '../api/views';
-import { LevelMark } from '../parts/level';
-import { Panel } from '../parts/panel';
+import { HealthBadge } from '../components/health-indicators';
+import { Panel } from '../components/panel';
 
 export function ChecksPanel({ checks }: { checks: Check[] }) {
   if (checks.length === 0) return null;
@@ -16,7 +16,7 @@ export function ChecksPanel({ checks }: { checks: Check[] }) {
         <ul>
           {checks.map(({ level, text, fix }) => (
             <li key={text} className="check">
-              <LevelMark level={level === 'failed' ? 'failing' : 'degraded'} text={text} />
+              <HealthBadge level={level === 'failed' ? 'failing' : 'degraded'} text={text} />
               {fix != null && <p className="small wrap">What to do: {fix}</p>}
             </li>
           ))}

@@ -1,25 +1,26 @@
+// The detail page of one cluster: its components, identity, links, services and changes.
 import { Button } from '@mantine/core';
 import { getRouteApi } from '@tanstack/react-router';
 import { Suspense, lazy, useState } from 'react';
 import { RANGES, views } from '../api/paths';
-import type { ClusterPage, Finding, GatewayLine } from '../api/views';
+import type { ClusterPage, Finding, ComponentLine } from '../api/views';
 import { age, count } from '../format';
 import { useView } from '../live/live';
-import { ChangeList } from '../parts/changes';
-import { Copyable } from '../parts/command';
-import { type Column, DataTable } from '../parts/data-table';
-import { ContactText, RateFigures } from '../parts/figures';
-import { late } from '../parts/late';
-import { Glyph, LevelMark, ProportionsBar } from '../parts/level';
-import { LinkTable } from '../parts/link-table';
-import { Empty, Gaps, Loading, Panel, ProblemNote } from '../parts/panel';
-import { RangeChoice } from '../parts/range';
-import { ServiceTable } from '../parts/service-table';
-import { PageHead } from '../parts/shell';
+import { ChangeList } from '../components/changes';
+import { Copyable } from '../components/command';
+import { type Column, DataTable } from '../components/data-table';
+import { ContactText, RateMetrics } from '../components/metrics';
+import { lazyChunk } from '../components/lazy-chunk';
+import { HealthIcon, HealthBadge, HealthBar } from '../components/health-indicators';
+import { LinkTable } from '../components/link-table';
+import { Empty, MissingReports, Loading, Panel, ProblemNote } from '../components/panel';
+import { RangePicker } from '../components/time-range';
+import { ServiceTable } from '../components/service-table';
+import { PageHeader } from '../components/shell';
 import './pages.css';
 
-const DrainDialog = lazy(late(() => import('./drain')));
-const JoinDialog = lazy(late(() => import('./join')));
+const DrainDialog = lazy(lazyChunk(() => import('./drain')));
+const JoinDialog = lazy(lazyChunk(() => import('./join')));
 const route = getRouteApi('/clusters/$name');
 
 export function ClusterPageView() {
@@ -31,7 +32,7 @@ export function ClusterPageView() {
   const page = data?.card.name === name ? data : undefined;
   return (
     <>
-      <PageHead
+      <PageHeader
         name={`Cluster ${name}`}
         at={at}
         title={
@@ -39,7 +40,7 @@ export function ClusterPageView() {
             <span>{name}</span>
             {page?.card.region != null && <span className="tag">{page.card.region}</span>}
             {page?.card.drained && <span className="tag">drained</span>}
-            {page && <LevelMark level={page.card.level} text={page.card.text} />}
+            {page && <HealthBadge level={page.card.level} text={page.card.text} />}
           </>
         }
       >
@@ -49,16 +50,16 @@ export function ClusterPageView() {
               Join token…
             </Button>
             <Button onClick={() => setAct('drain')}>
-              {page.card.drained ? 'Bring traffic back…' : 'Drain…'}
+              {page.card.drained ? 'Undrain…' : 'Drain…'}
             </Button>
           </div>
         )}
-      </PageHead>
+      </PageHeader>
       {problem && <ProblemNote problem={problem} hasRetry={!page} />}
       {!page && !problem && <Loading label={`cluster ${name}`} rows={14} />}
       {page && (
         <>
-          <Gaps gaps={page.gaps} />
+          <MissingReports gaps={page.gaps} />
           {page.examined != null && <Findings found={page.examined.findings} />}
           <div className="two">
             <div className="column">
@@ -66,19 +67,19 @@ export function ClusterPageView() {
                 title="Traffic"
                 note={`last ${age(page.overMs)}, into this cluster`}
                 actions={
-                  <RangeChoice
-                    among={RANGES}
+                  <RangePicker
+                    options={RANGES}
                     value={over}
-                    onChoose={(chosen) =>
+                    onChange={(chosen) =>
                       void navigate({ search: { over: chosen }, replace: true })
                     }
                   />
                 }
               >
-                <RateFigures rates={page.card.rates} />
+                <RateMetrics rates={page.card.rates} />
               </Panel>
               <Panel title="Gateways and DNS proxies" isFlush>
-                <Parts lines={[...page.card.gateways, ...page.card.dns]} at={at} />
+                <ComponentTable lines={[...page.card.gateways, ...page.card.dns]} at={at} />
               </Panel>
             </div>
             <div className="column">
@@ -94,7 +95,7 @@ export function ClusterPageView() {
                   </dd>
                   {page.anchorFingerprint != null && (
                     <>
-                      <dt>Anchor, SHA-256</dt>
+                      <dt>CA fingerprint (SHA-256)</dt>
                       <dd>
                         <Copyable text={page.anchorFingerprint} what="the fingerprint" />
                       </dd>
@@ -102,14 +103,14 @@ export function ClusterPageView() {
                   )}
                   <dt>Exports</dt>
                   <dd>{count(page.exports)} services</dd>
-                  <InOrder found={page.examined?.findings ?? []} />
+                  <PassedChecks found={page.examined?.findings ?? []} />
                   <dt>Health</dt>
                   <dd>
-                    <ProportionsBar of={page.card.services} />
+                    <HealthBar of={page.card.services} />
                   </dd>
                 </dl>
               </Panel>
-              <Panel title="Changes" isFlush note="that touch this cluster">
+              <Panel title="Changes" isFlush note="that affect this cluster">
                 <ChangeList changes={page.changes} at={at} />
               </Panel>
             </div>
@@ -121,14 +122,14 @@ export function ClusterPageView() {
           </div>
           <Panel
             title="Services"
-            note={`${page.servicesOmitted > 0 ? `${page.servicesOmitted} more left out, ` : ''}rates of the last ${age(page.overMs)}`}
+            note={`${page.servicesOmitted > 0 ? `${page.servicesOmitted} more not shown, ` : ''}rates over the last ${age(page.overMs)}`}
             isFlush
           >
             {page.services.length === 0 ? (
-              <Empty title="No service here">
+              <Empty title="No services in this cluster">
                 <p>
-                  The agent reports the services of its registry; check the agent's settings if
-                  there should be some.
+                  The agent reports the services in its registry. If you expect some, check the
+                  agent's configuration.
                 </p>
               </Empty>
             ) : (
@@ -151,16 +152,16 @@ export function ClusterPageView() {
   );
 }
 
-/** What the cluster's parts know to be wrong about themselves, each with what to do. */
+/** The problems that the cluster's components report about themselves, each with its fix. */
 function Findings({ found }: { found: Finding[] }) {
-  const wrong = found.filter(({ level }) => level === 'Failed' || level === 'Warning');
-  if (wrong.length === 0) return null;
+  const problems = found.filter(({ level }) => level === 'Failed' || level === 'Warning');
+  if (problems.length === 0) return null;
   return (
-    <Panel title="Found to be wrong" note="by its agent" isFlush>
+    <Panel title="Problems found" note="reported by the agent" isFlush>
       <ul>
-        {wrong.map(({ about, level, text, fix }) => (
+        {problems.map(({ about, level, text, fix }) => (
           <li key={`${about} ${text}`} className="attention">
-            <Glyph level={level === 'Failed' ? 'failing' : 'degraded'} />
+            <HealthIcon level={level === 'Failed' ? 'failing' : 'degraded'} />
             <div className="wrap">
               <span className="strong">{about}</span>: {text}
             </div>
@@ -172,21 +173,21 @@ function Findings({ found }: { found: Finding[] }) {
   );
 }
 
-function InOrder({ found }: { found: Finding[] }) {
+function PassedChecks({ found }: { found: Finding[] }) {
   const names = found.filter(({ level }) => level === 'Good').map(({ about }) => about);
   if (names.length === 0) return null;
   return (
     <>
-      <dt>Found in order</dt>
+      <dt>Checks passed</dt>
       <dd>{names.join(', ')}</dd>
     </>
   );
 }
 
-function partColumns(at: number): Column<GatewayLine>[] {
+function componentColumns(at: number): Column<ComponentLine>[] {
   return [
     {
-      name: 'Part',
+      name: 'Component',
       className: 'wrap',
       cell: ({ id, role }) => (
         <>
@@ -195,8 +196,8 @@ function partColumns(at: number): Column<GatewayLine>[] {
         </>
       ),
     },
-    { name: 'State', cell: ({ level, text }) => <LevelMark level={level} text={text} /> },
-    { name: 'Contact', cell: ({ contact }) => <ContactText contact={contact} at={at} /> },
+    { name: 'State', cell: ({ level, text }) => <HealthBadge level={level} text={text} /> },
+    { name: 'Connection', cell: ({ contact }) => <ContactText contact={contact} at={at} /> },
     {
       name: 'Revision served',
       cell: ({ acked, behind, refused }) => (
@@ -219,12 +220,12 @@ function partColumns(at: number): Column<GatewayLine>[] {
   ];
 }
 
-function Parts({ lines, at }: { lines: GatewayLine[]; at: number }) {
+function ComponentTable({ lines, at }: { lines: ComponentLine[]; at: number }) {
   if (lines.length === 0)
     return (
-      <Empty title="No gateway and no DNS proxy">
+      <Empty title="No gateways or DNS proxies">
         <p>
-          They start with the node: <code>rialto node --config node.yaml</code> on a machine of this
+          To start them, run <code>rialto node --config node.yaml</code> on a machine of this
           cluster.
         </p>
       </Empty>
@@ -232,7 +233,7 @@ function Parts({ lines, at }: { lines: GatewayLine[]; at: number }) {
   return (
     <DataTable
       label="Gateways and DNS proxies"
-      columns={partColumns(at)}
+      columns={componentColumns(at)}
       rows={lines}
       keyOf={({ role, id }) => `${role}/${id}`}
     />

@@ -1,3 +1,4 @@
+// The Clusters page: one summary card per cluster.
 import { Button } from '@mantine/core';
 import { getRouteApi } from '@tanstack/react-router';
 import { Suspense, lazy } from 'react';
@@ -5,14 +6,14 @@ import { RANGES, views } from '../api/paths';
 import type { Clusters } from '../api/views';
 import { age } from '../format';
 import { useView } from '../live/live';
-import { ClusterSummary } from '../parts/cluster-card';
-import { late } from '../parts/late';
-import { Empty, Gaps, Loading, ProblemNote } from '../parts/panel';
-import { RangeChoice } from '../parts/range';
-import { PageHead } from '../parts/shell';
+import { ClusterSummary } from '../components/cluster-card';
+import { lazyChunk } from '../components/lazy-chunk';
+import { Empty, MissingReports, Loading, ProblemNote } from '../components/panel';
+import { RangePicker } from '../components/time-range';
+import { PageHeader } from '../components/shell';
 import './pages.css';
 
-const JoinDialog = lazy(late(() => import('./join')));
+const JoinDialog = lazy(lazyChunk(() => import('./join')));
 const route = getRouteApi('/clusters');
 
 export function ClustersPage() {
@@ -23,23 +24,23 @@ export function ClustersPage() {
     void navigate({ search: { act: next, over }, replace: true });
   return (
     <>
-      <PageHead title="Clusters" name="Clusters" at={at}>
+      <PageHeader title="Clusters" name="Clusters" at={at}>
         <div className="row tools">
-          <span className="dim">{data ? `rates of the last ${age(data.overMs)}` : ' '}</span>
-          <RangeChoice
-            among={RANGES}
+          <span className="dim">{data ? `rates over the last ${age(data.overMs)}` : ' '}</span>
+          <RangePicker
+            options={RANGES}
             value={over}
-            onChoose={(chosen) => void navigate({ search: { act, over: chosen }, replace: true })}
+            onChange={(chosen) => void navigate({ search: { act, over: chosen }, replace: true })}
           />
           <Button onClick={() => setAct('join')}>Join a cluster…</Button>
         </div>
-      </PageHead>
+      </PageHeader>
       {problem && <ProblemNote problem={problem} hasRetry={!data} />}
-      {data && <Gaps gaps={data.gaps} />}
+      {data && <MissingReports gaps={data.gaps} />}
       {!data && !problem && <Loading label="clusters" rows={8} />}
       {data?.items.length === 0 && (
         <Empty title="No cluster yet">
-          <p>A cluster joins by one command on one of its machines: press “Join a cluster”.</p>
+          <p>Select “Join a cluster” to get a command to run on one of its machines.</p>
         </Empty>
       )}
       {data && (

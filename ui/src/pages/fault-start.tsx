@@ -1,22 +1,23 @@
+// The dialog that injects a fault into calls to a service.
 import { NativeSelect, TextInput } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
 import { type ChangeEvent, useState } from 'react';
 import { startFault } from '../api/actions';
 import type { FaultRequest, FaultsChanged, ServicePage } from '../api/views';
-import { ActionDialog } from '../parts/action';
-import { Diff } from '../parts/changes';
+import { ActionDialog } from '../components/action';
+import { Diff } from '../components/changes';
 
 const TYPING_MS = 300;
 const KINDS = [
   { value: 'abort', label: 'Abort with a status' },
   { value: 'delay', label: 'Delay' },
   { value: 'reset', label: 'Reset' },
-  { value: 'loss', label: 'Loss: no answer' },
+  { value: 'loss', label: 'Loss: no response' },
 ];
-const FIRST = { kind: 'abort', status: '503', delay: '2s', percent: '10', from: '', time: '5m' };
-type Form = typeof FIRST;
+const DEFAULTS = { kind: 'abort', status: '503', delay: '2s', percent: '10', from: '', time: '5m' };
+type Form = typeof DEFAULTS;
 
-/** Whether it makes sense, the preview says. */
+/** Builds the request without validating it; the dry run reports invalid values. */
 function request({ kind, status, delay, percent, from, time }: Form): FaultRequest {
   return {
     for: time.trim(),
@@ -37,8 +38,8 @@ export default function StartFaultDialog({
   onClose: () => void;
 }) {
   const { namespace, name } = page.row;
-  const [form, setForm] = useState(FIRST);
-  const [wish] = useDebouncedValue(form, TYPING_MS);
+  const [form, setForm] = useState(DEFAULTS);
+  const [inputs] = useDebouncedValue(form, TYPING_MS);
   const field = (key: keyof Form) => ({
     value: form[key],
     onChange: (event: ChangeEvent<HTMLInputElement | HTMLSelectElement>) =>
@@ -47,25 +48,25 @@ export default function StartFaultDialog({
   const callers = new Set(page.callers.flatMap(({ identity }) => identity ?? []));
   return (
     <ActionDialog<FaultsChanged>
-      title={`Start a fault of ${namespace}/${name}`}
-      verb="Start fault"
+      title={`Inject a fault into ${namespace}/${name}`}
+      verb="Inject fault"
       onClose={onClose}
-      wish={[namespace, name, wish]}
-      preview={(reason) => startFault(namespace, name, request(wish), true, reason)}
-      apply={(reason) => startFault(namespace, name, request(wish), false, reason)}
-      isNothing={() => wish !== form}
-      describe={(preview) => <Started preview={preview} />}
+      inputs={[namespace, name, inputs]}
+      preview={(reason) => startFault(namespace, name, request(inputs), true, reason)}
+      apply={(reason) => startFault(namespace, name, request(inputs), false, reason)}
+      isNoOp={() => inputs !== form}
+      describe={(preview) => <StartPreview preview={preview} />}
     >
       <div className="fault-fields">
-        <NativeSelect data-autofocus label="What goes wrong" data={KINDS} {...field('kind')} />
+        <NativeSelect data-autofocus label="Fault type" data={KINDS} {...field('kind')} />
         {form.kind === 'abort' && <TextInput label="Status" type="number" {...field('status')} />}
-        {form.kind === 'delay' && <TextInput label="Calls wait for" {...field('delay')} />}
-        <TextInput label="Share of calls, %" type="number" {...field('percent')} />
-        <TextInput label="Ends after" {...field('time')} />
+        {form.kind === 'delay' && <TextInput label="Delay" {...field('delay')} />}
+        <TextInput label="Percentage of calls" type="number" {...field('percent')} />
+        <TextInput label="Duration" {...field('time')} />
       </div>
       <TextInput
         label="Caller"
-        description={`An identity, or a pattern like spiffe://*/ns/${namespace}/*; empty for everybody`}
+        description={`An identity, or a pattern like spiffe://*/ns/${namespace}/*; leave empty for all callers`}
         list="fault-callers"
         {...field('from')}
       />
@@ -78,11 +79,14 @@ export default function StartFaultDialog({
   );
 }
 
-function Started({ preview }: { preview: FaultsChanged | undefined }) {
-  if (!preview) return <p className="dim">Asking the bridge.</p>;
+function StartPreview({ preview }: { preview: FaultsChanged | undefined }) {
+  if (!preview) return <p className="dim">Loading the preview…</p>;
   return (
     <>
-      <p>Real calls meet the fault as soon as a gateway serves the revision; it ends by itself.</p>
+      <p>
+        The fault affects real calls as soon as a gateway serves the revision. It expires
+        automatically.
+      </p>
       <Diff text={preview.diff} />
     </>
   );

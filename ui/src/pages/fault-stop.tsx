@@ -1,7 +1,8 @@
+// The dialog that stops all fault injection for a service.
 import { stopFaults } from '../api/actions';
 import type { FaultsChanged, ServicePage } from '../api/views';
-import { ActionDialog } from '../parts/action';
-import { Diff } from '../parts/changes';
+import { ActionDialog } from '../components/action';
+import { Diff } from '../components/changes';
 
 export default function StopFaultsDialog({
   page,
@@ -13,24 +14,24 @@ export default function StopFaultsDialog({
   const { namespace, name } = page.row;
   return (
     <ActionDialog<FaultsChanged>
-      title={`Stop the faults of ${namespace}/${name}`}
+      title={`Stop fault injection for ${namespace}/${name}`}
       verb="Stop faults"
       onClose={onClose}
-      wish={[namespace, name]}
+      inputs={[namespace, name]}
       preview={(reason) => stopFaults(namespace, name, true, reason)}
       apply={(reason) => stopFaults(namespace, name, false, reason)}
-      isNothing={(preview) => preview.written.length === 0}
-      describe={(preview) => <Stopped preview={preview} />}
+      isNoOp={(preview) => preview.written.length === 0}
+      describe={(preview) => <StopPreview preview={preview} />}
     />
   );
 }
 
-function Stopped({ preview }: { preview: FaultsChanged | undefined }) {
-  if (!preview) return <p className="dim">Asking the bridge.</p>;
-  if (preview.written.length === 0) return <p>Nothing: it has no faults on demand.</p>;
+function StopPreview({ preview }: { preview: FaultsChanged | undefined }) {
+  if (!preview) return <p className="dim">Loading the preview…</p>;
+  if (preview.written.length === 0) return <p>Nothing: this service has no injected faults.</p>;
   return (
     <>
-      <p>New calls are left alone as soon as a gateway serves the revision.</p>
+      <p>Faults stop affecting new calls as soon as a gateway serves the revision.</p>
       <Diff text={preview.diff} />
     </>
   );

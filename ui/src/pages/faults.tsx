@@ -1,10 +1,10 @@
-// Faults on demand that run, and when they end.
+// The panel that lists a service's injected faults and when they expire.
 
 import { Button } from '@mantine/core';
 import type { FaultLine } from '../api/views';
-import { Until } from '../parts/figures';
-import { RefLink } from '../parts/links';
-import { Note, Panel } from '../parts/panel';
+import { Until } from '../components/metrics';
+import { RefLink } from '../components/links';
+import { Note, Panel } from '../components/panel';
 
 export function Faults({
   faults,
@@ -17,7 +17,7 @@ export function Faults({
 }) {
   return (
     <Panel
-      title="Faults on demand"
+      title="Fault injection"
       actions={
         <Button variant="default" size="sm" onClick={onStop}>
           Stop…
@@ -28,7 +28,7 @@ export function Faults({
         {faults.map(({ text, policy, until, leftMs }, index) => (
           <Note key={index} level="degraded" title={<span className="wrap">{text}</span>}>
             <p className="wrap">
-              Ends <Until time={until} ms={leftMs} at={at} />; stated by <RefLink of={policy} />
+              Ends <Until time={until} ms={leftMs} at={at} />; defined in <RefLink of={policy} />
             </p>
           </Note>
         ))}

@@ -1,18 +1,18 @@
-// A cluster joins: a token, the command to paste, and a line that waits for the agent.
+// The dialog that joins a cluster: creates a token, shows the command and waits for the agent.
 
 import { Button, Modal, NativeSelect, TextInput } from '@mantine/core';
 import { type FormEvent, useState } from 'react';
 import { type Platform, createCluster, issueToken } from '../api/actions';
 import { views } from '../api/paths';
-import { Refused, unreachable } from '../api/request';
+import { ApiError, unreachable } from '../api/request';
 import type { ClusterPage, Clusters, JoinTokenIssued, Problem } from '../api/views';
 import { age } from '../format';
 import { useNow, useView } from '../live/live';
-import { Command } from '../parts/command';
-import { ContactText } from '../parts/figures';
-import { Glyph } from '../parts/level';
-import { ClusterLink } from '../parts/links';
-import { ProblemNote } from '../parts/panel';
+import { Command } from '../components/command';
+import { ContactText } from '../components/metrics';
+import { HealthIcon } from '../components/health-indicators';
+import { ClusterLink } from '../components/links';
+import { ProblemNote } from '../components/panel';
 
 const NEW = '';
 
@@ -36,7 +36,7 @@ export default function JoinDialog({ onClose, only }: { onClose: () => void; onl
       setChosen(cluster);
       setIssued({ ...(await issueToken(cluster, platform)), cluster });
     } catch (error) {
-      setProblem(error instanceof Refused ? error.problem : unreachable());
+      setProblem(error instanceof ApiError ? error.problem : unreachable());
     } finally {
       setBusy(false);
     }
@@ -65,7 +65,7 @@ export default function JoinDialog({ onClose, only }: { onClose: () => void; onl
                 />
                 {chosen === NEW && (
                   <TextInput
-                    label="Its name"
+                    label="Cluster name"
                     data-autofocus
                     required
                     placeholder="north"
@@ -86,7 +86,7 @@ export default function JoinDialog({ onClose, only }: { onClose: () => void; onl
               </div>
             )}
             <NativeSelect
-              label="It runs on"
+              label="Platform"
               value={platform}
               onChange={(event) => setPlatform(event.currentTarget.value as Platform)}
               data={[
@@ -94,25 +94,27 @@ export default function JoinDialog({ onClose, only }: { onClose: () => void; onl
                 { value: 'kubernetes', label: 'Kubernetes: the Helm chart' },
               ]}
             />
-            <p className="dim">The token is good for one use and 15 minutes. It is shown once.</p>
+            <p className="dim">
+              The token can be used once and expires in 15 minutes. It is shown only once.
+            </p>
             {problem && <ProblemNote problem={problem} />}
             <div className="dialog-foot">
               <Button variant="default" size="sm" onClick={onClose}>
                 Cancel
               </Button>
               <Button type="submit" size="sm" loading={isBusy}>
-                Make a token
+                Create token
               </Button>
             </div>
           </form>
         )}
-        {issued && <Issued issued={issued} onClose={onClose} />}
+        {issued && <JoinInstructions issued={issued} onClose={onClose} />}
       </div>
     </Modal>
   );
 }
 
-function Issued({
+function JoinInstructions({
   issued,
   onClose,
 }: {
@@ -122,18 +124,18 @@ function Issued({
   const now = useNow();
   const { data, at } = useView<ClusterPage>(views.cluster(issued.cluster));
   const left = Date.parse(issued.expiresAt) - now;
-  const isHeard = data?.card.agent.state === 'Connected';
+  const isConnected = data?.card.agent.state === 'Connected';
   return (
     <>
       <p>
-        Run this where <strong>{issued.cluster}</strong> joins:
+        Run this command in cluster <strong>{issued.cluster}</strong>:
       </p>
       <Command text={issued.command} label="join command" />
-      <div className="waiting" data-done={isHeard} role="status">
-        <Glyph level={isHeard ? 'healthy' : 'unknown'} />
-        {isHeard && data ? (
+      <div className="waiting" data-done={isConnected} role="status">
+        <HealthIcon level={isConnected ? 'healthy' : 'unknown'} />
+        {isConnected && data ? (
           <span>
-            The agent of <ClusterLink name={issued.cluster} /> is there:{' '}
+            The agent of <ClusterLink name={issued.cluster} /> is connected:{' '}
             <ContactText contact={data.card.agent} at={at} />, {data.card.gateways.length} gateways,{' '}
             {data.card.dns.length} DNS proxies.
           </span>
@@ -141,8 +143,8 @@ function Issued({
           <span>
             Waiting for the agent of <strong>{issued.cluster}</strong>.{' '}
             {left > 0
-              ? `The token can be used for ${age(left)} more.`
-              : 'The token has expired: make a new one.'}
+              ? `The token expires in ${age(left)}.`
+              : 'The token has expired: create a new one.'}
           </span>
         )}
       </div>

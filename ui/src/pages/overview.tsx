@@ -1,25 +1,26 @@
+// The Overview page: federation health, problems, traffic, clusters and recent changes.
 import { Button } from '@mantine/core';
 import { Link, getRouteApi } from '@tanstack/react-router';
 import { views } from '../api/paths';
 import type { ClusterCard, MemberStatus, Overview } from '../api/views';
 import { age } from '../format';
 import { useView } from '../live/live';
-import { ChangeList } from '../parts/changes';
-import { ClusterSummary } from '../parts/cluster-card';
-import { AsOf, RateFigures, Since } from '../parts/figures';
-import { Glyph, LevelMark, ProportionsBar } from '../parts/level';
-import { ClusterLink } from '../parts/links';
-import { Gaps, Loading, Panel, ProblemNote } from '../parts/panel';
-import { SpanChoice } from '../parts/range';
-import { usePageTitle } from '../parts/shell';
-import { TrafficCharts } from '../parts/traffic';
-import { WORDS } from '../health';
+import { ChangeList } from '../components/changes';
+import { ClusterSummary } from '../components/cluster-card';
+import { AsOf, RateMetrics, Since } from '../components/metrics';
+import { HealthIcon, HealthBadge, HealthBar } from '../components/health-indicators';
+import { ClusterLink } from '../components/links';
+import { MissingReports, Loading, Panel, ProblemNote } from '../components/panel';
+import { SpanPicker } from '../components/time-range';
+import { usePageTitle } from '../components/shell';
+import { TrafficCharts } from '../components/traffic';
+import { LEVEL_LABELS } from '../health';
 import { AttentionPanel } from './attention';
 import { ChecksPanel } from './checks';
 import './pages.css';
 
 const route = getRouteApi('/');
-const CLUSTERS_WHOLE = 8;
+const CLUSTER_CARDS_MAX = 8;
 
 export function OverviewPage() {
   usePageTitle('Overview');
@@ -34,9 +35,9 @@ export function OverviewPage() {
     );
   return (
     <div className="overview">
-      <Sentence overview={data} at={at} />
+      <HealthSummary overview={data} at={at} />
       {problem && <ProblemNote problem={problem} />}
-      <Gaps gaps={data.gaps} />
+      <MissingReports gaps={data.gaps} />
       {data.clusters.length === 0 ? (
         <FirstCluster />
       ) : (
@@ -45,17 +46,17 @@ export function OverviewPage() {
             <AttentionPanel items={data.attention} omitted={data.attentionOmitted} at={at} />
             <Panel
               title="Traffic"
-              note={`all clusters, figures of the last ${age(data.traffic.overMs)}`}
+              note={`all clusters, metrics over the last ${age(data.traffic.overMs)}`}
               className="overview-traffic"
               actions={
-                <SpanChoice
+                <SpanPicker
                   value={over}
-                  onChoose={(chosen) => void navigate({ search: { over: chosen }, replace: true })}
+                  onChange={(chosen) => void navigate({ search: { over: chosen }, replace: true })}
                 />
               }
             >
               <div className="stack" style={{ gap: 14 }}>
-                <RateFigures
+                <RateMetrics
                   rates={data.traffic.now}
                   remoteShare={data.traffic.remoteShare ?? null}
                 />
@@ -78,7 +79,7 @@ export function OverviewPage() {
               <ClusterList cards={data.clusters} at={at} />
             </Panel>
             <Panel
-              title="Last changes"
+              title="Recent changes"
               className="overview-changes"
               isFlush
               actions={
@@ -93,42 +94,42 @@ export function OverviewPage() {
         </div>
       )}
       <ChecksPanel checks={data.checks ?? []} />
-      <Members members={data.members} revision={data.revision} />
+      <ControlPlaneNodes members={data.members} revision={data.revision} />
     </div>
   );
 }
 
-function Sentence({ overview, at }: { overview: Overview; at: number }) {
+function HealthSummary({ overview, at }: { overview: Overview; at: number }) {
   return (
     <section
       className="overview-say"
       data-level={overview.level}
       aria-label="State of the federation"
     >
-      <Glyph level={overview.level} />
+      <HealthIcon level={overview.level} />
       <div>
         <h1>{overview.sentence}</h1>
         <p className="dim">
-          {WORDS[overview.level]} <Since time={overview.since} />, <AsOf at={at} />
+          {LEVEL_LABELS[overview.level]} <Since time={overview.since} />, <AsOf at={at} />
         </p>
       </div>
       <div className="overview-bar">
-        <ProportionsBar of={overview.services} />
+        <HealthBar of={overview.services} />
       </div>
     </section>
   );
 }
 
-/** Many clusters are a line each. */
+/** Shows a card per cluster, or one line each when there are many. */
 function ClusterList({ cards, at }: { cards: ClusterCard[]; at: number }) {
-  if (cards.length > CLUSTERS_WHOLE) {
+  if (cards.length > CLUSTER_CARDS_MAX) {
     return (
       <ul className="cards-list">
         {cards.map((card) => (
           <li key={card.name} className="card-line">
             <ClusterLink name={card.name} />
-            <ProportionsBar of={card.services} hasCounts={false} />
-            <LevelMark level={card.level} text={card.text} />
+            <HealthBar of={card.services} hasCounts={false} />
+            <HealthBadge level={card.level} text={card.text} />
           </li>
         ))}
       </ul>
@@ -145,10 +146,10 @@ function ClusterList({ cards, at }: { cards: ClusterCard[]; at: number }) {
   );
 }
 
-function Members({ members, revision }: { members: MemberStatus[]; revision: string }) {
+function ControlPlaneNodes({ members, revision }: { members: MemberStatus[]; revision: string }) {
   return (
-    <section className="panel members" aria-label="Members of the bridge">
-      <span className="strong">Bridge</span>
+    <section className="panel members" aria-label="Control plane nodes">
+      <span className="strong">Control plane</span>
       {members.map((member) => (
         <span key={member.id} className="nowrap">
           {member.state === 'Connected' ? '✓' : member.state === 'Silent' ? '✕' : '?'} {member.id}{' '}
@@ -158,7 +159,9 @@ function Members({ members, revision }: { members: MemberStatus[]; revision: str
               ? member.lag
                 ? `${member.lag} entries behind`
                 : 'up to date'
-              : member.state.toLowerCase()}
+              : member.state === 'Silent'
+                ? 'unreachable'
+                : member.state.toLowerCase()}
           </span>
         </span>
       ))}
@@ -174,8 +177,8 @@ function FirstCluster() {
     <Panel title="No cluster yet">
       <div className="stack">
         <p>
-          A cluster joins by one command on one of its machines. The page makes it, and shows when
-          the agent is heard.
+          A cluster joins with one command on one of its machines. The web UI generates the command
+          and shows when the agent connects.
         </p>
         <div>
           <Button

@@ -1,11 +1,11 @@
-// Why a service is not well: since when, in which clusters, and what the checks of its endpoints got.
+// Explains why a service is unhealthy: since when, in which clusters, and the health check results.
 
 import type { ServicePage } from '../api/views';
-import { Age } from '../parts/figures';
-import { ClusterLink } from '../parts/links';
-import { Note } from '../parts/panel';
+import { Age } from '../components/metrics';
+import { ClusterLink } from '../components/links';
+import { Note } from '../components/panel';
 
-export function Reasons({
+export function HealthReasons({
   page: { row, sinceMs, reasons },
   at,
 }: {
@@ -27,7 +27,7 @@ export function Reasons({
       }
     >
       {reasons.length > 0 && (
-        <ul aria-label="What is wrong in which cluster">
+        <ul aria-label="Problems by cluster">
           {reasons.map((reason) => (
             <li key={reason.cluster} className="wrap">
               <ClusterLink name={reason.cluster} />: {reason.text}

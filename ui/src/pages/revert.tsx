@@ -1,42 +1,45 @@
+// The dialog that reverts the configuration to an earlier revision.
 import { revert } from '../api/actions';
 import { views } from '../api/paths';
 import type { ChangeLine, Changes, Reverted } from '../api/views';
 import { useView } from '../live/live';
-import { ActionDialog } from '../parts/action';
-import { Diff } from '../parts/changes';
-import { Age } from '../parts/figures';
+import { ActionDialog } from '../components/action';
+import { Diff } from '../components/changes';
+import { Age } from '../components/metrics';
 
-/** The most that one page of the API holds, and how many are listed. */
-const LATER = 200;
+/** The API's maximum page size. */
+const PAGE_SIZE = 200;
 const SHOWN = 10;
 
 export default function RevertDialog({ to, onClose }: { to: string; onClose: () => void }) {
   return (
     <ActionDialog<Reverted>
-      title={`Go back to revision ${to}`}
-      verb="Go back"
+      title={`Revert to revision ${to}`}
+      verb="Revert"
       onClose={onClose}
-      wish={[to]}
+      inputs={[to]}
       preview={(reason) => revert(to, true, reason)}
       apply={(reason) => revert(to, false, reason)}
-      isNothing={(preview) => preview.changes.length === 0}
+      isNoOp={(preview) => preview.changes.length === 0}
       describe={(preview) => (
         <>
-          <Later than={to} />
-          <Returned preview={preview} />
+          <LaterChanges than={to} />
+          <RevertPreview preview={preview} />
         </>
       )}
     />
   );
 }
 
-/** A revert takes back not only the change that was looked at, but all that came after it. */
-function Later({ than }: { than: string }) {
-  const { data, at } = useView<Changes>(views.changes({ after: than, by: 'people', limit: LATER }));
-  return data ? <TakenBack changes={data.items} isMore={data.more} at={at} /> : null;
+/** Lists the changes that a revert undoes: the selected one and all later ones. */
+function LaterChanges({ than }: { than: string }) {
+  const { data, at } = useView<Changes>(
+    views.changes({ after: than, by: 'people', limit: PAGE_SIZE }),
+  );
+  return data ? <RevertedChanges changes={data.items} isMore={data.more} at={at} /> : null;
 }
 
-export function TakenBack({
+export function RevertedChanges({
   changes,
   isMore,
   at,
@@ -45,19 +48,19 @@ export function TakenBack({
   isMore: boolean;
   at: number;
 }) {
-  const taken = changes.filter(({ undo }) => undo != null);
-  const count = `${taken.length}${isMore ? ' or more' : ''}`;
-  const hidden = taken.length - SHOWN;
-  if (taken.length === 0) return null;
+  const reverted = changes.filter(({ undo }) => undo != null);
+  const count = `${reverted.length}${isMore ? ' or more' : ''}`;
+  const hidden = reverted.length - SHOWN;
+  if (reverted.length === 0) return null;
   return (
     <>
       <p className="strong">
-        {taken.length === 1 && !isMore
-          ? 'This takes back one change, the only one since then:'
-          : `This takes back ${count} changes, all that were made since then:`}
+        {reverted.length === 1 && !isMore
+          ? 'This reverts one change, the only one since then:'
+          : `This reverts ${count} changes, everything since then:`}
       </p>
-      <ol className="taken" aria-label="Changes that are taken back">
-        {taken.slice(0, SHOWN).map((change) => (
+      <ol className="taken" aria-label="Changes to revert">
+        {reverted.slice(0, SHOWN).map((change) => (
           <li key={change.revision} className="wrap">
             {change.summary}{' '}
             <span className="dim">
@@ -73,15 +76,17 @@ export function TakenBack({
   );
 }
 
-function Returned({ preview }: { preview: Reverted | undefined }) {
-  if (!preview) return <p className="dim">Asking the bridge.</p>;
-  if (preview.changes.length === 0) return <p>Nothing: every object is as it was then.</p>;
+function RevertPreview({ preview }: { preview: Reverted | undefined }) {
+  if (!preview) return <p className="dim">Loading the preview…</p>;
+  if (preview.changes.length === 0)
+    return <p>Nothing: every object already matches that revision.</p>;
   return (
     <div className="stack">
       <p>
-        A new revision makes {preview.changes.length}{' '}
-        {preview.changes.length === 1 ? 'object' : 'objects'} as{' '}
-        {preview.changes.length === 1 ? 'it was' : 'they were'} then. The history stays whole.
+        A new revision restores {preview.changes.length}{' '}
+        {preview.changes.length === 1 ? 'object' : 'objects'} to{' '}
+        {preview.changes.length === 1 ? 'its' : 'their'} state at that revision. The history is
+        kept.
       </p>
       <Diff text={preview.diff} />
     </div>

@@ -1,45 +1,46 @@
-import { steerRollout } from '../api/actions';
-import type { Rollout, Steer, Written } from '../api/views';
-import { ActionDialog } from '../parts/action';
+// The dialog that ends a rollout, by rolling back or by keeping the current weights.
+import { controlRollout } from '../api/actions';
+import type { Rollout, RolloutAction, Written } from '../api/views';
+import { ActionDialog } from '../components/action';
 
 type Ended = Written & { command: string };
 
-/** For a shell. */
+/** Quotes text for a POSIX shell. */
 function quoted(text: string): string {
   return `'${text.replaceAll("'", "'\\''")}'`;
 }
 
-/** Before a rollout ends: what becomes of the traffic. */
+/** Confirms the end of a rollout, and shows what will happen to the traffic. */
 export default function RolloutDialog({
   rollout,
-  how,
+  action,
   onClose,
 }: {
   rollout: Rollout;
-  how: Steer;
+  action: RolloutAction;
   onClose: () => void;
 }) {
   const { service, to, percent, before } = rollout;
-  const isBack = how === 'stop';
+  const isRollback = action === 'stop';
   const command = (reason: string) =>
-    `rialto rollout stop ${service}${isBack ? '' : ' --keep'}${reason === '' ? '' : ` --reason ${quoted(reason)}`}`;
+    `rialto rollout stop ${service}${isRollback ? '' : ' --keep'}${reason === '' ? '' : ` --reason ${quoted(reason)}`}`;
   const weights = Object.entries(before).map(([name, weight]) => `${name}=${weight}`);
   return (
     <ActionDialog<Ended>
       title={`End the rollout to ${to}`}
-      verb={isBack ? 'Take back' : 'Leave as it is'}
+      verb={isRollback ? 'Roll back' : 'Keep current weights'}
       onClose={onClose}
-      wish={[service, how]}
+      inputs={[service, action]}
       preview={async (reason) => {
-        const written = await steerRollout(service, how, true, reason);
+        const written = await controlRollout(service, action, true, reason);
         return { ...written, command: command(reason) };
       }}
-      apply={(reason) => steerRollout(service, how, false, reason)}
+      apply={(reason) => controlRollout(service, action, false, reason)}
       describe={() => (
         <p>
-          {isBack
-            ? `The weights from before come back: ${weights.join(', ')}.`
-            : `${to} keeps ${percent} % of the traffic, and no further step is made.`}
+          {isRollback
+            ? `The previous weights are restored: ${weights.join(', ')}.`
+            : `${to} keeps ${percent} % of the traffic, and no further steps run.`}
         </p>
       )}
     />

@@ -1,31 +1,32 @@
+// The detail page of one service: traffic, endpoints, routes, failover, callers and access control.
 import { Button } from '@mantine/core';
 import { getRouteApi } from '@tanstack/react-router';
 import { Suspense, lazy } from 'react';
 import { views } from '../api/paths';
 import type { ServicePage } from '../api/views';
 import { age, callerName, count, perSecond } from '../format';
-import { TROUBLED } from '../health';
+import { PROBLEM_LEVELS } from '../health';
 import { useView } from '../live/live';
-import { ChangeList } from '../parts/changes';
-import { Copyable } from '../parts/command';
-import { type Column, DataTable, rateColumns } from '../parts/data-table';
-import { Absent, Age, RateFigures, RateText, ShareBar } from '../parts/figures';
-import { late } from '../parts/late';
-import { Glyph, LevelMark } from '../parts/level';
-import { ClusterLink, RefLink, ServiceLink } from '../parts/links';
-import { Empty, Gaps, Loading, Note, Panel, ProblemNote } from '../parts/panel';
-import { SpanChoice } from '../parts/range';
-import { PageHead } from '../parts/shell';
-import { TrafficCharts } from '../parts/traffic';
+import { ChangeList } from '../components/changes';
+import { Copyable } from '../components/command';
+import { type Column, DataTable, rateColumns } from '../components/data-table';
+import { NoValue, Age, RateMetrics, RateText, ShareBar } from '../components/metrics';
+import { lazyChunk } from '../components/lazy-chunk';
+import { HealthIcon, HealthBadge } from '../components/health-indicators';
+import { ClusterLink, RefLink, ServiceLink } from '../components/links';
+import { Empty, MissingReports, Loading, Note, Panel, ProblemNote } from '../components/panel';
+import { SpanPicker } from '../components/time-range';
+import { PageHeader } from '../components/shell';
+import { TrafficCharts } from '../components/traffic';
 import { Explain } from './explain';
 import { Faults } from './faults';
-import { Reasons } from './reasons';
-import { Steered, useRollout } from './rollout';
+import { HealthReasons } from './reasons';
+import { RolloutSection, useRollout } from './rollout';
 import './pages.css';
 
-const ShiftDialog = lazy(late(() => import('./shift')));
-const StartFaultDialog = lazy(late(() => import('./fault-start')));
-const StopFaultsDialog = lazy(late(() => import('./fault-stop')));
+const ShiftDialog = lazy(lazyChunk(() => import('./shift')));
+const StartFaultDialog = lazy(lazyChunk(() => import('./fault-start')));
+const StopFaultsDialog = lazy(lazyChunk(() => import('./fault-stop')));
 const route = getRouteApi('/services/$namespace/$name');
 
 export function ServicePageView() {
@@ -38,17 +39,17 @@ export function ServicePageView() {
   const title = `${namespace}/${name}`;
   const { rollout, isPending } = useRollout(title);
   const isOther = isPrevious && (data?.row.name !== name || data.row.namespace !== namespace);
-  // Both at once, so that nothing jumps.
+  // Wait for both the view and the rollout, to avoid a layout shift.
   const page = isOther || isPending ? undefined : data;
   const level = page?.row.level ?? 'unknown';
-  const isWell = !TROUBLED.has(level);
+  const isHealthy = !PROBLEM_LEVELS.has(level);
   const setAct = (next: typeof act) =>
     void navigate({ search: { act: next, over }, replace: true });
   const close = () => setAct(undefined);
 
   return (
     <>
-      <PageHead
+      <PageHeader
         name={title}
         at={at}
         title={
@@ -58,7 +59,7 @@ export function ServicePageView() {
               {name}
             </span>
             {page?.row.workspace != null && <span className="tag">{page.row.workspace}</span>}
-            {page && <LevelMark level={level} text={isWell ? page.row.text : undefined} />}
+            {page && <HealthBadge level={level} text={isHealthy ? page.row.text : undefined} />}
           </>
         }
       >
@@ -66,17 +67,17 @@ export function ServicePageView() {
           <div className="row">
             {page.shift && <Button onClick={() => setAct('shift')}>Shift traffic…</Button>}
             <Button variant="default" onClick={() => setAct('start-fault')}>
-              Start a fault…
+              Inject a fault…
             </Button>
           </div>
         )}
-      </PageHead>
+      </PageHeader>
       {problem && <ProblemNote problem={problem} hasRetry={!page} />}
       {!page && !problem && <Loading label={title} rows={16} />}
       {page && (
         <>
-          {!isWell && <Reasons page={page} at={at} />}
-          <Gaps gaps={page.gaps} />
+          {!isHealthy && <HealthReasons page={page} at={at} />}
+          <MissingReports gaps={page.gaps} />
           {page.conflicts.map((conflict) => (
             <Note key={conflict} level="degraded" title={conflict} />
           ))}
@@ -86,23 +87,23 @@ export function ServicePageView() {
           {page.faults && (
             <Faults faults={page.faults} at={at} onStop={() => setAct('stop-faults')} />
           )}
-          {rollout && <Steered rollout={rollout} />}
+          {rollout && <RolloutSection rollout={rollout} />}
           <div className="two">
             <div className="column">
               <Panel
                 title="Traffic"
-                note={`from all clusters, figures of the last ${age(page.traffic.overMs)}`}
+                note={`from all clusters, metrics over the last ${age(page.traffic.overMs)}`}
                 actions={
-                  <SpanChoice
+                  <SpanPicker
                     value={over}
-                    onChoose={(chosen) =>
+                    onChange={(chosen) =>
                       void navigate({ search: { act, over: chosen }, replace: true })
                     }
                   />
                 }
               >
                 <div className="stack" style={{ gap: 14 }}>
-                  <RateFigures
+                  <RateMetrics
                     rates={page.traffic.now}
                     remoteShare={page.row.remoteShare ?? null}
                   />
@@ -113,7 +114,7 @@ export function ServicePageView() {
               <Refusals page={page} />
             </div>
             <div className="column">
-              <Facts page={page} />
+              <Addresses page={page} />
               <Endpoints page={page} at={at} />
               <Routes page={page} />
               <Failover page={page} />
@@ -121,7 +122,7 @@ export function ServicePageView() {
             <div className="column">
               <Access page={page} />
               <Explain page={page} />
-              <Panel title="Changes" isFlush note="that touch this service">
+              <Panel title="Changes" isFlush note="that affect this service">
                 <ChangeList changes={page.changes} at={at} />
               </Panel>
             </div>
@@ -137,7 +138,7 @@ export function ServicePageView() {
   );
 }
 
-function Facts({ page }: { page: ServicePage }) {
+function Addresses({ page }: { page: ServicePage }) {
   return (
     <Panel title="Name and address">
       <dl className="facts">
@@ -181,9 +182,9 @@ function endpointColumns(at: number): Column<EndpointsLine>[] {
     {
       name: 'Healthy endpoints',
       cell: ({ level, healthy, total }) => (
-        <LevelMark
+        <HealthBadge
           level={level}
-          text={healthy == null || total == null ? 'not known' : `${healthy} of ${total}`}
+          text={healthy == null || total == null ? 'unknown' : `${healthy} of ${total}`}
         />
       ),
     },
@@ -197,24 +198,24 @@ function endpointColumns(at: number): Column<EndpointsLine>[] {
         ),
     },
     {
-      name: 'Said',
+      name: 'Reported',
       isNumber: true,
       cell: ({ ageMs }) =>
-        ageMs == null ? <Absent why="not known since when" /> : <Age ms={ageMs} at={at} />,
+        ageMs == null ? <NoValue why="report time unknown" /> : <Age ms={ageMs} at={at} />,
     },
   ];
 }
 
 function Endpoints({ page, at }: { page: ServicePage; at: number }) {
   return (
-    <Panel title="Where it lives" isFlush>
+    <Panel title="Endpoints" isFlush>
       {page.endpoints.length === 0 ? (
-        <Empty title="No cluster has it">
-          <p>No agent reports endpoints for it now.</p>
+        <Empty title="No endpoints">
+          <p>No agent currently reports endpoints for this service.</p>
         </Empty>
       ) : (
         <DataTable
-          label="Where it lives"
+          label="Endpoints"
           columns={endpointColumns(at)}
           rows={page.endpoints}
           keyOf={({ cluster, port }) => `${cluster}/${port}`}
@@ -228,12 +229,12 @@ function Routes({ page }: { page: ServicePage }) {
   return (
     <Panel
       title="Routes"
-      note={`rules in the order in which they are tried; rates of the last ${age(page.traffic.overMs)}`}
+      note={`rules in evaluation order; rates over the last ${age(page.traffic.overMs)}`}
     >
       <ol className="stack" style={{ gap: 14 }}>
         {page.routes.map((rule, index) => (
           <li key={index} className="stack" style={{ gap: 6 }}>
-            <h3>{rule.source ?? 'No route: its own endpoints'}</h3>
+            <h3>{rule.source ?? 'No route: traffic goes to the service’s own endpoints'}</h3>
             <p className="matches dim">
               {rule.matches.length === 0 ? 'every request' : rule.matches.join(' or ')}
               {rule.port != null && ` on port ${rule.port}`}
@@ -255,7 +256,7 @@ function Backend({ backend }: { backend: ServicePage['routes'][number]['backends
   return (
     <li>
       <span className="row">
-        <Glyph level={backend.level} />
+        <HealthIcon level={backend.level} />
         <ServiceLink namespace={namespace} name={name} />
         {backend.cluster && <span className="dim">in {backend.cluster}</span>}
       </span>
@@ -274,10 +275,10 @@ function Failover({ page }: { page: ServicePage }) {
       note={
         page.failover.policy ? (
           <>
-            by <RefLink of={page.failover.policy} />, shares of calls that begin now
+            set by <RefLink of={page.failover.policy} />, current share of new calls
           </>
         ) : (
-          'no policy: the order of the bridge, shares of calls that begin now'
+          'no policy: default order, current share of new calls'
         )
       }
     >
@@ -291,7 +292,7 @@ function Failover({ page }: { page: ServicePage }) {
             <ol>
               {order.map((one, index) => (
                 <li key={one.cluster}>
-                  <Glyph level={one.level} />
+                  <HealthIcon level={one.level} />
                   <span className="wrap">
                     <span className="dim">{index + 1}. </span>
                     {one.cluster}
@@ -321,7 +322,7 @@ const CALLERS: Column<ServicePage['callers'][number]>[] = [
     name: 'Served by',
     cell: ({ cluster, destination }) => (
       <>
-        {destination ?? <Absent why="nobody served it" />}
+        {destination ?? <NoValue why="not served" />}
         {destination != null && destination !== cluster && <span className="dim"> ⇄</span>}
       </>
     ),
@@ -331,16 +332,17 @@ const CALLERS: Column<ServicePage['callers'][number]>[] = [
 
 function Callers({ page }: { page: ServicePage }) {
   return (
-    <Panel title="Who calls it" note={`last ${age(page.traffic.overMs)}`} isFlush>
+    <Panel title="Callers" note={`last ${age(page.traffic.overMs)}`} isFlush>
       {page.callers.length === 0 ? (
-        <Empty title={`No call in the last ${age(page.traffic.overMs)}`}>
+        <Empty title={`No calls in the last ${age(page.traffic.overMs)}`}>
           <p>
-            Callers appear here with their identity once they call by the name or the virtual IP.
+            Callers appear here with their identity once they call the service by DNS name or
+            virtual IP.
           </p>
         </Empty>
       ) : (
         <DataTable
-          label="Who calls it"
+          label="Callers"
           columns={CALLERS}
           rows={page.callers}
           keyOf={({ identity, cluster, destination }) => `${identity}/${cluster}/${destination}`}
@@ -366,19 +368,22 @@ const REFUSALS: Column<ServicePage['refusals'][number]>[] = [
     ),
   },
   { name: 'Refused', isNumber: true, cell: (refusal) => perSecond(refusal.perSecond) },
-  { name: 'In that time', isNumber: true, cell: (refusal) => `${count(refusal.count)} calls` },
+  { name: 'Total', isNumber: true, cell: (refusal) => `${count(refusal.count)} calls` },
 ];
 
 function Refusals({ page }: { page: ServicePage }) {
   return (
-    <Panel title="Who is refused" note={`last ${age(page.traffic.overMs)}`} isFlush>
+    <Panel title="Refused calls" note={`last ${age(page.traffic.overMs)}`} isFlush>
       {page.refusals.length === 0 ? (
-        <Empty title="Nobody was refused">
-          <p>Calls that a policy forbids, or that are not to be served, are counted here.</p>
+        <Empty title="No calls were refused">
+          <p>
+            Calls that a policy denies, or that the gateways refuse for another reason, are counted
+            here.
+          </p>
         </Empty>
       ) : (
         <DataTable
-          label="Who is refused"
+          label="Refused calls"
           columns={REFUSALS}
           rows={page.refusals}
           keyOf={({ identity, cluster, code }) => `${identity}/${cluster}/${code}`}
@@ -391,7 +396,7 @@ function Refusals({ page }: { page: ServicePage }) {
 function Access({ page }: { page: ServicePage }) {
   const { access } = page;
   return (
-    <Panel title="Who may call it" note={access.open ? 'open' : 'restricted'}>
+    <Panel title="Access control" note={access.open ? 'open' : 'restricted'}>
       <div className="stack" style={{ gap: 10 }}>
         <p>{access.text}</p>
         {access.policies.map((policy) => (

@@ -1,43 +1,46 @@
+// The Services page: a filterable, paginated table of all services.
 import { Button, NativeSelect } from '@mantine/core';
 import { getRouteApi } from '@tanstack/react-router';
 import { RANGES, views } from '../api/paths';
 import type { Services } from '../api/views';
 import { age, count } from '../format';
 import { useView } from '../live/live';
-import { Filters } from '../parts/filters';
-import { Empty, Gaps, Loading, Panel, ProblemNote } from '../parts/panel';
-import { RangeChoice } from '../parts/range';
-import { ServiceTable } from '../parts/service-table';
-import { PageHead } from '../parts/shell';
+import { Filters } from '../components/filters';
+import { Empty, MissingReports, Loading, Panel, ProblemNote } from '../components/panel';
+import { RangePicker } from '../components/time-range';
+import { ServiceTable } from '../components/service-table';
+import { PageHeader } from '../components/shell';
 import './pages.css';
 
 const route = getRouteApi('/services');
-const PAGE = 50;
+const PAGE_SIZE = 50;
 
 export function ServicesPage() {
-  const wishes = route.useSearch();
+  const filters = route.useSearch();
   const navigate = route.useNavigate();
   const path = views.services({
-    search: wishes.search,
-    cluster: wishes.cluster,
-    workspace: wishes.workspace,
-    health: wishes.health,
-    sort: wishes.sort ?? 'health',
-    limit: PAGE,
-    continue: wishes.from,
-    over: wishes.over,
+    search: filters.search,
+    cluster: filters.cluster,
+    workspace: filters.workspace,
+    health: filters.health,
+    sort: filters.sort ?? 'health',
+    limit: PAGE_SIZE,
+    continue: filters.from,
+    over: filters.over,
   });
   const { data, problem, at, isPrevious } = useView<Services>(path);
-  const set = (change: Partial<typeof wishes>) =>
+  const set = (change: Partial<typeof filters>) =>
     void navigate({
       search: (before) => ({ ...before, from: undefined, ...change }),
       replace: true,
     });
-  const isFiltered = Boolean(wishes.search || wishes.cluster || wishes.workspace || wishes.health);
+  const isFiltered = Boolean(
+    filters.search || filters.cluster || filters.workspace || filters.health,
+  );
 
   return (
     <>
-      <PageHead title="Services" name="Services" at={at}>
+      <PageHeader title="Services" name="Services" at={at}>
         <p className="dim" role="status">
           {data
             ? data.matched === data.total
@@ -45,18 +48,18 @@ export function ServicesPage() {
               : `${count(data.matched)} of ${count(data.total)} services`
             : ' '}
         </p>
-      </PageHead>
+      </PageHeader>
       <Filters
-        label="Filter of services"
-        wishes={{ ...wishes, level: wishes.health }}
+        label="Service filters"
+        filters={{ ...filters, level: filters.health }}
         facets={data?.facets}
         hasCounts
         onChange={({ level: health, ...change }) => set({ ...change, health })}
       >
         <NativeSelect
-          label="Order"
-          value={wishes.sort ?? 'health'}
-          onChange={(event) => set({ sort: event.currentTarget.value as typeof wishes.sort })}
+          label="Sort by"
+          value={filters.sort ?? 'health'}
+          onChange={(event) => set({ sort: event.currentTarget.value as typeof filters.sort })}
           data={[
             { value: 'health', label: 'Worst first' },
             { value: 'errors', label: 'Most errors' },
@@ -66,27 +69,27 @@ export function ServicesPage() {
         />
       </Filters>
       {problem && <ProblemNote problem={problem} hasRetry={!data} />}
-      {data && <Gaps gaps={data.gaps} />}
+      {data && <MissingReports gaps={data.gaps} />}
       {!data && !problem && <Loading label="services" rows={14} />}
       {data && (
         <Panel
           title="Services"
-          note={`rates of the last ${age(data.overMs)}`}
+          note={`rates over the last ${age(data.overMs)}`}
           actions={
-            <RangeChoice among={RANGES} value={wishes.over} onChoose={(over) => set({ over })} />
+            <RangePicker options={RANGES} value={filters.over} onChange={(over) => set({ over })} />
           }
           isFlush
         >
           {data.items.length === 0 ? (
             isFiltered ? (
-              <Empty title="No service fits">
-                <p>The filter leaves nothing of {count(data.total)} services.</p>
+              <Empty title="No matching services">
+                <p>None of the {count(data.total)} services matches the filter.</p>
                 <div>
                   <Button
                     variant="default"
                     onClick={() =>
                       void navigate({
-                        search: { sort: wishes.sort, over: wishes.over },
+                        search: { sort: filters.sort, over: filters.over },
                         replace: true,
                       })
                     }
@@ -98,8 +101,9 @@ export function ServicesPage() {
             ) : (
               <Empty title="No service yet">
                 <p>
-                  A service appears when a cluster's agent reports it. Once exported, other clusters
-                  call it: <code>rialto apply -f deploy/examples/serviceexport.yaml</code>.
+                  A service appears when a cluster's agent reports it. Export it so that other
+                  clusters can call it:{' '}
+                  <code>rialto apply -f deploy/examples/service-export.yaml</code>.
                 </p>
               </Empty>
             )
@@ -108,9 +112,9 @@ export function ServicesPage() {
               <ServiceTable rows={data.items} at={at} />
             </div>
           )}
-          {(wishes.from !== undefined || data.continue != null) && (
+          {(filters.from !== undefined || data.continue != null) && (
             <div className="members">
-              {wishes.from !== undefined && (
+              {filters.from !== undefined && (
                 <Button variant="default" onClick={() => set({ from: undefined })}>
                   First page
                 </Button>
@@ -125,7 +129,7 @@ export function ServicesPage() {
                     window.scrollTo(0, 0);
                   }}
                 >
-                  Next {PAGE}
+                  Next {PAGE_SIZE}
                 </Button>
               )}
             </div>

@@ -1,3 +1,4 @@
+// The dialog that shifts a service's traffic between backend services or between clusters.
 import { Button, NativeSelect, SegmentedControl, Slider } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
 import { useState } from 'react';
@@ -5,15 +6,15 @@ import { shift } from '../api/actions';
 import { views } from '../api/paths';
 import type { ServicePage, Services, Shifted } from '../api/views';
 import { useView } from '../live/live';
-import { ActionDialog } from '../parts/action';
-import { Diff } from '../parts/changes';
+import { ActionDialog } from '../components/action';
+import { Diff } from '../components/changes';
 
 const TYPING_MS = 150;
-const WHOLE = 100;
-/** The most that one page of the API holds. */
-const CHOICES = 500;
+const TOTAL_WEIGHT = 100;
+/** The API's maximum page size. */
+const PAGE_SIZE = 500;
 
-/** Two backends share one whole: what one gets, the other loses. More have a weight each. */
+/** Sets one weight. With two backends the weights sum to 100; with more they are independent. */
 export function withWeight(
   weights: Record<string, number>,
   name: string,
@@ -21,20 +22,26 @@ export function withWeight(
 ): Record<string, number> {
   const names = Object.keys(weights);
   if (names.length !== 2) return { ...weights, [name]: weight };
-  return Object.fromEntries(names.map((one) => [one, one === name ? weight : WHOLE - weight]));
+  return Object.fromEntries(
+    names.map((one) => [one, one === name ? weight : TOTAL_WEIGHT - weight]),
+  );
 }
 
 type Between = 'services' | 'clusters';
 
-/** What each way to divide the traffic begins with: as it is divided, or all to the service itself. */
-export function begin(
+/**
+ * Initial weights for each kind of split: the current ones, or everything to the service itself.
+ */
+export function initialWeights(
   name: string,
   { backends, clusters, byCluster }: NonNullable<ServicePage['shift']>,
 ): Record<Between, Record<string, number>> {
   const weights = (of: typeof backends) =>
-    Object.fromEntries(of.map((backend) => [backend.name, Math.round(backend.share * WHOLE)]));
+    Object.fromEntries(
+      of.map((backend) => [backend.name, Math.round(backend.share * TOTAL_WEIGHT)]),
+    );
   return {
-    services: byCluster ? { [name]: WHOLE } : weights(backends),
+    services: byCluster ? { [name]: TOTAL_WEIGHT } : weights(backends),
     clusters: weights(clusters),
   };
 }
@@ -42,35 +49,35 @@ export function begin(
 export default function ShiftDialog({ page, onClose }: { page: ServicePage; onClose: () => void }) {
   const { namespace, name } = page.row;
   const shiftable = page.shift ?? { backends: [], clusters: [], byCluster: false, command: '' };
-  const canDivide = shiftable.clusters.length > 0;
+  const canSplitByCluster = shiftable.clusters.length > 0;
   const [between, setBetween] = useState<Between>(
-    canDivide && shiftable.byCluster ? 'clusters' : 'services',
+    canSplitByCluster && shiftable.byCluster ? 'clusters' : 'services',
   );
-  const [all, setAll] = useState(() => begin(name, shiftable));
+  const [all, setAll] = useState(() => initialWeights(name, shiftable));
   const weights = all[between];
   const setWeights = (change: (before: Record<string, number>) => Record<string, number>) =>
     setAll((before) => ({ ...before, [between]: change(before[between]) }));
   const names = Object.keys(weights);
   const sum = Object.values(weights).reduce((all, weight) => all + weight, 0);
-  const [wish] = useDebouncedValue(weights, TYPING_MS);
+  const [inputs] = useDebouncedValue(weights, TYPING_MS);
   return (
     <ActionDialog<Shifted>
       title={`Shift traffic of ${namespace}/${name}`}
       verb="Shift traffic"
       onClose={onClose}
-      wish={[namespace, name, JSON.stringify(wish)]}
-      preview={(reason) => shift(namespace, name, wish, true, reason)}
+      inputs={[namespace, name, JSON.stringify(inputs)]}
+      preview={(reason) => shift(namespace, name, inputs, true, reason)}
       apply={(reason) => shift(namespace, name, weights, false, reason)}
-      isNothing={(preview) =>
-        preview.outcome === 'unchanged' || JSON.stringify(wish) !== JSON.stringify(weights)
+      isNoOp={(preview) =>
+        preview.outcome === 'unchanged' || JSON.stringify(inputs) !== JSON.stringify(weights)
       }
-      describe={(preview) => <Changed preview={preview} />}
+      describe={(preview) => <ShiftPreview preview={preview} />}
     >
       <div className="weights">
-        {canDivide && (
+        {canSplitByCluster && (
           <div className="stack" style={{ gap: 6 }}>
             <SegmentedControl
-              aria-label="Divide the traffic between"
+              aria-label="Split traffic between"
               value={between}
               onChange={(one) => setBetween(one === 'clusters' ? 'clusters' : 'services')}
               data={[
@@ -81,7 +88,7 @@ export default function ShiftDialog({ page, onClose }: { page: ServicePage; onCl
             />
             {between === 'clusters' && (
               <p className="small dim">
-                Each cluster that exports it serves its share; the others do while it cannot.
+                Each exporting cluster serves its share. If one cannot, the others take over.
               </p>
             )}
           </div>
@@ -95,7 +102,7 @@ export default function ShiftDialog({ page, onClose }: { page: ServicePage; onCl
               value={weights[backend] ?? 0}
               onChange={(weight) => setWeights((before) => withWeight(before, backend, weight))}
               min={0}
-              max={WHOLE}
+              max={TOTAL_WEIGHT}
               step={1}
               label={null}
               thumbProps={{
@@ -111,7 +118,7 @@ export default function ShiftDialog({ page, onClose }: { page: ServicePage; onCl
           </div>
         ))}
         {between === 'services' && (
-          <Another
+          <AddBackend
             namespace={namespace}
             taken={[name, ...names]}
             onAdd={(added) => setWeights((before) => ({ ...before, [added]: 0 }))}
@@ -122,8 +129,8 @@ export default function ShiftDialog({ page, onClose }: { page: ServicePage; onCl
   );
 }
 
-/** Services of the namespace that may take a share as well. Whether one may, the preview says. */
-function Another({
+/** Adds another service of the namespace as a backend. The dry run checks that it is eligible. */
+function AddBackend({
   namespace,
   taken,
   onAdd,
@@ -132,17 +139,17 @@ function Another({
   taken: string[];
   onAdd: (name: string) => void;
 }) {
-  const { data } = useView<Services>(views.services({ search: namespace, limit: CHOICES }));
+  const { data } = useView<Services>(views.services({ search: namespace, limit: PAGE_SIZE }));
   const free = (data?.items ?? []).filter(
     (row) => row.namespace === namespace && !taken.includes(row.name),
   );
   const [chosen, setChosen] = useState('');
-  // While nobody knows, its place is kept.
+  // Stay rendered while loading, to avoid a layout shift.
   if (data !== undefined && free.length === 0) return null;
   return (
     <div className="row" style={{ alignItems: 'end' }}>
       <NativeSelect
-        label="Another backend"
+        label="Additional backend"
         value={chosen}
         onChange={(event) => setChosen(event.currentTarget.value)}
         data={[{ value: '', label: 'Choose a service' }, ...free.map((row) => row.name)]}
@@ -162,15 +169,15 @@ function Another({
   );
 }
 
-function Changed({ preview }: { preview: Shifted | undefined }) {
-  if (!preview) return <p className="dim">Asking the bridge.</p>;
+function ShiftPreview({ preview }: { preview: Shifted | undefined }) {
+  if (!preview) return <p className="dim">Loading the preview…</p>;
   if (preview.outcome === 'unchanged')
-    return <p>Nothing: the traffic is divided like this already. Move a slider.</p>;
+    return <p>Nothing: traffic is already split this way. Move a slider.</p>;
   return (
     <>
       <p>
         New requests follow the new weights as soon as a gateway serves the revision; open
-        connections are not cut.
+        connections are not closed.
       </p>
       <Diff text={preview.diff} />
     </>

@@ -1,12 +1,13 @@
+// The sign-in form. Also shown while the control plane is unreachable at startup.
 import { Button, PasswordInput } from '@mantine/core';
 import { type FormEvent, useState } from 'react';
-import { Refused, unreachable } from '../api/request';
-import { useAccess } from '../api/session';
+import { ApiError, unreachable } from '../api/request';
+import { useSession } from '../api/session';
 import type { Problem } from '../api/views';
-import { Note } from '../parts/panel';
+import { Note } from '../components/panel';
 import mark from '../style/mark.svg';
 
-function Trouble({ problem }: { problem: Problem }) {
+function SignInError({ problem }: { problem: Problem }) {
   return (
     <div role="alert">
       <Note level="failing" title={problem.title}>
@@ -18,7 +19,7 @@ function Trouble({ problem }: { problem: Problem }) {
 }
 
 export function SignIn() {
-  const { state, signIn, retry } = useAccess();
+  const { state, signIn, retry } = useSession();
   const [token, setToken] = useState('');
   const [isBusy, setBusy] = useState(false);
   const [refused, setRefused] = useState<Problem>();
@@ -31,7 +32,7 @@ export function SignIn() {
       setRefused({
         ...unreachable(),
         status: 401,
-        title: 'A token is missing',
+        title: 'A token is required',
         detail: 'The field is empty.',
         hint: 'Paste the administrator token.',
       });
@@ -42,7 +43,7 @@ export function SignIn() {
     try {
       await signIn({ token: token.trim() });
     } catch (error) {
-      setRefused(error instanceof Refused ? error.problem : unreachable());
+      setRefused(error instanceof ApiError ? error.problem : unreachable());
     } finally {
       setBusy(false);
     }
@@ -57,13 +58,13 @@ export function SignIn() {
         </div>
         {state.kind === 'out' && state.ended && !problem && (
           <Note level="unknown" title="The session has ended">
-            <p>Sign in again to go on where you were.</p>
+            <p>Sign in again to continue where you left off.</p>
           </Note>
         )}
-        {problem && <Trouble problem={problem} />}
+        {problem && <SignInError problem={problem} />}
         {state.kind === 'unreachable' ? (
           <div>
-            <Button onClick={retry}>Try now</Button>
+            <Button onClick={retry}>Retry now</Button>
           </div>
         ) : (
           <form onSubmit={(event) => void submit(event)}>
@@ -79,8 +80,8 @@ export function SignIn() {
               Sign in
             </Button>
             <p className="small dim">
-              The token stands in the file that the bridge's setting <code>adminTokenFile</code>{' '}
-              names. The demo prints a link that signs in by itself.
+              The token is in the file named by <code>adminTokenFile</code> in the control plane's
+              configuration. The demo prints a link that signs you in.
             </p>
           </form>
         )}

@@ -1,49 +1,50 @@
+// The Topology page: filters, the map or its tables, and the side panel.
 import { Button, NativeSelect, SegmentedControl } from '@mantine/core';
 import { Link, getRouteApi } from '@tanstack/react-router';
 import { Suspense, lazy, useCallback } from 'react';
 import { RANGES, views } from '../api/paths';
 import type { Level, Services, Topology } from '../api/views';
 import { age } from '../format';
-import { useKeys } from '../keys';
+import { useShortcuts } from '../shortcuts';
 import { useView } from '../live/live';
-import { Filters, NONE } from '../parts/filters';
-import { RateFigures, RateText } from '../parts/figures';
-import { late } from '../parts/late';
-import { LevelMark, ProportionsBar } from '../parts/level';
-import { ClusterLink, ServiceLink } from '../parts/links';
-import { Empty, Gaps, Loading, ProblemNote } from '../parts/panel';
-import { RangeChoice } from '../parts/range';
-import { PageHead } from '../parts/shell';
+import { Filters, NO_WORKSPACE } from '../components/filters';
+import { RateMetrics, RateText } from '../components/metrics';
+import { lazyChunk } from '../components/lazy-chunk';
+import { HealthBadge, HealthBar } from '../components/health-indicators';
+import { ClusterLink, ServiceLink } from '../components/links';
+import { Empty, MissingReports, Loading, ProblemNote } from '../components/panel';
+import { RangePicker } from '../components/time-range';
+import { PageHeader } from '../components/shell';
 import { Tables } from '../topology/tables';
 import '../topology/topology.css';
 import './pages.css';
 
-const Graph = lazy(late(() => import('../topology/graph')));
+const Graph = lazy(lazyChunk(() => import('../topology/graph')));
 const route = getRouteApi('/topology');
 const FLOWS_SHOWN = 8;
 const BAD_SHOWN = 10;
 
 export function TopologyPage() {
-  const wishes = route.useSearch();
+  const filters = route.useSearch();
   const navigate = route.useNavigate();
   const { data, problem, at } = useView<Topology>(
     views.topology({
-      search: wishes.search,
-      cluster: wishes.cluster,
-      workspace: wishes.workspace,
-      level: wishes.level,
-      group: wishes.group,
-      over: wishes.over,
+      search: filters.search,
+      cluster: filters.cluster,
+      workspace: filters.workspace,
+      level: filters.level,
+      group: filters.group,
+      over: filters.over,
     }),
   );
   const facets = useView<Services>(views.services({ limit: 1 })).data?.facets;
   const set = useCallback(
-    (change: Partial<typeof wishes>) =>
+    (change: Partial<typeof filters>) =>
       void navigate({ search: (before) => ({ ...before, ...change }), replace: true }),
     [navigate],
   );
-  const isTable = wishes.show === 'table';
-  useKeys({ v: () => set({ show: isTable ? undefined : 'table' }) });
+  const isTable = filters.show === 'table';
+  useShortcuts({ v: () => set({ show: isTable ? undefined : 'table' }) });
 
   const onSelect = useCallback((node: string | undefined) => set({ node }), [set]);
   const onOpen = useCallback(
@@ -59,7 +60,7 @@ export function TopologyPage() {
         });
       else if (node)
         set({
-          workspace: node.workspace ?? NONE,
+          workspace: node.workspace ?? NO_WORKSPACE,
           cluster: id.split('/')[0],
           group: 'none',
           node: undefined,
@@ -70,12 +71,12 @@ export function TopologyPage() {
 
   return (
     <>
-      <PageHead title="Topology" name="Topology" at={at}>
+      <PageHeader title="Topology" name="Topology" at={at}>
         <div className="row tools">
           <p className="dim" role="status">
             {data?.sentence ?? ' '}
           </p>
-          <RangeChoice among={RANGES} value={wishes.over} onChoose={(over) => set({ over })} />
+          <RangePicker options={RANGES} value={filters.over} onChange={(over) => set({ over })} />
           <SegmentedControl
             aria-label="Show as"
             value={isTable ? 'table' : 'graph'}
@@ -86,13 +87,13 @@ export function TopologyPage() {
             ]}
           />
         </div>
-      </PageHead>
-      <Filters label="Filter of the map" wishes={wishes} facets={facets} onChange={set}>
+      </PageHeader>
+      <Filters label="Map filters" filters={filters} facets={facets} onChange={set}>
         <NativeSelect
           label="Show"
-          value={wishes.group ?? ''}
+          value={filters.group ?? ''}
           onChange={(event) =>
-            set({ group: (event.currentTarget.value || undefined) as typeof wishes.group })
+            set({ group: (event.currentTarget.value || undefined) as typeof filters.group })
           }
           data={[
             { value: '', label: 'Automatic' },
@@ -102,20 +103,20 @@ export function TopologyPage() {
         />
       </Filters>
       {problem && <ProblemNote problem={problem} hasRetry={!data} />}
-      {data && <Gaps gaps={data.gaps} />}
+      {data && <MissingReports gaps={data.gaps} />}
       {!data && !problem && <Loading label="the map" rows={18} />}
       {data && data.clusters.length === 0 && (
-        <Empty title="Nothing to draw">
+        <Empty title="Nothing to show">
           <p>
             No cluster{' '}
-            {wishes.search || wishes.cluster || wishes.workspace || wishes.level
-              ? 'has a service that fits the filter.'
+            {filters.search || filters.cluster || filters.workspace || filters.level
+              ? 'has a service that matches the filter.'
               : 'has joined yet.'}
           </p>
           <div>
             <Button
               variant="default"
-              onClick={() => void navigate({ search: { over: wishes.over }, replace: true })}
+              onClick={() => void navigate({ search: { over: filters.over }, replace: true })}
             >
               Clear the filter
             </Button>
@@ -129,14 +130,14 @@ export function TopologyPage() {
         ) : (
           <div className="map-frame">
             <Suspense fallback={<div className="map" role="status" aria-label="Loading the map" />}>
-              <Graph topology={data} selected={wishes.node} onSelect={onSelect} onOpen={onOpen} />
+              <Graph topology={data} selected={filters.node} onSelect={onSelect} onOpen={onOpen} />
             </Suspense>
-            {wishes.node === undefined ? (
+            {filters.node === undefined ? (
               <Legend topology={data} onSelect={onSelect} />
             ) : (
-              <Selected
+              <SelectionPanel
                 topology={data}
-                id={wishes.node}
+                id={filters.node}
                 onOpen={onOpen}
                 onClose={() => onSelect(undefined)}
               />
@@ -148,13 +149,13 @@ export function TopologyPage() {
 }
 
 const LINES: [Level, string][] = [
-  ['healthy', 'requests flow, no trouble'],
-  ['degraded', 'errors, or packets lost'],
+  ['healthy', 'healthy traffic'],
+  ['degraded', 'errors or packet loss'],
   ['failing', 'failing'],
-  ['unknown', 'nobody reports'],
+  ['unknown', 'no data reported'],
 ];
 
-/** What the signs mean, and what is worth a look while nothing is selected. */
+/** The side panel while nothing is selected: current problems and the legend. */
 function Legend({ topology, onSelect }: { topology: Topology; onSelect: (id: string) => void }) {
   const all = [
     ...topology.links.map(({ from, to, level, text }) => ({
@@ -176,17 +177,17 @@ function Legend({ topology, onSelect }: { topology: Topology; onSelect: (id: str
     ...all.filter(({ level }) => level === 'degraded'),
   ];
   return (
-    <aside className="panel map-panel" aria-label="Worth a look">
+    <aside className="panel map-panel" aria-label="Problems">
       <div className="panel-head">
-        <h2>Worth a look</h2>
+        <h2>Problems</h2>
       </div>
       <div className="panel-body stack" style={{ gap: 12 }}>
-        {bad.length === 0 && <p className="dim">Nothing here fails or is degraded.</p>}
+        {bad.length === 0 && <p className="dim">Nothing here is failing or degraded.</p>}
         <ul className="stack" style={{ gap: 4 }}>
           {bad.slice(0, BAD_SHOWN).map(({ id, level, name }) => (
             <li key={name}>
               <button type="button" className="pick" onClick={() => onSelect(id)}>
-                <LevelMark level={level} text={name} />
+                <HealthBadge level={level} text={name} />
               </button>
             </li>
           ))}
@@ -194,7 +195,7 @@ function Legend({ topology, onSelect }: { topology: Topology; onSelect: (id: str
         {bad.length > BAD_SHOWN && (
           <p className="dim">and {bad.length - BAD_SHOWN} more: filter by health</p>
         )}
-        <h3>Lines</h3>
+        <h3>Legend</h3>
         <ul className="map-legend small">
           <li>
             <svg width="34" height="8" className="map-lines-sample" aria-hidden="true">
@@ -212,15 +213,15 @@ function Legend({ topology, onSelect }: { topology: Topology; onSelect: (id: str
           ))}
         </ul>
         <p className="small dim">
-          Rates are of the last {age(topology.overMs)}. Calls from cluster to cluster are drawn one
-          by one for what is selected. Double click, or Enter, opens.
+          Rates cover the last {age(topology.overMs)}. Select a node to see its individual
+          cross-cluster calls. Double-click or press Enter to open it.
         </p>
       </div>
     </aside>
   );
 }
 
-function Selected({
+function SelectionPanel({
   topology,
   id,
   onOpen,
@@ -273,18 +274,18 @@ function Selected({
           )}
         </h2>
         <Button variant="subtle" size="compact-xs" onClick={onClose}>
-          Let go
+          Deselect
         </Button>
       </div>
       <div className="panel-body stack" style={{ gap: 12 }}>
-        <LevelMark level={node?.level ?? cluster.level} text={node ? undefined : cluster.text} />
+        <HealthBadge level={node?.level ?? cluster.level} text={node ? undefined : cluster.text} />
         {(!node || node.kind === 'workspace') && (
-          <ProportionsBar of={node?.services ?? cluster.services} />
+          <HealthBar of={node?.services ?? cluster.services} />
         )}
         {node && (
           <>
-            <p className="small dim">rates of the last {age(topology.overMs)}</p>
-            <RateFigures rates={node.rates} />
+            <p className="small dim">rates over the last {age(topology.overMs)}</p>
+            <RateMetrics rates={node.rates} />
             <h3>Called by</h3>
             {flows(
               topology.edges.filter((edge) => edge.to === id),

@@ -1,5 +1,5 @@
-// Where everything stands on the map: boxes of clusters by the shape of the screen, services inside
-// in layers from callers to called. The same data gives the same places.
+// Lays out the map. Cluster boxes form a grid that suits the screen's aspect ratio. Inside a box,
+// services form layers from callers to callees. The layout is deterministic.
 
 export interface Size {
   width: number;
@@ -13,15 +13,15 @@ export interface Box extends Point, Size {
   id: string;
 }
 
-export interface LaidOut {
-  /** Between boxes, where the links run. */
+export interface Layout {
+  /** The space between cluster boxes, where the links run. */
   gutter: number;
   clusters: Box[];
   nodes: (Box & { cluster: string })[];
   width: number;
   height: number;
 }
-export interface Wish {
+export interface ClusterGraph {
   cluster: string;
   nodes: string[];
   edges: [string, string][];
@@ -40,7 +40,9 @@ const EMPTY: Size = { width: 260, height: 74 };
 /** Taller columns are wrapped, so that a box keeps a shape that fits a screen. */
 const ROWS_MIN = 4;
 
-/** Callers left of the called: the longest way from a start. Circles are cut where they close. */
+/**
+ * Gives each node a layer: its longest path from a root. The edge that closes a cycle is ignored.
+ */
 export function layers(ids: string[], edges: [string, string][]): Map<string, number> {
   const known = new Set(ids);
   const to = new Map<string, string[]>();
@@ -80,7 +82,7 @@ export function layers(ids: string[], edges: [string, string][]): Map<string, nu
   return depth;
 }
 
-/** Columns of a box, each at most `rows` long. Who has no edge stands after those who have. */
+/** Splits a cluster's nodes into columns of limited height. Nodes without edges come last. */
 export function columns(ids: string[], edges: [string, string][]): string[][] {
   const touched = new Set(edges.flat());
   const joined = ids.filter((id) => touched.has(id));
@@ -108,9 +110,9 @@ export function columns(ids: string[], edges: [string, string][]): string[][] {
   return found;
 }
 
-function inside(wish: Wish): { size: Size; nodes: Box[] } {
-  if (wish.nodes.length === 0) return { size: EMPTY, nodes: [] };
-  const found = columns(wish.nodes, wish.edges);
+function layoutCluster(graph: ClusterGraph): { size: Size; nodes: Box[] } {
+  if (graph.nodes.length === 0) return { size: EMPTY, nodes: [] };
+  const found = columns(graph.nodes, graph.edges);
   const tallest = Math.max(...found.map((column) => column.length));
   const height = tallest * NODE.height + (tallest - 1) * GAP_Y;
   const nodes = found.flatMap((column, x) => {
@@ -129,7 +131,7 @@ function inside(wish: Wish): { size: Size; nodes: Box[] } {
   };
 }
 
-/** Rows of boxes with this many columns; every column as wide as its widest box. */
+/** Arranges boxes in a grid of `count` columns, each as wide as its widest box. */
 function place(sizes: Size[], count: number, gutter: number): { points: Point[]; size: Size } {
   const widths = Array.from({ length: count }, (_, column) =>
     Math.max(
@@ -155,14 +157,14 @@ function place(sizes: Size[], count: number, gutter: number): { points: Point[];
   return { points, size: { width, height: y - gutter } };
 }
 
-/** The number of columns that lets the whole map be drawn largest on a screen of this shape. */
-export function layout(wishes: Wish[], screen: Size): LaidOut {
-  if (wishes.length === 0) return { clusters: [], nodes: [], width: 0, height: 0, gutter: GUTTER };
-  const gutter = wishes.length > MANY ? GUTTER_OF_MANY : GUTTER;
-  const boxes = wishes.map(inside);
+/** Lays out the map, choosing the column count that allows the largest zoom on this screen. */
+export function layout(graphs: ClusterGraph[], screen: Size): Layout {
+  if (graphs.length === 0) return { clusters: [], nodes: [], width: 0, height: 0, gutter: GUTTER };
+  const gutter = graphs.length > MANY ? GUTTER_OF_MANY : GUTTER;
+  const boxes = graphs.map(layoutCluster);
   const sizes = boxes.map(({ size }) => size);
   let best: { points: Point[]; size: Size; scale: number } | undefined;
-  for (let count = 1; count <= wishes.length; count += 1) {
+  for (let count = 1; count <= graphs.length; count += 1) {
     const placed = place(sizes, count, gutter);
     const scale = Math.min(
       screen.width / (placed.size.width + gutter),
@@ -174,18 +176,23 @@ export function layout(wishes: Wish[], screen: Size): LaidOut {
   return {
     ...size,
     gutter,
-    clusters: wishes.map((wish, index) => ({
-      id: wish.cluster,
+    clusters: graphs.map((graph, index) => ({
+      id: graph.cluster,
       ...points[index]!,
       ...sizes[index]!,
     })),
-    nodes: wishes.flatMap((wish, index) =>
+    nodes: graphs.flatMap((graph, index) =>
       boxes[index]!.nodes.map((node) => ({
         ...node,
-        cluster: wish.cluster,
+        cluster: graph.cluster,
         x: node.x + points[index]!.x,
         y: node.y + points[index]!.y,
       })),
     ),
   };
+}
+
+/** The node ID of a cluster's box. */
+export function clusterId(name: string): string {
+  return `@${name}`;
 }

@@ -1,12 +1,12 @@
-// The same as the map, as tables.
+// The topology as tables: an alternative to the map, with the same data.
 
 import type { TopoCluster, TopoEdge, TopoNode, Topology } from '../api/views';
 import { age } from '../format';
-import { type Column, DataTable, rateColumns } from '../parts/data-table';
-import { LevelMark, ProportionsBar } from '../parts/level';
-import { LinkTable } from '../parts/link-table';
-import { ClusterLink, ServiceLink } from '../parts/links';
-import { Panel } from '../parts/panel';
+import { type Column, DataTable, rateColumns } from '../components/data-table';
+import { HealthBadge, HealthBar } from '../components/health-indicators';
+import { LinkTable } from '../components/link-table';
+import { ClusterLink, ServiceLink } from '../components/links';
+import { Panel } from '../components/panel';
 
 interface Placed extends TopoNode {
   cluster: string;
@@ -31,7 +31,7 @@ function nodeColumns(isGrouped: boolean): Column<Placed>[] {
     {
       name: 'Health',
       cell: ({ kind, services, level }) =>
-        kind === 'workspace' ? <ProportionsBar of={services} /> : <LevelMark level={level} />,
+        kind === 'workspace' ? <HealthBar of={services} /> : <HealthBadge level={level} />,
     },
     ...rateColumns<Placed>(),
   ];
@@ -53,7 +53,7 @@ function edgeColumns(name: (id: string) => string): Column<TopoEdge>[] {
       name: 'State',
       // The text of a healthy call is its rate, which has a column.
       cell: ({ level, text }) => (
-        <LevelMark level={level} text={level === 'healthy' ? undefined : text} />
+        <HealthBadge level={level} text={level === 'healthy' ? undefined : text} />
       ),
     },
     ...rateColumns<TopoEdge>(),
@@ -69,7 +69,7 @@ export function Tables({ topology, at }: { topology: Topology; at: number }) {
     <div className="column">
       <Panel
         title={grouped ? 'Groups' : 'Services'}
-        note={`by cluster, rates of the last ${time}`}
+        note={`by cluster, rates over the last ${time}`}
         isFlush
       >
         <DataTable
@@ -81,7 +81,7 @@ export function Tables({ topology, at }: { topology: Topology; at: number }) {
       </Panel>
       <Panel
         title="Calls"
-        note={`last ${time}${edgesOmitted > 0 ? `, ${edgesOmitted} more left out` : ''}`}
+        note={`last ${time}${edgesOmitted > 0 ? `, ${edgesOmitted} more not shown` : ''}`}
         isFlush
       >
         <DataTable
@@ -89,7 +89,7 @@ export function Tables({ topology, at }: { topology: Topology; at: number }) {
           columns={edgeColumns((id) => labels.get(id) ?? `other callers @${id}`)}
           rows={edges}
           keyOf={({ from, to }) => `${from}/${to}`}
-          none={`No call in the last ${time}.`}
+          none={`No calls in the last ${time}.`}
         />
       </Panel>
       <Panel title="Links between clusters" isFlush>

@@ -1,0 +1,201 @@
+// The dialog shared by all actions. It shows a dry run and the equivalent command, asks for a
+// reason, and then tracks how many gateways and DNS proxies serve the new revision.
+
+import { Button, Modal, TextInput } from '@mantine/core';
+import { useDebouncedValue } from '@mantine/hooks';
+import { useQuery } from '@tanstack/react-query';
+import { type ReactNode, useState } from 'react';
+import { convergence, revert } from '../api/actions';
+import { problemFromError } from '../api/request';
+import type { Problem } from '../api/views';
+import { Command } from './command';
+import { Note, ProblemNote } from './panel';
+
+export interface Preview {
+  command?: string | null;
+  warnings?: string[];
+  revision: string;
+}
+
+interface Props<T extends Preview> {
+  title: string;
+  verb: string;
+  /** The action's inputs. A change to them triggers a new preview. */
+  inputs: readonly unknown[];
+  preview: (reason: string) => Promise<T>;
+  apply: (reason: string) => Promise<{ revision: string }>;
+  describe: (preview: T | undefined) => ReactNode;
+  isNoOp?: (preview: T) => boolean;
+  children?: ReactNode;
+  onClose: () => void;
+}
+
+const CONVERGENCE_MS = 1_000;
+const DEBOUNCE_MS = 300;
+
+export function ActionDialog<T extends Preview>({
+  title,
+  verb,
+  inputs,
+  preview,
+  apply,
+  describe,
+  isNoOp,
+  children,
+  onClose,
+}: Props<T>) {
+  const [reason, setReason] = useState('');
+  const [settled] = useDebouncedValue(reason.trim(), DEBOUNCE_MS);
+  const [done, setDone] = useState<{ revision: string; before: string }>();
+  const [problem, setProblem] = useState<Problem>();
+  const [isBusy, setBusy] = useState(false);
+  const dryRun = useQuery({
+    queryKey: ['preview', title, settled, ...inputs],
+    queryFn: () => preview(settled),
+    enabled: done === undefined,
+    gcTime: 0,
+    staleTime: 0,
+    retry: false,
+    placeholderData: (before) => before,
+  });
+  const shown = problem ?? (dryRun.error ? problemFromError(dryRun.error) : undefined);
+  const isCurrent = dryRun.data !== undefined && !dryRun.isPlaceholderData && !dryRun.isFetching;
+  const nothing = dryRun.data !== undefined && (isNoOp?.(dryRun.data) ?? false);
+
+  const act = async (call: () => Promise<{ revision: string }>, before: string) => {
+    setBusy(true);
+    setProblem(undefined);
+    try {
+      setDone({ revision: (await call()).revision, before });
+    } catch (error) {
+      setProblem(problemFromError(error));
+    } finally {
+      setBusy(false);
+    }
+  };
+
+  return (
+    <Modal opened onClose={onClose} title={title} size="xl">
+      <div className="dialog">
+        {done === undefined ? (
+          <>
+            {children}
+            <section aria-label="What will happen" aria-busy={!isCurrent} className="stack preview">
+              <h3>What will happen</h3>
+              {describe(dryRun.data)}
+              {(dryRun.data?.warnings ?? []).map((warning) => (
+                <Note key={warning} level="degraded" title={warning} />
+              ))}
+            </section>
+            {(dryRun.data === undefined || dryRun.data.command != null) && (
+              <section aria-label="Equivalent command" className="stack">
+                <h3>Equivalent command</h3>
+                <Command text={dryRun.data?.command ?? 'rialto …'} />
+              </section>
+            )}
+            <TextInput
+              data-autofocus={children === undefined || undefined}
+              label="Reason"
+              description="Recorded in the change history"
+              value={reason}
+              maxLength={500}
+              onChange={(event) => setReason(event.currentTarget.value)}
+            />
+            {shown && <ProblemNote problem={shown} />}
+            <div className="dialog-foot">
+              <Button variant="default" size="sm" onClick={onClose}>
+                Cancel
+              </Button>
+              <Button
+                size="sm"
+                loading={isBusy}
+                disabled={!isCurrent || nothing || dryRun.error !== null}
+                onClick={() => void act(() => apply(reason), dryRun.data?.revision ?? '')}
+              >
+                {verb}
+              </Button>
+            </div>
+          </>
+        ) : (
+          <>
+            <ConvergenceStatus revision={done.revision} />
+            {shown && <ProblemNote problem={shown} />}
+            <div className="dialog-foot">
+              {done.before !== '' && done.before !== done.revision && (
+                <Button
+                  variant="default"
+                  size="sm"
+                  loading={isBusy}
+                  onClick={() =>
+                    void act(() => revert(done.before, false, `undo of ${done.revision}`), '')
+                  }
+                >
+                  Undo
+                </Button>
+              )}
+              <Button size="sm" data-autofocus onClick={onClose}>
+                Close
+              </Button>
+            </div>
+          </>
+        )}
+      </div>
+    </Modal>
+  );
+}
+
+/** Polls until all gateways and DNS proxies serve the revision. */
+export function ConvergenceStatus({ revision }: { revision: string }) {
+  const { data, error } = useQuery({
+    queryKey: ['convergence', revision],
+    queryFn: () => convergence(revision),
+    gcTime: 0,
+    refetchInterval: ({ state }) =>
+      state.data && state.data.acked >= state.data.total ? false : CONVERGENCE_MS,
+  });
+  const isAll = data !== undefined && data.acked >= data.total;
+  return (
+    <div className="stack" role="status">
+      <p className="strong">
+        <span style={{ color: 'var(--healthy)' }} aria-hidden="true">
+          ✓{' '}
+        </span>
+        Done, as revision <code>{revision}</code>
+      </p>
+      {data && (
+        <>
+          <div
+            className="progress"
+            role="img"
+            aria-label={`${data.acked} of ${data.total} gateways and DNS proxies serve it`}
+          >
+            <span
+              style={{ width: `${data.total === 0 ? 100 : (data.acked / data.total) * 100}%` }}
+            />
+          </div>
+          <p>
+            {isAll
+              ? `All ${data.total} gateways and DNS proxies serve it.`
+              : `${data.acked} of ${data.total} gateways and DNS proxies serve it. Waiting for: ${data.missing
+                  .slice(0, 5)
+                  .map((one) => `${one.id} @${one.cluster}`)
+                  .join(
+                    ', ',
+                  )}${data.missing.length > 5 ? ` and ${data.missing.length - 5} more` : ''}.`}
+          </p>
+          {(data.warnings ?? []).map((warning) => (
+            <p key={warning} className="dim">
+              {warning}
+            </p>
+          ))}
+        </>
+      )}
+      {!data && !error && <p className="dim">Checking which gateways and DNS proxies serve it…</p>}
+      {error !== null && (
+        <p className="dim">
+          Could not check which gateways and DNS proxies serve it: {error.message}
+        </p>
+      )}
+    </div>
+  );
+}

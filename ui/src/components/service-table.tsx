@@ -1,0 +1,123 @@
+// The table of services, with health, endpoints per cluster and traffic metrics.
+import { memo } from 'react';
+import type { ServiceRow } from '../api/views';
+import { age, share } from '../format';
+import { NoValue, ErrorShare, LatencyText, RateText } from './metrics';
+import { HealthIcon, HealthBadge } from './health-indicators';
+import { ServiceLink } from './links';
+import { usePainted } from './use-painted';
+import { ScrollableTable } from './panel';
+
+/** The minimum height of a row, in CSS pixels. */
+const ROW_HEIGHT = 34;
+
+/** How many rows fit on the screen. The rest are rendered after the first paint. */
+function screenful(): number {
+  return Math.ceil(window.innerHeight / ROW_HEIGHT);
+}
+
+export function ClusterChips({ clusters }: { clusters: ServiceRow['clusters'] }) {
+  return (
+    <span className="chips">
+      {clusters.map(({ name, level, text, exported, healthy, total, ageMs }) => {
+        const counts =
+          healthy == null || total == null
+            ? 'endpoints unknown'
+            : `${healthy} of ${total} endpoints healthy`;
+        const description = `${name}: ${level}, ${text ?? counts}${ageMs == null ? '' : `, reported ${age(ageMs)} ago`}${exported ? '' : ', not exported'}`;
+        return (
+          <span key={name} className={exported ? 'chip' : 'chip chip-muted'} title={description}>
+            <HealthIcon level={level} />
+            <span aria-hidden="true">
+              {name}{' '}
+              {healthy != null && total != null && (
+                <span className="dim">
+                  {healthy}/{total}
+                </span>
+              )}
+            </span>
+            <span className="visually-hidden">{description}</span>
+          </span>
+        );
+      })}
+    </span>
+  );
+}
+
+const Row = memo(function Row({ row }: { row: ServiceRow }) {
+  const { rates, level, text } = row;
+  return (
+    <tr>
+      <td className="whole">
+        <ServiceLink namespace={row.namespace} name={row.name} />
+        {row.workspace != null && (
+          <>
+            {' '}
+            <span className="tag">{row.workspace}</span>
+          </>
+        )}
+      </td>
+      <td className="whole">
+        <HealthBadge level={level} text={text} />
+      </td>
+      <td className="whole">
+        <ClusterChips clusters={row.clusters} />
+      </td>
+      <td className="dim nowrap" data-name="Ports">
+        {row.ports}
+      </td>
+      <td className="number" data-name="Requests">
+        <RateText rates={rates} />
+      </td>
+      <td className="number" data-name="Errors">
+        <ErrorShare rates={rates} />
+      </td>
+      <td className="number" data-name="p95">
+        <LatencyText rates={rates} />
+      </td>
+      <td className="number" data-name="Cross-cluster">
+        {row.remoteShare == null ? <NoValue why="no traffic to measure" /> : share(row.remoteShare)}
+      </td>
+    </tr>
+  );
+});
+
+export function ServiceTable({ rows }: { rows: ServiceRow[]; at: number }) {
+  const isPainted = usePainted();
+  const shown = isPainted ? rows : rows.slice(0, screenful());
+  return (
+    <ScrollableTable label="Services">
+      <table className="cards-on-phone">
+        <thead>
+          <tr>
+            <th scope="col">Service</th>
+            <th scope="col">Health</th>
+            <th scope="col">Healthy endpoints by cluster</th>
+            <th scope="col">Ports</th>
+            <th scope="col" className="number">
+              Requests
+            </th>
+            <th scope="col" className="number">
+              Errors
+            </th>
+            <th scope="col" className="number">
+              p95
+            </th>
+            <th
+              scope="col"
+              className="number"
+              title="Share of the traffic that leaves the caller's cluster"
+            >
+              Cross-cluster
+            </th>
+          </tr>
+        </thead>
+        <tbody>
+          {shown.map((row) => (
+            <Row key={`${row.namespace}/${row.name}`} row={row} />
+          ))}
+        </tbody>
+      </table>
+    </ScrollableTable>
+  );
+}

@@ -1,0 +1,311 @@
+// The frame around every page: top bar, navigation, connection status and keyboard shortcuts.
+import { Button, Modal, Switch } from '@mantine/core';
+import { Link, Outlet, useNavigate, useRouterState } from '@tanstack/react-router';
+import {
+  type ReactNode,
+  Suspense,
+  createContext,
+  lazy,
+  useContext,
+  useEffect,
+  useMemo,
+  useState,
+} from 'react';
+import { views } from '../api/paths';
+import { useSession } from '../api/session';
+import type { Overview } from '../api/views';
+import { LEVEL_SYMBOLS } from '../health';
+import { areShortcutsOn, setShortcutsOn, useShortcuts } from '../shortcuts';
+import { useConnectionStatus, useStream, useView } from '../live/live';
+import mark from '../style/mark.svg';
+import {
+  ChangesIcon,
+  ClustersIcon,
+  KeysIcon,
+  SignOutIcon,
+  OverviewIcon,
+  SearchIcon,
+  ServicesIcon,
+  TopologyIcon,
+} from './icons';
+import { AsOf } from './metrics';
+import { prefetchChunks, lazyChunk } from './lazy-chunk';
+import { HealthBadge } from './health-indicators';
+import { usePainted } from './use-painted';
+import './shell.css';
+
+const Jump = lazy(lazyChunk(() => import('./jump')));
+
+const PAGES = [
+  { to: '/', name: 'Overview', key: 'o', Icon: OverviewIcon },
+  { to: '/topology', name: 'Topology', key: 't', Icon: TopologyIcon },
+  { to: '/services', name: 'Services', key: 's', Icon: ServicesIcon },
+  { to: '/clusters', name: 'Clusters', key: 'c', Icon: ClustersIcon },
+  { to: '/changes', name: 'Changes', key: 'h', Icon: ChangesIcon },
+] as const;
+
+const Title = createContext<(title: string) => void>(() => undefined);
+
+/** Sets the page title for the tab, screen readers and the browser history. */
+export function usePageTitle(title: string): void {
+  const set = useContext(Title);
+  useEffect(() => set(title), [set, title]);
+}
+
+export function PageHeader({
+  title,
+  children,
+  name,
+  at,
+}: {
+  title: ReactNode;
+  name: string;
+  /** When the page's data arrived. Omitted on pages without data. */
+  at?: number;
+  children?: ReactNode;
+}) {
+  usePageTitle(name);
+  return (
+    <div className="page-head">
+      <div className="row">
+        <h1 className="row">{title}</h1>
+        {at !== undefined && <AsOf at={at} />}
+      </div>
+      {children}
+    </div>
+  );
+}
+
+export function Shell() {
+  const navigate = useNavigate();
+  const [isJumping, setJumping] = useState(false);
+  const [isHelping, setHelping] = useState(false);
+  const [title, setTitle] = useState('Rialto');
+  const { data: overview } = useView<Overview>(views.overview());
+  const path = useRouterState({ select: (state) => state.location.pathname });
+
+  const bindings = useMemo(() => {
+    const pairs = PAGES.map(({ to, key }) => [`g ${key}`, () => void navigate({ to })] as const);
+    return {
+      ...Object.fromEntries(pairs),
+      '/': () => setJumping(true),
+      '?': () => setHelping(true),
+    };
+  }, [navigate]);
+  useShortcuts(bindings);
+
+  useEffect(() => {
+    const level =
+      overview && overview.level !== 'healthy' ? `${LEVEL_SYMBOLS[overview.level]} ` : '';
+    document.title = `${level}${title} · Rialto`;
+  }, [overview, title]);
+  useEffect(() => {
+    window.scrollTo(0, 0);
+  }, [path]);
+  const isSeen = usePainted() && overview !== undefined;
+  useEffect(() => {
+    if (isSeen) void prefetchChunks();
+  }, [isSeen]);
+
+  return (
+    <Title value={setTitle}>
+      <a
+        className="skip"
+        href="#main"
+        onClick={(event) => {
+          event.preventDefault();
+          document.getElementById('main')?.focus();
+        }}
+      >
+        Skip to content
+      </a>
+      <div className="shell">
+        <TopBar
+          overview={overview}
+          onJump={() => setJumping(true)}
+          onHelp={() => setHelping(true)}
+        />
+        <nav className="nav" aria-label="Pages">
+          {PAGES.map(({ to, name, Icon }) => (
+            <Link
+              key={to}
+              to={to}
+              activeOptions={{ exact: to === '/', includeSearch: false }}
+              activeProps={{ 'aria-current': 'page' }}
+            >
+              <Icon />
+              {name}
+            </Link>
+          ))}
+        </nav>
+        <main id="main" className="main" tabIndex={-1}>
+          <OfflineBanner />
+          <Content>
+            <Outlet />
+          </Content>
+        </main>
+      </div>
+      <p className="visually-hidden" aria-live="polite">
+        {title}
+      </p>
+      {isJumping && (
+        <Suspense fallback={null}>
+          <Jump onClose={() => setJumping(false)} />
+        </Suspense>
+      )}
+      <Help isOpen={isHelping} onClose={() => setHelping(false)} />
+    </Title>
+  );
+}
+
+function Content({ children }: { children: ReactNode }) {
+  const { stale } = useConnectionStatus();
+  return (
+    <div className={stale ? 'content stale' : 'content'} data-stale={stale}>
+      {children}
+    </div>
+  );
+}
+
+function TopBar({
+  overview,
+  onJump,
+  onHelp,
+}: {
+  overview?: Overview;
+  onJump: () => void;
+  onHelp: () => void;
+}) {
+  const { state, signOut } = useSession();
+  const isOverview = useRouterState({ select: (router) => router.location.pathname === '/' });
+  const federation = state.kind === 'in' ? state.session.federation : '';
+  return (
+    <header className="topbar">
+      <Link to="/" className="brand">
+        <img src={mark} alt="" />
+        <span>Rialto</span>
+        <small>{federation}</small>
+      </Link>
+      <button type="button" className="jump-open" onClick={onJump} aria-keyshortcuts="/">
+        <SearchIcon />
+        <span>Jump to a service or cluster</span>
+        <kbd aria-hidden="true">/</kbd>
+      </button>
+      <div className="topbar-state">
+        {overview && !isOverview && (
+          <div className="topbar-sentence">
+            <Link to="/">
+              <HealthBadge level={overview.level} text={overview.sentence} />
+            </Link>
+          </div>
+        )}
+        <ConnectionIndicator />
+        <button
+          type="button"
+          className="icon-button topbar-keys"
+          onClick={onHelp}
+          aria-label="Shortcuts and symbols"
+          title="Shortcuts and symbols (?)"
+        >
+          <KeysIcon />
+        </button>
+        <button
+          type="button"
+          className="icon-button"
+          onClick={() => void signOut()}
+          aria-label="Sign out"
+          title={state.kind === 'in' ? `Sign out ${state.session.actor}` : 'Sign out'}
+        >
+          <SignOutIcon />
+        </button>
+      </div>
+    </header>
+  );
+}
+
+function ConnectionIndicator() {
+  const { state, text } = useConnectionStatus();
+  return (
+    <span className="live" data-state={state} role="status" aria-label={`Connection: ${text}`}>
+      {text}
+    </span>
+  );
+}
+
+function OfflineBanner() {
+  const stream = useStream();
+  const { state, text } = useConnectionStatus();
+  if (state !== 'offline') return null;
+  return (
+    <div className="banner" role="alert">
+      <strong>The control plane is unreachable.</strong>
+      <span>
+        Showing the last data received ({text.toLowerCase()}). The web UI reconnects automatically.
+        Traffic keeps flowing without the control plane.
+      </span>
+      <Button variant="default" onClick={() => stream.retry()}>
+        Retry now
+      </Button>
+    </div>
+  );
+}
+
+const KEYS: [string, string][] = [
+  ['/', 'Jump to a service, cluster, workspace or page'],
+  ['g o', 'Overview'],
+  ['g t', 'Topology'],
+  ['g s', 'Services'],
+  ['g c', 'Clusters'],
+  ['g h', 'Changes'],
+  ['f', 'Focus the search filter'],
+  ['v', 'Topology: graph or table'],
+  ['arrows', 'Topology: move to the nearest node; Enter opens, Space selects, Escape deselects'],
+  ['?', 'Show this help'],
+];
+
+function Help({ isOpen, onClose }: { isOpen: boolean; onClose: () => void }) {
+  const [isOn, setOn] = useState(areShortcutsOn);
+  return (
+    <Modal opened={isOpen} onClose={onClose} title="Shortcuts and symbols" size="md">
+      <div className="stack" style={{ gap: 18 }}>
+        <div className="keys">
+          {KEYS.map(([key, what]) => (
+            <KeyLine key={key} keys={key} what={what} />
+          ))}
+        </div>
+        <Switch
+          label="Enable single-key shortcuts"
+          checked={isOn}
+          onChange={(event) => {
+            setOn(event.currentTarget.checked);
+            setShortcutsOn(event.currentTarget.checked);
+          }}
+        />
+        <div className="row" style={{ gap: 14 }}>
+          {(['healthy', 'degraded', 'failing', 'idle', 'unknown', 'draining'] as const).map(
+            (level) => (
+              <HealthBadge key={level} level={level} />
+            ),
+          )}
+        </div>
+        <p className="small dim">
+          Unknown does not mean failing: no component has reported a status. Health is based on the
+          last 30 seconds. Each page shows the time range of its rates.
+        </p>
+      </div>
+    </Modal>
+  );
+}
+
+function KeyLine({ keys, what }: { keys: string; what: string }) {
+  return (
+    <>
+      <span>
+        {keys.split(' ').map((key) => (
+          <kbd key={key}>{key}</kbd>
+        ))}
+      </span>
+      <span>{what}</span>
+    </>
+  );
+}
