@@ -54,29 +54,12 @@ pub(crate) fn kind(text: &str) -> Result<Kind, String> {
 pub(crate) fn nearest<'a>(text: &str, spellings: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let text = text.to_ascii_lowercase();
     let short = |kind: &str| kind.to_ascii_lowercase().contains(&text) && text.len() >= 3;
-    let distance = |kind: &str| edit_distance(&text, &kind.to_ascii_lowercase());
-    let mut candidates: Vec<(usize, &str)> = spellings
+    let distance = |kind: &str| strsim::levenshtein(&text, &kind.to_ascii_lowercase());
+    spellings
         .map(|spelling| (if short(spelling) { 1 } else { distance(spelling) }, spelling))
         .filter(|(distance, _)| *distance <= 2)
-        .collect();
-    candidates.sort_by_key(|(distance, spelling)| (*distance, spelling.len()));
-    candidates.first().map(|(_, spelling)| *spelling)
-}
-
-/// The Levenshtein distance.
-fn edit_distance(from: &str, to: &str) -> usize {
-    let to: Vec<char> = to.chars().collect();
-    let mut row: Vec<usize> = (0..=to.len()).collect();
-    for (at, a) in from.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = at + 1;
-        for (index, b) in to.iter().enumerate() {
-            let replaced = diagonal + usize::from(a != *b);
-            diagonal = row[index + 1];
-            row[index + 1] = replaced.min(row[index] + 1).min(diagonal + 1);
-        }
-    }
-    row[to.len()]
+        .min_by_key(|(distance, spelling)| (*distance, spelling.len()))
+        .map(|(_, spelling)| spelling)
 }
 
 /// The key of `NAME` or `NAMESPACE/NAME`.

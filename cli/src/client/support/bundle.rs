@@ -1,7 +1,5 @@
 //! Collects the files of a support bundle within size limits, and packs them as tar.gz.
 
-use std::io::Write as _;
-
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use rialto_types::id::Timestamp;
@@ -59,42 +57,21 @@ impl Bundle {
         let missing =
             if self.missing.is_empty() { "nothing\n".into() } else { self.missing.join("\n") };
         self.files.push(("missing.txt".into(), missing));
-        let mut packed = GzEncoder::new(Vec::new(), Compression::default());
+        let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::default()));
         for (name, text) in &self.files {
-            let padding = vec![0; text.len().next_multiple_of(BLOCK) - text.len()];
-            let header = header(&format!("{dir}/{name}"), text.len(), at);
-            for part in [&header[..], text.as_bytes(), &padding] {
-                packed.write_all(part).expect("memory takes all");
-            }
+            let mut header = tar::Header::new_gnu();
+            header.set_mode(0o600);
+            header.set_uid(0);
+            header.set_gid(0);
+            header.set_size(text.len() as u64);
+            header.set_mtime(at.unix_ms / 1_000);
+            let appended =
+                archive.append_data(&mut header, format!("{dir}/{name}"), text.as_bytes());
+            appended.expect("a relative path, written to memory");
         }
-        packed.write_all(&[0; 2 * BLOCK]).expect("memory takes all");
-        (self.files.len(), packed.finish().expect("memory takes all"))
+        let packed = archive.into_inner().and_then(GzEncoder::finish);
+        (self.files.len(), packed.expect("written to memory"))
     }
-}
-
-/// The tar block size in bytes.
-const BLOCK: usize = 512;
-
-/// A POSIX ustar file header. Numbers are octal, and the checksum counts its own field as spaces.
-fn header(name: &str, size: usize, at: Timestamp) -> [u8; BLOCK] {
-    let mut header = [0; BLOCK];
-    let mut put =
-        |at: usize, text: &str| header[at..at + text.len()].copy_from_slice(text.as_bytes());
-    let (dir, name) = name.rsplit_once('/').unwrap_or_default();
-    assert!(name.len() < 100 && dir.len() < 155, "names of files are our own");
-    put(0, name);
-    put(100, "0000600");
-    put(108, "0000000");
-    put(116, "0000000");
-    put(124, &format!("{size:011o}"));
-    put(136, &format!("{:011o}", at.unix_ms / 1_000));
-    put(148, "        ");
-    put(156, "0");
-    put(257, "ustar\x0000");
-    put(345, dir);
-    let sum: u32 = header.iter().map(|byte| u32::from(*byte)).sum();
-    header[148..155].copy_from_slice(format!("{sum:06o}\0").as_bytes());
-    header
 }
 
 #[cfg(test)]

@@ -2,6 +2,9 @@ use std::process::Command;
 
 use super::*;
 
+/// The tar block size in bytes.
+const BLOCK: usize = 512;
+
 #[test]
 fn tar_reads_what_was_added_and_what_is_missing() {
     let mut bundle = Bundle::new("my-token".into());
