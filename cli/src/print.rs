@@ -135,12 +135,12 @@ pub(crate) fn progress(text: &str) {
     let _ = stderr.flush();
 }
 
-/// `warning:` or `error:` on stderr.
+/// The prefix of a message on stderr, such as `warning:`. Only `error:` is red.
 pub(crate) fn label(label: &str) -> String {
     let style = style(io::stderr().is_terminal());
     match label {
         "error" => style.bad("error:"),
-        _ => style.warning("warning:"),
+        _ => style.warning(&format!("{label}:")),
     }
 }
 

@@ -70,3 +70,10 @@ fn one_is_not_plural() {
     assert_eq!(count(1, "change", "changes"), "1 change");
     assert_eq!(count(0, "change", "changes"), "0 changes");
 }
+
+#[test]
+fn a_label_shows_the_word_that_it_was_given() {
+    for word in ["error", "warning", "missing"] {
+        assert!(super::label(word).contains(&format!("{word}:")), "{word}");
+    }
+}
