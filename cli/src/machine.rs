@@ -1,14 +1,15 @@
 //! `join machine` and `leave`: install and remove a Rialto node on this machine.
 
 use std::fs::{self, Permissions};
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io;
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use nix::unistd::{User, geteuid};
 
+use crate::confirm::RootConfirmOptions;
 use crate::print;
 use node_config::NodeAddresses;
 use plan::{MachinePlan, MachineState, NODE_CONFIG, PATHS, PlanStep, RESOLV_CONF};
@@ -35,7 +36,7 @@ pub(crate) struct Join {
     #[arg(long, value_name = "FILE")]
     token_file: PathBuf,
     #[command(flatten)]
-    agreement: MachineConfirm,
+    consent: RootConfirmOptions,
 }
 
 /// Undo `join machine` on this machine
@@ -45,14 +46,7 @@ pub(crate) struct Join {
 #[derive(Debug, clap::Args)]
 pub(crate) struct Leave {
     #[command(flatten)]
-    agreement: MachineConfirm,
-}
-
-#[derive(Debug, clap::Args)]
-struct MachineConfirm {
-    /// Do not ask for confirmation
-    #[arg(short, long)]
-    yes: bool,
+    consent: RootConfirmOptions,
 }
 
 pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
@@ -68,7 +62,7 @@ pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
     let machine = inspect()?;
     let text = fs::read_to_string(&arguments.token_file).context("it was read before")?;
     let plan = plan::join(&machine, &addresses, &text);
-    if !arguments.agreement.confirm("This machine joins its cluster:", &plan)? {
+    if !arguments.consent.ask(&format!("This machine joins its cluster:\n{}", plan::show(&plan)))? {
         return Ok(());
     }
     execute(&plan).context("the installation is incomplete; `rialto leave` undoes it")?;
@@ -101,30 +95,11 @@ pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
 pub(crate) fn leave(arguments: &Leave) -> anyhow::Result<()> {
     unit::ensure_no_separate_units()?;
     let plan = plan::leave(&inspect()?);
-    if arguments.agreement.confirm("This machine leaves its cluster:", &plan)? {
+    if arguments.consent.ask(&format!("This machine leaves its cluster:\n{}", plan::show(&plan)))? {
         execute(&plan)?;
         print::note("Done. `rialto delete cluster NAME` takes the cluster out of the federation.");
     }
     Ok(())
-}
-
-impl MachineConfirm {
-    fn confirm(&self, heading: &str, plan: &MachinePlan) -> anyhow::Result<bool> {
-        print::note(&format!("{heading}\n{}", plan::show(plan)));
-        if !self.yes && !io::stdin().is_terminal() {
-            bail!("nothing was done: pass `--yes` when stdin is not a terminal");
-        }
-        if !geteuid().is_root() {
-            bail!("this needs root: run it with `sudo`");
-        }
-        if self.yes {
-            return Ok(true);
-        }
-        write!(io::stderr(), "Continue? [y/N] ")?;
-        let mut answer = String::new();
-        io::stdin().read_line(&mut answer)?;
-        Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
-    }
 }
 
 fn inspect() -> anyhow::Result<MachineState> {
