@@ -138,6 +138,11 @@ impl Convergence {
     pub fn is_complete(&self) -> bool {
         self.missing.is_empty() && self.warnings.is_empty()
     }
+
+    /// Whether waiting is over: every subscriber has either acknowledged or rejected the revision.
+    pub fn is_settled(&self) -> bool {
+        self.warnings.is_empty() && self.missing.iter().all(|missing| missing.refused.is_some())
+    }
 }
 
 /// The state of the whole federation.
@@ -277,6 +282,14 @@ pub struct Explanation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<InstanceId>,
     pub revision: Revision,
+}
+
+impl Explanation {
+    /// Whether the call would fail. The outcome starts with an error code if the call is allowed
+    /// but nothing serves it.
+    pub fn is_failure(&self) -> bool {
+        !self.allowed || self.outcome.starts_with("RIA")
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -50,7 +50,7 @@ impl WaitOptions {
         let began = Instant::now();
         let convergence = loop {
             let convergence = client.convergence(Some(revision)).await?;
-            if is_settled(&convergence) || began.elapsed() >= time_max {
+            if convergence.is_settled() || began.elapsed() >= time_max {
                 break convergence;
             }
             if printer.stderr_is_terminal {
@@ -108,13 +108,6 @@ pub(crate) async fn finish_change<T: Serialize>(
         Some(waited) => waited.report(printer),
         None => Ok(Exit::Done),
     }
-}
-
-/// Whether waiting is over: every subscriber has either acknowledged or rejected the revision.
-fn is_settled(convergence: &Convergence) -> bool {
-    convergence.is_complete()
-        || (convergence.warnings.is_empty()
-            && convergence.missing.iter().all(|missing| missing.refused.is_some()))
 }
 
 impl WaitResult {

@@ -138,12 +138,9 @@ enum ExplainVerdict {
     Unknown,
 }
 
-/// A failed outcome starts with an error code, even if the call is allowed but nothing serves it.
 fn verdict(explanation: &Explanation) -> ExplainVerdict {
     match explanation.gateway {
-        _ if !explanation.allowed || explanation.outcome.starts_with("RIA") => {
-            ExplainVerdict::Refused
-        }
+        _ if explanation.is_failure() => ExplainVerdict::Refused,
         Some(_) => ExplainVerdict::Arrives,
         None => ExplainVerdict::Unknown,
     }

@@ -5,7 +5,7 @@ use rialto_types::api::Convergence;
 use rialto_types::cluster::{ComponentContact, ContactState, SubscriberStatus};
 use rialto_types::id::{Revision, Role};
 
-use super::{WaitResult, is_settled};
+use super::WaitResult;
 use crate::failure::Exit;
 use crate::print::Style;
 
@@ -58,7 +58,7 @@ fn one_that_is_heard_and_late_is_a_timeout() {
     let late = subscriber("gw-2", Some(40), ContactState::Connected);
     let silent = subscriber("gw-3", None, ContactState::Unknown);
     let waited = waited(vec![late, silent]);
-    assert!(!is_settled(&waited.convergence));
+    assert!(!waited.convergence.is_settled());
     assert_eq!(waited.exit(), Exit::TimedOut);
     expect![[r#"
         revision 1.42 is live on 1 of 3 after 800ms
@@ -81,7 +81,7 @@ fn a_refusal_ends_the_wait() {
     let mut refusing = subscriber("gw-2", Some(40), ContactState::Connected);
     refusing.refused = Some("an entry of an unknown kind".into());
     let waited = waited(vec![refusing]);
-    assert!(is_settled(&waited.convergence));
+    assert!(waited.convergence.is_settled());
     assert_eq!(waited.exit(), Exit::Partial);
 }
 
