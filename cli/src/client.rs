@@ -1,7 +1,5 @@
 //! The client commands. Each has one file with its arguments, API calls and output.
 
-use std::process::ExitCode;
-
 mod apply;
 mod backup;
 mod check;
@@ -32,13 +30,13 @@ mod uninstall;
 mod unshift;
 mod upgrade;
 
-use crate::failure::{CliError, Exit};
 use connect::ConnectionOptions;
 pub(crate) use connect::reorder_common_options;
 use rialto_wire::client::RestClient;
 
+use crate::failure::{CliError, Exit};
 use crate::machine;
-use crate::print::{self, OutputFormat, Printer};
+use crate::print::{OutputFormat, Printer};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum ClientCommand {
@@ -112,17 +110,7 @@ impl ApiOptions {
     }
 }
 
-/// Runs a client command and returns its exit code.
-pub(crate) fn run(subcommand: ClientCommand) -> ExitCode {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let outcome = match runtime {
-        Ok(runtime) => runtime.block_on(dispatch(subcommand)),
-        Err(error) => Err(CliError::failed(format!("cannot start the runtime: {error}"))),
-    };
-    outcome.unwrap_or_else(|failure| print::failure(&failure)).into()
-}
-
-async fn dispatch(subcommand: ClientCommand) -> Result<Exit, CliError> {
+pub(crate) async fn run(subcommand: ClientCommand) -> Result<Exit, CliError> {
     match subcommand {
         ClientCommand::Get(arguments) => get::run(arguments).await,
         ClientCommand::Describe(arguments) => describe::run(arguments).await,
@@ -136,7 +124,7 @@ async fn dispatch(subcommand: ClientCommand) -> Result<Exit, CliError> {
         ClientCommand::Support(arguments) => support::run(arguments).await,
         ClientCommand::Explain(arguments) => explain::run(arguments).await,
         ClientCommand::Join(command) => join::run(command).await,
-        ClientCommand::Leave(arguments) => join::to_exit(machine::leave(&arguments)),
+        ClientCommand::Leave(arguments) => Ok(machine::leave(&arguments).map(|()| Exit::Done)?),
         ClientCommand::Install(command) => install::run(command).await,
         ClientCommand::Uninstall(command) => uninstall::run(command).await,
         ClientCommand::History(arguments) => history::run(arguments).await,
@@ -145,8 +133,8 @@ async fn dispatch(subcommand: ClientCommand) -> Result<Exit, CliError> {
         ClientCommand::Unshift(arguments) => unshift::run(arguments).await,
         ClientCommand::Rollout(arguments) => rollout::run(arguments).await,
         ClientCommand::Fault(arguments) => fault::run(arguments).await,
-        ClientCommand::Drain(arguments) => shift::drain(arguments).await,
-        ClientCommand::Undrain(arguments) => shift::undrain(arguments).await,
+        ClientCommand::Drain(arguments) => shift::set_drained(&arguments, true).await,
+        ClientCommand::Undrain(arguments) => shift::set_drained(&arguments.drain, false).await,
         ClientCommand::Ui(arguments) => ui::run(arguments).await,
         ClientCommand::Backup(arguments) => backup::run(arguments).await,
         ClientCommand::Token(command) => token::run(command).await,

@@ -55,6 +55,11 @@ impl CliError {
         Self::new(Exit::Usage, text)
     }
 
+    /// A failure whose message is an error with its causes.
+    pub(crate) fn caused_by(error: impl std::error::Error + 'static) -> Self {
+        Self::failed(Chain(&error).to_string())
+    }
+
     pub(crate) fn broken_pipe() -> Self {
         Self::new(Exit::Done, "")
     }
@@ -114,6 +119,12 @@ impl From<Error> for CliError {
                 Self::new(Exit::Unreachable, Chain(&error).to_string())
             }
         }
+    }
+}
+
+impl From<anyhow::Error> for CliError {
+    fn from(error: anyhow::Error) -> Self {
+        Self::failed(format!("{error:#}"))
     }
 }
 

@@ -2,7 +2,6 @@
 //! `probe-names` and `replay`.
 
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
 use clap::CommandFactory as _;
 
@@ -73,27 +72,19 @@ pub(crate) enum GenerateCommand {
     BenchNames(bench::names::Arguments),
 }
 
-pub(crate) fn run(tool: &Tool) -> ExitCode {
-    let outcome = match tool {
+pub(crate) fn run(tool: &Tool) -> Result<(), CliError> {
+    match tool {
         Tool::ExplainCode { code, output } => explain_code(code.as_deref(), &output.printer()),
         Tool::Completion { shell } => completion(*shell),
         Tool::Generate(GenerateCommand::Charts { directory }) => charts::write(directory),
         Tool::Generate(GenerateCommand::Openapi) => {
             Printer::new(OutputFormat::Json).data(&print::json(&rialto_wire::rest::openapi()))
         }
-        Tool::Generate(GenerateCommand::BenchState(arguments)) => {
-            bench::run(arguments).map_err(|error| CliError::failed(format!("{error:#}")))
-        }
-        Tool::Generate(GenerateCommand::BenchNames(arguments)) => {
-            bench::names::run(arguments).map_err(|error| CliError::failed(format!("{error:#}")))
-        }
-        Tool::ProbeNames => probe_names(),
-        Tool::Replay(arguments) => replay::run(arguments, &Printer::new(OutputFormat::Table)),
+        Tool::Generate(GenerateCommand::BenchState(arguments)) => Ok(bench::run(arguments)?),
+        Tool::Generate(GenerateCommand::BenchNames(arguments)) => Ok(bench::names::run(arguments)?),
+        Tool::ProbeNames => crate::block_on(probe_names()),
+        Tool::Replay(arguments) => replay::run(arguments),
         Tool::Version { output } => version(&output.printer()),
-    };
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => print::failure(&failure).into(),
     }
 }
 
@@ -110,26 +101,19 @@ fn completion(shell: clap_complete::Shell) -> Result<(), CliError> {
     let mut script = Vec::new();
     let mut command = crate::Arguments::command();
     clap_complete::generate(shell, &mut command, "rialto", &mut script);
-    Printer::new(OutputFormat::Table).data(&String::from_utf8_lossy(&script))
+    print::text(&String::from_utf8_lossy(&script))
 }
 
 /// Queries several times, each from a new port, so as to reach all of the cluster's DNS servers.
-fn probe_names() -> Result<(), CliError> {
-    let failed = |text: String| CliError::failed(text);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| failed(format!("cannot start the runtime: {error}")))?;
+async fn probe_names() -> Result<(), CliError> {
     for _ in 0..limits::PROBE_NAMES {
-        match runtime.block_on(names::query(Path::new(names::RESOLVER_FILE))).map_err(failed)? {
-            names::ForwardingStatus::Forwarded => {}
-            names::ForwardingStatus::NxDomain => {
-                return Err(failed(
-                    "this machine's resolver does not know clusterset.local".into(),
-                ));
-            }
-            names::ForwardingStatus::Refused(code) => {
-                return Err(failed(format!("this machine's resolver answered with code {code}")));
-            }
-        }
+        let status = names::query(Path::new(names::RESOLVER_FILE)).await;
+        let what = match status.map_err(CliError::failed)? {
+            names::ForwardingStatus::Forwarded => continue,
+            names::ForwardingStatus::NxDomain => "does not know clusterset.local".to_owned(),
+            names::ForwardingStatus::Refused(code) => format!("answered with code {code}"),
+        };
+        return Err(CliError::failed(format!("this machine's resolver {what}")));
     }
     Ok(())
 }
@@ -151,12 +135,7 @@ fn list(printer: &Printer) -> Result<(), CliError> {
     for code in Code::ALL {
         table.row(vec![code.to_string(), code.status().to_string(), code.title().to_string()]);
     }
-    printer.value(&values, |_| match printer.format {
-        OutputFormat::Name => Code::ALL.iter().map(|code| format!("{code}\n")).collect(),
-        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Json | OutputFormat::Yaml => {
-            table.render()
-        }
-    })
+    printer.list(&values, Code::ALL, |_| table.render())
 }
 
 fn value(code: Code) -> serde_json::Value {

@@ -1,6 +1,7 @@
 //! All terminal output: data goes to stdout, everything else to stderr, and colour only to
 //! terminals. Control characters are escaped.
 
+use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
 pub(crate) use rialto_core::check::text::{age, count};
@@ -58,11 +59,15 @@ impl Style {
     }
 }
 
-/// Enables colour for a terminal, unless it is dumb or `NO_COLOR` is set (<https://no-color.org>).
+/// Whether the user has turned colour off (<https://no-color.org>).
+pub(crate) fn no_colour() -> bool {
+    std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty())
+}
+
+/// Enables colour for a terminal, unless it is dumb.
 fn style(is_terminal: bool) -> Style {
-    let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     let dumb = std::env::var_os("TERM").is_some_and(|value| value == "dumb");
-    Style { colour: is_terminal && !no_colour && !dumb }
+    Style { colour: is_terminal && !no_colour() && !dumb }
 }
 
 /// Writes a command's output.
@@ -80,6 +85,16 @@ impl Printer {
         let stdout_is_terminal = io::stdout().is_terminal();
         let style = style(stdout_is_terminal);
         Self { format, style, stdout_is_terminal, stderr_is_terminal: io::stderr().is_terminal() }
+    }
+
+    /// Whether the output is for people.
+    pub(crate) fn is_table(&self) -> bool {
+        matches!(self.format, OutputFormat::Table | OutputFormat::Wide)
+    }
+
+    /// Whether the output is JSON or YAML.
+    pub(crate) fn is_structured(&self) -> bool {
+        matches!(self.format, OutputFormat::Json | OutputFormat::Yaml)
     }
 
     /// Writes data to stdout. A closed pipe (`| head`) ends the command successfully.
@@ -107,6 +122,25 @@ impl Printer {
             }
         }
     }
+
+    /// Like [`Self::value`], but prints `names` for `--output name`.
+    pub(crate) fn list(
+        &self,
+        value: &impl Serialize,
+        names: impl IntoIterator<Item = impl Display>,
+        text: impl FnOnce(Style) -> String,
+    ) -> Result<(), CliError> {
+        if self.format == OutputFormat::Name {
+            return self
+                .data(&names.into_iter().map(|name| format!("{name}\n")).collect::<String>());
+        }
+        self.value(value, text)
+    }
+}
+
+/// Writes data to stdout, for a command without `--output`.
+pub(crate) fn text(text: &str) -> Result<(), CliError> {
+    Printer::new(OutputFormat::Table).data(text)
 }
 
 /// Prints a message to stderr, ignoring write errors.
@@ -114,7 +148,7 @@ pub(crate) fn note(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{}", escape::for_terminal(text, OutputFormat::Table));
 }
 
-pub(crate) fn warnings(warnings: &[String]) {
+pub(crate) fn warnings(warnings: impl IntoIterator<Item = impl Display>) {
     for warning in warnings {
         note(&format!("{} {warning}", label("warning")));
     }
@@ -145,9 +179,7 @@ pub(crate) fn label(label: &str) -> String {
 }
 
 pub(crate) fn json(value: &impl Serialize) -> String {
-    let mut text = serde_json::to_string_pretty(value).expect("answers have text keys only");
-    text.push('\n');
-    text
+    serde_json::to_string_pretty(value).expect("documents have text keys only") + "\n"
 }
 
 pub(crate) fn yaml(value: &impl Serialize) -> Result<String, CliError> {

@@ -4,11 +4,10 @@ use std::path::PathBuf;
 
 use rialto_bridge::replay::{LogReplay, ReplayStep};
 use rialto_core::state::codec;
-use rialto_types::error::Chain;
 use rialto_wire::digest;
 
 use crate::failure::CliError;
-use crate::print::Printer;
+use crate::print;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
@@ -17,16 +16,15 @@ pub(crate) struct Arguments {
 }
 
 /// Ends with a digest of the state, which is equal on all nodes at the same index.
-pub(crate) fn run(arguments: &Arguments, printer: &Printer) -> Result<(), CliError> {
-    let failed = |error: rialto_bridge::replay::Error| CliError::failed(Chain(&error).to_string());
-    let mut replay = LogReplay::open(&arguments.folder).map_err(failed)?;
-    printer.data(&format!("the log continues revision {}\n", replay.state().revision()))?;
-    while let Some(step) = replay.next().transpose().map_err(failed)? {
-        printer.data(&text(&step))?;
+pub(crate) fn run(arguments: &Arguments) -> Result<(), CliError> {
+    let mut replay = LogReplay::open(&arguments.folder).map_err(CliError::caused_by)?;
+    print::text(&format!("the log continues revision {}\n", replay.state().revision()))?;
+    while let Some(step) = replay.next().transpose().map_err(CliError::caused_by)? {
+        print::text(&text(&step))?;
     }
     let state = replay.state();
     let digest = digest::hex(&digest::sha256(&codec::encode(state)));
-    printer.data(&format!("state at {}: SHA-256 {digest}\n", state.applied_index()))
+    print::text(&format!("state at {}: SHA-256 {digest}\n", state.applied_index()))
 }
 
 fn text(step: &ReplayStep) -> String {

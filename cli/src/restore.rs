@@ -2,7 +2,6 @@
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
 use anyhow::Context as _;
 use nix::unistd::{User, geteuid, setgid, setgroups, setuid};
@@ -16,8 +15,7 @@ use rialto_wire::identity::now;
 
 use crate::confirm::ConfirmOptions;
 use crate::failure::CliError;
-use crate::print::{self, OutputFormat, Printer};
-use crate::{machine, serve};
+use crate::{machine, print, serve};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum RestoreCommand {
@@ -70,8 +68,8 @@ pub(crate) struct AfterRevision {
     after: Option<Revision>,
 }
 
-pub(crate) fn run(verb: &RestoreCommand) -> ExitCode {
-    let done = match verb {
+pub(crate) fn run(command: &RestoreCommand) -> Result<(), CliError> {
+    let summary = match command {
         RestoreCommand::Restore { backup, config, check: _, new_token, after } => {
             restore(backup, config.as_deref(), *new_token, after.after.unwrap_or_default())
         }
@@ -79,11 +77,7 @@ pub(crate) fn run(verb: &RestoreCommand) -> ExitCode {
             recover(config, after.after.unwrap_or_default(), *consent)
         }
     };
-    let done = done.map_err(|error| CliError::failed(format!("{error:#}")));
-    match done.and_then(|text| Printer::new(OutputFormat::Table).data(&text)) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => print::failure(&failure).into(),
-    }
+    print::text(&summary?)
 }
 
 fn restore(

@@ -1,9 +1,7 @@
 //! Starts a server: loads its configuration, sets up logs and signals, and calls its `run`.
 
-use std::future::Future;
 use std::io::IsTerminal as _;
-use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::path::PathBuf;
 
 use anyhow::Context as _;
 use futures::FutureExt as _;
@@ -14,7 +12,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 
-use crate::failure::Exit;
+use crate::failure::{CliError, Exit};
 use crate::print;
 
 mod bootstrap;
@@ -47,7 +45,7 @@ pub(crate) struct Arguments {
     start: StartOptions,
 }
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 struct StartOptions {
     /// Validate the configuration and its registry file, without starting
     #[arg(long)]
@@ -96,7 +94,7 @@ pub(crate) struct NodeArguments {
     token_file: Option<PathBuf>,
 }
 
-pub(crate) fn run(server: &ServerCommand) -> ExitCode {
+pub(crate) fn run(server: &ServerCommand) -> Result<(), CliError> {
     let outcome = match server {
         ServerCommand::Bridge(joining) => {
             let adjust = |config: &mut rialto_bridge::Config| {
@@ -125,13 +123,10 @@ pub(crate) fn run(server: &ServerCommand) -> ExitCode {
         }
         ServerCommand::Node(arguments) => serve_node(arguments),
     };
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            print::note(&format!("{} {error:#}", print::label("error")));
-            if rialto_bridge::is_removed(&error) { Exit::Refused } else { Exit::Failed }.into()
-        }
-    }
+    outcome.map_err(|error| {
+        let exit = if rialto_bridge::is_removed(&error) { Exit::Refused } else { Exit::Failed };
+        CliError::new(exit, format!("{error:#}"))
+    })
 }
 
 fn serve_node(arguments: &NodeArguments) -> anyhow::Result<()> {
@@ -145,20 +140,11 @@ fn serve_node(arguments: &NodeArguments) -> anyhow::Result<()> {
         let agent = &mut config.agent;
         agent.token_file = token_file.clone().or(agent.token_file.take());
     };
-    serve_with(&config, start, adjust, node)
+    serve(&Arguments { config, start: start.clone() }, adjust, node)
 }
 
 fn serve<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
-    arguments: &Arguments,
-    adjust: impl FnOnce(&mut C),
-    run: impl FnOnce(C, CancellationToken) -> F,
-) -> anyhow::Result<()> {
-    serve_with(&arguments.config, &arguments.start, adjust, run)
-}
-
-fn serve_with<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
-    path: &Path,
-    start: &StartOptions,
+    Arguments { config: path, start }: &Arguments,
     adjust: impl FnOnce(&mut C),
     run: impl FnOnce(C, CancellationToken) -> F,
 ) -> anyhow::Result<()> {
@@ -197,8 +183,7 @@ fn start_logs(filter: EnvFilter) {
         .with_env_filter(filter)
         .with_writer(std::io::stderr);
     if std::io::stderr().is_terminal() {
-        let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-        logs.with_ansi(!no_colour).init();
+        logs.with_ansi(!print::no_colour()).init();
     } else {
         logs.json().flatten_event(true).init();
     }

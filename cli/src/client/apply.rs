@@ -79,9 +79,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
                 {
                     return Err(failure);
                 }
-                let text = format!("{origin}: {key}: {}", failure.render());
-                print::note(&format!("{} {text}", print::label("error")));
-                results.failed.push(failure.exit);
+                results.record_failure(
+                    failure.exit,
+                    &format!("{origin}: {key}: {}", failure.render()),
+                );
             }
         }
     }
@@ -108,9 +109,8 @@ impl WriteBatch {
         written: WriteResponse,
         dry_run: bool,
     ) -> Result<(), CliError> {
-        for warning in self.warnings_to_show(&written.warnings) {
-            print::note(&format!("{} {key}: {warning}", print::label("warning")));
-        }
+        let warnings = self.warnings_to_show(&written.warnings);
+        print::warnings(warnings.iter().map(|warning| format!("{key}: {warning}")));
         match printer.format {
             OutputFormat::Table | OutputFormat::Wide => {
                 printer.data(&outcome(&key, &written, dry_run, printer.style)?)?;
@@ -138,7 +138,8 @@ impl WriteBatch {
         self.warned.saturating_sub(limits::WARNINGS_SHOWN_MAX)
     }
 
-    pub(crate) fn record_failure(&mut self, exit: Exit) {
+    pub(crate) fn record_failure(&mut self, exit: Exit, text: &str) {
+        print::note(&format!("{} {text}", print::label("error")));
         self.failed.push(exit);
     }
 
@@ -151,10 +152,9 @@ impl WriteBatch {
     ) -> Result<Exit, CliError> {
         let more = self.hidden_warnings();
         if more > 0 {
-            let text = "more like these; `--output json` has them all";
-            print::note(&format!("{} {more} {text}", print::label("warning")));
+            print::warnings([format!("{more} more like these; `--output json` has them all")]);
         }
-        if change.dry_run && matches!(printer.format, OutputFormat::Table | OutputFormat::Wide) {
+        if change.dry_run && printer.is_table() {
             printer.data(&self.summary())?;
         }
         let newest: Option<Revision> = self.written.iter().map(|written| written.revision).max();
@@ -164,7 +164,7 @@ impl WriteBatch {
             }
             _ => None,
         };
-        if matches!(printer.format, OutputFormat::Json | OutputFormat::Yaml) {
+        if printer.is_structured() {
             let convergence = waited.as_ref().map(|waited| &waited.convergence);
             let value = serde_json::json!({ "written": self.written, "convergence": convergence });
             printer.value(&value, |_| String::new())?;
@@ -194,7 +194,7 @@ impl WriteBatch {
 }
 
 /// Renders one object's outcome, or its diff in a dry run.
-pub(crate) fn outcome(
+fn outcome(
     key: &Key,
     written: &WriteResponse,
     dry_run: bool,
@@ -207,17 +207,12 @@ pub(crate) fn outcome(
         return Ok(if diff.is_empty() { format!("{key} would not change\n") } else { diff });
     }
     let word = match written.outcome {
-        WriteOutcome::Created => style.good("created"),
-        WriteOutcome::Changed => style.good("changed"),
-        WriteOutcome::Unchanged => "unchanged".to_string(),
-        WriteOutcome::Deleted => style.good("deleted"),
+        WriteOutcome::Created => "created",
+        WriteOutcome::Changed => "changed",
+        WriteOutcome::Deleted => "deleted",
+        WriteOutcome::Unchanged => return Ok(format!("{key} unchanged\n")),
     };
-    Ok(match written.outcome {
-        WriteOutcome::Unchanged => format!("{key} {word}\n"),
-        WriteOutcome::Created | WriteOutcome::Changed | WriteOutcome::Deleted => {
-            format!("{key} {word} at revision {}\n", written.revision)
-        }
-    })
+    Ok(format!("{key} {} at revision {}\n", style.good(word), written.revision))
 }
 
 #[cfg(test)]

@@ -3,7 +3,6 @@
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
-use rialto_types::error::Chain;
 use rialto_wire::identity::file;
 use rialto_wire::web::BaseUrl;
 
@@ -50,8 +49,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let path =
         if place.is_dir() { place.join(format!("{prefix}{time}{SUFFIX}")) } else { place.clone() };
     let bytes = serde_json::to_vec(&backup).expect("text keys only");
-    let written = file::write_private(&path, &bytes);
-    written.map_err(|error| CliError::failed(Chain(&error).to_string()))?;
+    file::write_private(&path, &bytes).map_err(CliError::caused_by)?;
     let file = path.display();
     let revision = backup.revision;
     let summary = serde_json::json!({

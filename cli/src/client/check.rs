@@ -6,9 +6,9 @@ use rialto_types::error::Code;
 use rialto_types::object::Kind;
 use rialto_types::traffic;
 use rialto_wire::client::{Error, RestClient};
+use rialto_wire::identity::now;
 
 use super::ApiOptions;
-use super::get::now;
 use crate::failure::{CliError, Exit};
 use crate::print::Style;
 

@@ -120,9 +120,8 @@ pub(crate) fn reorder_common_options(
     let mut arguments = arguments.into_iter().peekable();
     let mut ordered: Vec<OsString> = arguments.next().into_iter().collect();
     let mut moved = Vec::new();
-    while let Some((option, has_value)) = arguments.peek().and_then(|it| common(it)) {
-        moved.push(option);
-        arguments.next();
+    while let Some(has_value) = arguments.peek().and_then(|it| common(it)) {
+        moved.extend(arguments.next());
         moved.extend(arguments.next_if(|_| !has_value));
     }
     ordered.extend(arguments);
@@ -134,17 +133,16 @@ pub(crate) fn reorder_common_options(
     ordered
 }
 
-/// Recognises a common option, and whether the same argument includes its value.
-fn common(word: &OsStr) -> Option<(OsString, bool)> {
+/// For a common option, whether the same argument includes its value; `None` for other words.
+fn common(word: &OsStr) -> Option<bool> {
     let text = word.to_str()?;
     let (name, has_value) = match text.split_once('=') {
         Some((name, _)) => (name, true),
         None => (text, false),
     };
-    let short = COMMON_SHORT.iter().find(|short| name.starts_with(**short));
-    match short {
-        Some(short) => Some((word.into(), has_value || name.len() > short.len())),
-        None => COMMON.contains(&name).then(|| (word.into(), has_value)),
+    match COMMON_SHORT.iter().find(|short| name.starts_with(**short)) {
+        Some(short) => Some(has_value || name.len() > short.len()),
+        None => COMMON.contains(&name).then_some(has_value),
     }
 }
 

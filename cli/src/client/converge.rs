@@ -12,7 +12,7 @@ use rialto_wire::client::RestClient;
 use serde::Serialize;
 
 use crate::failure::{CliError, Exit};
-use crate::print::{self, OutputFormat, Printer, Style};
+use crate::print::{self, Printer, Style};
 
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct WaitOptions {
@@ -92,15 +92,14 @@ pub(crate) async fn finish_change<T: Serialize>(
     (answer, revision): (&T, Option<Revision>),
     text: String,
 ) -> Result<Exit, CliError> {
-    let is_structured = matches!(printer.format, OutputFormat::Json | OutputFormat::Yaml);
-    if !is_structured {
+    if !printer.is_structured() {
         printer.data(&text)?;
     }
     let waited = match revision {
         Some(revision) => wait.until_served(client, revision, printer).await?,
         None => None,
     };
-    if is_structured {
+    if printer.is_structured() {
         let convergence = waited.as_ref().map(|waited| &waited.convergence);
         printer.value(&ChangeOutput { answer, convergence }, |_| String::new())?;
     }
@@ -126,7 +125,7 @@ impl WaitResult {
     }
 
     pub(crate) fn report(&self, printer: &Printer) -> Result<Exit, CliError> {
-        if matches!(printer.format, OutputFormat::Table | OutputFormat::Wide) {
+        if printer.is_table() {
             printer.data(&self.render(printer.style))?;
         }
         Ok(self.exit())

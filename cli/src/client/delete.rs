@@ -9,7 +9,6 @@ use super::ApiOptions;
 use super::apply::{ChangeOptions, WriteBatch};
 use super::{documents, target};
 use crate::failure::{CliError, Exit};
-use crate::print;
 
 /// Delete objects by kind and name, or from files
 #[derive(Debug, clap::Args)]
@@ -52,8 +51,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
                     text if text.contains(&key.to_string()) => text,
                     text => format!("{key}: {text}"),
                 };
-                print::note(&format!("{} {text}", print::label("error")));
-                results.record_failure(failure.exit);
+                results.record_failure(failure.exit, &text);
             }
         }
     }

@@ -13,11 +13,11 @@ use rialto_types::rollout::Rollout;
 use rialto_types::service::ServiceStatus;
 use rialto_types::traffic::{LinkRates, TrafficQuery};
 use rialto_wire::client::RestClient;
+use rialto_wire::identity::now;
 use serde::Serialize;
 use serde_json::Value;
 
 use super::get::columns::{self, contact, endpoint_count};
-use super::get::now;
 use super::{ApiOptions, converge, rollout, target, top};
 use crate::failure::{CliError, Exit};
 use crate::print::{self, OutputFormat, Style, TextTable};

@@ -85,8 +85,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
             key.ok_or_else(|| CliError::failed("the control plane's response names no policy"))?;
         results.record(&printer, key, written, change.dry_run)?;
     }
-    let is_text = matches!(printer.format, print::OutputFormat::Table | print::OutputFormat::Wide);
-    if is_text && !stop && !change.dry_run {
+    if printer.is_table() && !stop && !change.dry_run {
         let time = duration::format(time);
         let next = format!("next: it ends in {time}, or by `rialto fault {service} --stop`\n");
         printer.data(&next)?;

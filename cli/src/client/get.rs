@@ -1,11 +1,10 @@
 //! `get`: prints objects as a table, or as documents that `apply` accepts.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use rialto_types::api::DocumentList;
-use rialto_types::id::{Namespace, Timestamp};
+use rialto_types::id::Namespace;
 use rialto_types::object::{Document, Kind};
 use rialto_wire::client::RestClient;
+use rialto_wire::identity::now;
 
 use super::ApiOptions;
 use super::target;
@@ -69,9 +68,7 @@ async fn list(
     printer: &Printer,
 ) -> Result<(), CliError> {
     let list = client.list(kind, namespace).await?;
-    for warning in &list.warnings {
-        print::note(&format!("{} {warning}", print::label("warning")));
-    }
+    print::warnings(&list.warnings);
     match printer.format {
         OutputFormat::Json => return printer.data(&print::json(&list)),
         OutputFormat::Yaml => return printer.data(&documents(&list)?),
@@ -104,11 +101,6 @@ fn rows(kind: Kind, items: &[Document], printer: &Printer) -> (String, String) {
         table.row(columns.iter().map(|column| (column.cell)(item, now)).collect());
     }
     (table.render(), table.rows())
-}
-
-pub(super) fn now() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Timestamp::from_unix_ms(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
 /// The message for an empty list, with a next step.

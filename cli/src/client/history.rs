@@ -1,14 +1,14 @@
 //! `history`: who changed what, when and why.
 
 use crate::limits;
-use rialto_types::api::{History, HistoryEntry};
+use rialto_types::api::{History, HistoryEntry, ObjectChange};
 use rialto_types::id::Revision;
 use rialto_wire::client::RestClient;
 
 use super::ApiOptions;
 use super::diff;
 use crate::failure::{CliError, Exit};
-use crate::print::{self, OutputFormat, Style, TextTable};
+use crate::print::{self, Style, TextTable};
 
 /// Show who changed what, newest first
 ///
@@ -50,29 +50,18 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         printer.value(&entry, |_| text)?;
         return Ok(Exit::Done);
     }
-    let history = match printer.format {
-        OutputFormat::Table | OutputFormat::Wide if !arguments.all => {
-            fetch_user_changes(&client, arguments.limit).await?
-        }
-        OutputFormat::Table
-        | OutputFormat::Wide
-        | OutputFormat::Json
-        | OutputFormat::Yaml
-        | OutputFormat::Name => client.history(arguments.limit).await?,
+    let history = if printer.is_table() && !arguments.all {
+        fetch_user_changes(&client, arguments.limit).await?
+    } else {
+        client.history(arguments.limit).await?
     };
-    let text = match (printer.format, arguments.diff) {
-        (OutputFormat::Name, _) => {
-            history.items.iter().map(|entry| format!("{}\n", entry.revision)).collect()
-        }
-        (_, true) => {
-            let entries = history.items.iter();
-            let texts: Result<Vec<_>, _> =
-                entries.map(|entry| detailed(entry, printer.style)).collect();
-            texts?.join("\n")
-        }
-        (_, false) => table(&history),
+    let text = if arguments.diff {
+        let entries = history.items.iter().map(|entry| detailed(entry, printer.style));
+        entries.collect::<Result<Vec<_>, _>>()?.join("\n")
+    } else {
+        table(&history)
     };
-    printer.value(&history, |_| text)?;
+    printer.list(&history, history.items.iter().map(|entry| entry.revision), |_| text)?;
     Ok(Exit::Done)
 }
 
@@ -81,14 +70,13 @@ async fn fetch_user_changes(client: &RestClient, limit: usize) -> Result<History
     let newest = limit.max(limits::DESCRIBE_LOOK_BACK_MAX);
     let history = client.history(newest).await?;
     let has_more = history.items.len() >= newest;
-    let history = match user_changes(history, limit) {
+    let (history, omitted) = match user_changes(history, limit) {
         (found, _) if found.items.len() < limit && has_more => {
             let retained = limits::HISTORY_ENTRIES_MAX + limits::AUDIT_ENTRIES_MAX;
             user_changes(client.history(retained).await?, limit)
         }
         found => found,
     };
-    let (history, omitted) = history;
     if history.items.is_empty() {
         print::note("nobody has changed anything yet; `--all` shows what agents report");
     } else if omitted > 0 {
@@ -147,16 +135,10 @@ fn detailed(entry: &HistoryEntry, style: Style) -> Result<String, CliError> {
 
 /// The diff of every object that changed.
 pub(super) fn changes(entry: &HistoryEntry, style: Style) -> Result<String, CliError> {
-    let diffs: Result<Vec<_>, _> = entry
-        .changes
-        .iter()
-        .map(|change| {
-            let before = change.before.as_ref();
-            let after = change.after.as_ref();
-            diff::unified(&change.key.to_string(), before, after, style)
-        })
-        .collect();
-    Ok(diffs?.concat())
+    let diffs = entry.changes.iter().map(|ObjectChange { key, before, after, .. }| {
+        diff::unified(&key.to_string(), before.as_ref(), after.as_ref(), style)
+    });
+    diffs.collect()
 }
 
 #[cfg(test)]

@@ -55,13 +55,10 @@ pub(super) async fn run(command: JoinSubcommand) -> Result<Exit, CliError> {
     match command {
         JoinSubcommand::Token(arguments) => token(arguments).await,
         JoinSubcommand::Kubernetes(arguments) => kubernetes::run(*arguments).await,
-        JoinSubcommand::Machine(arguments) => to_exit(machine::join(&arguments).await),
+        JoinSubcommand::Machine(arguments) => {
+            Ok(machine::join(&arguments).await.map(|()| Exit::Done)?)
+        }
     }
-}
-
-/// Converts the result of a local machine operation to an exit code.
-pub(super) fn to_exit(outcome: anyhow::Result<()>) -> Result<Exit, CliError> {
-    outcome.map(|()| Exit::Done).map_err(|error| CliError::failed(format!("{error:#}")))
 }
 
 fn check_ttl(ttl: Duration) -> Result<Duration, CliError> {
@@ -88,9 +85,7 @@ async fn token(arguments: JoinTokenArguments) -> Result<Exit, CliError> {
 
 fn warn_of_loopback(issued: &JoinTokenIssued) {
     let bridges = token::decode(&issued.token).map(|token| token.bridges).unwrap_or_default();
-    if let Some(text) = loopback_warning(&bridges) {
-        print::note(&format!("{} {text}", print::label("warning")));
-    }
+    print::warnings(loopback_warning(&bridges));
 }
 
 /// The warning for a token that contains only loopback addresses.

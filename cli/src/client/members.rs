@@ -6,7 +6,7 @@ use rialto_wire::client::WriteOptions;
 use super::{ApiOptions, status};
 use crate::confirm::ConfirmOptions;
 use crate::failure::{CliError, Exit};
-use crate::print::{self, OutputFormat};
+use crate::print;
 
 /// List the control plane nodes, or remove one
 #[derive(Debug, clap::Args)]
@@ -53,12 +53,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
 async fn list(api: &ApiOptions) -> Result<Exit, CliError> {
     let (client, printer) = api.open()?;
     let status = client.status().await?;
-    printer.value(&status.members, |_| match printer.format {
-        OutputFormat::Name => status.members.iter().map(|it| format!("{}\n", it.id)).collect(),
-        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Json | OutputFormat::Yaml => {
-            status::members(&status.members)
-        }
-    })?;
+    let names = status.members.iter().map(|member| &member.id);
+    printer.list(&status.members, names, |_| status::members(&status.members))?;
     Ok(Exit::Done)
 }
 

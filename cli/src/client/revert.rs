@@ -52,12 +52,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         RevertTarget::To(to) => client.revert(to, &options).await?,
         RevertTarget::Only(revision) => client.undo(revision, &options).await?,
     };
-    let text = match printer.format {
-        OutputFormat::Name => format!("{}\n", entry.revision),
-        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Json | OutputFormat::Yaml => {
-            let summary = summary(&entry, target, change.dry_run);
-            history::changes(&entry, printer.style)? + &summary
-        }
+    let text = if printer.format == OutputFormat::Name {
+        format!("{}\n", entry.revision)
+    } else {
+        history::changes(&entry, printer.style)? + &summary(&entry, target, change.dry_run)
     };
     let revision = (!change.dry_run).then_some(entry.revision);
     converge::finish_change(&client, &printer, &change.wait, (&entry, revision), text).await

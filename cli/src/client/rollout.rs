@@ -8,12 +8,12 @@ use rialto_types::limits;
 use rialto_types::object::Key;
 use rialto_types::rollout::{Guard, Rollout, RolloutControl, RolloutPhase, RolloutPlan, Rollouts};
 use rialto_wire::client::RestClient;
+use rialto_wire::identity::now;
 
 use super::apply::ChangeOptions;
-use super::get::now;
 use super::{ApiOptions, converge};
 use crate::failure::{CliError, Exit};
-use crate::print::{self, OutputFormat, Style, TextTable};
+use crate::print::{self, Style, TextTable};
 
 /// The options that make `shift` a rollout.
 #[derive(Debug, Clone, clap::Args)]
@@ -129,16 +129,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
 async fn list(api: &ApiOptions) -> Result<Exit, CliError> {
     let (client, printer) = api.open()?;
     let rollouts = client.rollouts().await?;
-    let text = match printer.format {
-        OutputFormat::Name => rollouts.items.iter().map(|it| format!("{}\n", it.service)).collect(),
-        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Json | OutputFormat::Yaml => {
-            table(&rollouts)
-        }
-    };
     if rollouts.items.is_empty() {
         print::note("no rollouts; `rialto shift --help` shows how to start one");
     }
-    printer.value(&rollouts, |_| text)?;
+    printer.list(&rollouts, rollouts.items.iter().map(|it| &it.service), |_| table(&rollouts))?;
     Ok(Exit::Done)
 }
 

@@ -217,7 +217,7 @@ impl RotationDriver {
                          cluster that is left behind needs a new join token",
                     ));
                 }
-                print::warnings(&[format!("going on, although\n  {waiting}")]);
+                print::warnings([format!("going on, although\n  {waiting}")]);
             }
             tokio::time::sleep(limits::ROTATION_POLL_INTERVAL).await;
             let force = is_late && self.options.force;

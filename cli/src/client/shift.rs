@@ -72,7 +72,7 @@ Examples:
   rialto undrain west --wait")]
 pub(crate) struct UndrainArguments {
     #[command(flatten)]
-    drain: DrainArguments,
+    pub(super) drain: DrainArguments,
 }
 
 /// A backend and its weight. The target of a rollout has no weight.
@@ -121,7 +121,7 @@ pub(super) async fn shift(arguments: ShiftArguments) -> Result<Exit, CliError> {
     let mut results = apply::WriteBatch::default();
     let is_new = !change.dry_run && written.outcome != WriteOutcome::Unchanged;
     results.record(&printer, key, written, change.dry_run)?;
-    if is_new && matches!(printer.format, OutputFormat::Table | OutputFormat::Wide) {
+    if is_new && printer.is_table() {
         let only = if arguments.header.is_some() { " --header" } else { "" };
         printer.data(&format!("next: `rialto unshift {service}{only}` ends it\n"))?;
     }
@@ -152,7 +152,7 @@ async fn start_rollout(arguments: &ShiftArguments, plan: RolloutPlan) -> Result<
     let has_weights = written.outcome == WriteOutcome::Unchanged;
     let mut results = apply::WriteBatch::default();
     results.record(&printer, route_of(service, &written), written, change.dry_run)?;
-    if !change.dry_run && matches!(printer.format, OutputFormat::Table | OutputFormat::Wide) {
+    if !change.dry_run && printer.is_table() {
         let begun =
             if has_weights { "the rollout begins with the weights as they are\n" } else { "" };
         printer.data(&format!(
@@ -163,24 +163,18 @@ async fn start_rollout(arguments: &ShiftArguments, plan: RolloutPlan) -> Result<
     results.finish(&client, change, &printer).await
 }
 
-pub(super) async fn drain(arguments: DrainArguments) -> Result<Exit, CliError> {
-    set_drained(&arguments, true).await
-}
-
-pub(super) async fn undrain(arguments: UndrainArguments) -> Result<Exit, CliError> {
-    set_drained(&arguments.drain, false).await
-}
-
-async fn set_drained(arguments: &DrainArguments, drained: bool) -> Result<Exit, CliError> {
+pub(super) async fn set_drained(
+    arguments: &DrainArguments,
+    drained: bool,
+) -> Result<Exit, CliError> {
     let (client, printer) = arguments.api.open()?;
     let options = arguments.options.write_options();
     let result = client.drain(&arguments.cluster, drained, &options).await?;
     let ChangeOptions { dry_run, wait, .. } = &arguments.options;
-    let text = match printer.format {
-        OutputFormat::Name => format!("{}\n", result.cluster),
-        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Json | OutputFormat::Yaml => {
-            drain_text(&result, *dry_run)
-        }
+    let text = if printer.format == OutputFormat::Name {
+        format!("{}\n", result.cluster)
+    } else {
+        drain_text(&result, *dry_run)
     };
     let revision = (!dry_run).then_some(result.revision);
     converge::finish_change(&client, &printer, wait, (&result, revision), text).await

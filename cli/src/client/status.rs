@@ -14,7 +14,7 @@ use super::converge::{lag_reason, name};
 use super::get::columns::contact;
 use crate::failure::{CliError, Exit};
 use crate::limits;
-use crate::print::{self, OutputFormat, Style, TextTable};
+use crate::print::{self, Style, TextTable};
 
 /// Show control plane nodes, clusters, and which components serve the current revision
 #[derive(Debug, clap::Args)]
@@ -38,15 +38,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     // Missing traffic statistics must not hide the rest of the status.
     let links = client.traffic(&TrafficQuery::default()).await.map(|traffic| traffic.links);
     let shown = StatusOutput { status: &status, links: links.unwrap_or_default() };
-    printer.value(&shown, |style| match printer.format {
-        OutputFormat::Name => status.clusters.iter().map(|c| format!("{}\n", c.name)).collect(),
-        OutputFormat::Table | OutputFormat::Wide | OutputFormat::Json | OutputFormat::Yaml => {
-            format!("{}{}", render(&status, style), transports(&shown.links))
-        }
-    })?;
-    for warning in &status.warnings {
-        print::note(&format!("{} {warning}", print::label("warning")));
-    }
+    let names = status.clusters.iter().map(|cluster| &cluster.name);
+    printer.list(&shown, names, |style| render(&status, style) + &transports(&shown.links))?;
+    print::warnings(&status.warnings);
     Ok(Exit::Done)
 }
 

@@ -8,20 +8,19 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use rialto_types::error::Chain;
 use rialto_types::object::Kind;
 use rialto_types::traffic::TrafficQuery;
 use rialto_wire::client::RestClient;
-use rialto_wire::identity::file;
+use rialto_wire::identity::{file, now};
 use serde::Serialize;
 
 use super::connect::ConnectionOptions;
-use super::get::now;
 use super::{OutputOptions, check};
 use crate::failure::{CliError, Exit};
 use crate::limits;
 use crate::machine::admin;
 use crate::print;
-use rialto_types::error::Chain;
 
 mod bundle;
 mod machine;
@@ -88,8 +87,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let missing = bundle.missing().to_vec();
     let (count, bytes) = bundle.into_archive(&name, taken_at);
     let path = arguments.file.unwrap_or_else(|| PathBuf::from(format!("{name}.tar.gz")));
-    file::write_private(&path, &bytes)
-        .map_err(|error| CliError::failed(Chain(&error).to_string()))?;
+    file::write_private(&path, &bytes).map_err(CliError::caused_by)?;
     for lacking in &missing {
         print::note(&format!("{} {lacking}", print::label("missing")));
     }

@@ -48,9 +48,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
             flows(&traffic, Columns::Default, style)
         }
     })?;
-    for gap in &traffic.gaps {
-        print::note(&format!("{} {}", print::label("warning"), gap.text));
-    }
+    print::warnings(traffic.gaps.iter().map(|gap| &gap.text));
     if traffic.omitted > 0 {
         let count = traffic.omitted;
         print::note(&format!("{count} more flows; choose with --service, --from or --to"));

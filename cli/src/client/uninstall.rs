@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::ApiOptions;
-use super::install::cluster::{KubeCluster, KubeOptions, kube_failure};
+use super::install::cluster::{KubeCluster, KubeOptions};
 use super::install::dns;
 use crate::confirm::ConfirmOptions;
 use crate::failure::{CliError, Exit};
@@ -237,7 +237,7 @@ where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + fmt::Debug,
 {
     let ours = ListParams::default().labels(&format!("{}={}", MANAGED_BY.0, MANAGED_BY.1));
-    let list = objects.list_metadata(&ours).await.map_err(kube_failure)?;
+    let list = objects.list_metadata(&ours).await?;
     let name = |it: PartialObjectMeta<K>| {
         format!("{kind} {}/{}", it.namespace().unwrap_or_default(), it.name_any())
     };

@@ -9,7 +9,7 @@ use rialto_types::text;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::print::{self, OutputFormat, Printer};
+use crate::print;
 
 /// The configuration of one component, or of a whole node.
 pub(super) trait ComponentConfig: DeserializeOwned {
@@ -121,5 +121,5 @@ pub(super) fn print_check(path: &Path, config: &impl ComponentConfig) -> anyhow:
             }
         }
     }
-    Printer::new(OutputFormat::Table).data(&text).map_err(|failure| anyhow!(failure.render()))
+    print::text(&text).map_err(|failure| anyhow!(failure.render()))
 }

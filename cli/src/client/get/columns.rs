@@ -161,19 +161,10 @@ fn exporters(status: &ServiceStatus) -> String {
 
 fn endpoints(status: &ServiceStatus) -> String {
     let exported = status.clusters.values().filter(|in_cluster| in_cluster.exported);
-    let mut healthy_and_total = (0, 0);
-    let mut unknown = false;
-    for in_cluster in exported {
-        match endpoint_count(in_cluster) {
-            Some((healthy, total)) => {
-                healthy_and_total.0 += healthy;
-                healthy_and_total.1 += total;
-            }
-            None => unknown = true,
-        }
-    }
-    let (healthy, total) = healthy_and_total;
-    match (unknown, total) {
+    let counts: Vec<_> = exported.map(endpoint_count).collect();
+    let known = counts.iter().flatten();
+    let (healthy, total) = known.fold((0, 0), |sum, count| (sum.0 + count.0, sum.1 + count.1));
+    match (counts.contains(&None), total) {
         (true, 0) => "Unknown".to_string(),
         (true, _) => format!("{healthy}/{total}?"),
         (false, _) => format!("{healthy}/{total}"),

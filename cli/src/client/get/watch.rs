@@ -76,14 +76,10 @@ impl WatchPrinter<'_> {
                 if self.key.as_ref().is_some_and(|meant| *meant != key) {
                     return Ok(());
                 }
-                match self.printer.format {
-                    OutputFormat::Json | OutputFormat::Yaml => {
-                        self.print_structured(&WatchEvent::Delete(key))
-                    }
-                    OutputFormat::Table | OutputFormat::Wide | OutputFormat::Name => {
-                        self.printer.data(&format!("{key} deleted\n"))
-                    }
+                if self.printer.is_structured() {
+                    return self.print_structured(&WatchEvent::Delete(key));
                 }
+                self.printer.data(&format!("{key} deleted\n"))
             }
             WatchEvent::Bookmark(revision) => {
                 self.bookmark = Some(revision);
@@ -104,7 +100,7 @@ impl WatchPrinter<'_> {
     }
 
     fn put(&mut self, document: Document) -> Result<(), CliError> {
-        if matches!(self.printer.format, OutputFormat::Json | OutputFormat::Yaml) {
+        if self.printer.is_structured() {
             return self.print_structured(&WatchEvent::Put(Box::new(document)));
         }
         match &mut self.initial {
@@ -118,19 +114,17 @@ impl WatchPrinter<'_> {
 
     /// Prints one event as a line of JSON or a YAML document.
     fn print_structured(&self, event: &WatchEvent) -> Result<(), CliError> {
-        match self.printer.format {
-            OutputFormat::Yaml => self.printer.data(&format!("---\n{}", print::yaml(event)?)),
-            OutputFormat::Json | OutputFormat::Table | OutputFormat::Wide | OutputFormat::Name => {
-                let line = serde_json::to_string(event).expect("events have text keys only");
-                self.printer.data(&format!("{line}\n"))
-            }
+        if self.printer.format == OutputFormat::Yaml {
+            return self.printer.data(&format!("---\n{}", print::yaml(event)?));
         }
+        let line = serde_json::to_string(event).expect("events have text keys only");
+        self.printer.data(&format!("{line}\n"))
     }
 
     /// Prints the table once the initial list is complete.
     fn print_initial(&mut self) -> Result<(), CliError> {
         let Some(first) = self.initial.take() else { return Ok(()) };
-        if matches!(self.printer.format, OutputFormat::Json | OutputFormat::Yaml) {
+        if self.printer.is_structured() {
             return Ok(());
         }
         if first.is_empty() {

@@ -1,7 +1,6 @@
 //! Access to a Kubernetes cluster through the user's kubeconfig, including its contexts, client
 //! certificates and auth plugins. Releases are managed by running `helm`.
 
-use std::fmt;
 use std::path::PathBuf;
 use std::process::Stdio;
 
@@ -13,7 +12,6 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Api, Client, Config, Resource, ResourceExt};
 use rialto_types::error::Chain;
-use serde::de::DeserializeOwned;
 use tokio::io::AsyncReadExt;
 use tokio::process::Command;
 
@@ -46,12 +44,6 @@ pub(crate) struct KubeCluster {
     pub(crate) place: KubeOptions,
 }
 
-impl fmt::Debug for KubeCluster {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Cluster").field("place", &self.place).finish_non_exhaustive()
-    }
-}
-
 const MCS_GROUP: &str = "multicluster.x-k8s.io";
 /// The versions of that group to try, newest first.
 const MCS_VERSIONS: [&str; 2] = ["v1beta1", "v1alpha1"];
@@ -71,11 +63,7 @@ impl KubeOptions {
                 .with_hint("pass `--kubeconfig` and `--context`, as for kubectl")
         })?;
         let server = config.cluster_url.to_string();
-        Ok(KubeCluster {
-            client: Client::try_from(config).map_err(kube_failure)?,
-            server,
-            place: self,
-        })
+        Ok(KubeCluster { client: Client::try_from(config)?, server, place: self })
     }
 }
 
@@ -105,7 +93,7 @@ impl KubeCluster {
             match api.list(&ListParams::default()).await {
                 Ok(list) => return Ok(Some((kind, list.items))),
                 Err(kube::Error::Api(status)) if status.code == 404 => {}
-                Err(error) => return Err(kube_failure(error)),
+                Err(error) => return Err(error.into()),
             }
         }
         Ok(None)
@@ -119,11 +107,8 @@ impl KubeCluster {
     /// Runs a program in the agent's pod. The error contains its stderr.
     pub(crate) async fn run_in_agent(&self, program: &[&str]) -> Result<(), CliError> {
         let KubeOptions { namespace, release, .. } = &self.place;
-        let deployment: Deployment = self
-            .namespaced(namespace)
-            .get(&format!("{release}-agent"))
-            .await
-            .map_err(kube_failure)?;
+        let deployment: Deployment =
+            self.namespaced(namespace).get(&format!("{release}-agent")).await?;
         let selector = deployment.spec.selector.match_labels;
         let labels =
             selector.unwrap_or_default().into_iter().map(|(key, value)| format!("{key}={value}"));
@@ -133,14 +118,10 @@ impl KubeCluster {
             let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
             phase == Some("Running") && pod.metadata.deletion_timestamp.is_none()
         };
-        let found =
-            pods.list(&wanted).await.map_err(kube_failure)?.items.into_iter().find(is_running);
+        let found = pods.list(&wanted).await?.items.into_iter().find(is_running);
         let pod = found.ok_or_else(|| CliError::failed("no pod of the agent is running"))?;
         let attached = AttachParams::default().stdout(false).stderr(true);
-        let mut running = pods
-            .exec(&pod.name_any(), program.iter().copied(), &attached)
-            .await
-            .map_err(kube_failure)?;
+        let mut running = pods.exec(&pod.name_any(), program.iter().copied(), &attached).await?;
         let ended = running.take_status().expect("asked for once");
         let mut stderr = String::new();
         if let Some(mut errors) = running.stderr() {
@@ -183,19 +164,13 @@ impl KubeCluster {
     }
 }
 
-/// An object; `None` if there is none of that name.
-pub(crate) async fn get<K: Clone + DeserializeOwned + fmt::Debug>(
-    api: Api<K>,
-    name: &str,
-) -> Result<Option<K>, CliError> {
-    api.get_opt(name).await.map_err(kube_failure)
-}
-
-pub(crate) fn kube_failure(error: kube::Error) -> CliError {
-    let kube::Error::Api(status) = error else {
-        let text = format!("cannot reach the API server: {}", Chain(&error));
-        return CliError::new(Exit::Unreachable, text);
-    };
-    let exit = if matches!(status.code, 401 | 403) { Exit::Refused } else { Exit::Failed };
-    CliError::new(exit, format!("the API server rejected the request: {}", status.message))
+impl From<kube::Error> for CliError {
+    fn from(error: kube::Error) -> Self {
+        let kube::Error::Api(status) = error else {
+            let text = format!("cannot reach the API server: {}", Chain(&error));
+            return Self::new(Exit::Unreachable, text);
+        };
+        let exit = if matches!(status.code, 401 | 403) { Exit::Refused } else { Exit::Failed };
+        Self::new(exit, format!("the API server rejected the request: {}", status.message))
+    }
 }

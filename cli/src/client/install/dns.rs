@@ -11,11 +11,11 @@ use kube::api::{Patch, PatchParams};
 use rialto_types::duration;
 use serde_json::json;
 
-use super::cluster::{KubeCluster, KubeOptions, get, kube_failure};
+use super::cluster::{KubeCluster, KubeOptions};
 use super::corefile;
 use super::platform::{self, COREFILE, DnsSetup, ManualSteps};
 use crate::failure::{CliError, Exit};
-use crate::print::{self, OutputFormat, Printer};
+use crate::print;
 
 /// Make a Kubernetes cluster's DNS forward `clusterset.local` to Rialto
 ///
@@ -47,14 +47,13 @@ pub(crate) async fn install(arguments: &Arguments) -> Result<Exit, CliError> {
         platform::manual_steps(&found, proxies).filter(|_| !force)
     {
         print::note(&format!("Nothing was changed: {why}. This does the same:\n"));
-        Printer::new(OutputFormat::Table).data(&what)?;
+        print::text(&what)?;
         return Ok(Exit::Partial);
     }
     let (Some(map), Some(before)) = (found.maps.get("coredns"), found.corefile()) else {
         return Err(CliError::failed("there is no Corefile in ConfigMap `kube-system/coredns`"));
     };
-    let after =
-        corefile::with_block(before, proxies).map_err(|e| CliError::failed(e.to_string()))?;
+    let after = corefile::with_block(before, proxies).map_err(CliError::caused_by)?;
     if before == after {
         print::note("The block is there already.");
     } else {
@@ -62,7 +61,7 @@ pub(crate) async fn install(arguments: &Arguments) -> Result<Exit, CliError> {
         let verb = if *dry_run { "would get" } else { "got" };
         print::note(&format!("ConfigMap kube-system/coredns {verb} this block in front:\n"));
         let rest = corefile::without_block(before).unwrap_or_default();
-        Printer::new(OutputFormat::Table).data(after.strip_suffix(&rest).unwrap_or(&after))?;
+        print::text(after.strip_suffix(&rest).unwrap_or(&after))?;
     }
     if *dry_run || wait.is_zero() {
         return Ok(Exit::Done);
@@ -72,13 +71,13 @@ pub(crate) async fn install(arguments: &Arguments) -> Result<Exit, CliError> {
 
 /// Removes Rialto's block and nothing else.
 pub(crate) async fn uninstall(cluster: &KubeCluster, dry_run: bool) -> Result<(), CliError> {
-    let map: Option<ConfigMap> = get(cluster.namespaced(SYSTEM), "coredns").await?;
+    let map = cluster.namespaced::<ConfigMap>(SYSTEM).get_opt("coredns").await?;
     let before = map.as_ref().and_then(|map| Some((map, corefile_of(map)?)));
     let Some((map, before)) = before else {
         print::note("There is no Corefile in ConfigMap kube-system/coredns: nothing to undo.");
         return Ok(());
     };
-    let after = corefile::without_block(before).map_err(|e| CliError::failed(e.to_string()))?;
+    let after = corefile::without_block(before).map_err(CliError::caused_by)?;
     if *before == after {
         print::note(
             "ConfigMap kube-system/coredns has no block of Rialto; if `install dns` told you to \
@@ -105,7 +104,8 @@ async fn write(
     }));
     let written = PatchParams { dry_run, ..PatchParams::apply("rialto-install") };
     let maps = cluster.namespaced::<ConfigMap>(SYSTEM);
-    maps.patch("coredns", &written, &patch).await.map(drop).map_err(kube_failure)
+    maps.patch("coredns", &written, &patch).await?;
+    Ok(())
 }
 
 fn corefile_of(map: &ConfigMap) -> Option<&String> {
@@ -116,7 +116,7 @@ fn corefile_of(map: &ConfigMap) -> Option<&String> {
 async fn proxies(cluster: &KubeCluster) -> Result<IpAddr, CliError> {
     let KubeOptions { namespace, release, .. } = &cluster.place;
     let name = format!("{release}-dns");
-    let service: Option<Service> = get(cluster.namespaced(namespace), &name).await?;
+    let service = cluster.namespaced::<Service>(namespace).get_opt(&name).await?;
     let address = service.and_then(|service| service.spec?.cluster_ip?.parse().ok());
     address.ok_or_else(|| {
         let message = format!("there is no Service `{namespace}/{name}`");
@@ -129,12 +129,12 @@ async fn proxies(cluster: &KubeCluster) -> Result<IpAddr, CliError> {
 
 async fn inspect(cluster: &KubeCluster) -> Result<DnsSetup, CliError> {
     let mut found = DnsSetup {
-        kube_dns: get::<Deployment>(cluster.namespaced(SYSTEM), "kube-dns").await?.is_some(),
-        openshift: get::<Namespace>(cluster.all(), "openshift-dns").await?.is_some(),
+        kube_dns: cluster.namespaced::<Deployment>(SYSTEM).get_opt("kube-dns").await?.is_some(),
+        openshift: cluster.all::<Namespace>().get_opt("openshift-dns").await?.is_some(),
         ..DnsSetup::default()
     };
     for name in platform::MAPS {
-        let map = get::<ConfigMap>(cluster.namespaced(SYSTEM), name).await?;
+        let map = cluster.namespaced::<ConfigMap>(SYSTEM).get_opt(name).await?;
         found.maps.extend(map.map(|map| (name.to_owned(), map)));
     }
     Ok(found)

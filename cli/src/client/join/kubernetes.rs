@@ -7,7 +7,7 @@ use rialto_types::cluster::{
     ClusterSpec, ContactState, JoinRole, JoinTokenIssued, JoinTokenRequest, Platform,
 };
 use rialto_types::duration;
-use rialto_types::error::{Chain, Code};
+use rialto_types::error::Code;
 use rialto_types::id::ClusterName;
 use rialto_types::object::{Metadata, Resource, Spec};
 use rialto_wire::client::{Error, RestClient, WriteOptions};
@@ -152,8 +152,7 @@ async fn install(client: &RestClient, arguments: &Arguments) -> Result<(), CliEr
     let anchor = cluster_status(client, name).await?.and_then(|status| status.anchor_fingerprint);
     // In a file, because other users of this machine can read a command line.
     let secret = json!({ "joinToken": token, "joinTokenSecret": "", "anchor": anchor }).to_string();
-    file::write_private(values.as_ref(), secret.as_bytes())
-        .map_err(|error| CliError::failed(Chain(&error).to_string()))?;
+    file::write_private(values.as_ref(), secret.as_bytes()).map_err(CliError::caused_by)?;
     cluster.helm(&[&helm[..], &["--values", &values]].concat()).await?;
     print::note("The chart is installed. Waiting for the agent and a gateway.");
     until_joined(client, name, namespace).await?;

@@ -7,7 +7,7 @@ use kube::api::{Patch, PatchParams};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{KubeCluster, kube_failure};
+use super::KubeCluster;
 use crate::failure::CliError;
 
 const KIND: &str = "ServiceExport";
@@ -32,7 +32,7 @@ pub(super) async fn clear(cluster: &KubeCluster) -> Result<Vec<String>, CliError
         match objects.patch_status(name, &PatchParams::default(), &patch).await {
             // Somebody changed or deleted it after it was read.
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
-            patched => drop(patched.map_err(kube_failure)?),
+            patched => drop(patched?),
         }
         had.push(format!("{KIND} {namespace}/{name}"));
     }

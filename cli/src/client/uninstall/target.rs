@@ -9,7 +9,7 @@ use rialto_types::object::{Key, Kind};
 use rialto_wire::client::{Error, RestClient};
 use rialto_wire::identity::TrustBundle;
 
-use crate::client::install::cluster::{KubeCluster, KubeOptions, get};
+use crate::client::install::cluster::{KubeCluster, KubeOptions};
 use crate::failure::{CliError, Exit};
 
 /// `None` if the federation has no such cluster.
@@ -37,11 +37,13 @@ pub(crate) async fn check_agent_is_here(
     };
     let KubeOptions { namespace, release, .. } = &cluster.place;
     let is_here = match status.examined.and_then(|examined| examined.pod) {
-        Some(pod) => get::<Pod>(cluster.namespaced(namespace), &pod).await?.is_some(),
+        Some(pod) => cluster.namespaced::<Pod>(namespace).get_opt(&pod).await?.is_some(),
         // An agent of an earlier release does not name its pod. Only one that joined has the CA.
         None => {
-            let secret =
-                get::<Secret>(cluster.namespaced(namespace), &format!("{release}-agent")).await?;
+            let secret = cluster
+                .namespaced::<Secret>(namespace)
+                .get_opt(&format!("{release}-agent"))
+                .await?;
             let anchors = secret.and_then(|secret| secret.data?.remove("anchors.pem"));
             let anchors = TrustBundle::from_pem(&anchors.unwrap_or_default().0);
             let mut trusted = anchors.fingerprints(&status.trust_domain).into_iter();
@@ -65,10 +67,8 @@ pub(super) async fn check_no_agent_runs(
     name: &ClusterName,
 ) -> Result<(), CliError> {
     let KubeOptions { namespace, release, .. } = &cluster.place;
-    if get::<Deployment>(cluster.namespaced(namespace), &format!("{release}-agent"))
-        .await?
-        .is_none()
-    {
+    let deployments = cluster.namespaced::<Deployment>(namespace);
+    if deployments.get_opt(&format!("{release}-agent")).await?.is_none() {
         return Ok(());
     }
     let text = format!("Rialto runs in namespace `{namespace}`, but Helm did not install it");
