@@ -15,7 +15,7 @@ use crate::failure::{CliError, Exit};
 
 mod located;
 
-use located::{LineColumn, Located};
+use located::{InputError, LineColumn, Located};
 
 /// A resource, and where it was read.
 #[derive(Debug, Clone, PartialEq)]
@@ -61,9 +61,7 @@ pub(crate) fn read(
     let mut errors = Vec::new();
     let mut found: Vec<LoadedResource> = Vec::new();
     for path in files(paths)? {
-        let name = path.display().to_string();
-        let text = read_text(&path)?;
-        match parse(&name, &text, namespace) {
+        match parse(&path.display().to_string(), &read_text(&path)?, namespace) {
             Ok(resources) => found.extend(resources),
             Err(more) => errors.extend(more),
         }
@@ -160,24 +158,20 @@ fn resources(
     text: &str,
     namespace: Option<&Namespace>,
 ) -> Result<Vec<LoadedResource>, Vec<String>> {
-    let trees = located::parse(text).map_err(|(place, message)| {
-        let origin = SourceLocation { file: file.to_string(), place };
-        vec![format!("{origin}: {message}")]
-    })?;
+    let location = |place| SourceLocation { file: file.to_string(), place };
+    let describe = |error: InputError| format!("{}: {error}", location(error.place));
+    let trees = located::parse(text).map_err(|error| vec![describe(error)])?;
     let mut found = Vec::new();
     let mut errors = Vec::new();
     for tree in trees.iter().flat_map(Located::items) {
         match resource(tree, namespace) {
             Ok(resource) => {
-                let origin = SourceLocation { file: file.to_string(), place: Some(tree.place) };
+                let origin = location(Some(tree.place));
                 let keeps_drain = resource.spec.kind() == Kind::Cluster
                     && tree.to_json()["spec"].get("drained").is_none();
                 found.push(LoadedResource { resource, keeps_drain, origin });
             }
-            Err((place, message)) => {
-                let origin = SourceLocation { file: file.to_string(), place: Some(place) };
-                errors.push(format!("{origin}: {message}"));
-            }
+            Err(error) => errors.push(describe(error)),
         }
     }
     if errors.is_empty() { Ok(found) } else { Err(errors) }
@@ -196,14 +190,11 @@ const KUBERNETES_METADATA: [&str; 9] = [
     "uid",
 ];
 
-fn resource(
-    tree: &Located,
-    namespace: Option<&Namespace>,
-) -> Result<Resource, (LineColumn, String)> {
+fn resource(tree: &Located, namespace: Option<&Namespace>) -> Result<Resource, InputError> {
     let mut json = tree.to_json();
     if !json.is_object() {
         let wanted = "expected a resource, with `apiVersion`, `kind`, `metadata` and `spec`";
-        return Err((tree.place, wanted.into()));
+        return Err(InputError::at(tree.place, wanted));
     }
     let kind = json["kind"].as_str().and_then(|kind| kind.parse::<Kind>().ok());
     if let Some(metadata) = json.get_mut("metadata").and_then(Value::as_object_mut) {
@@ -221,13 +212,13 @@ fn resource(
     if let Some(field) = bare_section("spec", &json["spec"]) {
         let reason = "has no value, which would leave it off; write `{}` for its defaults, or \
                       remove the field";
-        return Err((tree.position_of(&field), format!("field `{field}`: {reason}")));
+        return Err(InputError::at(tree.position_of(&field), format!("field `{field}`: {reason}")));
     }
     let clusters = json["spec"]["clusters"].as_array();
     if json["kind"] == "ServiceExport" && clusters.is_some_and(Vec::is_empty) {
         let reason = "field `spec.clusters`: is an empty list; to export from no cluster, delete \
                       the ServiceExport; to export from every cluster, leave `clusters` out";
-        return Err((tree.position_of("spec.clusters"), reason.into()));
+        return Err(InputError::at(tree.position_of("spec.clusters"), reason));
     }
     let json = json.to_string();
     let parsed = Document::from_json(json.as_bytes()).and_then(Document::into_resource);
@@ -240,7 +231,7 @@ fn resource(
             }
             None => tree.position_of(&field),
         };
-        (place, error_message(error))
+        InputError::at(place, error_message(error))
     })
 }
 

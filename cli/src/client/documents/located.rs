@@ -42,8 +42,22 @@ struct YamlField {
     value: Located,
 }
 
-/// Parses all documents in a text. The error has a position and a reason.
-pub(super) fn parse(text: &str) -> Result<Vec<Located>, (Option<LineColumn>, String)> {
+/// What is wrong in a text, and where.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub(super) struct InputError {
+    pub(super) place: Option<LineColumn>,
+    pub(super) message: String,
+}
+
+impl InputError {
+    pub(super) fn at(place: LineColumn, message: impl Into<String>) -> Self {
+        Self { place: Some(place), message: message.into() }
+    }
+}
+
+/// Parses all documents in a text.
+pub(super) fn parse(text: &str) -> Result<Vec<Located>, InputError> {
     // The text's size is limited, which limits documents and nodes too. Only aliases can expand
     // beyond it.
     let options = serde_saphyr::options! {
@@ -73,7 +87,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Located>, (Option<LineColumn>, Str
                 true => "its aliases repeat too much; write the values out".into(),
                 false => humanize_error(message),
             };
-            (error.location().map(LineColumn::from), message)
+            InputError { place: error.location().map(LineColumn::from), message }
         })
 }
 
