@@ -1,4 +1,4 @@
-//! Limits of the CLI and the demo, each with its unit and reason. Re-exports the shared limits.
+//! Limits of the command line, each with its unit and reason. Re-exports the shared limits.
 
 use std::time::Duration;
 

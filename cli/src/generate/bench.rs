@@ -95,19 +95,27 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     };
     let data = folder.join(gateway.to_string());
     if IdentityDir::new(data.join("identity")).load()?.is_none() {
-        make_identity(&data, &issuer, &gateway, &bundle, arguments.side)?;
+        let id = SpiffeId::component(issuer.domain(), Role::Gateway, &gateway);
+        store_identity(&data, &issuer, &id, &bundle, name(arguments.side.name()))?;
     }
+    store_documents(&data, &entries(arguments, &bundle), &table(arguments))?;
+    Ok(writeln!(std::io::stdout(), "{}", data.display())?)
+}
+
+/// Writes a snapshot and a local table as a component caches them.
+fn store_documents(
+    data: &Path,
+    entries: &[SnapshotEntry],
+    table: &LocalTable,
+) -> anyhow::Result<()> {
     let delta = Delta {
         revision: Some(Revision { epoch: 1, index: 1 }.into()),
-        entries: entries(arguments, &bundle).iter().map(delta_entry).collect(),
+        entries: entries.iter().map(delta_entry).collect(),
         removed: Vec::new(),
         last: true,
     };
-    DiskCache::new(&data, "snapshot").store(&delta.encode_to_vec())?;
-    let table = Table::of(&table(arguments));
-    DiskCache::new(&data, "local").store(&table.encode_to_vec())?;
-    writeln!(std::io::stdout(), "{}", data.display())?;
-    Ok(())
+    DiskCache::new(data, "snapshot").store(&delta.encode_to_vec())?;
+    Ok(DiskCache::new(data, "local").store(&Table::of(table).encode_to_vec())?)
 }
 
 /// One side's CA, created on the first call and persisted for later gateways.
@@ -124,18 +132,17 @@ fn issuer(folder: &Path, side: BenchSide) -> anyhow::Result<Issuer> {
     Ok(issuer)
 }
 
-fn make_identity(
+fn store_identity(
     data: &Path,
     issuer: &Issuer,
-    gateway: &InstanceId,
+    id: &SpiffeId,
     bundle: &TrustBundle,
-    side: BenchSide,
+    cluster: ClusterName,
 ) -> anyhow::Result<()> {
-    let id = SpiffeId::component(issuer.domain(), Role::Gateway, gateway);
     let request = KeyRequest::new()?;
-    let chain = issuer.sign(request.csr(), &id, rand::random(), limits::CERTIFICATE_TTL, now())?;
+    let chain = issuer.sign(request.csr(), id, rand::random(), limits::CERTIFICATE_TTL, now())?;
     let contacts = PeerAddresses {
-        cluster: Some(name(side.name())),
+        cluster: Some(cluster),
         bridges: vec![UNUSED_ADDRESS.to_owned()],
         agent: Some(UNUSED_ADDRESS.to_owned()),
     };
@@ -154,15 +161,13 @@ fn entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<SnapshotEntry> {
         let domain = trust_domain(&name);
         let anchors =
             anchors.anchors(&domain).iter().map(|anchor| STANDARD.encode(anchor.der())).collect();
-        let drained = false;
-        let region = None;
         SnapshotEntry::Cluster(ClusterEntry {
             name,
             trust_domain: domain,
             anchors,
             gateways,
-            drained,
-            region,
+            drained: false,
+            region: None,
         })
     };
     let virtual_ips: Vec<IpAddr> = if near { vec![arguments.listen.ip()] } else { Vec::new() };
@@ -182,7 +187,7 @@ fn entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<SnapshotEntry> {
         };
         service.udp_ports = std::mem::take(&mut service.ports).into_iter().map(of_number).collect();
     }
-    let own = name(if near { NEAR } else { FAR });
+    let own = name(arguments.side.name());
     let mut entries = vec![
         cluster(NEAR, Vec::new()),
         cluster(FAR, gateways.collect()),
@@ -248,8 +253,12 @@ fn table(arguments: &Arguments) -> LocalTable {
         BenchSide::Near => BTreeMap::new(),
         BenchSide::Far => [(service(), [origin].into())].into(),
     };
+    LocalTable { services, ..empty_table(name(arguments.side.name())) }
+}
+
+fn empty_table(cluster: ClusterName) -> LocalTable {
+    let services = BTreeMap::new();
     let callers = Arc::default();
-    let cluster = name(arguments.side.name());
     LocalTable { cluster, epoch: 1, revision: 1, services, callers, usage: BTreeMap::new() }
 }
 

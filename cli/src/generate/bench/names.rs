@@ -4,21 +4,14 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::num::NonZeroU16;
 use std::path::PathBuf;
-use std::sync::Arc;
 
-use crate::limits;
-use prost::Message as _;
 use rialto_types::cluster::trust_domain;
-use rialto_types::id::{ClusterName, Revision, Role, SpiffeId};
-use rialto_types::local::LocalTable;
+use rialto_types::id::{ClusterName, Role, SpiffeId};
 use rialto_types::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{HeadlessEndpoint, NamesEntry, ServiceEntry, SnapshotEntry};
-use rialto_wire::enroll::{Enrolled, IdentityDir, PeerAddresses};
-use rialto_wire::grpc::{Delta, Table, delta_entry};
-use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle, now};
-use rialto_wire::subscribe::DiskCache;
+use rialto_wire::identity::{Issuer, TrustBundle, now};
 
-use super::UNUSED_ADDRESS;
+use super::{empty_table, store_documents, store_identity};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
@@ -39,15 +32,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let mut bundle = TrustBundle::default();
     bundle.insert(issuer.domain(), issuer.certificate())?;
     let id = SpiffeId::component(issuer.domain(), Role::Dns, &"one".parse()?);
-    let request = KeyRequest::new()?;
-    let chain = issuer.sign(request.csr(), &id, rand::random(), limits::CERTIFICATE_TTL, now())?;
-    let contacts = PeerAddresses {
-        cluster: Some(cluster.clone()),
-        bridges: vec![UNUSED_ADDRESS.to_owned()],
-        agent: Some(UNUSED_ADDRESS.to_owned()),
-    };
-    let enrolled = Enrolled { svid: request.into_svid(chain)?, bundle, contacts };
-    IdentityDir::new(arguments.folder.join("identity")).store(&enrolled)?;
+    store_identity(&arguments.folder, &issuer, &id, &bundle, cluster.clone())?;
 
     let mut entries =
         vec![SnapshotEntry::Names(NamesEntry { cluster: cluster.clone(), namespaces: None })];
@@ -69,19 +54,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         service.headless = Some((0..*count).map(endpoint).collect());
         entries.push(SnapshotEntry::Service(service));
     }
-    let delta = Delta {
-        revision: Some(Revision { epoch: 1, index: 1 }.into()),
-        entries: entries.iter().map(delta_entry).collect(),
-        removed: Vec::new(),
-        last: true,
-    };
-    DiskCache::new(&arguments.folder, "snapshot").store(&delta.encode_to_vec())?;
-    let services = BTreeMap::new();
-    let callers = Arc::default();
-    let table =
-        LocalTable { cluster, epoch: 1, revision: 1, services, callers, usage: BTreeMap::new() };
-    DiskCache::new(&arguments.folder, "local").store(&Table::of(&table).encode_to_vec())?;
-    Ok(())
+    store_documents(&arguments.folder, &entries, &empty_table(cluster))
 }
 
 fn service(name: &str, cluster: &ClusterName) -> anyhow::Result<ServiceEntry> {
