@@ -59,7 +59,7 @@ impl Bundle {
         self.files.push(("missing.txt".into(), missing));
         let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::default()));
         for (name, text) in &self.files {
-            let mut header = tar::Header::new_gnu();
+            let mut header = tar::Header::new_ustar();
             header.set_mode(0o600);
             header.set_uid(0);
             header.set_gid(0);
