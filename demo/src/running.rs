@@ -36,6 +36,10 @@ impl RunningDemo {
             || format!("no demo is running in `{}`; start one with `rialto demo`", dir.display());
         let lock = File::open(lock_path(dir)).with_context(not_running)?;
         ensure!(is_locked(&lock)?, not_running());
+        Self::read(dir)
+    }
+
+    fn read(dir: &Path) -> anyhow::Result<Self> {
         let text = fs::read(state_path(dir)).context("the demo is still starting")?;
         serde_json::from_slice(&text).context("`demo.json` could not be read")
     }
@@ -51,7 +55,8 @@ pub(crate) fn default_dir() -> PathBuf {
     std::env::temp_dir().join(format!("rialto-demo-{}", nix::unistd::geteuid()))
 }
 
-/// Creates or empties the directory, and locks it until the returned file is dropped.
+/// Creates the directory or empties an earlier demo's, and locks it until the returned file is
+/// dropped. Refuses any other directory that has files, because the demo removes it at its end.
 pub(crate) fn lock_dir(dir: &Path) -> anyhow::Result<File> {
     let shown = dir.display();
     DirBuilder::new()
@@ -63,6 +68,11 @@ pub(crate) fn lock_dir(dir: &Path) -> anyhow::Result<File> {
     ensure!(
         owner.is_dir() && owner.uid() == nix::unistd::geteuid().as_raw(),
         "`{shown}` belongs to somebody else; choose another with `--folder`"
+    );
+    ensure!(
+        is_empty_or_demo(dir).with_context(|| format!("could not read `{shown}`"))?,
+        "`{shown}` has files that are not a demo's, and the demo would remove them; choose a new \
+         or empty directory with `--folder`"
     );
     let lock = File::create(lock_path(dir)).context("could not make the lock file")?;
     match fcntl(&lock, FcntlArg::F_OFD_SETLK(&whole_file(EXCLUSIVE))) {
@@ -85,7 +95,15 @@ pub(crate) fn lock_dir(dir: &Path) -> anyhow::Result<File> {
     Ok(lock)
 }
 
-/// Waits until the outermost process is gone.
+/// Every release first creates an empty `lock`, and then `demo.json` before it starts a server.
+fn is_empty_or_demo(dir: &Path) -> std::io::Result<bool> {
+    let entries = fs::read_dir(dir)?.count();
+    let has_lock =
+        fs::symlink_metadata(lock_path(dir)).is_ok_and(|it| it.is_file() && it.len() == 0);
+    Ok(entries == 0 || (has_lock && (entries == 1 || RunningDemo::read(dir).is_ok())))
+}
+
+/// Waits until the outer process is gone.
 pub(crate) fn wait_for_end(dir: &Path) -> anyhow::Result<File> {
     let opened = OpenOptions::new().write(true).open(lock_path(dir));
     let lock = opened.context("could not open the lock file")?;

@@ -75,8 +75,10 @@ pub(crate) async fn run(
         result = running => result,
         () = ended.wait() => Ok(ExitCode::SUCCESS),
     };
-    if !matches!(result, Ok(ExitCode::SUCCESS)) {
-        keep_logs(&dir)?;
+    if !matches!(result, Ok(ExitCode::SUCCESS))
+        && let Err(error) = keep_logs(&dir)
+    {
+        print_note(&format!("{error:#}\n"))?;
     }
     federation.supervisor.kill_all().await;
     forwards.shutdown().await;
@@ -115,8 +117,12 @@ impl ShutdownSignals {
 /// Saves the logs for debugging before the directory is removed.
 fn keep_logs(dir: &Path) -> anyhow::Result<()> {
     let saved = dir.with_extension("logs");
-    let _ = std::fs::remove_dir_all(&saved);
-    std::fs::rename(dir.join("logs"), &saved).context("could not keep the logs")?;
+    // Replace only the logs of an earlier demo, which starts one of these processes first.
+    if ["link.log", "east.productpage-1.log"].iter().any(|log| saved.join(log).exists()) {
+        let _ = std::fs::remove_dir_all(&saved);
+    }
+    std::fs::rename(dir.join("logs"), &saved)
+        .with_context(|| format!("could not keep the logs in `{}`", saved.display()))?;
     print_note(&format!("the logs are kept in `{}`\n", saved.display()))
 }
 
@@ -151,3 +157,6 @@ pub(crate) fn loopback_notice(reason: &anyhow::Error) -> String {
 pub(crate) fn print_note(text: &str) -> anyhow::Result<()> {
     write!(std::io::stderr(), "{text}").context("could not print")
 }
+
+#[cfg(test)]
+mod tests;
