@@ -15,7 +15,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::time::Instant;
 
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 use nix::errno::Errno;
 use nix::ifaddrs::getifaddrs;
 use nix::poll::{PollFd, PollFlags, ppoll};
@@ -57,7 +57,7 @@ pub(crate) fn mac(site: DemoSite) -> String {
 /// Runs the switch in this process's network namespace until it is killed.
 pub(crate) fn run(command_socket: &Path, seed: u64) -> anyhow::Result<()> {
     let mut switch = LinkSwitch::open(command_socket, seed)?;
-    println_ready()?;
+    writeln!(std::io::stdout(), "{READY_LINE}").context("could not report readiness")?;
     loop {
         let moved = switch.turn(Instant::now());
         switch.serve_commands();
@@ -67,10 +67,6 @@ pub(crate) fn run(command_socket: &Path, seed: u64) -> anyhow::Result<()> {
     }
 }
 
-fn println_ready() -> anyhow::Result<()> {
-    writeln!(std::io::stdout(), "{READY_LINE}").context("could not report readiness")
-}
-
 pub(crate) const READY_LINE: &str = "link ready";
 
 type EthernetFrame = Vec<u8>;
@@ -78,11 +74,10 @@ type EthernetFrame = Vec<u8>;
 struct LinkSwitch {
     ports: Vec<OwnedFd>,
     commands: UnixDatagram,
-    /// By sender, then by receiver, in the order of `Site::ALL`.
+    /// By sender, then by receiver, in the order of `DemoSite::ALL`.
     lines: Vec<Vec<Shaper<EthernetFrame>>>,
     /// Buffers for reuse.
     free: Vec<EthernetFrame>,
-    refused_by_kernel: u64,
 }
 
 impl LinkSwitch {
@@ -96,7 +91,7 @@ impl LinkSwitch {
         let line = |number: usize| Shaper::new(Shape::default(), seed + number as u64, now);
         let lines = (0..sites).map(|from| (0..sites).map(|to| line(from * sites + to)).collect());
         let lines = lines.collect();
-        Ok(Self { ports, commands, lines, free: Vec::new(), refused_by_kernel: 0 })
+        Ok(Self { ports, commands, lines, free: Vec::new() })
     }
 
     /// Delivers due frames and receives waiting ones, one batch each, so that neither starves.
@@ -117,7 +112,7 @@ impl LinkSwitch {
             && let Some(frame) = self.lines[from][to].poll_packet(now)
         {
             if send(self.ports[to].as_raw_fd(), &frame, MsgFlags::empty()).is_err() {
-                self.refused_by_kernel += 1;
+                self.lines[from][to].handle_overflow();
             }
             self.free.push(frame);
             count += 1;
@@ -130,21 +125,17 @@ impl LinkSwitch {
             let mut frame = self.free.pop().unwrap_or_default();
             frame.resize(FRAME_BYTES_MAX, 0);
             let received = recv(self.ports[from].as_raw_fd(), &mut frame, MsgFlags::MSG_TRUNC);
-            let size = match received {
-                Ok(size) => size,
-                Err(_) => {
-                    self.free.push(frame);
-                    return count > 0;
-                }
-            };
-            if size > FRAME_BYTES_MAX {
-                self.refused_by_kernel += 1;
+            let Ok(size) = received else {
                 self.free.push(frame);
-                continue;
-            }
+                return count > 0;
+            };
             frame.truncate(size);
             let line = receiver(&frame).and_then(|to| self.lines[from].get_mut(to));
             let refused = match line {
+                Some(line) if size > FRAME_BYTES_MAX => {
+                    line.handle_overflow();
+                    Some(frame)
+                }
                 Some(line) if line.shape().udp == Udp::Dropped && is_udp(&frame) => {
                     line.handle_dropped();
                     Some(frame)
@@ -247,7 +238,7 @@ fn open_port(site: DemoSite) -> anyhow::Result<OwnedFd> {
     let address = interfaces
         .filter(|interface| interface.interface_name == name)
         .find_map(|interface| interface.address?.as_link_addr().copied());
-    let Some(address) = address else { bail!("the hub has no interface `{name}`") };
+    let address = address.with_context(|| format!("the hub has no interface `{name}`"))?;
     bind(port.as_raw_fd(), &address)
         .with_context(|| format!("could not bind a packet socket to `{name}`"))?;
     Ok(port)

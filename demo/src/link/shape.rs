@@ -56,7 +56,7 @@ pub(crate) struct Counters {
     pub(crate) bytes: u64,
     /// Dropped on purpose: by random loss, or because UDP is blocked.
     pub(crate) lost: u64,
-    /// Dropped because the queue in front of the rate limit was full.
+    /// Dropped because a queue was full (ours or the kernel's), or the frame was too large.
     pub(crate) overflowed: u64,
 }
 
@@ -131,6 +131,11 @@ impl<P: AsRef<[u8]>> Shaper<P> {
     /// Counts a packet that the caller dropped because of its protocol.
     pub(crate) fn handle_dropped(&mut self) {
         self.counters.lost += 1;
+    }
+
+    /// Counts a packet that was too large, or that the kernel did not accept.
+    pub(crate) fn handle_overflow(&mut self) {
+        self.counters.overflowed += 1;
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {

@@ -32,3 +32,24 @@ fn udp_is_known_by_its_number_in_both_versions_of_ip() {
     assert!(!is_udp(&frame([0x08, 0x06], 9, 17)), "ARP");
     assert!(!is_udp(&[0; VNET_HEADER_BYTES + 3]));
 }
+
+#[test]
+fn frames_that_the_switch_cannot_forward_are_counted() -> anyhow::Result<()> {
+    let (port, peer) = UnixDatagram::pair()?;
+    port.set_nonblocking(true)?;
+    // Sending fails on a socket that is not connected.
+    let ports = vec![port.into(), UnixDatagram::unbound()?.into()];
+    let line = |_| Shaper::new(Shape::default(), 1, Instant::now());
+    let lines = vec![(0..2).map(line).collect()];
+    let commands = UnixDatagram::unbound()?;
+    let mut switch = LinkSwitch { ports, commands, lines, free: Vec::new() };
+    for size in [FRAME_BYTES_MAX + 1, FRAME_BYTES_MAX] {
+        // Every byte is 1, so the frame is addressed to the second port.
+        peer.send(&vec![1; size])?;
+    }
+    assert!(switch.receive(0));
+    assert_eq!(switch.lines[0][1].counters().overflowed, 1, "too large");
+    assert!(switch.deliver(0, 1, Instant::now() + limits::LINK_DELAY));
+    assert_eq!(switch.lines[0][1].counters().overflowed, 2, "refused by the kernel");
+    Ok(())
+}
