@@ -32,14 +32,15 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
-use self::content::{CHECKSUM_HEADER, Checksum, TestPayload};
+use self::content::{CHECKSUM_HEADER, TestPayload};
 use super::http::{ClientOptions, DemoConnection, RequestFailure, Url};
 use super::{grpc, limits, messages};
 
 pub(crate) mod content;
 mod load;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
 pub(crate) enum BookstoreService {
     Productpage,
     Details,
@@ -60,7 +61,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     instance: String,
     #[command(flatten)]
-    vantage: ClientOptions,
+    client: ClientOptions,
     #[arg(long, default_value = "http://details.books.svc.clusterset.local:9080/")]
     details: Url,
     #[arg(long, default_value = "http://reviews.books.svc.clusterset.local:9080/")]
@@ -131,11 +132,8 @@ fn serve_connection(
     server.http1().timer(TokioTimer::new());
     let connection =
         server.serve_connection_with_upgrades(TokioIo::new(stream), service).into_owned();
-    let watched = connections.watch(connection);
     // Ends with the client, or at shutdown, which waits for all of them.
-    tokio::spawn(async move {
-        let _ = watched.await;
-    });
+    tokio::spawn(connections.watch(connection));
 }
 
 async fn handle(
@@ -184,13 +182,13 @@ async fn handle(
         BookstoreService::Productpage => {
             let headers = request.headers();
             let (details, reviews) = tokio::join!(
-                call(&arguments.details, arguments.vantage, headers),
-                call(&arguments.reviews, arguments.vantage, headers)
+                call(&arguments.details, arguments.client, headers),
+                call(&arguments.reviews, arguments.client, headers)
             );
             vec![("details", details), ("reviews", reviews)]
         }
         BookstoreService::Reviews if arguments.version != "v1" => {
-            vec![("ratings", call(&arguments.ratings, arguments.vantage, request.headers()).await)]
+            vec![("ratings", call(&arguments.ratings, arguments.client, request.headers()).await)]
         }
         BookstoreService::Details | BookstoreService::Reviews | BookstoreService::Ratings => {
             Vec::new()
@@ -208,14 +206,8 @@ async fn handle(
 }
 
 fn about(arguments: &Arguments, caller: SocketAddr) -> Value {
-    let service = match arguments.service {
-        BookstoreService::Productpage => "productpage",
-        BookstoreService::Details => "details",
-        BookstoreService::Reviews => "reviews",
-        BookstoreService::Ratings => "ratings",
-    };
     json!({
-        "service": service,
+        "service": arguments.service,
         "version": arguments.version,
         "cluster": arguments.cluster,
         "instance": arguments.instance,
@@ -241,13 +233,13 @@ fn add_content(arguments: &Arguments, reply: &mut Value) {
 
 async fn call(
     url: &Url,
-    vantage: ClientOptions,
+    client: ClientOptions,
     headers: &HeaderMap,
 ) -> Result<Value, RequestFailure> {
     let trace = headers.get(TRACE_HEADER).and_then(|value| value.to_str().ok());
     let headers: Vec<_> = trace.map(|trace| (TRACE_HEADER, trace.to_owned())).into_iter().collect();
     let exchange = async {
-        let response = DemoConnection::open(url, vantage).await?.get(url, &headers).await?;
+        let response = DemoConnection::open(url, client).await?.get(url, &headers).await?;
         if response.status().as_u16() >= 400 {
             return Err(RequestFailure::Status);
         }
@@ -266,7 +258,7 @@ fn download(size: &str) -> Response<ResponseBody> {
     let chunks = TestPayload::new(size).map(|chunk| Ok(Frame::data(chunk)));
     let mut response = Response::new(StreamBody::new(stream::iter(chunks)).boxed());
     let headers = response.headers_mut();
-    let checksum = format!("{:016x}", Checksum::of_content(size));
+    let checksum = format!("{:016x}", TestPayload::new(size).checksum());
     headers.insert(CHECKSUM_HEADER, checksum.parse().expect("hexadecimal is a header value"));
     headers.insert("content-length", size.into());
     response

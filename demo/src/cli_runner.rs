@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
@@ -20,49 +20,36 @@ pub(crate) struct CliRunner {
     pub(crate) token: PathBuf,
 }
 
-#[derive(Clone, Debug)]
-pub(crate) struct CliOutput {
-    pub(crate) code: Option<i32>,
-    pub(crate) stdout: String,
-    pub(crate) stderr: String,
-}
-
 impl CliRunner {
-    pub(crate) async fn run(&self, arguments: &[&str]) -> anyhow::Result<CliOutput> {
-        let shown = || format!("`rialto {}`", arguments.join(" "));
-        let running = Command::new(&self.exe)
+    async fn run(&self, arguments: &[&str]) -> anyhow::Result<Output> {
+        let mut command = Command::new(&self.exe);
+        command
             .args(arguments)
             .env("RIALTO_SERVER", format!("http://{}", self.server))
-            .env("RIALTO_TOKEN_FILE", &self.token)
-            .stdin(Stdio::null())
-            .kill_on_drop(true)
-            .output();
-        let output = timeout(limits::CLI_TIMEOUT, running)
-            .await
-            .with_context(|| format!("{} did not end", shown()))?
-            .with_context(|| format!("could not run {}", shown()))?;
-        Ok(CliOutput {
-            code: output.status.code(),
-            stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
-            stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
-        })
+            .env("RIALTO_TOKEN_FILE", &self.token);
+        let shown = format!("rialto {}", arguments.join(" "));
+        output_within(&mut command, &shown, limits::CLI_TIMEOUT).await
     }
 
     /// Runs a command that must succeed, and returns its stdout.
     pub(crate) async fn run_ok(&self, arguments: &[&str]) -> anyhow::Result<String> {
-        let CliOutput { code, stdout: output, stderr: errors } = self.run(arguments).await?;
-        if code != Some(0) {
+        let Output { status, stdout, stderr } = self.run(arguments).await?;
+        let output = String::from_utf8_lossy(&stdout);
+        if !status.success() {
             let shown = arguments.join(" ");
+            let code = status.code();
+            let errors = String::from_utf8_lossy(&stderr);
             bail!("`rialto {shown}` ended with {code:?}: {} {}", errors.trim(), output.trim());
         }
-        Ok(output)
+        Ok(output.into_owned())
     }
 
     /// Returns the output of `explain`, whether or not the call would be allowed.
     pub(crate) async fn explain(&self, caller: &str, service: &str) -> anyhow::Result<String> {
-        let result = self.run(&["explain", "--from", caller, "--to", service]).await?;
-        ensure!(!result.stdout.is_empty(), "`rialto explain` said: {}", result.stderr.trim());
-        Ok(result.stdout)
+        let output = self.run(&["explain", "--from", caller, "--to", service]).await?;
+        let errors = String::from_utf8_lossy(&output.stderr);
+        ensure!(!output.stdout.is_empty(), "`rialto explain` said: {}", errors.trim());
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
     pub(crate) async fn run_json<T: DeserializeOwned>(
@@ -84,12 +71,23 @@ impl CliRunner {
     ) -> anyhow::Result<Duration> {
         let begun = Instant::now();
         loop {
-            let result = self.run_ok(arguments).await;
-            match result {
+            match self.run_ok(arguments).await {
                 Ok(_) => return Ok(begun.elapsed()),
                 Err(error) if begun.elapsed() >= limit => return Err(error),
                 Err(_) => sleep(limits::RETRY_DELAY).await,
             }
         }
     }
+}
+
+/// Runs a program without stdin, and kills it after `limit`. Errors name it as `shown`.
+pub(crate) async fn output_within(
+    command: &mut Command,
+    shown: &str,
+    limit: Duration,
+) -> anyhow::Result<Output> {
+    timeout(limit, command.stdin(Stdio::null()).kill_on_drop(true).output())
+        .await
+        .with_context(|| format!("`{shown}` did not end"))?
+        .with_context(|| format!("could not run `{shown}`"))
 }

@@ -256,7 +256,7 @@ pub(crate) fn account(workload: &Workload) -> &'static str {
 
 pub(crate) fn write(path: &Path, value: &Value) -> anyhow::Result<()> {
     let shown = path.display();
-    let dir = path.parent().expect("settings are in a folder");
+    let dir = path.parent().expect("a file is in a directory");
     fs::create_dir_all(dir).with_context(|| format!("could not make `{}`", dir.display()))?;
     let text =
         serde_saphyr::to_string(value).with_context(|| format!("could not serialize `{shown}`"))?;

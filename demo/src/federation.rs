@@ -8,15 +8,14 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::cli_runner::CliRunner;
-use super::config_files::{Files, NAMESPACE, bridge_name, cluster_resource, gateway_id};
+use super::cli_runner::{CliRunner, output_within};
+use super::config_files::{Files, NAMESPACE, account, bridge_name, cluster_resource, gateway_id};
 use super::limits;
 use super::link;
 use super::load::report::LoadReport;
@@ -40,15 +39,15 @@ pub(crate) struct DemoFederation {
 
 impl DemoFederation {
     pub(crate) fn new(
-        file: PathBuf,
+        exe: PathBuf,
         dir: &Path,
         plan: AddressPlan,
         namespaces: Option<Namespaces>,
         server: SocketAddr,
     ) -> anyhow::Result<Self> {
         let files = Files::new(dir);
-        let cli = CliRunner { exe: file.clone(), server, token: files.admin_token() };
-        let supervisor = Supervisor::new(file, dir, namespaces)?;
+        let cli = CliRunner { exe: exe.clone(), server, token: files.admin_token() };
+        let supervisor = Supervisor::new(exe, dir, namespaces)?;
         Ok(Self { plan, supervisor, cli, files, dir: dir.to_owned(), loads: 0 })
     }
 
@@ -56,16 +55,12 @@ impl DemoFederation {
         if self.plan.network == Network::Loopback {
             return Ok(());
         }
-        let arguments = ["demo", "switch", "--folder", &self.dir.display().to_string()];
-        let mut spec = ProcessSpec::new(
-            "link",
-            &NetworkLocation::node(DemoSite::Control),
-            &arguments,
-            ReadinessProbe::Line(link::READY_LINE.to_owned()),
-        );
-        spec.arguments.extend(["--seed".to_owned(), seed.to_string()]);
-        spec.network = HUB.to_owned();
-        self.supervisor.start(spec).await
+        let dir = self.dir.display().to_string();
+        let arguments = ["demo", "switch", "--folder", &dir, "--seed", &seed.to_string()];
+        let ready = ReadinessProbe::Line(link::READY_LINE.to_owned());
+        let spec =
+            ProcessSpec::new("link", &NetworkLocation::node(DemoSite::Control), &arguments, ready);
+        self.supervisor.start(ProcessSpec { network: HUB.to_owned(), ..spec }).await
     }
 
     pub(crate) fn change_link(
@@ -73,8 +68,7 @@ impl DemoFederation {
         between: (DemoSite, DemoSite),
         change: link::control::LinkChange,
     ) -> anyhow::Result<()> {
-        link::control::change_link(&self.dir, between, change)?;
-        Ok(())
+        link::control::change_link(&self.dir, between, change).map(drop)
     }
 
     /// Starts everything, and waits until every service responds by name in every cluster.
@@ -112,7 +106,7 @@ impl DemoFederation {
                 let token = self.cli.run_ok(&["join", "token", "--member"]).await?;
                 self.write_token(&name, &token)?;
             }
-            let admin = ReadinessProbe::Http(self.plan.bridge_admin(host), "/readyz".to_owned());
+            let admin = ReadinessProbe::Http(self.plan.bridge_admin(host), "/readyz");
             let spec = self.server("bridge", &name, DemoSite::Control, admin);
             self.supervisor.start(spec).await?;
         }
@@ -126,7 +120,7 @@ impl DemoFederation {
         self.write_token(site.name(), &token)?;
         self.files.write_agent(self.plan, site)?;
         let name = format!("{site}.agent");
-        let admin = ReadinessProbe::Http(self.plan.agent_admin(site), "/readyz".to_owned());
+        let admin = ReadinessProbe::Http(self.plan.agent_admin(site), "/readyz");
         let spec = self.server("agent", &name, site, admin);
         self.supervisor.launch(spec)
     }
@@ -134,14 +128,13 @@ impl DemoFederation {
     async fn start_edge(&mut self, site: DemoSite) -> anyhow::Result<()> {
         self.supervisor.ready(&format!("{site}.agent")).await?;
         self.files.write_dns(self.plan, site)?;
-        let admin = ReadinessProbe::Http(self.plan.dns_admin(site), "/readyz".to_owned());
+        let admin = ReadinessProbe::Http(self.plan.dns_admin(site), "/readyz");
         let spec = self.server("dns", &format!("{site}.dns"), site, admin);
         self.supervisor.launch(spec)?;
         for host in link_hosts(site) {
             self.files.write_gateway(self.plan, site, *host)?;
             let name = format!("{site}.{}", gateway_id(*host));
-            let admin =
-                ReadinessProbe::Http(self.plan.gateway_admin(site, *host), "/readyz".to_owned());
+            let admin = ReadinessProbe::Http(self.plan.gateway_admin(site, *host), "/readyz");
             let spec = self.server("gateway", &name, site, admin);
             self.supervisor.launch(spec)?;
         }
@@ -157,15 +150,10 @@ impl DemoFederation {
         ready: ReadinessProbe,
     ) -> ProcessSpec {
         let config = self.files.config(name).display().to_string();
-        let mut spec = ProcessSpec::new(
-            name,
-            &NetworkLocation::node(site),
-            &[component, "--config", &config],
-            ready,
-        );
+        let arguments = [component, "--config", &config];
+        let spec = ProcessSpec::new(name, &NetworkLocation::node(site), &arguments, ready);
         // Servers resolve no names, so they can use the host's resolver files.
-        spec.resolver_of = None;
-        spec
+        ProcessSpec { resolver_of: None, ..spec }
     }
 
     fn write_token(&self, name: &str, token: &str) -> anyhow::Result<()> {
@@ -240,12 +228,8 @@ impl DemoFederation {
         arguments.extend(options);
         arguments.extend(client_args.iter().map(String::as_str));
         let place = NetworkLocation::workload(site, workload);
-        self.supervisor.launch(ProcessSpec::new(
-            &name,
-            &place,
-            &arguments,
-            ReadinessProbe::Immediate,
-        ))?;
+        let spec = ProcessSpec::new(&name, &place, &arguments, ReadinessProbe::Immediate);
+        self.supervisor.launch(spec)?;
         Ok(name)
     }
 
@@ -275,18 +259,9 @@ impl DemoFederation {
         place: &NetworkLocation,
         command: &[&str],
     ) -> anyhow::Result<String> {
-        let running = self
-            .supervisor
-            .command_at(&place.to_string(), Some(place.site))
-            .args(command)
-            .stdin(Stdio::null())
-            .kill_on_drop(true)
-            .output();
+        let mut running = self.supervisor.command_at(&place.to_string(), Some(place.site));
         let shown = command.join(" ");
-        let output = tokio::time::timeout(limits::PROGRAM_TIMEOUT, running)
-            .await
-            .with_context(|| format!("`{shown}` did not end"))?
-            .with_context(|| format!("could not run `{shown}`"))?;
+        let output = output_within(running.args(command), &shown, limits::PROGRAM_TIMEOUT).await?;
         if !output.status.success() {
             let errors = String::from_utf8_lossy(&output.stderr);
             bail!("`{shown}` failed ({}): {}", output.status, errors.trim());
@@ -305,17 +280,19 @@ pub(crate) fn url(service: &str, path: &str) -> String {
 
 /// A policy that allows only `productpage` to call `reviews`.
 pub(crate) fn reviews_policy() -> Value {
+    let rules = json!([{ "from": [{ "identities": ["spiffe://*/ns/books/sa/productpage"] }] }]);
+    policy("AccessPolicy", REVIEWS_POLICY, "reviews", json!({ "action": "ALLOW", "rules": rules }))
+}
+
+/// A policy of any kind for a service of the bookstore.
+pub(crate) fn policy(kind: &str, name: &str, service: &str, mut spec: Value) -> Value {
+    spec["targetRefs"] =
+        json!([{ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": service }]);
     json!({
         "apiVersion": "rialto.dev/v1alpha1",
-        "kind": "AccessPolicy",
-        "metadata": { "namespace": NAMESPACE, "name": REVIEWS_POLICY },
-        "spec": {
-            "targetRefs": [{
-                "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "reviews",
-            }],
-            "action": "ALLOW",
-            "rules": [{ "from": [{ "identities": ["spiffe://*/ns/books/sa/productpage"] }] }],
-        },
+        "kind": kind,
+        "metadata": { "namespace": NAMESPACE, "name": name },
+        "spec": spec,
     })
 }
 
@@ -323,11 +300,9 @@ pub(crate) const REVIEWS_POLICY: &str = "reviews-callers";
 
 /// Returns the spec of a workload's server, if it has one.
 fn app_spec(workload: &Workload, plan: AddressPlan) -> Option<ProcessSpec> {
-    let (service, version) = match workload.app {
-        App::ProductPage => ("productpage", "v1"),
-        App::Details => ("details", "v1"),
-        App::Reviews(version) => ("reviews", version),
-        App::Ratings => ("ratings", "v1"),
+    let version = match workload.app {
+        App::Reviews(version) => version,
+        App::ProductPage | App::Details | App::Ratings => "v1",
         App::Console | App::Client => return None,
     };
     let place = NetworkLocation::workload(workload.site, workload.name);
@@ -336,17 +311,12 @@ fn app_spec(workload: &Workload, plan: AddressPlan) -> Option<ProcessSpec> {
     let listen_text = listen.to_string();
     let source = address.to_string();
     let resolver = plan.resolver(workload.site).to_string();
-    let mut arguments = vec!["demo", "app", service, "--listen", &listen_text];
+    let mut arguments = vec!["demo", "app", account(workload), "--listen", &listen_text];
     arguments.extend(["--version", version, "--cluster", workload.site.name()]);
     arguments.extend(["--instance", workload.name]);
     if plan.network == Network::Loopback {
         arguments.extend(["--source", &source, "--resolver", &resolver]);
     }
-    let name = place.to_string();
-    Some(ProcessSpec::new(
-        &name,
-        &place,
-        &arguments,
-        ReadinessProbe::Http(listen, "/health".to_owned()),
-    ))
+    let ready = ReadinessProbe::Http(listen, "/health");
+    Some(ProcessSpec::new(&place.to_string(), &place, &arguments, ready))
 }

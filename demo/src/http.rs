@@ -1,5 +1,5 @@
 //! The HTTP and gRPC client of the bookstore and the load generator. It sends one request at a time
-//! per connection, and does not depend on Rialto.
+//! per connection, and callers decide when connections open and close.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::str::FromStr;
@@ -10,10 +10,10 @@ use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use rialto_agent::dns_query::{self, LookupType};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
-use super::resolve::{self, resolve};
 use super::{grpc, limits};
 
 /// `http://HOST[:PORT]/PATH`
@@ -52,9 +52,7 @@ pub(crate) struct ClientOptions {
 }
 
 /// A failed request, classified by how far it got.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum RequestFailure {
     /// The name has no address.
@@ -72,20 +70,6 @@ pub(crate) enum RequestFailure {
     WrongBytes,
 }
 
-impl RequestFailure {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Name => "name",
-            Self::Connect => "connect",
-            Self::NoAnswer => "no-answer",
-            Self::CutShort => "cut-short",
-            Self::Timeout => "timeout",
-            Self::Status => "status",
-            Self::WrongBytes => "wrong-bytes",
-        }
-    }
-}
-
 #[derive(Debug)]
 pub(crate) enum DemoConnection {
     Http1(http1::SendRequest<Full<Bytes>>),
@@ -93,28 +77,28 @@ pub(crate) enum DemoConnection {
 }
 
 impl DemoConnection {
-    pub(crate) async fn open(url: &Url, vantage: ClientOptions) -> Result<Self, RequestFailure> {
-        let stream = TokioIo::new(connect(url, vantage).await?);
+    pub(crate) async fn open(url: &Url, client: ClientOptions) -> Result<Self, RequestFailure> {
+        Self::over(connect(url, client).await?).await
+    }
+
+    /// Speaks HTTP/1.1 on an open stream.
+    pub(crate) async fn over(stream: TcpStream) -> Result<Self, RequestFailure> {
         let (sender, connection) =
-            http1::handshake(stream).await.map_err(|_| RequestFailure::Connect)?;
+            http1::handshake(TokioIo::new(stream)).await.map_err(|_| RequestFailure::Connect)?;
         // Ends when the sender is dropped or the peer closes.
-        tokio::spawn(async move {
-            let _ = connection.await;
-        });
+        tokio::spawn(connection);
         Ok(Self::Http1(sender))
     }
 
     /// Opens an HTTP/2 connection for gRPC.
     pub(crate) async fn open_http2(
         url: &Url,
-        vantage: ClientOptions,
+        client: ClientOptions,
     ) -> Result<Self, RequestFailure> {
-        let stream = TokioIo::new(connect(url, vantage).await?);
+        let stream = TokioIo::new(connect(url, client).await?);
         let handshake = http2::handshake(TokioExecutor::new(), stream);
         let (sender, connection) = handshake.await.map_err(|_| RequestFailure::Connect)?;
-        tokio::spawn(async move {
-            let _ = connection.await;
-        });
+        tokio::spawn(connection);
         Ok(Self::Http2(sender))
     }
 
@@ -124,9 +108,7 @@ impl DemoConnection {
         url: &Url,
         headers: &[(&'static str, String)],
     ) -> Result<Response<Incoming>, RequestFailure> {
-        let host = &url.host;
-        let port = url.port;
-        let path = &url.path;
+        let Url { host, port, path } = url;
         let response = match self {
             Self::Http1(sender) => {
                 let mut request = Request::get(path).header("host", format!("{host}:{port}"));
@@ -154,28 +136,32 @@ impl DemoConnection {
     }
 }
 
-pub(crate) async fn address_of(
-    url: &Url,
-    vantage: ClientOptions,
-) -> Result<IpAddr, RequestFailure> {
+/// Resolves the URL's host to an IPv4 address. Without namespaces it queries the given DNS server
+/// directly, because `/etc/resolv.conf` cannot name a port.
+pub(crate) async fn address_of(url: &Url, client: ClientOptions) -> Result<IpAddr, RequestFailure> {
     if let Ok(address) = url.host.parse() {
         return Ok(address);
     }
-    let resolved = resolve(&url.host, vantage.resolver).await;
-    resolved.map_err(|error| match error {
-        resolve::Error::Timeout => RequestFailure::Timeout,
-        resolve::Error::Unknown | resolve::Error::Broken(_) => RequestFailure::Name,
-    })
+    let Some(server) = client.resolver else {
+        let found = tokio::net::lookup_host((url.host.as_str(), 0)).await;
+        let mut addresses = found.into_iter().flatten().map(|address| address.ip());
+        return addresses.find(IpAddr::is_ipv4).ok_or(RequestFailure::Name);
+    };
+    for _ in 0..limits::RESOLVE_ATTEMPTS {
+        let query = dns_query::query(server, &url.host, LookupType::A);
+        if let Ok(answer) = timeout(limits::RESOLVE_TIMEOUT, query).await {
+            let address = answer.ok().and_then(|answer| answer.addresses.first().copied());
+            return address.ok_or(RequestFailure::Name);
+        }
+    }
+    Err(RequestFailure::Timeout)
 }
 
-pub(crate) async fn connect(
-    url: &Url,
-    vantage: ClientOptions,
-) -> Result<TcpStream, RequestFailure> {
-    let address = address_of(url, vantage).await?;
+pub(crate) async fn connect(url: &Url, client: ClientOptions) -> Result<TcpStream, RequestFailure> {
+    let address = address_of(url, client).await?;
     let opening = async {
         let socket = TcpSocket::new_v4()?;
-        if let Some(source) = vantage.source {
+        if let Some(source) = client.source {
             socket.bind(SocketAddr::from((source, 0)))?;
         }
         socket.connect(SocketAddr::from((address, url.port))).await

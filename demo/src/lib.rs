@@ -8,9 +8,9 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::{AsFd as _, OwnedFd};
-use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ExitCode, ExitStatus, Stdio};
+use std::process::{ExitCode, Stdio};
 
 use anyhow::Context as _;
 use nix::sys::signal::{SigSet, Signal, kill};
@@ -38,10 +38,10 @@ mod namespaces;
 mod plan;
 mod process;
 mod prometheus;
-mod resolve;
 mod running;
 mod scenario;
 mod show;
+mod signals;
 mod tour;
 
 /// A child shares open files until it calls exec, so tests that spawn processes must not run at the
@@ -102,15 +102,9 @@ pub(crate) enum Program {
     Nothing,
 }
 
-impl Program {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Show => "show",
-            Self::Script => "script",
-            Self::ShortScript => "short-script",
-            Self::Nothing => "nothing",
-        }
-    }
+/// The name of an enum's value on the command line.
+fn value_name(value: &impl clap::ValueEnum) -> String {
+    value.to_possible_value().expect("no value is skipped").get_name().to_owned()
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -184,7 +178,7 @@ fn run_command(dir: &Path, command: DemoCommand) -> anyhow::Result<ExitCode> {
         }
         DemoCommand::App(arguments) => runtime()?.block_on(bookstore::run(arguments))?,
         DemoCommand::Load(arguments) => load::runtime()?.block_on(load::run(arguments))?,
-        DemoCommand::Inside(arguments) => return inside(dir, &arguments),
+        DemoCommand::Inside(arguments) => return inside(dir, arguments),
         DemoCommand::Outside(arguments) => collector::run_relay(dir, &arguments)?,
         DemoCommand::Enter(arguments) => match enter::run(&arguments)? {},
         DemoCommand::Probe => namespaces::run_probe()?,
@@ -207,8 +201,8 @@ fn start(dir: &Path, options: &DemoOptions, program: Program) -> anyhow::Result<
     let rest = TcpListener::bind(options.rest).with_context(|| {
         format!("could not listen on {} for REST; choose another with `--rest`", options.rest)
     })?;
-    let file = current_exe()?;
-    let network = choose_network(&file, options)?;
+    let exe = current_exe()?;
+    let network = choose_network(&exe, options)?;
     let endpoint = |address| collector::endpoint(address, network, dir);
     let started = DemoContext {
         dir: dir.to_owned(),
@@ -216,7 +210,7 @@ fn start(dir: &Path, options: &DemoOptions, program: Program) -> anyhow::Result<
         seed: options.seed,
         collector: options.traces.map(endpoint),
         has_prometheus: options.prometheus,
-        exe: file,
+        exe,
     };
     let code = match (network, options.traces) {
         (Network::Namespaces, Some(address)) => {
@@ -269,16 +263,14 @@ fn choose_network(file: &Path, options: &DemoOptions) -> anyhow::Result<Network>
 fn start_inside(started: &DemoContext, rest: TcpListener) -> anyhow::Result<ExitCode> {
     let user = attach::unprivileged_user();
     namespaces::leave_host()?;
-    let mut signals = SigSet::empty();
-    for signal in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGCHLD] {
-        signals.add(signal);
-    }
-    signals.thread_block().context("could not block signals")?;
+    let blocked =
+        SigSet::from_iter([Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGCHLD]);
+    blocked.thread_block().context("could not block signals")?;
     let mut inner = std::process::Command::new(&started.exe)
         .args(["demo", "inside", "--folder"])
         .arg(&started.dir)
         .args(["--seed", &started.seed.to_string()])
-        .args(["--program", started.program.name()])
+        .args(["--program", &value_name(&started.program)])
         .args(started.collector.iter().flat_map(|collector| ["--collector", collector]))
         .stdin(Stdio::from(OwnedFd::from(rest)))
         // Only this process gets Ctrl-C, so that the servers shut down in order.
@@ -287,38 +279,13 @@ fn start_inside(started: &DemoContext, rest: TcpListener) -> anyhow::Result<Exit
         .context("could not start the demo's inner process")?;
     RunningDemo { process: inner.id(), network: Network::Namespaces, user }
         .publish(&started.dir)?;
-    let status = wait_for_inner(&mut inner, &signals)?;
-    Ok(exit_code(status))
-}
-
-/// Forwards the first signal as SIGTERM, and any later one as SIGKILL.
-fn wait_for_inner(inner: &mut Child, signals: &SigSet) -> anyhow::Result<ExitStatus> {
-    let process = Pid::from_raw(inner.id().cast_signed());
-    let mut signalled = false;
-    loop {
-        let signal = signals.wait().context("could not wait for a signal")?;
-        if signal == Signal::SIGCHLD {
-            if let Some(status) = inner.try_wait().context("could not wait for the demo")? {
-                return Ok(status);
-            }
-        } else {
-            let passed_on = if signalled { Signal::SIGKILL } else { Signal::SIGTERM };
-            kill(process, passed_on).context("could not end the demo")?;
-            signalled = true;
-        }
-    }
-}
-
-fn exit_code(status: ExitStatus) -> ExitCode {
-    match (status.code(), status.signal()) {
-        (Some(code), _) => ExitCode::from(u8::try_from(code).unwrap_or(u8::MAX)),
-        (None, _) => ExitCode::FAILURE,
-    }
+    let code = signals::wait_for_child(&mut inner, &blocked)?.code();
+    Ok(code.map_or(ExitCode::FAILURE, |code| u8::try_from(code).unwrap_or(u8::MAX).into()))
 }
 
 /// The first process of the PID namespace.
-fn inside(dir: &Path, arguments: &InsideArgs) -> anyhow::Result<ExitCode> {
-    unblock_signals()?;
+fn inside(dir: &Path, arguments: InsideArgs) -> anyhow::Result<ExitCode> {
+    signals::unblock()?;
     let stdin = std::io::stdin().as_fd().try_clone_to_owned();
     let rest = TcpListener::from(stdin.context("the REST listener was not inherited")?);
     let plan = AddressPlan { network: Network::Namespaces };
@@ -328,17 +295,11 @@ fn inside(dir: &Path, arguments: &InsideArgs) -> anyhow::Result<ExitCode> {
         .name("end-with-the-outer".to_owned())
         .spawn(move || exit_with_parent(&watched))
         .context("could not watch the outer process")?;
-    let InsideArgs { program, seed, ref collector } = *arguments;
-    let file = current_exe()?;
+    let InsideArgs { program, seed, collector } = arguments;
+    let exe = current_exe()?;
     let dir = dir.to_owned();
-    let collector = collector.clone();
-    let started = DemoContext { exe: file, dir, program, seed, collector, has_prometheus: false };
+    let started = DemoContext { exe, dir, program, seed, collector, has_prometheus: false };
     runtime()?.block_on(show::run(started, plan, Some(namespaces), rest))
-}
-
-/// Unblocks the signals that the parent blocked. A signal mask survives fork and exec.
-fn unblock_signals() -> anyhow::Result<()> {
-    SigSet::all().thread_unblock().context("could not unblock signals")
 }
 
 /// Cleans up and exits if the outer process is killed.

@@ -11,8 +11,8 @@
 //! worker --+
 //! ```
 
-use std::future::pending;
 use std::io::Write as _;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -22,17 +22,16 @@ use http_body_util::BodyExt as _;
 use hyper::Response;
 use hyper::body::Incoming;
 use tokio::runtime::{Builder, Runtime};
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::{Barrier, mpsc, watch};
+use tokio::sync::{Barrier, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
 use self::report::{LoadReport, Observation, RequestOutcome, Responder};
-use super::bookstore::content::{CHECKSUM_HEADER, Checksum};
+use super::bookstore::content::CHECKSUM_HEADER;
 use super::http::{ClientOptions, DemoConnection, RequestFailure, Url};
 use super::link::control::parse_duration;
 use super::messages::MessageClient;
-use super::{grpc, limits};
+use super::{grpc, limits, signals};
 
 pub(crate) mod report;
 
@@ -64,7 +63,7 @@ pub(crate) struct Arguments {
     #[arg(long, conflicts_with_all = ["grpc", "websocket"])]
     udp: bool,
     #[command(flatten)]
-    vantage: ClientOptions,
+    client: ClientOptions,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -86,20 +85,9 @@ pub(crate) fn runtime() -> anyhow::Result<Runtime> {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
-    let report = measure(arguments, interrupted()?).await?;
+    let report = measure(arguments, signals::shutdown()?).await?;
     let text = serde_json::to_string(&report).context("could not write the report")?;
     writeln!(std::io::stdout(), "{text}").context("could not print the report")
-}
-
-fn interrupted() -> anyhow::Result<impl Future<Output = ()>> {
-    let mut terminated = signal(SignalKind::terminate()).context("could not wait for SIGTERM")?;
-    let mut interrupted = signal(SignalKind::interrupt()).context("could not wait for SIGINT")?;
-    Ok(async move {
-        tokio::select! {
-            _ = terminated.recv() => {}
-            _ = interrupted.recv() => {}
-        }
-    })
 }
 
 pub(crate) async fn measure(
@@ -118,7 +106,6 @@ pub(crate) async fn measure(
     let duration = arguments.duration.unwrap_or(limits::DURATION_MAX);
     let start = Instant::now();
     let (observations, mut observed) = mpsc::channel(limits::LOAD_OBSERVATIONS_MAX);
-    let (stop, stopped) = watch::channel(false);
     let tickets = Arc::new(AtomicU64::new(count.min(limits::LOAD_REQUESTS_MAX)));
     let finished = Arc::new(Barrier::new(workers));
     let mut tasks = JoinSet::new();
@@ -133,34 +120,27 @@ pub(crate) async fn measure(
             connection: None,
             message_client: None,
         };
-        let mut stopped = stopped.clone();
-        tasks.spawn(async move {
-            // A request still in flight at the deadline counts as neither a failure nor a success.
-            tokio::select! {
-                () = worker.run() => {}
-                _ = stopped.wait_for(|stop| *stop) => {}
-            }
-        });
+        tasks.spawn(worker.run());
     }
     drop(observations);
     let mut report = LoadReport::default();
-    let end = async {
+    let mut interrupted = pin!(interrupted);
+    let mut deadline = pin!(sleep(duration));
+    loop {
         tokio::select! {
-            () = interrupted => {}
-            () = sleep(duration) => {}
+            observation = observed.recv() => match observation {
+                Some(observation) => report.observe(observation),
+                None => break,
+            },
+            () = &mut interrupted => break,
+            () = &mut deadline => break,
         }
-        stop.send_replace(true);
-        pending::<()>().await;
-    };
-    tokio::select! {
-        () = async {
-            while let Some(observation) = observed.recv().await {
-                report.observe(observation);
-            }
-        } => {}
-        () = end => {}
     }
-    while tasks.join_next().await.is_some() {}
+    // A request still in flight counts as neither a failure nor a success.
+    tasks.shutdown().await;
+    while let Some(observation) = observed.recv().await {
+        report.observe(observation);
+    }
     report.finish(start.elapsed());
     Ok(report)
 }
@@ -191,16 +171,14 @@ impl LoadWorker {
                 ticker.tick().await;
             }
             let sent = Instant::now();
-            let outcome = self.request().await;
-            let observation = Observation {
-                at: self.start.elapsed(),
-                took: sent.elapsed(),
-                outcome: outcome.clone(),
-            };
+            let outcome = self.request().await.unwrap_or_else(RequestOutcome::Failed);
+            let has_failed = matches!(outcome, RequestOutcome::Failed(_));
+            let observation =
+                Observation { at: self.start.elapsed(), took: sent.elapsed(), outcome };
             if self.observations.send(observation).await.is_err() {
                 return;
             }
-            if matches!(outcome, RequestOutcome::Failed(_)) && self.arguments.rate.is_none() {
+            if has_failed && self.arguments.rate.is_none() {
                 sleep(limits::LOAD_FAILURE_DELAY).await;
             }
         }
@@ -211,49 +189,32 @@ impl LoadWorker {
 
     /// Sends one message and reads the response.
     async fn message(&mut self) -> Result<RequestOutcome, RequestFailure> {
-        let Arguments { url, vantage, udp, connections, .. } = &self.arguments;
-        let mut client = match self.message_client.take() {
-            Some(client) => client,
-            None if *udp => MessageClient::udp(url, *vantage).await?,
-            None => MessageClient::websocket(url, *vantage).await?,
+        let Arguments { url, client, udp, connections, .. } = &self.arguments;
+        let mut sender = match self.message_client.take() {
+            Some(sender) => sender,
+            None if *udp => MessageClient::udp(url, *client).await?,
+            None => MessageClient::websocket(url, *client).await?,
         };
-        let response = client.request().await?;
-        self.message_client = Some(client).filter(|_| *connections != ConnectionMode::Fresh);
+        let response = sender.request().await?;
+        self.message_client = Some(sender).filter(|_| *connections != ConnectionMode::Fresh);
         Ok(RequestOutcome::Good(Responder::from_body(&response, response.len() as u64)))
     }
 
-    async fn request(&mut self) -> RequestOutcome {
+    /// Sends one request. After a failure the connection is closed.
+    async fn request(&mut self) -> Result<RequestOutcome, RequestFailure> {
         if self.arguments.udp || self.arguments.websocket {
-            return self.message().await.unwrap_or_else(RequestOutcome::Failed);
+            return self.message().await;
         }
-        let url = &self.arguments.url;
+        let Arguments { url, client, grpc, connections, .. } = &self.arguments;
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
-            None => {
-                let vantage = self.arguments.vantage;
-                let opened = match self.arguments.grpc {
-                    true => DemoConnection::open_http2(url, vantage).await,
-                    false => DemoConnection::open(url, vantage).await,
-                };
-                match opened {
-                    Ok(connection) => connection,
-                    Err(failure) => return RequestOutcome::Failed(failure),
-                }
-            }
+            None if *grpc => DemoConnection::open_http2(url, *client).await?,
+            None => DemoConnection::open(url, *client).await?,
         };
-        let result = timeout(limits::REQUEST_TIMEOUT, connection.get(url, &[])).await;
-        let response = match result {
-            Ok(Ok(response)) => response,
-            Ok(Err(failure)) => return RequestOutcome::Failed(failure),
-            Err(_) => return RequestOutcome::Failed(RequestFailure::Timeout),
-        };
-        let outcome = read(response).await;
-        // A connection cannot be reused after a truncated response.
-        let whole = !matches!(outcome, RequestOutcome::Failed(_));
-        if whole && self.arguments.connections != ConnectionMode::Fresh {
-            self.connection = Some(connection);
-        }
-        outcome
+        let response = timeout(limits::REQUEST_TIMEOUT, connection.get(url, &[])).await;
+        let outcome = read(response.unwrap_or(Err(RequestFailure::Timeout))?).await?;
+        self.connection = Some(connection).filter(|_| *connections != ConnectionMode::Fresh);
+        Ok(outcome)
     }
 }
 
@@ -266,7 +227,7 @@ fn reason(body: &[u8]) -> String {
     String::from_utf8_lossy(body).lines().next().unwrap_or_default().to_owned()
 }
 
-async fn read(response: Response<Incoming>) -> RequestOutcome {
+async fn read(response: Response<Incoming>) -> Result<RequestOutcome, RequestFailure> {
     let status = response.status().as_u16();
     let header = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok());
     let expected = header(CHECKSUM_HEADER).map(str::to_owned);
@@ -274,15 +235,20 @@ async fn read(response: Response<Incoming>) -> RequestOutcome {
     let is_json = header("content-type") == Some("application/json");
     let mut grpc_status = header("grpc-status").map(str::to_owned);
     let mut body = response.into_body();
-    let mut checksum = Checksum::default();
+    let mut checksum = crc32fast::Hasher::new();
     let mut size = 0;
     let mut prefix = Vec::new();
+    let prefix_max = match status {
+        400.. => limits::LOAD_REASON_BYTES_MAX,
+        _ if is_json || is_grpc => limits::BODY_BYTES_MAX,
+        _ => 0,
+    };
     loop {
         let frame = match timeout(limits::REQUEST_TIMEOUT, body.frame()).await {
             Ok(Some(Ok(frame))) => frame,
             Ok(None) => break,
-            Ok(Some(Err(_))) => return RequestOutcome::Failed(RequestFailure::CutShort),
-            Err(_) => return RequestOutcome::Failed(RequestFailure::Timeout),
+            Ok(Some(Err(_))) => return Err(RequestFailure::CutShort),
+            Err(_) => return Err(RequestFailure::Timeout),
         };
         if let Some(trailers) = frame.trailers_ref() {
             let status = trailers.get("grpc-status").and_then(|value| value.to_str().ok());
@@ -293,26 +259,20 @@ async fn read(response: Response<Incoming>) -> RequestOutcome {
         if expected.is_some() {
             checksum.update(data);
         }
-        let prefix_max = match (status, is_json) {
-            (400.., _) => limits::LOAD_REASON_BYTES_MAX,
-            (_, true) => limits::BODY_BYTES_MAX,
-            (_, false) if is_grpc => limits::BODY_BYTES_MAX,
-            (_, false) => 0,
-        };
         prefix.extend_from_slice(&data[..data.len().min(prefix_max.saturating_sub(prefix.len()))]);
     }
     if status >= 400 {
-        return RequestOutcome::Refused { status, reason: reason(&prefix) };
+        return Ok(RequestOutcome::Refused { status, reason: reason(&prefix) });
     }
-    if expected.is_some_and(|expected| expected != format!("{:016x}", checksum.finish())) {
-        return RequestOutcome::Failed(RequestFailure::WrongBytes);
+    if expected.is_some_and(|expected| expected != format!("{:016x}", checksum.finalize())) {
+        return Err(RequestFailure::WrongBytes);
     }
     if is_grpc && grpc_status.as_deref() != Some("0") {
         let reason = format!("gRPC status {}", grpc_status.unwrap_or_default());
-        return RequestOutcome::Refused { status, reason };
+        return Ok(RequestOutcome::Refused { status, reason });
     }
-    let payload = if is_grpc { grpc::decode(&prefix).unwrap_or_default() } else { &prefix };
-    RequestOutcome::Good(Responder::from_body(payload, size))
+    let payload = if is_grpc { grpc::decode(&prefix).unwrap_or_default() } else { prefix };
+    Ok(RequestOutcome::Good(Responder::from_body(&payload, size)))
 }
 
 #[cfg(test)]

@@ -7,12 +7,11 @@ use futures::{SinkExt as _, StreamExt as _};
 use hyper::header::HeaderValue;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
+use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
-use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{WebSocketStream, client_async};
 
 use super::http::{ClientOptions, RequestFailure, Url, address_of, connect};
@@ -28,18 +27,18 @@ pub(crate) enum MessageClient {
 impl MessageClient {
     pub(crate) async fn websocket(
         url: &Url,
-        vantage: ClientOptions,
+        client: ClientOptions,
     ) -> Result<Self, RequestFailure> {
-        let stream = connect(url, vantage).await?;
+        let stream = connect(url, client).await?;
         let uri = format!("ws://{}:{}{}", url.host, url.port, url.path);
         let (socket, _) = client_async(uri, stream).await.map_err(|_| RequestFailure::NoAnswer)?;
         Ok(Self::WebSocket(Box::new(socket)))
     }
 
-    pub(crate) async fn udp(url: &Url, vantage: ClientOptions) -> Result<Self, RequestFailure> {
-        let own = SocketAddr::from((vantage.source.unwrap_or([0; 4].into()), 0));
+    pub(crate) async fn udp(url: &Url, client: ClientOptions) -> Result<Self, RequestFailure> {
+        let own = SocketAddr::from((client.source.unwrap_or([0; 4].into()), 0));
         let socket = UdpSocket::bind(own).await.map_err(|_| RequestFailure::Connect)?;
-        let address = address_of(url, vantage).await?;
+        let address = address_of(url, client).await?;
         socket.connect((address, url.port)).await.map_err(|_| RequestFailure::Connect)?;
         Ok(Self::Datagrams(socket))
     }
@@ -84,20 +83,13 @@ pub(crate) fn accept_key(offered: &HeaderValue) -> HeaderValue {
 /// Responds to each message on an accepted WebSocket until the client closes it.
 pub(crate) async fn serve_websocket(upgrade: OnUpgrade, response: String) {
     let Ok(upgraded) = upgrade.await else { return };
-    let socket = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
-    let _ = respond_to_all(socket, &response).await;
-}
-
-async fn respond_to_all<S: AsyncRead + AsyncWrite + Unpin>(
-    mut socket: WebSocketStream<S>,
-    response: &str,
-) -> tungstenite::Result<()> {
-    while let Some(message) = socket.next().await {
-        if message?.is_text() {
-            socket.send(Message::text(response)).await?;
+    let stream = TokioIo::new(upgraded);
+    let mut socket = WebSocketStream::from_raw_socket(stream, Role::Server, None).await;
+    while let Some(Ok(message)) = socket.next().await {
+        if message.is_text() && socket.send(Message::text(response.as_str())).await.is_err() {
+            return;
         }
     }
-    Ok(())
 }
 
 /// Responds to each datagram until the process exits.

@@ -17,13 +17,13 @@
 
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, bail, ensure};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, setns, unshare};
+use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use nix::unistd::{getegid, geteuid};
 
 use super::link;
@@ -82,31 +82,22 @@ pub(crate) fn run_probe() -> anyhow::Result<()> {
         .with_context(fix_hint)?;
     ip("the probe", "link set lo up\nlink add probe type veth peer name other\n")
         .with_context(fix_hint)?;
-    nix::sys::socket::socket(
-        nix::sys::socket::AddressFamily::Packet,
-        nix::sys::socket::SockType::Raw,
-        nix::sys::socket::SockFlag::SOCK_CLOEXEC,
-        nix::sys::socket::SockProtocol::EthAll,
-    )
-    .context("the kernel refuses packet sockets")
-    .with_context(fix_hint)?;
+    socket(AddressFamily::Packet, SockType::Raw, SockFlag::SOCK_CLOEXEC, SockProtocol::EthAll)
+        .context("the kernel refuses packet sockets")
+        .with_context(fix_hint)?;
     Ok(())
 }
 
 fn fix_hint() -> String {
     let setting = |path: &str| fs::read_to_string(path).unwrap_or_default().trim().to_owned();
-    if setting("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") == "1" {
-        return "namespaces are not available; run as root, or set `sysctl \
-             kernel.apparmor_restrict_unprivileged_userns=0`"
-            .to_owned();
-    }
-    if setting("/proc/sys/user/max_user_namespaces") == "0" {
-        return "namespaces are not available; run as root, or set `sysctl \
-             user.max_user_namespaces=15000`"
-            .to_owned();
-    }
-    "namespaces are not available; run as root, outside of a container or in a privileged one"
-        .to_owned()
+    let fix = if setting("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") == "1" {
+        "or set `sysctl kernel.apparmor_restrict_unprivileged_userns=0`"
+    } else if setting("/proc/sys/user/max_user_namespaces") == "0" {
+        "or set `sysctl user.max_user_namespaces=15000`"
+    } else {
+        "outside of a container or in a privileged one"
+    };
+    format!("namespaces are not available; run as root, {fix}")
 }
 
 /// The named networks of a running demo, seen from its inner process.
@@ -139,7 +130,7 @@ impl Namespaces {
         namespaces.create(HUB)?;
         namespaces.ip(HUB, &namespaces.hub_commands())?;
         for site in DemoSite::ALL {
-            setns(namespaces.open(&site.to_string())?, CloneFlags::CLONE_NEWNET)?;
+            enter_network(dir, site.name())?;
             fs::write("/proc/sys/net/ipv4/ip_forward", "1")
                 .context("could not switch on forwarding")?;
             namespaces.ip(&site.to_string(), &namespaces.node_commands(site, plan))?;
@@ -148,7 +139,7 @@ impl Namespaces {
                     .ip(&place_of(workload).to_string(), &workload_commands(workload, plan))?;
             }
         }
-        setns(namespaces.open(&DemoSite::Control.to_string())?, CloneFlags::CLONE_NEWNET)?;
+        enter_network(dir, DemoSite::Control.name())?;
         Ok(namespaces)
     }
 
@@ -158,13 +149,8 @@ impl Namespaces {
         name: &str,
         work: impl FnOnce() -> T + Send,
     ) -> anyhow::Result<T> {
-        let namespace = self.open(name)?;
         std::thread::scope(|scope| {
-            let thread = scope.spawn(move || -> anyhow::Result<T> {
-                setns(namespace.as_fd(), CloneFlags::CLONE_NEWNET)
-                    .with_context(|| format!("could not enter the network of `{name}`"))?;
-                Ok(work())
-            });
+            let thread = scope.spawn(|| enter_network(&self.dir, name).map(|()| work()));
             thread.join().expect("work in a namespace does not panic")
         })
     }
@@ -172,11 +158,6 @@ impl Namespaces {
     /// Unmounts the namespace directory, so that it can be removed from inside.
     pub(crate) fn unmount(dir: &Path) {
         let _ = umount2(&dir.join("netns"), MntFlags::MNT_DETACH);
-    }
-
-    fn open(&self, name: &str) -> anyhow::Result<File> {
-        let path = namespace_path(&self.dir, name);
-        File::open(&path).with_context(|| format!("the demo has no network `{name}`"))
     }
 
     fn create(&self, name: &str) -> anyhow::Result<()> {
@@ -195,8 +176,7 @@ impl Namespaces {
     }
 
     fn ip(&self, name: &str, commands: &str) -> anyhow::Result<()> {
-        setns(self.open(name)?, CloneFlags::CLONE_NEWNET)
-            .with_context(|| format!("could not enter the network of `{name}`"))?;
+        enter_network(&self.dir, name)?;
         ip(name, commands)
     }
 
@@ -262,6 +242,14 @@ fn workload_commands(workload: &Workload, plan: AddressPlan) -> String {
 
 fn place_of(workload: &Workload) -> NetworkLocation {
     NetworkLocation::workload(workload.site, workload.name)
+}
+
+/// Moves the calling thread into the named network.
+fn enter_network(dir: &Path, name: &str) -> anyhow::Result<()> {
+    let namespace = File::open(namespace_path(dir, name));
+    let namespace = namespace.with_context(|| format!("the demo has no network `{name}`"))?;
+    setns(namespace, CloneFlags::CLONE_NEWNET)
+        .with_context(|| format!("could not enter the network of `{name}`"))
 }
 
 fn namespace_path(dir: &Path, name: &str) -> PathBuf {

@@ -35,10 +35,10 @@ pub(crate) enum Network {
 #[serde(rename_all = "lowercase")]
 pub(crate) enum DemoSite {
     /// The site of the control plane.
-    Control,
-    East,
-    West,
-    Vms,
+    Control = 0,
+    East = 1,
+    West = 2,
+    Vms = 3,
 }
 
 impl DemoSite {
@@ -46,12 +46,7 @@ impl DemoSite {
     pub(crate) const CLUSTERS: [Self; 3] = [Self::East, Self::West, Self::Vms];
 
     pub(crate) fn number(self) -> u8 {
-        match self {
-            Self::Control => 0,
-            Self::East => 1,
-            Self::West => 2,
-            Self::Vms => 3,
-        }
+        self as u8
     }
 
     pub(crate) fn name(self) -> &'static str {
@@ -103,17 +98,6 @@ impl fmt::Display for NetworkLocation {
             None => write!(out, "{}", self.site),
             Some(workload) => write!(out, "{}.{workload}", self.site),
         }
-    }
-}
-
-impl FromStr for NetworkLocation {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Ok(match text.split_once('.') {
-            None => Self::node(text.parse()?),
-            Some((site, workload)) => Self::workload(site.parse()?, workload),
-        })
     }
 }
 

@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 
 use anyhow::{Context as _, bail, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use tokio::net::TcpSocket;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::http::{DemoConnection, Url};
 use super::limits;
 use super::namespaces::Namespaces;
 use super::plan::{DemoSite, NetworkLocation};
@@ -56,7 +57,7 @@ pub(crate) enum ReadinessProbe {
     /// A line of its log starts with this text.
     Line(String),
     /// A GET of the path, sent in the process's own network, returns 200.
-    Http(SocketAddr, String),
+    Http(SocketAddr, &'static str),
 }
 
 #[derive(Debug)]
@@ -123,17 +124,12 @@ impl Supervisor {
     pub(crate) async fn ready(&mut self, name: &str) -> anyhow::Result<()> {
         let begun = Instant::now();
         while !self.seems_ready(name).await? {
-            let log = self.log_path(name);
+            let log = self.log_path(name).display().to_string();
             if let Some(status) = self.exit_of(name)? {
-                bail!("`{name}` ended ({status}); see `{}`", log.display());
+                bail!("`{name}` ended ({status}); see `{log}`");
             }
-            let late = begun.elapsed() >= limits::READY_TIMEOUT;
-            ensure!(
-                !late,
-                "`{name}` is not ready after {:?}; see `{}`",
-                limits::READY_TIMEOUT,
-                log.display()
-            );
+            let limit = limits::READY_TIMEOUT;
+            ensure!(begun.elapsed() < limit, "`{name}` is not ready after {limit:?}; see `{log}`");
             sleep(limits::READY_POLL).await;
         }
         Ok(())
@@ -147,8 +143,7 @@ impl Supervisor {
 
     /// Restarts a killed or stopped process, and waits until it is ready.
     pub(crate) async fn restart(&mut self, name: &str) -> anyhow::Result<()> {
-        let spec = self.spec(name)?.clone();
-        self.start(spec).await
+        self.start(self.spec(name)?.clone()).await
     }
 
     pub(crate) fn relaunch(&mut self, name: &str) -> anyhow::Result<()> {
@@ -169,14 +164,10 @@ impl Supervisor {
             // It may have just exited, which is fine.
             let _ = kill(Pid::from_raw(process.cast_signed()), Signal::SIGTERM);
         }
-        match timeout(limits::STOP_TIMEOUT, running.child.wait()).await {
-            Ok(status) => status,
-            Err(_) => {
-                running.child.start_kill().with_context(|| format!("could not kill `{name}`"))?;
-                running.child.wait().await
-            }
+        if timeout(limits::STOP_TIMEOUT, running.child.wait()).await.is_err() {
+            running.child.start_kill().with_context(|| format!("could not kill `{name}`"))?;
         }
-        .with_context(|| format!("could not wait for `{name}`"))
+        running.child.wait().await.with_context(|| format!("could not wait for `{name}`"))
     }
 
     /// Kills everything at once.
@@ -255,44 +246,23 @@ impl Supervisor {
                 Ok(self.log_of(name)?.lines().any(|line| line.starts_with(beginning.as_str())))
             }
             ReadinessProbe::Http(address, path) => {
-                let address = *address;
-                let path = path.clone();
-                Ok(self
-                    .run_in(&spec.network, move || get(address, &path))
-                    .await?
-                    .is_ok_and(|it| it.0 == 200))
+                let socket = match &self.namespaces {
+                    Some(namespaces) => namespaces.within(&spec.network, TcpSocket::new_v4)?,
+                    None => TcpSocket::new_v4(),
+                };
+                let socket = socket.context("could not open a socket")?;
+                let status = timeout(limits::PROBE_TIMEOUT, probe(socket, *address, path)).await;
+                Ok(matches!(status, Ok(Some(200))))
             }
         }
     }
-
-    /// Runs blocking work in a network of the demo.
-    pub(crate) async fn run_in<T: Send + 'static>(
-        &self,
-        network: &str,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> anyhow::Result<T> {
-        let namespaces = self.namespaces.clone();
-        let network = network.to_owned();
-        let task = tokio::task::spawn_blocking(move || match namespaces {
-            Some(namespaces) => namespaces.within(&network, work),
-            None => Ok(work()),
-        });
-        task.await.context("the task ended early")?
-    }
 }
 
-/// One GET with a short timeout: status and body.
-pub(crate) fn get(address: SocketAddr, path: &str) -> std::io::Result<(u16, String)> {
-    let mut stream = TcpStream::connect_timeout(&address, limits::PROBE_TIMEOUT)?;
-    stream.set_read_timeout(Some(limits::PROBE_TIMEOUT))?;
-    stream.set_write_timeout(Some(limits::PROBE_TIMEOUT))?;
-    write!(stream, "GET {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n")?;
-    let mut bytes = Vec::new();
-    stream.take(limits::BODY_BYTES_MAX as u64).read_to_end(&mut bytes)?;
-    let text = String::from_utf8_lossy(&bytes);
-    let (head, body) = text.split_once("\r\n\r\n").ok_or(std::io::ErrorKind::InvalidData)?;
-    let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
-    Ok((status.ok_or(std::io::ErrorKind::InvalidData)?, body.to_owned()))
+/// The status of a GET request; `None` if there is no response.
+async fn probe(socket: TcpSocket, address: SocketAddr, path: &str) -> Option<u16> {
+    let url = Url { host: address.ip().to_string(), port: address.port(), path: path.to_owned() };
+    let mut connection = DemoConnection::over(socket.connect(address).await.ok()?).await.ok()?;
+    Some(connection.get(&url, &[]).await.ok()?.status().as_u16())
 }
 
 #[cfg(test)]

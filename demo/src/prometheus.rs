@@ -33,7 +33,7 @@ pub(crate) fn prepare(files: &Files, plan: AddressPlan) -> anyhow::Result<Proces
         format!("--storage.tsdb.path={}", files.data(PROGRAM).display()),
         format!("--web.listen-address={}", plan.prometheus()),
     ];
-    let ready = ReadinessProbe::Http(plan.prometheus(), "/-/ready".to_owned());
+    let ready = ReadinessProbe::Http(plan.prometheus(), "/-/ready");
     let spec = ProcessSpec::new(PROGRAM, &NetworkLocation::node(DemoSite::Control), &[], ready);
     Ok(ProcessSpec { program: Some(PROGRAM), arguments, ..spec })
 }

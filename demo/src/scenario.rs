@@ -13,7 +13,6 @@ use super::federation::DemoFederation;
 use super::limits::STEP_TIMEOUT;
 
 mod control;
-mod packet_loss;
 mod policy;
 mod traffic;
 mod transport;
@@ -65,7 +64,7 @@ async fn run_steps(
     step!("a firewall between east and west drops UDP", transport::udp_blocked);
     if program == Program::Script {
         step!("a download of 256 MiB across clusters", traffic::download);
-        step!("a download over a link that loses packets", packet_loss::lossy);
+        step!("a download over a link that loses packets", transport::lossy);
     }
     step!("the last endpoint of details in east dies", traffic::last_endpoint);
     step!("a gateway of west is killed", traffic::gateway_killed);

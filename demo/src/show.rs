@@ -7,7 +7,6 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use rialto_types::session::SignInCode;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
 use super::federation::{DemoFederation, url};
@@ -15,7 +14,7 @@ use super::forward::forward;
 use super::namespaces::Namespaces;
 use super::plan::{AddressPlan, BRIDGE_HOSTS, DemoSite, Network, REST_PORT};
 use super::tour::what_to_try;
-use super::{DemoContext, Program, command, prometheus, scenario};
+use super::{DemoContext, Program, command, prometheus, scenario, signals};
 
 /// Runs the chosen program until it ends or a signal ends it.
 pub(crate) async fn run(
@@ -24,7 +23,7 @@ pub(crate) async fn run(
     namespaces: Option<Namespaces>,
     rest: TcpListener,
 ) -> anyhow::Result<ExitCode> {
-    let mut ended = ShutdownSignals::new()?;
+    let shutdown = signals::shutdown()?;
     let outside = rest.local_addr().context("REST has no address")?;
     let bridges: Vec<_> = BRIDGE_HOSTS.map(|host| plan.rest(host)).to_vec();
     rest.set_nonblocking(true).context("could not make REST non-blocking")?;
@@ -41,8 +40,8 @@ pub(crate) async fn run(
             inside
         }
     };
-    let DemoContext { exe: file, dir, program, seed, collector, has_prometheus } = started;
-    let mut federation = DemoFederation::new(file, &dir, plan, namespaces, server)?;
+    let DemoContext { exe, dir, program, seed, collector, has_prometheus } = started;
+    let mut federation = DemoFederation::new(exe, &dir, plan, namespaces, server)?;
     federation.files.collector = collector;
     federation.files.prometheus = has_prometheus.then(|| plan.prometheus());
     let running = async {
@@ -73,7 +72,7 @@ pub(crate) async fn run(
     };
     let result = tokio::select! {
         result = running => result,
-        () = ended.wait() => Ok(ExitCode::SUCCESS),
+        () = shutdown => Ok(ExitCode::SUCCESS),
     };
     if !matches!(result, Ok(ExitCode::SUCCESS))
         && let Err(error) = keep_logs(&dir)
@@ -91,27 +90,6 @@ const BACKGROUND_LOAD: &[&str] = &["--rate", "5", "--parallel", "2"];
 async fn serve_commands(dir: &Path, federation: &mut DemoFederation) -> anyhow::Result<ExitCode> {
     command::serve(command::listen(dir)?, &mut federation.supervisor).await?;
     Ok(ExitCode::SUCCESS)
-}
-
-struct ShutdownSignals {
-    interrupted: Signal,
-    terminated: Signal,
-}
-
-impl ShutdownSignals {
-    fn new() -> anyhow::Result<Self> {
-        Ok(Self {
-            interrupted: signal(SignalKind::interrupt()).context("could not wait for SIGINT")?,
-            terminated: signal(SignalKind::terminate()).context("could not wait for SIGTERM")?,
-        })
-    }
-
-    async fn wait(&mut self) {
-        tokio::select! {
-            _ = self.interrupted.recv() => {}
-            _ = self.terminated.recv() => {}
-        }
-    }
 }
 
 /// Saves the logs for debugging before the directory is removed.

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::config_files::{DATAGRAM_SERVICE, Files, GRPC_SERVICE, NAMESPACE};
-use super::federation::{DemoFederation, host_name, reviews_policy, url};
+use super::config_files::{DATAGRAM_SERVICE, Files, GRPC_SERVICE};
+use super::federation::{DemoFederation, host_name, policy, reviews_policy, url};
 use super::plan::{AddressPlan, BOOKSTORE_PORT, CONSOLE, DemoSite, Network, link_hosts};
 
 pub(crate) fn what_to_try(
@@ -130,12 +130,10 @@ fn capacity_to_try(plan: AddressPlan, file: &Path, policy: &Path) -> String {
 fn overload_to_try(plan: AddressPlan, file: &Path) -> String {
     let Network::Namespaces = plan.network else { return String::new() };
     format!(
-        "rialto demo exec vms -- {file} demo load --rate 60 --count 300 --parallel 4 \
-         http://{details}:{BOOKSTORE_PORT}/about\n\
-         rialto demo exec vms -- curl -o /dev/null \
-         http://{details}:{BOOKSTORE_PORT}/bytes/3000000\n",
+        "rialto demo exec vms -- {file} demo load --rate 60 --count 300 --parallel 4 {details}/about\n\
+         rialto demo exec vms -- curl -o /dev/null {details}/bytes/3000000\n",
         file = file.display(),
-        details = host_name("details"),
+        details = url("details", ""),
     )
 }
 
@@ -243,7 +241,7 @@ fn details_policy() -> Value {
         "ejection": { "successPercent": 90, "latency": "500ms" },
         "adaptive": {},
     });
-    traffic_policy("details-bounds", "details", spec)
+    policy("TrafficPolicy", "details-bounds", "details", spec)
 }
 
 fn capacity_policy() -> Value {
@@ -251,23 +249,17 @@ fn capacity_policy() -> Value {
         "balancing": { "algorithm": "LeastRequest", "slowStart": "30s", "failback": "1m" },
         "capacity": { "east": { "requestsPerSecond": 20 } },
     });
-    traffic_policy("details-capacity", "details", spec)
+    policy("TrafficPolicy", "details-capacity", "details", spec)
 }
 
 /// A fallback response for when the only endpoint of `ratings` is down.
 fn ratings_policy() -> Value {
     let body = "{\"stars\": []}\n";
     let answer = json!({ "status": 200, "body": body, "contentType": "application/json" });
-    traffic_policy("ratings-fallback", "ratings", json!({ "fallback": { "answer": answer } }))
-}
-
-fn traffic_policy(name: &str, service: &str, mut spec: Value) -> Value {
-    spec["targetRefs"] =
-        json!([{ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": service }]);
-    json!({
-        "apiVersion": "rialto.dev/v1alpha1",
-        "kind": "TrafficPolicy",
-        "metadata": { "namespace": NAMESPACE, "name": name },
-        "spec": spec,
-    })
+    policy(
+        "TrafficPolicy",
+        "ratings-fallback",
+        "ratings",
+        json!({ "fallback": { "answer": answer } }),
+    )
 }

@@ -10,7 +10,7 @@ fn arguments(service: BookstoreService, version: &str) -> Arguments {
         version: version.to_owned(),
         cluster: "east".to_owned(),
         instance: "one".to_owned(),
-        vantage: ClientOptions::default(),
+        client: ClientOptions::default(),
         details: url.clone(),
         reviews: url.clone(),
         ratings: url,
@@ -66,9 +66,7 @@ async fn bytes_come_with_their_checksum_and_a_bound() -> anyhow::Result<()> {
     let kind = |kind| anyhow::anyhow!("{kind:?}");
     let (status, checksum, body) = get(&details, "/bytes/100001").await.map_err(kind)?;
     assert_eq!((status, body.len()), (200, 100_001));
-    let mut sum = Checksum::default();
-    sum.update(&body);
-    assert_eq!(checksum, Some(format!("{:016x}", sum.finish())));
+    assert_eq!(checksum, Some(format!("{:016x}", crc32fast::hash(&body))));
     let (status, ..) = get(&details, "/bytes/99999999999999").await.map_err(kind)?;
     assert_eq!(status, 400);
     Ok(())

@@ -49,7 +49,7 @@ impl LinkArgs {
                 directions.retain(|direction| [one, other].contains(&direction.to));
                 directions
             }
-            _ => show(dir)?,
+            _ => send(dir, &LinkRequest::Show)?,
         };
         Ok(table(&directions))
     }
@@ -90,13 +90,10 @@ impl FromStr for LinkRate {
             return Ok(Self { bits_per_second: None });
         }
         let units = [("gbit", 1e9), ("mbit", 1e6), ("kbit", 1e3)];
-        let bits = units.iter().find_map(|(unit, factor)| {
-            Some(text.strip_suffix(unit)?.trim().parse::<f64>().ok()? * factor)
-        });
-        match bits {
-            Some(bits) if bits >= 1.0 => Ok(Self { bits_per_second: Some(bits as u64) }),
-            Some(_) | None => Err(format!("`{text}` is not a rate; write `100mbit` or `none`")),
-        }
+        let bits = parse_quantity(text, &units).filter(|bits| *bits >= 1.0);
+        let bits =
+            bits.ok_or_else(|| format!("`{text}` is not a rate; write `100mbit` or `none`"))?;
+        Ok(Self { bits_per_second: Some(bits as u64) })
     }
 }
 
@@ -107,30 +104,27 @@ impl FromStr for LossPpm {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let percent = text.strip_suffix('%').and_then(|number| number.trim().parse::<f64>().ok());
-        match percent {
-            Some(percent) if (0.0..=100.0).contains(&percent) => {
-                Ok(Self((percent * 10_000.0).round() as u32))
-            }
-            Some(_) | None => {
-                Err(format!("`{text}` is not a loss rate; write `0.5%`, at most `100%`"))
-            }
-        }
+        parse_quantity(text, &[("%", 10_000.0)])
+            .filter(|ppm| (0.0..=1e6).contains(ppm))
+            .map(|ppm| Self(ppm.round() as u32))
+            .ok_or_else(|| format!("`{text}` is not a loss rate; write `0.5%`, at most `100%`"))
     }
 }
 
 /// `50ms`, `1.5s`, `200us`.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     let units = [("ms", 1e-3), ("us", 1e-6), ("s", 1.0), ("m", 60.0)];
-    let seconds = units.iter().find_map(|(unit, factor)| {
+    parse_quantity(text, &units)
+        .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
+        .filter(|duration| *duration <= limits::DURATION_MAX)
+        .ok_or_else(|| format!("`{text}` is not a duration of up to an hour; write `50ms` or `2s`"))
+}
+
+/// Parses a number with one of the `units`, and multiplies it by that unit's factor.
+fn parse_quantity(text: &str, units: &[(&str, f64)]) -> Option<f64> {
+    units.iter().find_map(|(unit, factor)| {
         Some(text.strip_suffix(unit)?.trim().parse::<f64>().ok()? * factor)
-    });
-    match seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()) {
-        Some(duration) if duration <= limits::DURATION_MAX => Ok(duration),
-        Some(_) | None => {
-            Err(format!("`{text}` is not a duration of up to an hour; write `50ms` or `2s`"))
-        }
-    }
+    })
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -151,10 +145,6 @@ pub(crate) struct Direction {
     pub(crate) to: DemoSite,
     pub(crate) shape: Shape,
     pub(crate) counters: Counters,
-}
-
-pub(crate) fn show(dir: &Path) -> anyhow::Result<Vec<Direction>> {
-    send(dir, &LinkRequest::Show)
 }
 
 pub(crate) fn change_link(
@@ -212,7 +202,7 @@ fn table(directions: &[Direction]) -> String {
             format!("{:?}", shape.delay),
             f64::from(shape.loss_ppm) / 10_000.0,
             rate,
-            shape.udp.name(),
+            crate::value_name(&shape.udp),
             counters.packets,
             counters.lost,
             counters.overflowed,

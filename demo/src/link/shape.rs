@@ -41,15 +41,6 @@ pub(crate) enum Udp {
     Dropped,
 }
 
-impl Udp {
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Passes => "passes",
-            Self::Dropped => "dropped",
-        }
-    }
-}
-
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Counters {
     pub(crate) packets: u64,

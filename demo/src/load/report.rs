@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::http::RequestFailure;
 use crate::limits;
@@ -31,7 +31,6 @@ pub(crate) enum RequestOutcome {
 /// The backend that responded, according to the response body.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Responder {
-    pub(crate) service: String,
     pub(crate) version: String,
     pub(crate) cluster: String,
     pub(crate) instance: String,
@@ -42,10 +41,9 @@ impl Responder {
     pub(crate) fn from_body(body: &[u8], size: u64) -> Self {
         let json: Value = serde_json::from_slice(body).unwrap_or_default();
         let field = |name: &str| json[name].as_str().unwrap_or("?").to_owned();
-        let service = field("service");
         let version = field("version");
         let cluster = field("cluster");
-        Self { service, version, cluster, instance: field("instance"), size }
+        Self { version, cluster, instance: field("instance"), size }
     }
 }
 
@@ -116,7 +114,9 @@ impl LoadReport {
                 self.refusals.record(observation.took);
                 format!("status-{status}")
             }
-            RequestOutcome::Failed(failure) => failure.name().to_owned(),
+            RequestOutcome::Failed(failure) => {
+                json!(failure).as_str().unwrap_or_default().to_owned()
+            }
         };
         *self.failed.entry(kind).or_default() += 1;
     }

@@ -1,3 +1,5 @@
+use std::future::pending;
+
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
@@ -16,7 +18,7 @@ fn arguments(url: Url, count: u64, connections: ConnectionMode) -> Arguments {
         grpc: false,
         websocket: false,
         udp: false,
-        vantage: ClientOptions::default(),
+        client: ClientOptions::default(),
     }
 }
 

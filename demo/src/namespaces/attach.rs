@@ -14,7 +14,7 @@ use nix::sys::signal::{SigSet, Signal};
 use super::enter::HostUser;
 use crate::plan::{CONSOLE, DemoSite, Network, NetworkLocation, workloads};
 use crate::running::RunningDemo;
-use crate::wait_for_inner;
+use crate::signals::wait_for_child;
 
 /// Run a program as a workload of a cluster
 #[derive(Clone, Debug, clap::Args)]
@@ -37,18 +37,14 @@ pub(crate) struct Arguments {
 pub(crate) fn run(dir: &Path, arguments: &Arguments) -> anyhow::Result<u8> {
     let running = RunningDemo::find(dir)?;
     let place = place(arguments)?;
-    let program = std::env::current_exe().context("could not find the path of this executable")?;
-    let mut command = Command::new(program);
+    let mut command = Command::new(crate::current_exe()?);
     command.args(["demo", "enter", "--folder"]).arg(dir);
-    match running.network {
-        Network::Loopback => {}
-        Network::Namespaces => {
-            join(running.process)?;
-            command.args(["--network", &place.to_string()]);
-            command.args(["--resolver-of", place.site.name()]);
-            if let (Some(user), false) = (running.user, arguments.root) {
-                command.args(["--user", &user.to_string()]);
-            }
+    if running.network == Network::Namespaces {
+        join(running.process)?;
+        command.args(["--network", &place.to_string()]);
+        command.args(["--resolver-of", place.site.name()]);
+        if let (Some(user), false) = (running.user, arguments.root) {
+            command.args(["--user", &user.to_string()]);
         }
     }
     command.arg("--").args(&arguments.command);
@@ -58,7 +54,7 @@ pub(crate) fn run(dir: &Path, arguments: &Arguments) -> anyhow::Result<u8> {
     let blocked = ends.thread_block().and_then(|()| interrupts.thread_block());
     blocked.context("could not block signals")?;
     let mut child = command.spawn().context("could not start the program")?;
-    let status = wait_for_inner(&mut child, &ends)?;
+    let status = wait_for_child(&mut child, &ends)?;
     Ok(match (status.code(), status.signal()) {
         (Some(code), _) => u8::try_from(code).unwrap_or(u8::MAX),
         (None, Some(signal)) => 128_u8.saturating_add(signal as u8),

@@ -7,11 +7,11 @@ use std::process::Command;
 
 use anyhow::{Context as _, anyhow};
 use nix::mount::{MsFlags, mount};
-use nix::sched::{CloneFlags, setns, unshare};
+use nix::sched::{CloneFlags, unshare};
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 
-use super::{map_user, namespace_path, unshare_mounts};
+use super::{enter_network, map_user, unshare_mounts};
 use crate::plan::{AddressPlan, DemoSite};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -59,13 +59,9 @@ impl std::fmt::Display for HostUser {
 /// Execs the command. Returns only on failure.
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<std::convert::Infallible> {
     set_pdeathsig(Signal::SIGKILL).context("could not tie the program to its parent")?;
-    crate::unblock_signals()?;
+    crate::signals::unblock()?;
     if let Some(network) = &arguments.network {
-        let path = namespace_path(&arguments.folder, network);
-        let namespace = fs::File::open(&path)
-            .with_context(|| format!("the demo has no network `{network}`"))?;
-        setns(namespace, CloneFlags::CLONE_NEWNET)
-            .with_context(|| format!("could not enter the network of `{network}`"))?;
+        enter_network(&arguments.folder, network)?;
     }
     if let Some(site) = arguments.resolver_of {
         use_resolver_of(&arguments.folder, site)?;

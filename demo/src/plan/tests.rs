@@ -28,12 +28,9 @@ fn loopback_ranges_of_two_clusters_do_not_meet() {
 }
 
 #[test]
-fn places_survive_text() {
-    for text in ["east", "vms.ratings-1"] {
-        assert_eq!(
-            text.parse::<NetworkLocation>().map(|place| place.to_string()),
-            Ok(text.to_owned())
-        );
-    }
-    assert!("north".parse::<NetworkLocation>().is_err());
+fn locations_are_named_by_site_and_workload() {
+    assert_eq!(NetworkLocation::node(DemoSite::East).to_string(), "east");
+    assert_eq!(NetworkLocation::workload(DemoSite::Vms, "ratings-1").to_string(), "vms.ratings-1");
+    assert_eq!("east".parse(), Ok(DemoSite::East));
+    assert!("north".parse::<DemoSite>().is_err());
 }

@@ -59,13 +59,17 @@ pub(super) async fn across(federation: &mut DemoFederation) -> anyhow::Result<St
 }
 
 pub(super) async fn download(federation: &mut DemoFederation) -> anyhow::Result<String> {
-    const DOWNLOAD_BYTES: u64 = 256 * 1024 * 1024;
-    let download = url("reviews-v2", &format!("/bytes/{DOWNLOAD_BYTES}"));
-    let bulk = federation.load(DemoSite::East, "client", &download, &["--count", "1"]).await?;
-    ensure_all_ok(&bulk, 1)?;
-    ensure!(bulk.bytes == DOWNLOAD_BYTES, "{} bytes came", bulk.bytes);
-    let megabits = DOWNLOAD_BYTES as f64 * 8.0 / 1e6 / bulk.seconds;
+    let megabits = download_rate(federation, 256 * 1024 * 1024).await?;
     Ok(format!("checksum equal, {megabits:.0} Mbit/s"))
+}
+
+/// Downloads `bytes` from west to east, and returns the throughput in Mbit/s.
+pub(super) async fn download_rate(federation: &DemoFederation, bytes: u64) -> anyhow::Result<f64> {
+    let download = url("reviews-v2", &format!("/bytes/{bytes}"));
+    let report = federation.load(DemoSite::East, "client", &download, &["--count", "1"]).await?;
+    ensure_all_ok(&report, 1)?;
+    ensure!(report.bytes == bytes, "{} bytes came", report.bytes);
+    Ok(bytes as f64 * 8.0 / 1e6 / report.seconds)
 }
 
 pub(super) async fn last_endpoint(federation: &mut DemoFederation) -> anyhow::Result<String> {

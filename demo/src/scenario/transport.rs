@@ -1,4 +1,4 @@
-//! The scenario step for networks that drop UDP, as many corporate networks do.
+//! Scenario steps for bad links: packet loss, and blocked UDP as in many corporate networks.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::traffic::ensure_all_ok;
+use super::traffic::{download_rate, ensure_all_ok};
 use crate::federation::{DemoFederation, url};
 use crate::limits;
 use crate::link::control::LinkChange;
@@ -33,6 +33,23 @@ pub(super) async fn udp_blocked(federation: &mut DemoFederation) -> anyhow::Resu
          unblocked",
         fallback_time.as_secs_f64(),
         back.as_secs_f64()
+    ))
+}
+
+pub(super) async fn lossy(federation: &mut DemoFederation) -> anyhow::Result<String> {
+    const LOSS_PPM: u32 = 5_000;
+    if federation.plan.network == Network::Loopback {
+        return Ok("skipped: there is no link on loopback".to_owned());
+    }
+    let loss = |ppm| LinkChange { loss_ppm: Some(ppm), ..LinkChange::default() };
+    federation.change_link((DemoSite::East, DemoSite::West), loss(LOSS_PPM))?;
+    let megabits = download_rate(federation, 64 * 1024 * 1024).await;
+    federation.change_link((DemoSite::East, DemoSite::West), loss(0))?;
+    Ok(format!(
+        "{:.0} Mbit/s, with {} % lost each way and a round trip of {} ms",
+        megabits?,
+        f64::from(LOSS_PPM) / 10_000.0,
+        2 * limits::LINK_DELAY.as_millis()
     ))
 }
 

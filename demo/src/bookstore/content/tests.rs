@@ -4,12 +4,12 @@ fn whole(size: u64) -> Vec<u8> {
     TestPayload::new(size).flatten().collect()
 }
 
-fn sum(pieces: &[&[u8]]) -> u64 {
-    let mut checksum = Checksum::default();
+fn sum(pieces: &[&[u8]]) -> u32 {
+    let mut checksum = crc32fast::Hasher::new();
     for piece in pieces {
         checksum.update(piece);
     }
-    checksum.finish()
+    checksum.finalize()
 }
 
 #[test]
@@ -18,7 +18,7 @@ fn content_has_the_size_asked_for_and_shorter_content_begins_longer() {
         let content = whole(size);
         assert_eq!(content.len() as u64, size);
         assert!(whole(size + 100).starts_with(&content));
-        assert_eq!(Checksum::of_content(size), sum(&[&content]), "{size}");
+        assert_eq!(TestPayload::new(size).checksum(), sum(&[&content]), "{size}");
     }
 }
 
