@@ -130,7 +130,8 @@ fn capacity_to_try(plan: AddressPlan, file: &Path, policy: &Path) -> String {
 fn overload_to_try(plan: AddressPlan, file: &Path) -> String {
     let Network::Namespaces = plan.network else { return String::new() };
     format!(
-        "rialto demo exec vms -- {file} demo load --rate 60 --count 300 --parallel 4 {details}/about\n\
+        "rialto demo exec vms -- {file} demo load --rate 60 --count 300 --parallel 4 \
+         {details}/about\n\
          rialto demo exec vms -- curl -o /dev/null {details}/bytes/3000000\n",
         file = file.display(),
         details = url("details", ""),
