@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{interval, timeout};
 
 use super::cluster::{change, service_name};
-use super::parts::{Federation, Process};
+use super::components::{Federation, Process};
 use super::{Arguments, say};
 
 /// Nothing here takes so long on a machine that works at all.

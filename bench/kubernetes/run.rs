@@ -8,8 +8,8 @@
 //! ```
 
 mod cluster;
+mod components;
 mod measure;
-mod parts;
 
 use std::io::Write as _;
 use std::path::PathBuf;

@@ -10,8 +10,8 @@
 //! ```
 
 mod bridge;
+mod components;
 mod measure;
-mod parts;
 mod plan;
 
 use std::io::Write as _;
@@ -27,7 +27,7 @@ use rialto_wire::identity::crypto;
 use tokio::task::JoinSet;
 
 use bridge::Bridge;
-use parts::Joined;
+use components::Joined;
 use plan::Plan;
 
 /// Play a made-up federation to a real bridge.
@@ -69,13 +69,13 @@ async fn main() -> anyhow::Result<()> {
     let mut agents = Vec::new();
     for cluster in &plan.clusters {
         let joined = Joined::new(&bridge, &cluster.name).await?;
-        let (agent, events) = parts::agent(&joined, cluster);
+        let (agent, events) = components::agent(&joined, cluster);
         agents.push(events);
         parts.spawn(agent);
         let random = StdRng::seed_from_u64(arguments.seed + agents.len() as u64);
-        parts.spawn(parts::gateway(joined, cluster.clone(), random));
+        parts.spawn(components::gateway(joined, cluster.clone(), random));
     }
-    parts.spawn(parts::events(plan.clone(), agents, arguments.events, random));
+    parts.spawn(components::events(plan.clone(), agents, arguments.events, random));
     tokio::select! {
         done = look(&bridge, &plan, &arguments) => done,
         Some(ended) = parts.join_next() => {

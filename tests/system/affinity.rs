@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
 use crate::demo::{demo_output, wait_until};
-use crate::federation::ByHand;
+use crate::manual_setup::ByHand;
 
 const NAME: &str = "cart.shop.svc.clusterset.local";
 const PORT: u16 = 8100;

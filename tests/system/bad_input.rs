@@ -6,14 +6,14 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 mod certificates;
+mod config;
 mod dns;
+mod fake_gateway;
+mod fixture;
 mod registry;
 mod rest;
-mod settings;
 mod slow_client;
 mod tunnel;
-mod west;
-mod world;
 
 /// An answer that takes longer will not come.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -4,8 +4,8 @@ use rialto_types::report::ReportedService;
 use serde_json::json;
 
 use crate::agent::Agent;
-use crate::people::policy;
 use crate::rest::Bridge;
+use crate::running_demo::policy;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_port_that_gateways_do_not_carry_is_named_with_the_reason() {

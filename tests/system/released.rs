@@ -11,7 +11,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
 use crate::demo::{Ended, PROGRAM, demo, wait_until};
-use crate::federation::{ByHand, REST};
+use crate::manual_setup::{ByHand, REST};
 
 const RELEASED: &str = "RIALTO_RELEASED";
 const WEST_TCP: &str = "10.88.2.11:443";

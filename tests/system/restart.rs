@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use serde_json::{Value, json};
 
 use crate::demo::{PROGRAM, demo_output, wait_until};
-use crate::federation::ByHand;
+use crate::manual_setup::ByHand;
 
 #[test]
 fn a_node_that_is_its_machines_resolver_knows_other_names_after_a_restart() -> anyhow::Result<()> {

@@ -4,7 +4,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
 use crate::demo::wait_until;
-use crate::people::{People, url};
+use crate::running_demo::{People, url};
 
 /// Where the members answer people, in a network that they have for themselves.
 const MEMBERS: [(&str, &str); 3] = [

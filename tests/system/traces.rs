@@ -5,7 +5,7 @@ use rialto_wire::otlp::receiver::{ReceivedRecord, TestCollector};
 use tokio::runtime::Runtime;
 
 use crate::demo::wait_until;
-use crate::people::{People, url};
+use crate::running_demo::{People, url};
 
 const W3C: &str = "0123456789abcdef0123456789abcdef";
 const B3: &str = "1123456789abcdef0123456789abcdef";

@@ -10,8 +10,8 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::CertifiedKey;
 
-use super::west::{East, Shows, cut, dial};
-use super::world::before;
+use super::fake_gateway::{East, Shows, cut, dial};
+use super::fixture::before;
 
 const GATEWAY: &str = "spiffe://west.rialto/rialto/gateway/one";
 const REFUSALS: &str = "rialto_gateway_peers_refused_total";

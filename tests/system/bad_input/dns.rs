@@ -9,7 +9,7 @@ use rialto_types::id::Role;
 use rialto_types::service::AppProtocol;
 use serde_json::json;
 
-use super::world::{Home, World};
+use super::fixture::{Home, World};
 use crate::process::Process;
 
 const OURS: &str = "details.books.svc.clusterset.local";

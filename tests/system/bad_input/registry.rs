@@ -7,7 +7,7 @@ use rialto_types::id::Role;
 use rialto_types::service::AppProtocol;
 use serde_json::json;
 
-use super::world::{Home, World, call, echo};
+use super::fixture::{Home, World, call, echo};
 use crate::process::Process;
 
 const LAST_GOOD: &str = "the registry is invalid; keeping the last valid one";

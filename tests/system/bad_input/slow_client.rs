@@ -8,7 +8,7 @@ use rialto_types::service::AppProtocol;
 use serde_json::json;
 
 use super::drip;
-use super::world::{Home, World, call};
+use super::fixture::{Home, World, call};
 
 const GOOD: &str = "GET / HTTP/1.1\r\nHost: web\r\nConnection: close\r\n\r\n";
 

@@ -10,7 +10,7 @@ use rialto_types::id::Role;
 use rialto_wire::identity::now;
 
 use super::certificates::certified;
-use super::west::{
+use super::fake_gateway::{
     AFFINITY, BACKEND, CALLER, DEADLINE, East, FLOW, HOPS, MODE, OFFSET, PORT, Peer, SERVICE_NAME,
     Shows, TRACE, cut, dial, frame, open,
 };

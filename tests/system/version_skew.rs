@@ -12,8 +12,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::agent::Agent;
-use crate::people::policy;
 use crate::rest::Bridge;
+use crate::running_demo::policy;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unknown_message_does_not_end_a_stream() {

@@ -5,7 +5,7 @@ use std::process::Command;
 use anyhow::ensure;
 use serde_json::{Value, json};
 
-use crate::federation::ByHand;
+use crate::manual_setup::ByHand;
 use crate::rest::Bridge;
 
 #[test]

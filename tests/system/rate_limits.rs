@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
 use crate::demo::{Ended, PROGRAM, demo};
-use crate::people::People;
+use crate::running_demo::People;
 
 /// A second, in the whole federation.
 const LIMIT: u32 = 100;

@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, ensure};
 
-use crate::people::People;
+use crate::running_demo::People;
 
 /// A part of a command, and a part of what it prints.
 const SHOWN: [(&str, &str); 6] = [

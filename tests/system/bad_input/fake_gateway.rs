@@ -14,7 +14,7 @@ use rialto_wire::identity::{ClientAuth, ExpectedPeer, Identity, now};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use serde_json::json;
 
-use super::world::{Home, World, echo};
+use super::fixture::{Home, World, echo};
 use crate::process::Process;
 
 /// The service that `east` has; its endpoint sends back what it gets.

@@ -12,7 +12,7 @@ use rialto_wire::identity::now;
 use serde_json::{Value, json};
 
 use crate::demo::{Ended, demo, demo_output, wait_until};
-use crate::federation::{ByHand, ECHO_PORT};
+use crate::manual_setup::{ByHand, ECHO_PORT};
 
 /// Half of it is left to a machine that is busy.
 const LIFETIME: &str = "30s";

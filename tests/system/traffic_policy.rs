@@ -7,7 +7,7 @@ use anyhow::ensure;
 use serde_json::{Value, json};
 
 use crate::demo::{Ended, demo, wait_until};
-use crate::people::{People, url};
+use crate::running_demo::{People, url};
 
 /// In the place of an endpoint: it passes its checks, and fails everything else.
 const BROKEN: &str = r#"
