@@ -1,4 +1,4 @@
-//! The objects of the cluster, and what is changed in them.
+//! Creates and changes the objects of the Kubernetes cluster.
 
 use std::net::Ipv4Addr;
 use std::time::Instant;

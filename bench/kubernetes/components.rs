@@ -1,4 +1,4 @@
-//! A real bridge and a real agent as processes, and the receiving end of a gateway.
+//! Runs a real control plane node and agent, and subscribes to the agent as a gateway does.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};

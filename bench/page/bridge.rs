@@ -1,4 +1,4 @@
-//! A real bridge process, and what is told to it as a person would.
+//! Runs a real control plane node and configures it through the command line.
 
 use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! The agents and gateways of the made-up federation, over real gRPC.
+//! The fake agents and gateways of the synthetic federation, over real gRPC.
 
 use std::future::Future;
 use std::time::Duration;
@@ -31,13 +31,13 @@ use super::bridge::Bridge;
 use super::plan::{Call, Cluster, Plan, change};
 
 /// The two parts of one cluster, with certificates of their own.
-pub(crate) struct Joined {
+pub(crate) struct JoinedCluster {
     agent: Identity,
     gateway: Identity,
     bridges: Vec<String>,
 }
 
-impl Joined {
+impl JoinedCluster {
     pub(crate) async fn new(bridge: &Bridge, cluster: &ClusterName) -> anyhow::Result<Self> {
         let issued = bridge.token_for(cluster).await?;
         let token = token::decode(&issued.token)?;
@@ -72,13 +72,13 @@ fn member() -> ExpectedPeer {
 }
 
 /// Which service of a cluster changes: its place and what it becomes.
-pub(crate) type Changed = (usize, HealthSummary);
+pub(crate) type HealthChange = (usize, HealthSummary);
 
 /// The future that is the agent, and the way to tell it of changes.
 pub(crate) fn agent(
-    joined: &Joined,
+    joined: &JoinedCluster,
     cluster: &Cluster,
-) -> (impl Future<Output = anyhow::Result<()>> + use<>, mpsc::Sender<Changed>) {
+) -> (impl Future<Output = anyhow::Result<()>> + use<>, mpsc::Sender<HealthChange>) {
     let (sender, changes) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
     let identity = joined.agent.clone();
     let bridges = joined.bridges.clone();
@@ -89,7 +89,7 @@ async fn run_agent(
     identity: Identity,
     bridges: Vec<String>,
     cluster: Cluster,
-    mut changes: mpsc::Receiver<Changed>,
+    mut changes: mpsc::Receiver<HealthChange>,
 ) -> anyhow::Result<()> {
     let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
     let send = async |message| {
@@ -129,7 +129,7 @@ fn encoded(health: &[HealthSummary]) -> anyhow::Result<Bytes> {
 /// Draws which endpoint of which service changes, `per_second` times a second.
 pub(crate) async fn events(
     plan: Plan,
-    agents: Vec<mpsc::Sender<Changed>>,
+    agents: Vec<mpsc::Sender<HealthChange>>,
     per_second: u32,
     mut random: StdRng,
 ) -> anyhow::Result<()> {
@@ -154,7 +154,7 @@ pub(crate) async fn events(
 
 /// A gateway that acknowledges what it gets and claims to carry the plan's calls.
 pub(crate) async fn gateway(
-    joined: Joined,
+    joined: JoinedCluster,
     cluster: Cluster,
     mut random: StdRng,
 ) -> anyhow::Result<()> {

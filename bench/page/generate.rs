@@ -1,4 +1,4 @@
-//! A made-up federation in front of a real bridge, for looking at the page under load.
+//! A synthetic federation with a real control plane node, for testing the web UI under load.
 //!
 //! NOTHING HERE IS REAL TRAFFIC: a seed decides which services there are, how their health changes
 //! and what their gateways claim to carry. It is played over real gRPC to a real bridge process, by
@@ -27,7 +27,7 @@ use rialto_wire::identity::crypto;
 use tokio::task::JoinSet;
 
 use bridge::Bridge;
-use components::Joined;
+use components::JoinedCluster;
 use plan::Plan;
 
 /// Play a made-up federation to a real bridge.
@@ -68,7 +68,7 @@ async fn main() -> anyhow::Result<()> {
     bridge.describe(&plan).await?;
     let mut agents = Vec::new();
     for cluster in &plan.clusters {
-        let joined = Joined::new(&bridge, &cluster.name).await?;
+        let joined = JoinedCluster::new(&bridge, &cluster.name).await?;
         let (agent, events) = components::agent(&joined, cluster);
         agents.push(events);
         parts.spawn(agent);

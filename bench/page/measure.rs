@@ -1,4 +1,4 @@
-//! How long the server takes for each view while the federation changes.
+//! Measures the server's latency for each view while the federation changes.
 
 use std::time::{Duration, Instant};
 

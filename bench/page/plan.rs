@@ -1,4 +1,4 @@
-//! Which clusters and services there are: made up from a seed.
+//! Generates the clusters and services from a seed.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The agent of cluster `east`, played by a test towards a real member.
+//! A fake agent of cluster `east`, which a test connects to a real control plane node.
 
 use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::id::Role;

@@ -1,5 +1,5 @@
-//! Bad input, against real processes and real sockets: each gets a clear error or a counted refusal,
-//! and everything else goes on. `docs/testing.md` has the table.
+//! Bad input against real processes and sockets: each case gets a clear error or a counted
+//! rejection, and other traffic continues. `docs/testing.md` has the table.
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
@@ -16,7 +16,7 @@ mod slow_client;
 mod tunnel;
 
 /// An answer that takes longer will not come.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Sends one byte after each silence of this time.
 const DRIP: Duration = Duration::from_millis(250);
@@ -34,7 +34,7 @@ fn drip(mut stream: TcpStream, bytes: impl IntoIterator<Item = u8>) -> String {
         // Whoever has given up may have closed already; what it said is still to be read.
         let _ = stream.write_all(&[byte]);
     }
-    stream.set_read_timeout(Some(PATIENCE)).expect("a time limit");
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a time limit");
     stream.read_to_end(&mut said).expect("all was sent, and is answered");
     String::from_utf8(said).expect("text")
 }

@@ -1,40 +1,40 @@
-//! CAs and the sealing key are replaced while calls go on.
+//! CAs and the sealing key are rotated while calls continue.
 
 use std::process::Command;
 
 use anyhow::ensure;
 use serde_json::{Value, json};
 
-use crate::manual_setup::ByHand;
+use crate::manual_setup::ManualSetup;
 use crate::rest::Bridge;
 
 #[test]
 fn every_key_is_replaced_without_a_failed_call() -> anyhow::Result<()> {
-    let by_hand = ByHand::begin()?;
-    let _bridge = by_hand.start_bridge(&json!({}))?;
-    let _east = by_hand.start_node("east", 1)?;
-    let west = by_hand.start_node("west", 2)?;
-    let _page = by_hand.serve_page("west")?;
-    by_hand.until_page("east", "west")?;
+    let setup = ManualSetup::start()?;
+    let _bridge = setup.start_bridge(&json!({}))?;
+    let _east = setup.start_node("east", 1)?;
+    let west = setup.start_node("west", 2)?;
+    let _page = setup.serve_page("west")?;
+    setup.until_page("east", "west")?;
 
     let rotate = || {
-        by_hand.verb(&["rotate", "cluster-ca", "west"])?;
-        by_hand.verb(&["rotate", "control-plane-ca"])?;
-        by_hand.verb(&["rotate", "sealing-key"])
+        setup.rialto(&["rotate", "cluster-ca", "west"])?;
+        setup.rialto(&["rotate", "control-plane-ca"])?;
+        setup.rialto(&["rotate", "sealing-key"])
     };
     std::thread::scope(|scope| {
         let rotating = scope.spawn(rotate);
         while !rotating.is_finished() {
-            by_hand.expect_page("east", "west")?;
+            setup.expect_page("east", "west")?;
         }
         rotating.join().expect("no panic")
     })?;
 
     // What it has on disk is all of the new CAs.
     drop(west);
-    let _west = by_hand.start_node_again("west")?;
-    by_hand.until_page("east", "west")?;
-    let checks = by_hand.verb(&["history"])?;
+    let _west = setup.start_node_again("west")?;
+    setup.until_page("east", "west")?;
+    let checks = setup.rialto(&["history"])?;
     ensure!(checks.contains("finished the rotation of the CA of west"), "{checks}");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! What people type, where a shell or git has a part in it.
+//! Command line behaviour that involves a shell or Git.
 
 use std::process::Command;
 

@@ -1,4 +1,4 @@
-//! The networks of the demo, with real namespaces.
+//! `rialto demo` with real namespaces, and the helpers of all tests that start a demo.
 
 use std::fs;
 use std::io::Read as _;
@@ -15,33 +15,32 @@ use serde_json::Value;
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_rialto");
 const SERVER: &str = "10.88.2.11:9081";
 
-/// How often it is looked whether what a test waits for has come: who waits leaves the processor to
-/// it.
-const LOOK: Duration = Duration::from_millis(50);
-/// Nothing that a test waits for takes so long on a machine that works at all.
-const PATIENCE: Duration = Duration::from_secs(180);
+/// The poll interval of `wait_until`, long enough to leave the CPU to the processes under test.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Only a hang reaches this timeout, even on a slow machine.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// One demo at a time, for as long as this lives: each has some 25 processes.
+/// Allows one demo at a time while the guard lives: each has some 25 processes.
 /// nextest gives each test its own process, so `.config/nextest.toml` lists the callers as well.
-pub(crate) fn alone() -> MutexGuard<'static, ()> {
+pub(crate) fn lock_demo() -> MutexGuard<'static, ()> {
     static DEMO: Mutex<()> = Mutex::new(());
-    // A test that failed with it says so itself.
+    // A test that panicked with the lock reports its own failure.
     DEMO.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
 #[test]
 fn a_server_is_reached_across_the_link_and_nothing_is_left() -> anyhow::Result<()> {
     need_namespaces()?;
-    let _alone = alone();
+    let _lock = lock_demo();
     let parent = tempfile::tempdir()?;
     let folder = parent.path().join("demo");
-    let mut outermost = Ended(demo(&folder, &["networks", "--rest", "127.0.0.1:0"]).spawn()?);
+    let mut outermost = ChildGuard(demo(&folder, &["networks", "--rest", "127.0.0.1:0"]).spawn()?);
     wait_until("the links answer", || Ok(demo_output(&folder, &["link"])?.status.success()))?;
 
     let mut serving =
         demo(&folder, &["exec", "west", "--as", "node", "--", PROGRAM, "demo", "app"]);
     serving.args(["details", "--listen", SERVER, "--cluster", "west", "--instance", "test"]);
-    let _server = Ended(serving.spawn()?);
+    let _server = ChildGuard(serving.spawn()?);
     let url = format!("http://{SERVER}/");
     wait_until("the server answers", || Ok(load(&folder, "node", &url, 1)?["good"] == 1))?;
 
@@ -79,7 +78,7 @@ fn throughput_steps_of_the_story_succeed() -> anyhow::Result<()> {
 }
 
 fn run_story(options: &[&str]) -> anyhow::Result<()> {
-    let _alone = alone();
+    let _lock = lock_demo();
     let parent = tempfile::tempdir()?;
     let folder = parent.path().join("demo");
     let script = ["--script", "--rest", "127.0.0.1:0"];
@@ -92,10 +91,10 @@ fn run_story(options: &[&str]) -> anyhow::Result<()> {
 
 #[test]
 fn the_exit_code_of_a_program_is_passed_on() -> anyhow::Result<()> {
-    let _alone = alone();
+    let _lock = lock_demo();
     let parent = tempfile::tempdir()?;
     let folder = parent.path().join("demo");
-    let _demo = Ended(
+    let _demo = ChildGuard(
         demo(&folder, &["networks", "--network", "loopback", "--rest", "127.0.0.1:0"]).spawn()?,
     );
     let exit = |script: &str| -> anyhow::Result<Option<i32>> {
@@ -108,7 +107,7 @@ fn the_exit_code_of_a_program_is_passed_on() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The refusal has the reason and the way out.
+/// Fails with the reason and a fix if namespaces are unavailable.
 pub(crate) fn need_namespaces() -> anyhow::Result<()> {
     let probed = Command::new(PROGRAM).args(["demo", "probe"]).output()?;
     let reason = String::from_utf8_lossy(&probed.stderr);
@@ -152,17 +151,17 @@ pub(crate) fn wait_until(
 ) -> anyhow::Result<()> {
     let begun = Instant::now();
     while !holds()? {
-        ensure!(begun.elapsed() < PATIENCE, "waited in vain: {what}");
-        std::thread::park_timeout(LOOK);
+        ensure!(begun.elapsed() < WAIT_TIMEOUT, "waited in vain: {what}");
+        std::thread::park_timeout(POLL_INTERVAL);
     }
     Ok(())
 }
 
 /// A child that does not outlive the test.
-pub(crate) struct Ended(pub(crate) Child);
+pub(crate) struct ChildGuard(pub(crate) Child);
 
-impl Ended {
-    /// Ends it in order, as a supervisor does, and gives what it printed if that was piped.
+impl ChildGuard {
+    /// Stops it with SIGTERM, and returns its stdout if that was piped.
     pub(crate) fn stop(mut self) -> anyhow::Result<String> {
         kill(Pid::from_raw(self.0.id().cast_signed()), Signal::SIGTERM)?;
         let mut printed = String::new();
@@ -175,7 +174,7 @@ impl Ended {
     }
 }
 
-impl Drop for Ended {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();

@@ -1,10 +1,10 @@
-//! What the demo prints to try can be pasted, and shows what it says.
+//! The example commands that the demo prints can be pasted, and have the described effect.
 
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, ensure};
 
-use crate::running_demo::People;
+use crate::running_demo::RunningDemo;
 
 /// A part of a command, and a part of what it prints.
 const SHOWN: [(&str, &str); 6] = [
@@ -18,8 +18,8 @@ const SHOWN: [(&str, &str); 6] = [
 
 #[test]
 fn every_command_that_the_demo_prints_works() -> anyhow::Result<()> {
-    let people = People::start(&[])?;
-    let printed = people.printed()?;
+    let running = RunningDemo::start(&[])?;
+    let printed = running.stderr()?;
     let lines = printed.lines().skip_while(|line| !line.starts_with("alias"));
     let lines = lines.take_while(|line| !line.starts_with("Ctrl-C"));
     let lines: Vec<_> = lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
@@ -28,7 +28,7 @@ fn every_command_that_the_demo_prints_works() -> anyhow::Result<()> {
     for command in commands {
         let script = format!("{}\n{command}", setup.join("\n"));
         let mut shell = Command::new("sh");
-        shell.args(["-c", &script]).current_dir(people.home.path()).stdin(Stdio::null());
+        shell.args(["-c", &script]).current_dir(running.home.path()).stdin(Stdio::null());
         let output = shell.output()?;
         let told = String::from_utf8_lossy(&output.stdout).into_owned();
         ensure!(output.status.success() || told.contains("RIA2002"), "{command}: {output:?}");

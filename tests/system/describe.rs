@@ -1,4 +1,4 @@
-//! What `rialto describe` tells of a service that the agent of a Kubernetes cluster exports.
+//! `rialto describe` for a service that the agent of a Kubernetes cluster exports.
 
 use rialto_types::report::ReportedService;
 use serde_json::json;

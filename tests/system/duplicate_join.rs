@@ -1,4 +1,5 @@
-//! Who joins under a name that is in use takes nobody's place, and who leaves is not missed.
+//! A component that joins under a name in use does not replace its owner, and one that leaves is
+//! not reported as missing.
 
 use rialto_types::error::{Chain, Code};
 use rialto_types::id::Role;

@@ -1,4 +1,4 @@
-//! Faults on demand: the verb, the action behind it, and what the page is told.
+//! Fault injection: the command, its REST action, and what the web UI gets.
 
 use serde_json::{Value, json};
 

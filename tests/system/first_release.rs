@@ -1,5 +1,5 @@
-//! What people wrote against `63a8161`, the first release, is still taken: verbs and options, REST,
-//! settings, values of the charts. `testdata/63a8161` has them as that release described them.
+//! Backward compatibility with the first release, `63a8161`: commands and options, REST,
+//! configuration and chart values. `testdata/63a8161` has them as that release described them.
 
 use std::collections::BTreeSet;
 use std::fs;

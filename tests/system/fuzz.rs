@@ -1,4 +1,4 @@
-//! What fuzzing found to cover the parsers is replayed; `tests/fuzz/run.sh` finds more.
+//! Replays the fuzzing corpus through the parsers; `tests/fuzz/run.sh` extends it.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! An orderly stop of the leader while many write: each is answered, and what was acknowledged stays.
+//! The leader shuts down under concurrent writes: each gets a response, and no acknowledged write
+//! is lost.
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read as _, Write as _};
@@ -14,7 +15,7 @@ const WRITERS: usize = 64;
 /// Acknowledged writes before the leader is stopped, and after it has ended.
 const WRITES: usize = 300;
 /// Nobody waits for an answer for so long.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn every_write_is_answered_while_the_leader_stops() {
@@ -61,7 +62,7 @@ fn every_write_is_answered_while_the_leader_stops() {
 }
 
 fn until(acknowledged: &AtomicUsize, count: usize) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while acknowledged.load(Ordering::Relaxed) < count {
         assert!(Instant::now() < deadline, "no more than {acknowledged:?} writes");
         std::thread::park_timeout(Duration::from_millis(5));
@@ -100,7 +101,7 @@ impl<'a> Writer<'a> {
             let body = workspace(&self.name, &namespace);
             let began = Instant::now();
             while !self.is_written(&body) {
-                assert!(began.elapsed() < PATIENCE, "{namespace} was not written");
+                assert!(began.elapsed() < WAIT_TIMEOUT, "{namespace} was not written");
                 self.member = (self.member + 1) % self.members.len();
             }
             self.pause = self.pause.max(began.elapsed());
@@ -118,7 +119,7 @@ impl<'a> Writer<'a> {
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => return false,
             connected => connected.expect("a member, or none"),
         };
-        stream.set_read_timeout(Some(PATIENCE)).expect("a time limit");
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a time limit");
         let request = format!(
             "PUT /api/v1/workspaces/{} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n{}\
              Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",

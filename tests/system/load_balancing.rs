@@ -1,4 +1,5 @@
-//! One client's gRPC calls are shared by the nearest endpoints, and lost by none that comes or goes.
+//! One client's gRPC calls are balanced over the nearest endpoints, and none fails during a
+//! rolling update.
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -7,7 +8,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
 use crate::demo::{
-    Ended, PROGRAM, alone, demo, demo_output, need_namespaces, register, wait_until,
+    ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, register, wait_until,
 };
 
 const URL: &str = "http://six.books.svc.clusterset.local:9080";
@@ -26,10 +27,10 @@ const WEST: [(&str, &str); 3] = [
 #[test]
 fn one_clients_calls_reach_the_nearest_evenly_and_outlive_a_rolling_update() -> anyhow::Result<()> {
     need_namespaces()?;
-    let _alone = alone();
+    let _lock = lock_demo();
     let parent = tempfile::tempdir()?;
     let folder = parent.path().join("demo");
-    let _demo = Ended(demo(&folder, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
+    let _demo = ChildGuard(demo(&folder, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
     wait_until("the demo is ready", || Ok(demo_output(&folder, &["ps"])?.status.success()))?;
     let client = Client { folder };
 
@@ -41,18 +42,18 @@ fn one_clients_calls_reach_the_nearest_evenly_and_outlive_a_rolling_update() -> 
     client.calls_are_even()?;
 
     let mut load = client.load(&["--rate", "50", "--for", "1m"]);
-    let load = Ended(load.stdout(Stdio::piped()).spawn()?);
+    let load = ChildGuard(load.stdout(Stdio::piped()).spawn()?);
     for (workload, _) in WEST {
-        client.obey("stop", workload)?;
+        client.control_process("stop", workload)?;
         client.until_passed_over(workload)?;
-        client.obey("start", workload)?;
+        client.control_process("start", workload)?;
         client.until_all_reach("west", 3)?;
     }
     let report: Value = serde_json::from_str(&load.stop()?)?;
     ensure!(report["good"].as_u64() > Some(20) && report["failed"] == json!({}), "{report}");
 
     for (workload, _) in WEST {
-        client.obey("stop", workload)?;
+        client.control_process("stop", workload)?;
     }
     client.until_all_reach("east", 3)?;
     client.calls_are_even()
@@ -116,7 +117,7 @@ impl Client {
         Ok(())
     }
 
-    fn obey(&self, verb: &str, name: &str) -> anyhow::Result<()> {
+    fn control_process(&self, verb: &str, name: &str) -> anyhow::Result<()> {
         let output = demo_output(&self.folder, &[verb, name])?;
         ensure!(output.status.success(), "{verb} {name}: {output:?}");
         Ok(())

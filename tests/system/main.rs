@@ -1,4 +1,4 @@
-//! One integration target: what needs several packages, or real processes of the one binary.
+//! The system tests: everything that needs several packages, or real processes of the binary.
 
 mod affinity;
 mod agent;

@@ -1,6 +1,7 @@
-//! The operator's guide, followed by hand: one bridge, and a cluster per `rialto node`.
+//! A federation set up by hand as the manual describes: one control plane node, and one
+//! `rialto node` for each cluster.
 //!
-//! The networks are those of the demo, with nothing of it in them.
+//! It runs in the demo's networks, without the demo's processes.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -11,7 +12,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::demo::{Ended, PROGRAM, alone, demo, demo_output, need_namespaces, wait_until};
+use crate::demo::{ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, wait_until};
 
 const BRIDGE: &str = "10.88.0.11:7600";
 /// Not the usual address, which the demo has in this network.
@@ -26,46 +27,46 @@ const PAGE: &str = "a page that python serves";
 
 #[test]
 fn two_nodes_joined_by_hand_serve_each_other() -> anyhow::Result<()> {
-    let by_hand = ByHand::begin()?;
+    let setup = ManualSetup::start()?;
 
-    let bridge = by_hand.start_bridge(&json!({}))?;
-    let _east = by_hand.start_node("east", 1)?;
-    let _west = by_hand.start_node("west", 2)?;
-    by_hand.refuse_used_token()?;
-    let _pages = (by_hand.serve_page("east")?, by_hand.serve_page("west")?);
+    let bridge = setup.start_bridge(&json!({}))?;
+    let _east = setup.start_node("east", 1)?;
+    let _west = setup.start_node("west", 2)?;
+    setup.refuse_used_token()?;
+    let _pages = (setup.serve_page("east")?, setup.serve_page("west")?);
 
-    by_hand.until_page("east", "west")?;
-    by_hand.until_page("west", "east")?;
+    setup.until_page("east", "west")?;
+    setup.until_page("west", "east")?;
 
     drop(bridge);
-    wait_until("the bridge is gone", || Ok(!by_hand.is_ready("control", BRIDGE_PORT)?))?;
+    wait_until("the bridge is gone", || Ok(!setup.is_ready("control", BRIDGE_PORT)?))?;
     // Gateways that stood still for a second on a busy machine are silent to each other for a while.
-    by_hand.until_page("east", "west")?;
-    by_hand.until_page("west", "east")
+    setup.until_page("east", "west")?;
+    setup.until_page("west", "east")
 }
 
-/// The networks of a demo, without its parts. They end before their folder is removed.
-pub(crate) struct ByHand {
-    _networks: Ended,
+/// The demo's networks without its processes. They end before their directory is removed.
+pub(crate) struct ManualSetup {
+    _networks: ChildGuard,
     /// Of the networks; the demo removes it.
     pub(crate) folder: PathBuf,
     parent: TempDir,
-    _alone: MutexGuard<'static, ()>,
+    _lock: MutexGuard<'static, ()>,
 }
 
-impl ByHand {
-    pub(crate) fn begin() -> anyhow::Result<Self> {
+impl ManualSetup {
+    pub(crate) fn start() -> anyhow::Result<Self> {
         need_namespaces()?;
-        let alone = alone();
+        let lock_demo = lock_demo();
         let parent = tempfile::tempdir()?;
         // Parts run as nobody in particular.
         fs::set_permissions(parent.path(), fs::Permissions::from_mode(0o755))?;
         let folder = parent.path().join("demo");
-        let networks = Ended(demo(&folder, &["networks", "--rest", "127.0.0.1:0"]).spawn()?);
+        let networks = ChildGuard(demo(&folder, &["networks", "--rest", "127.0.0.1:0"]).spawn()?);
         wait_until("the networks", || Ok(demo_output(&folder, &["link"])?.status.success()))?;
-        let by_hand = Self { _networks: networks, folder, parent, _alone: alone };
-        by_hand.need_programs()?;
-        Ok(by_hand)
+        let setup = Self { _networks: networks, folder, parent, _lock: lock_demo };
+        setup.need_programs()?;
+        Ok(setup)
     }
 
     fn need_programs(&self) -> anyhow::Result<()> {
@@ -92,10 +93,10 @@ impl ByHand {
         site: &str,
         place: &[&str],
         command: &[&str],
-    ) -> anyhow::Result<Ended> {
+    ) -> anyhow::Result<ChildGuard> {
         let mut serving = demo(&self.folder, &[&["exec", site], place, &["--"], command].concat());
         let log = fs::File::options().create(true).append(true).open(self.path("log"))?;
-        Ok(Ended(serving.stdout(log.try_clone()?).stderr(log).spawn()?))
+        Ok(ChildGuard(serving.stdout(log.try_clone()?).stderr(log).spawn()?))
     }
 
     fn is_ready(&self, site: &str, port: u16) -> anyhow::Result<bool> {
@@ -120,12 +121,16 @@ impl ByHand {
         Ok(())
     }
 
-    pub(crate) fn start_bridge(&self, more: &Value) -> anyhow::Result<Ended> {
+    pub(crate) fn start_bridge(&self, more: &Value) -> anyhow::Result<ChildGuard> {
         self.start_bridge_by(PROGRAM, more)
     }
 
     /// A member that another program may have run before; its ports must be free again.
-    pub(crate) fn start_bridge_by(&self, program: &str, more: &Value) -> anyhow::Result<Ended> {
+    pub(crate) fn start_bridge_by(
+        &self,
+        program: &str,
+        more: &Value,
+    ) -> anyhow::Result<ChildGuard> {
         let mut settings = json!({
             "listen": BRIDGE,
             "rest": REST,
@@ -144,13 +149,13 @@ impl ByHand {
         Ok(bridge)
     }
 
-    /// A verb of the command line, where the bridge is.
-    pub(crate) fn verb(&self, arguments: &[&str]) -> anyhow::Result<String> {
-        self.verb_at(REST, arguments)
+    /// Runs a client command in the control plane's network.
+    pub(crate) fn rialto(&self, arguments: &[&str]) -> anyhow::Result<String> {
+        self.rialto_at(REST, arguments)
     }
 
-    /// The same, asked of the member with this address.
-    pub(crate) fn verb_at(&self, rest: &str, arguments: &[&str]) -> anyhow::Result<String> {
+    /// Runs a client command against the control plane node at `rest`.
+    pub(crate) fn rialto_at(&self, rest: &str, arguments: &[&str]) -> anyhow::Result<String> {
         let server = format!("http://{rest}");
         let token = self.path("admin.token");
         let connection = ["--server", &server, "--token-file", &token];
@@ -160,7 +165,7 @@ impl ByHand {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    pub(crate) fn start_node(&self, cluster: &str, number: u8) -> anyhow::Result<Ended> {
+    pub(crate) fn start_node(&self, cluster: &str, number: u8) -> anyhow::Result<ChildGuard> {
         self.start_node_by(PROGRAM, cluster, number, &json!({}))
     }
 
@@ -171,7 +176,7 @@ impl ByHand {
         cluster: &str,
         number: u8,
         more: &Value,
-    ) -> anyhow::Result<Ended> {
+    ) -> anyhow::Result<ChildGuard> {
         let resource = json!({
             "apiVersion": "rialto.dev/v1alpha1",
             "kind": "Cluster",
@@ -179,9 +184,9 @@ impl ByHand {
             "spec": { "vipRange": "246.0.0.0/16" },
         });
         let resource = self.write(&format!("{cluster}.cluster.yaml"), &resource)?;
-        self.verb(&["apply", "-f", &resource])?;
+        self.rialto(&["apply", "-f", &resource])?;
         let token = self.path(&format!("{cluster}.token"));
-        fs::write(&token, self.verb(&["join", "token", "--cluster", cluster])?)?;
+        fs::write(&token, self.rialto(&["join", "token", "--cluster", cluster])?)?;
         self.refuse_agents_token(&token)?;
 
         let mut settings = self.node_settings(cluster, number)?;
@@ -196,7 +201,7 @@ impl ByHand {
     }
 
     /// With the identity and the documents that it has on disk.
-    pub(crate) fn start_node_again(&self, cluster: &str) -> anyhow::Result<Ended> {
+    pub(crate) fn start_node_again(&self, cluster: &str) -> anyhow::Result<ChildGuard> {
         self.start_node_again_by(PROGRAM, cluster)
     }
 
@@ -204,13 +209,13 @@ impl ByHand {
         &self,
         program: &str,
         cluster: &str,
-    ) -> anyhow::Result<Ended> {
+    ) -> anyhow::Result<ChildGuard> {
         self.until_node_gone(cluster)?;
         self.run_node(program, cluster, &[])
     }
 
     /// The same without a bridge, for which the agent waits.
-    pub(crate) fn start_node_alone(&self, cluster: &str) -> anyhow::Result<Ended> {
+    pub(crate) fn start_node_alone(&self, cluster: &str) -> anyhow::Result<ChildGuard> {
         self.until_node_gone(cluster)?;
         self.run_node_until(PROGRAM, cluster, &[], &NODE_PORTS[1..])
     }
@@ -223,7 +228,7 @@ impl ByHand {
         Ok(())
     }
 
-    fn run_node(&self, program: &str, cluster: &str, more: &[&str]) -> anyhow::Result<Ended> {
+    fn run_node(&self, program: &str, cluster: &str, more: &[&str]) -> anyhow::Result<ChildGuard> {
         self.run_node_until(program, cluster, more, &NODE_PORTS)
     }
 
@@ -233,7 +238,7 @@ impl ByHand {
         cluster: &str,
         more: &[&str],
         ready: &[u16],
-    ) -> anyhow::Result<Ended> {
+    ) -> anyhow::Result<ChildGuard> {
         let settings = self.path(&format!("{cluster}.yaml"));
         let node = [&[program, "node", "--config", &settings], more].concat();
         let node = self.serve(cluster, &["--as", "node"], &node)?;
@@ -320,7 +325,7 @@ impl ByHand {
         Ok(())
     }
 
-    pub(crate) fn serve_page(&self, cluster: &str) -> anyhow::Result<Ended> {
+    pub(crate) fn serve_page(&self, cluster: &str) -> anyhow::Result<ChildGuard> {
         let pages = self.path("pages");
         fs::create_dir_all(&pages)?;
         fs::write(self.path("pages/page.txt"), PAGE)?;

@@ -1,4 +1,4 @@
-//! The operator's drills: a member is lost, a majority is lost, the whole control plane is.
+//! Disaster recovery: the loss of one control plane node, of the quorum, and of all nodes.
 
 use std::path::Path;
 use std::process::{Command, Output};

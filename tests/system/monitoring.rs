@@ -1,4 +1,4 @@
-//! The alerts and dashboards of `deploy/prometheus/` ask for metrics and labels that parts have.
+//! The alerts and dashboards of `deploy/prometheus/` use only metrics and labels that exist.
 
 use std::collections::BTreeSet;
 use std::fs;

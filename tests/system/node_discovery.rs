@@ -1,4 +1,5 @@
-//! Control plane nodes that form their group by themselves, and what their chart runs beside them.
+//! Control plane nodes that form their Raft group automatically, and the jobs that their chart
+//! runs beside them.
 
 use serde_json::{Value, json};
 

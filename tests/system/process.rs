@@ -1,4 +1,4 @@
-//! One process of the binary: its log as it is written, and its admin pages.
+//! Runs one component for a test, and reads its log and its admin pages.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -11,15 +11,15 @@ use serde_json::Value;
 
 use crate::demo::PROGRAM;
 
-/// Nothing that a test waits for takes so long on a machine that works at all.
-const PATIENCE: Duration = Duration::from_secs(180);
-/// Who waits leaves the processor to what is waited for.
-const LOOK: Duration = Duration::from_millis(20);
+/// Only a hang reaches this timeout, even on a slow machine.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
+/// Long enough to leave the CPU to the process under test.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Records that wait for the test.
 const LOG_RECORDS_MAX: usize = 10_000;
 
-/// Ended when dropped.
+/// Killed when dropped.
 pub(crate) struct Process {
     child: Child,
     log: Receiver<Value>,
@@ -35,7 +35,8 @@ impl Drop for Process {
 }
 
 impl Process {
-    /// Starts a part, and gives what it logs as `up`: where it listens, its admin pages among it.
+    /// Starts a component, and returns the log record with the message `up`, which has its
+    /// addresses.
     pub(crate) fn start(part: &str, settings: &Path, up: &str) -> (Self, Value) {
         let mut child = Command::new(PROGRAM)
             .args([part, "--config"])
@@ -64,7 +65,7 @@ impl Process {
     /// The next record with this message; those before it are passed over.
     pub(crate) fn until_logged(&self, message: &str) -> Value {
         let mut passed = Vec::new();
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             match self.log.recv_timeout(left) {
@@ -78,7 +79,7 @@ impl Process {
     /// The body of an admin page, whatever its status.
     pub(crate) fn page(&self, path: &str) -> String {
         let mut stream = TcpStream::connect(&self.admin).expect("the process runs");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a time limit");
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a time limit");
         let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).expect("sent");
         let mut answer = String::new();
@@ -108,11 +109,11 @@ impl Process {
 
     /// Waits until the process is as wanted.
     pub(crate) fn until(&self, what: &str, holds: impl Fn(&Self) -> bool) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while !holds(self) {
             let page = || self.page("/metrics");
             assert!(Instant::now() < deadline, "waited in vain for {what}: {}", page());
-            std::thread::park_timeout(LOOK);
+            std::thread::park_timeout(POLL_INTERVAL);
         }
     }
 }

@@ -14,7 +14,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
 use crate::demo::{
-    Ended, PROGRAM, alone, demo, demo_output, need_namespaces, register, wait_until,
+    ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, register, wait_until,
 };
 
 /// The free workload of `vms`.
@@ -39,12 +39,12 @@ fn throughput_of_udp_reaches_20_megabits() -> anyhow::Result<()> {
 
 fn call_programs(iperf: &str) -> anyhow::Result<()> {
     need_namespaces()?;
-    let _alone = alone();
+    let _lock = lock_demo();
     need_programs()?;
     let parent = tempfile::tempdir()?;
     fs::set_permissions(parent.path(), fs::Permissions::from_mode(0o755))?;
     let folder = parent.path().join("demo");
-    let _demo = Ended(demo(&folder, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
+    let _demo = ChildGuard(demo(&folder, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
     wait_until("the demo is ready", || Ok(demo_output(&folder, &["ps"])?.status.success()))?;
     register(&folder, "vms", services())?;
 
@@ -186,9 +186,9 @@ fn services() -> Vec<Value> {
     services.map(service).into()
 }
 
-fn serve(folder: &Path, command: &[&str]) -> anyhow::Result<Ended> {
+fn serve(folder: &Path, command: &[&str]) -> anyhow::Result<ChildGuard> {
     let mut serving = demo(folder, &["exec", "vms", "--"]);
-    Ok(Ended(serving.args(command).spawn().context("could not start a program")?))
+    Ok(ChildGuard(serving.args(command).spawn().context("could not start a program")?))
 }
 
 fn nginx_settings(parent: &Path, pages: &Path) -> anyhow::Result<String> {
@@ -211,7 +211,7 @@ fn nginx_settings(parent: &Path, pages: &Path) -> anyhow::Result<String> {
 }
 
 /// PostgreSQL refuses to run as root: there it runs as its own user.
-fn start_postgres(folder: &Path, parent: &Path) -> anyhow::Result<Ended> {
+fn start_postgres(folder: &Path, parent: &Path) -> anyhow::Result<ChildGuard> {
     let bin = postgres_folder().context("postgresql is installed")?;
     let data = parent.join("postgres");
     fs::create_dir(&data)?;

@@ -1,5 +1,5 @@
-//! Five gateways in three clusters keep one limit together, with a control plane and without; and a
-//! service that gets more than it bears goes on answering, or is spared as soon as it is busy.
+//! Five gateways in three clusters enforce one rate limit, with and without a control plane. An
+//! overloaded service keeps responding under adaptive concurrency and load-based limits.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
-use crate::demo::{Ended, PROGRAM, demo};
-use crate::running_demo::People;
+use crate::demo::{ChildGuard, PROGRAM, demo};
+use crate::running_demo::RunningDemo;
 
 /// A second, in the whole federation.
 const LIMIT: u32 = 100;
@@ -47,68 +47,71 @@ Server(("10.89.3.51", 9080), Busy).serve_forever()
 
 #[test]
 fn clusters_keep_one_limit_together_and_a_busy_service_goes_on_answering() -> anyhow::Result<()> {
-    let people = People::start(&[])?;
-    people.run(&["kill", "vms.ratings-1"])?;
+    let running = RunningDemo::start(&[])?;
+    running.run(&["kill", "vms.ratings-1"])?;
     let place = ["exec", "vms", "--as", "ratings-1", "--", "python3", "-c", BUSY];
-    let _busy = Ended(demo(&people.folder, &place).spawn()?);
-    people.treat("ratings", &json!({ "adaptive": {} }))?;
+    let _busy = ChildGuard(demo(&running.folder, &place).spawn()?);
+    running.apply_traffic_policy("ratings", &json!({ "adaptive": {} }))?;
     let load = [("east", "250"), ("west", "250")];
-    good(&people, "ratings", &load, 5)?;
-    let served = good(&people, "ratings", &load, 10)?;
+    good(&running, "ratings", &load, 5)?;
+    let served = good(&running, "ratings", &load, 10)?;
     ensure!(served >= 600, "{served} in 10 s, of a service that bears 1,000");
 
     let limit = json!({ "requests": 30, "each": "Endpoint", "above": { "cpuPercent": 80 } });
-    people.treat("ratings", &json!({ "limits": [limit] }))?;
-    good(&people, "ratings", &load, 5)?;
-    let served = good(&people, "ratings", &load, 10)?;
+    running.apply_traffic_policy("ratings", &json!({ "limits": [limit] }))?;
+    good(&running, "ratings", &load, 5)?;
+    let served = good(&running, "ratings", &load, 10)?;
     ensure!((200..=360).contains(&served), "{served} in 10 s, of a busy service that gets 30");
 
     // Four places and a line serve a gust that four places alone would refuse.
     let breaker = json!({ "maxRequests": 4, "maxPending": 100, "pendingTimeout": "1m" });
-    people.treat("ratings", &json!({ "breaker": breaker }))?;
+    running.apply_traffic_policy("ratings", &json!({ "breaker": breaker }))?;
     let ratings = "http://ratings.books.svc.clusterset.local:9080/[1-40]";
-    people
+    running
         .curl("east", &["--fail", "--fail-early", "--parallel", "--parallel-immediate", ratings])?;
 
-    people.treat("details", &json!({ "limits": [{ "bytes": 200_000, "burst": 1_000 }] }))?;
+    running.apply_traffic_policy(
+        "details",
+        &json!({ "limits": [{ "bytes": 200_000, "burst": 1_000 }] }),
+    )?;
     let began = Instant::now();
-    people.curl(
+    running.curl(
         "east",
         &["--fail", "--fail-early", "http://details.books.svc.clusterset.local:9080/bytes/200000"],
     )?;
     ensure!(began.elapsed() >= Duration::from_millis(990), "bytes pass faster than their limit");
 
     // One version lives in east and west, the other in west and vms.
-    people.told(&["shift", "books/reviews", "reviews-v1=50", "reviews-v3=50", "--wait"])?;
+    running.rialto(&["shift", "books/reviews", "reviews-v1=50", "reviews-v3=50", "--wait"])?;
     let limit = json!({
         "requests": LIMIT, "burst": BURST, "scope": "Federation", "paths": ["/about"],
     });
-    people.treat("reviews", &json!({ "limits": [limit] }))?;
+    running.apply_traffic_policy("reviews", &json!({ "limits": [limit] }))?;
     let load = [("east", "120"), ("west", "80"), ("vms", "60")];
     let allowed = LIMIT * 10 * 105 / 100 + BURST;
-    good(&people, "reviews", &load, 4)?;
-    let served = good(&people, "reviews", &load, 10)?;
+    good(&running, "reviews", &load, 4)?;
+    let served = good(&running, "reviews", &load, 10)?;
     ensure!((LIMIT * 6..=allowed).contains(&served), "{served} in 10 s");
 
     for member in ["bridge-1", "bridge-2", "bridge-3"] {
-        people.run(&["kill", member])?;
+        running.run(&["kill", member])?;
     }
     // Within ten seconds each gateway comes to an equal part.
-    let served = good(&people, "reviews", &load, 10)?;
+    let served = good(&running, "reviews", &load, 10)?;
     ensure!(served <= allowed, "{served} in the first 10 s without a control plane");
-    let served = good(&people, "reviews", &load, 10)?;
+    let served = good(&running, "reviews", &load, 10)?;
     ensure!((LIMIT * 5..=allowed).contains(&served), "{served} in 10 s without a control plane");
     Ok(())
 }
 
 /// Good answers to callers in these clusters, who ask so often a second.
 fn good(
-    people: &People,
+    running: &RunningDemo,
     service: &str,
     load: &[(&str, &str)],
     seconds: u32,
 ) -> anyhow::Result<u32> {
-    let begin = |(site, rate): &(&str, &str)| begin(&people.folder, site, service, rate, seconds);
+    let begin = |(site, rate): &(&str, &str)| begin(&running.folder, site, service, rate, seconds);
     let loads = load.iter().map(begin).collect::<anyhow::Result<Vec<_>>>()?;
     let mut served = 0;
     for load in loads {

@@ -1,10 +1,10 @@
-//! Rollouts move on or go back by themselves, and their history says why.
+//! Rollouts advance or roll back automatically, and their history gives the reason.
 
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
 use crate::demo::wait_until;
-use crate::running_demo::{People, url};
+use crate::running_demo::{RunningDemo, url};
 
 /// Where the members answer people, in a network that they have for themselves.
 const MEMBERS: [(&str, &str); 3] = [
@@ -16,39 +16,39 @@ const SERVICE: &str = "books/reviews";
 
 #[test]
 fn a_canary_with_a_fault_goes_back_by_itself_though_the_leader_dies() -> anyhow::Result<()> {
-    let mut people = People::start(&[])?;
+    let mut running = RunningDemo::start(&[])?;
     let steps = ["--steps", "50,100", "--every", "1h", "--requests", "20"];
     let guards = ["--guard", "errors<10%", "--guard", "p99<30s", "--reason", "the new reviews"];
     let begin = [&["shift", SERVICE, "reviews-v3"], &steps[..], &guards[..], &["--wait"]].concat();
-    let begun = people.told(&begin)?;
+    let begun = running.rialto(&begin)?;
     ensure!(begun.contains("rialto rollout stop books/reviews"), "{begun}");
 
     // Well as long as it has its ratings.
-    people.curl("east", &[&url("reviews", "/?[1-60]")])?;
-    until(&people, "it is found well", |rollout| {
+    running.curl("east", &[&url("reviews", "/?[1-60]")])?;
+    until(&running, "it is found well", |rollout| {
         let why = rollout["why"].as_str().unwrap_or_default();
         rollout["phase"] == "running" && why.starts_with("this step lasts another")
     })?;
 
-    let members: Value = serde_json::from_str(&people.told(&["members", "-o", "json"])?)?;
+    let members: Value = serde_json::from_str(&running.rialto(&["members", "-o", "json"])?)?;
     let leads = |member: &&Value| member["role"] == "leader";
     let leader = members.as_array().and_then(|all| all.iter().find(leads)).context("a leader")?;
     let leader = leader["id"].as_str().context("its name")?;
     let (_, server) = MEMBERS.into_iter().find(|(name, _)| *name != leader).context("another")?;
-    people.server = server;
-    people.run(&["kill", leader])?;
+    running.server = server;
+    running.run(&["kill", leader])?;
 
-    people.run(&["kill", "vms.ratings-1"])?;
-    people.curl("east", &[&url("reviews", "/?[1-60]")])?;
-    let rollout = until(&people, "it went back", |rollout| rollout["phase"] == "wentBack")?;
+    running.run(&["kill", "vms.ratings-1"])?;
+    running.curl("east", &[&url("reviews", "/?[1-60]")])?;
+    let rollout = until(&running, "it went back", |rollout| rollout["phase"] == "wentBack")?;
     let why = rollout["why"].as_str().context("a reason")?;
     ensure!(why.ends_with("requests failed, against `errors<10%`"), "{why}");
 
-    let history = people.told(&["history", "--limit", "2"])?;
+    let history = running.rialto(&["history", "--limit", "2"])?;
     ensure!(history.contains(&format!("went back: {why}")), "{history}");
-    let described = people.told(&["describe", "service", SERVICE])?;
+    let described = running.rialto(&["describe", "service", SERVICE])?;
     ensure!(described.contains("WentBack") && described.contains(why), "{described}");
-    let route = people.told(&["get", "httproute", SERVICE, "-o", "json"])?;
+    let route = running.rialto(&["get", "httproute", SERVICE, "-o", "json"])?;
     ensure!(route.contains("reviews-v1") && !route.contains("reviews-v3"), "{route}");
     Ok(())
 }
@@ -56,19 +56,19 @@ fn a_canary_with_a_fault_goes_back_by_itself_though_the_leader_dies() -> anyhow:
 #[test]
 fn testers_see_a_canary_first_a_slow_one_goes_back_and_a_good_one_takes_over() -> anyhow::Result<()>
 {
-    let people = People::start(&[])?;
+    let running = RunningDemo::start(&[])?;
     let version = |header: &str| -> anyhow::Result<Value> {
-        let answer = people.curl("east", &["-H", header, &url("reviews", "/about")])?;
+        let answer = running.curl("east", &["-H", header, &url("reviews", "/about")])?;
         Ok(serde_json::from_str::<Value>(&answer)?["version"].take())
     };
-    people.told(&["shift", SERVICE, "reviews-v2=1", "--header", "x-canary: yes", "--wait"])?;
+    running.rialto(&["shift", SERVICE, "reviews-v2=1", "--header", "x-canary: yes", "--wait"])?;
     ensure!(version("x-canary: yes")? == "v2" && version("x-canary: no")? == "v1");
-    people.told(&["unshift", SERVICE, "--header", "--wait"])?;
+    running.rialto(&["unshift", SERVICE, "--header", "--wait"])?;
 
     let roll_out = |steps, guard| {
         let plan = ["--steps", steps, "--every", "10s", "--requests", "5", "--guard", guard];
-        people.told(&[&["shift", SERVICE, "reviews-v2", "--wait"], &plan[..]].concat())?;
-        until(&people, "it is over", |rollout| rollout["phase"] != "running")
+        running.rialto(&[&["shift", SERVICE, "reviews-v2", "--wait"], &plan[..]].concat())?;
+        until(&running, "it is over", |rollout| rollout["phase"] != "running")
     };
     // All at once, to a version that lives 20 ms away.
     let slow = roll_out("100", "p99<5ms")?;
@@ -82,10 +82,14 @@ fn testers_see_a_canary_first_a_slow_one_goes_back_and_a_good_one_takes_over() -
 }
 
 /// The service's rollout once it is so. Without a leader nobody tells.
-fn until(people: &People, what: &str, is_so: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
+fn until(
+    running: &RunningDemo,
+    what: &str,
+    is_so: impl Fn(&Value) -> bool,
+) -> anyhow::Result<Value> {
     let mut told = Ok(Value::Null);
     let waited = wait_until(what, || {
-        told = people.told(&["rollout", "-o", "json"]).and_then(|text| {
+        told = running.rialto(&["rollout", "-o", "json"]).and_then(|text| {
             let rollouts: Value = serde_json::from_str(&text)?;
             Ok(rollouts["items"][0].clone())
         });

@@ -30,7 +30,7 @@ const CONVERGENCE: u64 = 30;
 
 /// A fix that a run goes without, to show that the simulation would find its fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Without {
+enum DisabledFix {
     Nothing,
     CertificateValidity,
     AgentEpochs,
@@ -60,7 +60,7 @@ impl Time {
 struct World {
     time: Time,
     random: StdRng,
-    without: Without,
+    without: DisabledFix,
     control_plane: ControlPlane,
     clusters: [Cluster; 2],
     observer: Observer,
@@ -68,7 +68,7 @@ struct World {
 }
 
 impl World {
-    fn new(seed: u64, without: Without) -> Self {
+    fn new(seed: u64, without: DisabledFix) -> Self {
         let time = Time { origin: Instant::now(), seconds: 0 };
         let clusters = ["east", "west"].map(|name| Cluster::new(name, time));
         Self {
@@ -86,7 +86,7 @@ impl World {
         for second in 0..WARM_UP + FAULTS + CONVERGENCE {
             self.time.seconds = second;
             if (WARM_UP..WARM_UP + FAULTS).contains(&second) && self.random.random_ratio(1, 3) {
-                let event = self.disturb()?;
+                let event = self.inject_fault()?;
                 self.events.extend(event.map(|event| format!("{second:>4} s  {event}")));
             }
             if second == WARM_UP + FAULTS {
@@ -111,7 +111,7 @@ fn number(variable: &str) -> Option<u64> {
 fn no_fault_breaks_an_invariant() {
     let seeds = number("SEED").map_or(0..number("SEEDS").unwrap_or(200), |seed| seed..seed + 1);
     for seed in seeds {
-        let mut world = World::new(seed, Without::Nothing);
+        let mut world = World::new(seed, DisabledFix::Nothing);
         let outcome = world.run();
         let events = world.events.join("\n");
         assert_eq!(outcome, Ok(()), "SEED={seed} at {} s\n{events}", world.time.seconds);
@@ -124,31 +124,31 @@ fn no_fault_breaks_an_invariant() {
 #[test]
 fn a_seed_gives_the_same_run_again() {
     let run = || {
-        let mut world = World::new(7, Without::Nothing);
+        let mut world = World::new(7, DisabledFix::Nothing);
         (world.run(), world.control_plane.newest().revision(), world.events)
     };
     assert_eq!(run(), run());
 }
 
-fn first_violation(without: Without) -> Violation {
+fn first_violation(without: DisabledFix) -> Violation {
     let found = (0..200).find_map(|seed| World::new(seed, without).run().err());
     found.expect("some seed shows the fault")
 }
 
 #[test]
 fn it_finds_certificates_from_a_clock_that_is_ahead() {
-    let found = first_violation(Without::CertificateValidity);
+    let found = first_violation(DisabledFix::CertificateValidity);
     assert!(found.to_string().contains("certificate is not valid"), "{found}");
 }
 
 #[test]
 fn it_finds_an_agent_that_starts_with_an_earlier_clock() {
-    let found = first_violation(Without::AgentEpochs);
+    let found = first_violation(DisabledFix::AgentEpochs);
     assert!(matches!(found, Violation::CheckIsSilent(_) | Violation::NotConverged(_)), "{found}");
 }
 
 #[test]
 fn it_finds_virtual_ips_that_a_restore_swaps() {
-    let found = first_violation(Without::RestoredAddresses);
+    let found = first_violation(DisabledFix::RestoredAddresses);
     assert!(matches!(found, Violation::AddressMoved(_)), "{found}");
 }

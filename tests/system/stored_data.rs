@@ -1,6 +1,5 @@
-//! A member's whole folder as `63a8161`, the first release, left it: a new binary opens it, and says
-//! of it what that release said, and stores nothing newer until the upgrade is finished. The keys in
-//! it open nothing else.
+//! A data directory written by the first release, `63a8161`: this binary opens it, reports the same
+//! state, and stores no newer format until the upgrade is finished. Its keys are test keys.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! The archive for maintainers has what they ask for, and no secret.
+//! A support bundle has the expected files and no secret.
 
 use std::fs;
 use std::path::{Path, PathBuf};

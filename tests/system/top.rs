@@ -1,11 +1,11 @@
-//! What the gateways of a real federation count, as `rialto top` tells it.
+//! The traffic statistics of a real federation, as `rialto top` shows them.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
-use crate::demo::{Ended, PROGRAM, alone, demo, demo_output, need_namespaces, wait_until};
+use crate::demo::{ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, wait_until};
 
 const SERVER: &str = "http://127.88.0.11:7601";
 /// Lives in west only.
@@ -14,40 +14,40 @@ const REVIEWS: &str = "http://reviews-v2.books.svc.clusterset.local:9080";
 #[test]
 fn requests_errors_and_silence_are_told_as_they_are() -> anyhow::Result<()> {
     need_namespaces()?;
-    let _alone = alone();
+    let _lock = lock_demo();
     let parent = tempfile::tempdir()?;
-    let demo_folder = Demo { folder: parent.path().join("demo") };
-    let folder = &demo_folder.folder;
-    let _demo = Ended(demo(folder, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
+    let probe = TrafficProbe { folder: parent.path().join("demo") };
+    let folder = &probe.folder;
+    let _demo = ChildGuard(demo(folder, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
     wait_until("the demo is ready", || Ok(demo_output(folder, &["ps"])?.status.success()))?;
 
     // Served: each request is counted once, with the time that two ways of 10 ms take.
-    demo_folder.curl(&format!("{REVIEWS}/about?[1-20]"))?;
-    let rates = demo_folder.until("20 requests", |rates| rates["requests"] == 20)?;
+    probe.curl(&format!("{REVIEWS}/about?[1-20]"))?;
+    let rates = probe.until("20 requests", |rates| rates["requests"] == 20)?;
     ensure!(rates["errors"] == 0 && rates["errorShare"] == 0.0, "{rates}");
     ensure!(rates["p50Ms"].as_f64() >= Some(15.0), "{rates}");
 
     // Failing: reviews answers 502 without the ratings, which are gone.
-    demo_folder.obey("kill", "vms.ratings-1")?;
-    demo_folder.curl(&format!("{REVIEWS}/?[1-5]"))?;
-    let rates = demo_folder.until("5 errors", |rates| rates["requests"] == 25)?;
+    probe.control_process("kill", "vms.ratings-1")?;
+    probe.curl(&format!("{REVIEWS}/?[1-5]"))?;
+    let rates = probe.until("5 errors", |rates| rates["requests"] == 25)?;
     ensure!(rates["errors"] == 5 && rates["errorShare"] == 0.2, "{rates}");
 
     // A member that is gone is named, and nothing becomes zero.
-    demo_folder.obey("kill", "bridge-2")?;
+    probe.control_process("kill", "bridge-2")?;
     let mut told = Value::Null;
     wait_until("the gap of bridge-2", || {
-        told = demo_folder.top()?;
+        told = probe.top()?;
         Ok(gaps(&told, "member").any(|member| member == "bridge-2"))
     })?;
-    demo_folder.until("all requests still", |rates| rates["requests"] == 25)?;
+    probe.until("all requests still", |rates| rates["requests"] == 25)?;
 
     // Nor does what gateways carried that are gone.
     for gateway in ["gateway-1", "gateway-2"] {
-        demo_folder.obey("kill", &format!("east.{gateway}"))?;
+        probe.control_process("kill", &format!("east.{gateway}"))?;
     }
     wait_until("the silence of east's gateways", || {
-        told = demo_folder.top()?;
+        told = probe.top()?;
         let are_named = ["gateway-1", "gateway-2"]
             .iter()
             .all(|gateway| gaps(&told, "gateway").any(|name| name == *gateway));
@@ -73,11 +73,11 @@ fn flow(told: &Value) -> Option<&Value> {
     told["flows"].as_array()?.iter().find(is_it)
 }
 
-struct Demo {
+struct TrafficProbe {
     folder: PathBuf,
 }
 
-impl Demo {
+impl TrafficProbe {
     fn curl(&self, url: &str) -> anyhow::Result<()> {
         let call = ["exec", "east", "--", "curl", "-sS", "-m", "30", url];
         let output = demo_output(&self.folder, &call)?;
@@ -85,7 +85,7 @@ impl Demo {
         Ok(())
     }
 
-    fn obey(&self, verb: &str, name: &str) -> anyhow::Result<()> {
+    fn control_process(&self, verb: &str, name: &str) -> anyhow::Result<()> {
         let output = demo_output(&self.folder, &[verb, name])?;
         ensure!(output.status.success(), "{verb} {name}: {output:?}");
         Ok(())

@@ -1,11 +1,11 @@
-//! What a running federation tells a collector of its requests.
+//! The traces that a running federation sends to a collector.
 
 use anyhow::{Context as _, ensure};
 use rialto_wire::otlp::receiver::{ReceivedRecord, TestCollector};
 use tokio::runtime::Runtime;
 
 use crate::demo::wait_until;
-use crate::running_demo::{People, url};
+use crate::running_demo::{RunningDemo, url};
 
 const W3C: &str = "0123456789abcdef0123456789abcdef";
 const B3: &str = "1123456789abcdef0123456789abcdef";
@@ -15,10 +15,11 @@ const FAILED: &str = "2123456789abcdef0123456789abcdef";
 fn a_request_is_one_trace_through_two_clusters_and_a_failure_always_is() -> anyhow::Result<()> {
     let runtime = Runtime::new()?;
     let collector = runtime.block_on(TestCollector::start())?;
-    let people = People::start(&["--traces", &collector.address.to_string()])?;
+    let running = RunningDemo::start(&["--traces", &collector.address.to_string()])?;
     let told = || runtime.block_on(collector.records(0));
     // `vms` has no page of its own.
-    let call = |context: &str| people.curl("vms", &["-f", "-H", context, &url("productpage", "/")]);
+    let call =
+        |context: &str| running.curl("vms", &["-f", "-H", context, &url("productpage", "/")]);
 
     for (trace, context) in [
         (W3C, format!("traceparent: 00-{W3C}-00000000000000aa-01")),
@@ -30,12 +31,12 @@ fn a_request_is_one_trace_through_two_clusters_and_a_failure_always_is() -> anyh
             .with_context(|| format!("{:#?}", told()))?;
     }
 
-    people.told(&["fault", "books/productpage", "--abort", "503", "--wait"])?;
+    running.rialto(&["fault", "books/productpage", "--abort", "503", "--wait"])?;
     ensure!(call(&format!("traceparent: 00-{FAILED}-00000000000000aa-00")).is_err());
     wait_until("a span that nobody asked for", || Ok(told().iter().any(|it| it.trace == FAILED)))?;
     let scrape = ["-H", "accept: application/openmetrics-text", "http://127.88.3.11:9903/metrics"];
     let scrape = [&["exec", "vms", "--as", "node", "--", "curl", "-s"], &scrape[..]].concat();
-    wait_until("an exemplar", || Ok(people.run(&scrape)?.contains(FAILED)))
+    wait_until("an exemplar", || Ok(running.run(&scrape)?.contains(FAILED)))
 }
 
 /// Whether a request at a far gateway descends from an attempt at it, and that from the same request

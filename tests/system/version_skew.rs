@@ -1,4 +1,4 @@
-//! Parts of other releases: a newer one says what a member does not know, an older one reads less.
+//! Components of other releases: a newer one sends unknown messages, and an older one reads less.
 
 use rialto_types::id::Role;
 use rialto_wire::grpc::bridge_message::Message as ToSubscriber;

@@ -1,4 +1,4 @@
-//! Signing in as a browser does, at a real member.
+//! Signing in to the web UI as a browser does, at a real control plane node.
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! The web page as the binary serves it.
+//! The web UI as the binary serves it.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The page's views and the live stream, at a real member.
+//! The web UI's views and live stream, at a real control plane node.
 
 use std::io::BufReader;
 use std::process::Command;

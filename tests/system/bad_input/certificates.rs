@@ -1,4 +1,4 @@
-//! Gateways whose certificate proves nothing, at the tunnel's port of a real gateway.
+//! A real gateway rejects tunnel connections from gateways with invalid certificates.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::CertifiedKey;
 
-use super::fake_gateway::{East, Shows, cut, dial};
+use super::fake_gateway::{ClientCertificate, GatewayUnderTest, cut, dial};
 use super::fixture::before;
 
 const GATEWAY: &str = "spiffe://west.rialto/rialto/gateway/one";
@@ -18,21 +18,21 @@ const REFUSALS: &str = "rialto_gateway_peers_refused_total";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gateway_that_proves_nothing_is_refused_and_counted() {
-    let east = East::start();
-    let world = &east.world;
-    let own = &world.east;
-    let west = &world.west;
-    let north = &world.north;
+    let east = GatewayUnderTest::start();
+    let fixture = &east.fixture;
+    let own = &fixture.east;
+    let west = &fixture.west;
+    let north = &fixture.north;
     let hour = Duration::from_secs(3600);
     let long_ago = before(limits::CERTIFICATE_GRACE + 20 * hour);
-    let expired = world.svid(west, Role::Gateway, "one", long_ago);
-    let agent = world.svid(west, Role::Agent, "one", now());
-    let stranger = world.svid(north, Role::Gateway, "one", now());
+    let expired = fixture.svid(west, Role::Gateway, "one", long_ago);
+    let agent = fixture.svid(west, Role::Agent, "one", now());
+    let stranger = fixture.svid(north, Role::Gateway, "one", now());
     let second = "spiffe://west.rialto/rialto/gateway/two";
-    let forged = |uris: &[&str], signer| Shows::Certificate(forge(uris, signer));
-    let shown = |svid: &Svid| Shows::Certificate(certified(svid));
+    let forged = |uris: &[&str], signer| ClientCertificate::Certificate(forge(uris, signer));
+    let shown = |svid: &Svid| ClientCertificate::Certificate(certified(svid));
     for (what, shows, reason, told) in [
-        ("no certificate", Shows::Nothing, None, "peer sent no certificates"),
+        ("no certificate", ClientCertificate::Nothing, None, "peer sent no certificates"),
         ("an expired one", shown(&expired), Some("expired"), "expired at"),
         (
             "one of another trust domain",
@@ -80,8 +80,8 @@ async fn a_gateway_that_proves_nothing_is_refused_and_counted() {
     }
     // In its grace, but taken out of the snapshot; then good, and of this very cluster: a copy of our
     // own gateway, or a loop.
-    let gone = world.svid(west, Role::Gateway, "gone", before(20 * hour));
-    let copy = world.svid(own, Role::Gateway, "two", now());
+    let gone = fixture.svid(west, Role::Gateway, "gone", before(20 * hour));
+    let copy = fixture.svid(own, Role::Gateway, "two", now());
     for (count, svid) in (1..).zip([&gone, &copy]) {
         // As above: the refusal may come before the dial is done.
         if let Ok((_endpoint, connection)) = dial(&east, shown(svid)).await {

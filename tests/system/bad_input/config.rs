@@ -1,4 +1,4 @@
-//! Settings that cannot be used: the process does not start, and says where the fault is.
+//! Invalid configuration: the process does not start, and its error names the place.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Hostile packets to a DNS proxy, and more good ones at once than it likes.
+//! A DNS proxy under malformed packets and bursts of valid queries.
 
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, UdpSocket};
@@ -9,7 +9,7 @@ use rialto_types::id::Role;
 use rialto_types::service::AppProtocol;
 use serde_json::json;
 
-use super::fixture::{Home, World};
+use super::fixture::{ClusterFixture, LocalService};
 use crate::process::Process;
 
 const OURS: &str = "details.books.svc.clusterset.local";
@@ -18,17 +18,17 @@ const QUERY: u16 = 0x0100;
 const REFUSED: &str = "rialto_dns_refused_total";
 
 /// What it is, its bytes, and what it gets.
-type Packet = (String, Vec<u8>, Told);
+type Packet = (String, Vec<u8>, ExpectedResponse);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Told {
-    Silence,
+enum ExpectedResponse {
+    NoResponse,
     FormatError,
     Failure,
     NotImplemented,
     Refused,
     /// An answer without a fault: the packet is odd, and harmless.
-    Fine,
+    NoError,
 }
 
 #[test]
@@ -51,18 +51,18 @@ fn a_hundred_hostile_packets_harm_nobody() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    let refused = packets.iter().filter(|(_, _, told)| *told != Told::Fine).count();
+    let refused = packets.iter().filter(|(_, _, told)| *told != ExpectedResponse::NoError).count();
     let refused = u64::try_from(refused).expect("a few");
     assert_eq!(proxy.counted(REFUSED, &[]), before + refused, "each is counted");
 }
 
 /// Sends a packet and then a good query. The proxy takes them in turn, so that what the packet
 /// itself gets without delay has come before the good answer.
-fn told(client: &UdpSocket, number: u16, packet: &[u8]) -> Told {
+fn told(client: &UdpSocket, number: u16, packet: &[u8]) -> ExpectedResponse {
     let good_id = 0x8000 | number;
     client.send(packet).expect("sent");
     client.send(&query(good_id, OURS)).expect("sent");
-    let mut told = Told::Silence;
+    let mut told = ExpectedResponse::NoResponse;
     let mut is_well = false;
     let mut buffer = [0; 1_500];
     while !is_well {
@@ -80,13 +80,13 @@ fn told(client: &UdpSocket, number: u16, packet: &[u8]) -> Told {
     told
 }
 
-fn code(answer: &[u8]) -> Told {
+fn code(answer: &[u8]) -> ExpectedResponse {
     match answer[3] & 0x0f {
-        0 | 3 => Told::Fine,
-        1 => Told::FormatError,
-        2 => Told::Failure,
-        4 => Told::NotImplemented,
-        5 => Told::Refused,
+        0 | 3 => ExpectedResponse::NoError,
+        1 => ExpectedResponse::FormatError,
+        2 => ExpectedResponse::Failure,
+        4 => ExpectedResponse::NotImplemented,
+        5 => ExpectedResponse::Refused,
         other => panic!("response code {other}"),
     }
 }
@@ -107,7 +107,7 @@ fn a_thousand_lookups_at_once_are_all_answered() {
         while answered.len() < count {
             // Whoever waits so long has lost an answer.
             let Ok(length) = reading.recv(&mut buffer) else { break };
-            assert_eq!(code(&buffer[..length]), Told::Fine);
+            assert_eq!(code(&buffer[..length]), ExpectedResponse::NoError);
             answered.insert(u16::from_be_bytes([buffer[0], buffer[1]]));
         }
         answered
@@ -131,16 +131,16 @@ fn make_room(client: &UdpSocket) -> usize {
 }
 
 fn start() -> (Process, SocketAddr) {
-    let details = Home {
+    let details = LocalService {
         name: "books/details",
         virtual_ip: "246.0.0.1".parse().expect("an address"),
         port: 9_080,
         protocol: AppProtocol::Http,
         endpoint: "127.0.0.1:9080".parse().expect("an address"),
     };
-    let world = World::new(vec![details]);
+    let fixture = ClusterFixture::new(vec![details]);
     let settings = json!({ "listen": ["127.0.0.1:0"], "upstreams": [] });
-    let (proxy, up) = world.start(Role::Dns, &settings, "DNS proxy is up");
+    let (proxy, up) = fixture.start(Role::Dns, &settings, "DNS proxy is up");
     let listens = up["listen"].as_str().expect("where it listens");
     let address = listens.trim_matches(['[', ']']).parse().expect("one address");
     let client = client(address);
@@ -149,7 +149,7 @@ fn start() -> (Process, SocketAddr) {
     loop {
         client.send(&query(0, OURS)).expect("sent");
         let length = client.recv(&mut buffer).expect("an answer");
-        if code(&buffer[..length]) == Told::Fine {
+        if code(&buffer[..length]) == ExpectedResponse::NoError {
             break;
         }
     }
@@ -206,19 +206,27 @@ fn headers() -> Vec<Packet> {
     let valid = packet(QUERY, [1, 0, 0, 0], &[&ours]);
     let mut packets = Vec::new();
     for length in 0..12 {
-        packets.push((format!("{length} bytes"), valid[..length].to_vec(), Told::Silence));
+        packets.push((
+            format!("{length} bytes"),
+            valid[..length].to_vec(),
+            ExpectedResponse::NoResponse,
+        ));
     }
     for operation in 1..16_u16 {
         let bytes = packet(QUERY | operation << 11, [1, 0, 0, 0], &[&ours]);
-        packets.push((format!("operation {operation}"), bytes, Told::NotImplemented));
+        packets.push((format!("operation {operation}"), bytes, ExpectedResponse::NotImplemented));
     }
     // Two servers that answer each other's answers would never end.
     for code in 0..16 {
         let bytes = packet(0x8180 | code, [1, 0, 0, 0], &[&ours]);
-        packets.push((format!("an answer with code {code}"), bytes, Told::Silence));
+        packets.push((format!("an answer with code {code}"), bytes, ExpectedResponse::NoResponse));
     }
     for cut in (12..valid.len()).step_by(4) {
-        packets.push((format!("cut at {cut}"), valid[..cut].to_vec(), Told::FormatError));
+        packets.push((
+            format!("cut at {cut}"),
+            valid[..cut].to_vec(),
+            ExpectedResponse::FormatError,
+        ));
     }
     packets
 }
@@ -238,13 +246,13 @@ fn names() -> Vec<Packet> {
         ("a name of 256 bytes", [[1, b'x'].repeat(128), vec![0]].concat()),
         ("a name of 2,000 bytes", [[1, b'x'].repeat(1_000), vec![0]].concat()),
     ] {
-        packets.push((what.to_owned(), named(&name), Told::FormatError));
+        packets.push((what.to_owned(), named(&name), ExpectedResponse::FormatError));
     }
     let odd =
         [&[4][..], &[0xff, 0, b'.', b'\\'], &wire_name("books.svc.clusterset.local")].concat();
-    packets.push(("a name of odd bytes".into(), named(&odd), Told::Fine));
+    packets.push(("a name of odd bytes".into(), named(&odd), ExpectedResponse::NoError));
     let wildcard = wire_name("*.books.svc.clusterset.local");
-    packets.push(("a wildcard".into(), named(&wildcard), Told::Fine));
+    packets.push(("a wildcard".into(), named(&wildcard), ExpectedResponse::NoError));
     packets
 }
 
@@ -267,7 +275,7 @@ fn sections() -> Vec<Packet> {
         ("a record cut off", [1, 0, 0, 1], [&ours[..], &address[..address.len() - 1]].concat()),
     ];
     let made = |(what, counts, bytes): (&str, [u16; 4], Vec<u8>)| {
-        (what.to_owned(), packet(QUERY, counts, &[&bytes]), Told::FormatError)
+        (what.to_owned(), packet(QUERY, counts, &[&bytes]), ExpectedResponse::FormatError)
     };
     cases.into_iter().map(made).collect()
 }
@@ -280,15 +288,23 @@ fn types_and_classes() -> Vec<Packet> {
     // Nothing, OPT, unassigned meta types, TKEY, TSIG, IXFR, AXFR, MAILB, MAILA, ANY.
     for kind in [0, 41, 128, 200, 249, 250, 251, 252, 253, 254, 255] {
         let bytes = asked(OURS, kind, 1);
-        packets.push((format!("type {kind}"), bytes, Told::Refused));
+        packets.push((format!("type {kind}"), bytes, ExpectedResponse::Refused));
     }
     for class in [0, 2, 3, 4, 254, 255, 0x8001, u16::MAX] {
-        packets.push((format!("class {class}"), asked(OURS, A, class), Told::Refused));
+        packets.push((format!("class {class}"), asked(OURS, A, class), ExpectedResponse::Refused));
     }
-    packets.push(("the version of BIND".into(), asked("version.bind", 16, 3), Told::Refused));
+    packets.push((
+        "the version of BIND".into(),
+        asked("version.bind", 16, 3),
+        ExpectedResponse::Refused,
+    ));
     let other = packet(0, [1, 0, 0, 0], &[&question("example.com", A, 1)]);
-    packets.push(("another's name without recursion".into(), other, Told::Refused));
-    packets.push(("a type that nobody has".into(), asked(OURS, 65_000, 1), Told::Fine));
+    packets.push(("another's name without recursion".into(), other, ExpectedResponse::Refused));
+    packets.push((
+        "a type that nobody has".into(),
+        asked(OURS, 65_000, 1),
+        ExpectedResponse::NoError,
+    ));
     packets
 }
 
@@ -298,17 +314,21 @@ fn edns() -> Vec<Packet> {
     let with = |count: u16, bytes: &[u8]| packet(QUERY, [1, 0, 0, count], &[&ours, bytes]);
     let good = opt(1_232, 0, &[]);
     vec![
-        ("two OPT".into(), with(2, &good.repeat(2)), Told::FormatError),
-        ("three OPT".into(), with(3, &good.repeat(3)), Told::FormatError),
-        ("a short OPT".into(), with(1, &good[..good.len() - 1]), Told::FormatError),
-        ("half an option".into(), with(1, &opt(512, 0, &[0, 10, 0])), Told::FormatError),
+        ("two OPT".into(), with(2, &good.repeat(2)), ExpectedResponse::FormatError),
+        ("three OPT".into(), with(3, &good.repeat(3)), ExpectedResponse::FormatError),
+        ("a short OPT".into(), with(1, &good[..good.len() - 1]), ExpectedResponse::FormatError),
+        (
+            "half an option".into(),
+            with(1, &opt(512, 0, &[0, 10, 0])),
+            ExpectedResponse::FormatError,
+        ),
         (
             "an option past its end".into(),
             with(1, &opt(512, 0, &[0, 12, 0xff, 0xff, 0])),
-            Told::FormatError,
+            ExpectedResponse::FormatError,
         ),
-        ("a payload of 0".into(), with(1, &opt(0, 0, &[])), Told::Fine),
-        ("a payload of 65,535".into(), with(1, &opt(u16::MAX, 0, &[])), Told::Fine),
-        ("unknown flags".into(), with(1, &opt(512, 0x7fff, &[])), Told::Fine),
+        ("a payload of 0".into(), with(1, &opt(0, 0, &[])), ExpectedResponse::NoError),
+        ("a payload of 65,535".into(), with(1, &opt(u16::MAX, 0, &[])), ExpectedResponse::NoError),
+        ("unknown flags".into(), with(1, &opt(512, 0x7fff, &[])), ExpectedResponse::NoError),
     ]
 }

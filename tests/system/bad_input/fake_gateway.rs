@@ -1,4 +1,4 @@
-//! A gateway of cluster `west` that the test plays, towards the real one of `east`.
+//! A fake gateway of cluster `west`, which a test connects to the real gateway of `east`.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,36 +14,36 @@ use rialto_wire::identity::{ClientAuth, ExpectedPeer, Identity, now};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use serde_json::json;
 
-use super::fixture::{Home, World, echo};
+use super::fixture::{ClusterFixture, LocalService, echo};
 use crate::process::Process;
 
 /// The service that `east` has; its endpoint sends back what it gets.
 pub(super) const SERVICE: &str = "shop/echo";
 
 /// The real gateway of `east`, and what the test knows of it.
-pub(super) struct East {
+pub(super) struct GatewayUnderTest {
     pub(super) gateway: Process,
     pub(super) tunnel: SocketAddr,
     /// Of [`SERVICE`].
     pub(super) port: u16,
-    pub(super) world: World,
+    pub(super) fixture: ClusterFixture,
 }
 
-impl East {
+impl GatewayUnderTest {
     pub(super) fn start() -> Self {
-        let home = Home::of(SERVICE, AppProtocol::Tcp, &echo());
+        let home = LocalService::of(SERVICE, AppProtocol::Tcp, &echo());
         let port = home.port;
-        let world = World::new(vec![home]);
+        let fixture = ClusterFixture::new(vec![home]);
         let settings = json!({
             "tunnel": { "listen": "127.0.0.1:0" },
             "capture": "off",
             "accessLog": "off",
         });
-        let (gateway, up) = world.start(Role::Gateway, &settings, "gateway is up");
+        let (gateway, up) = fixture.start(Role::Gateway, &settings, "gateway is up");
         let tunnel = up["address"].as_str().expect("where it listens");
         let tunnel = tunnel.parse().expect("an address");
         gateway.until("its documents", |gateway| gateway.page("/readyz") == "ok\n");
-        Self { gateway, tunnel, port, world }
+        Self { gateway, tunnel, port, fixture }
     }
 
     /// Connections that were refused, by the reason that the gateway counts.
@@ -55,29 +55,29 @@ impl East {
 
     /// The whole way, as a good gateway of `west` goes it: greeting, header, bytes there and back.
     pub(super) async fn check_goes_on(&self) {
-        let west = Peer::good(self).await;
+        let west = FakeGateway::good(self).await;
         assert_eq!(west.call(&open(self.port, &[])).await, "well");
         assert_eq!(self.gateway.counted("rialto_gateway_panics_total", &[]), 0);
     }
 }
 
-/// What a gateway of `west` shows in the handshake.
-pub(super) enum Shows {
+/// The certificate that the fake gateway presents in the handshake.
+pub(super) enum ClientCertificate {
     Nothing,
     Certificate(CertifiedKey),
 }
 
 /// Dials `east`; the connection stands before the other side has looked at the certificate.
 pub(super) async fn dial(
-    east: &East,
-    shows: Shows,
+    east: &GatewayUnderTest,
+    shows: ClientCertificate,
 ) -> Result<(QuicEndpoint, TunnelConnection), String> {
-    let svid = east.world.svid(&east.world.west, Role::Gateway, "good", now());
-    let identity = Identity::new(svid, east.world.bundle());
+    let svid = east.fixture.svid(&east.fixture.west, Role::Gateway, "good", now());
+    let identity = Identity::new(svid, east.fixture.bundle());
     let mut client = identity.client_config(ExpectedPeer::Role(Role::Gateway), &[]);
     match shows {
-        Shows::Nothing => client.client_auth_cert_resolver = Arc::new(NoCertificate),
-        Shows::Certificate(key) => {
+        ClientCertificate::Nothing => client.client_auth_cert_resolver = Arc::new(NoCertificate),
+        ClientCertificate::Certificate(key) => {
             client.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(key));
         }
     }
@@ -109,19 +109,19 @@ impl rustls::client::ResolvesClientCert for NoCertificate {
     }
 }
 
-/// A gateway of `west` that was greeted.
-pub(super) struct Peer {
+/// A gateway of `west` that has completed the greeting.
+pub(super) struct FakeGateway {
     connection: TunnelConnection,
     _endpoint: QuicEndpoint,
     _control: SendStream,
     _messages: ControlReader,
 }
 
-impl Peer {
+impl FakeGateway {
     /// With the certificate that the bridge would have given it.
-    pub(super) async fn good(east: &East) -> Self {
-        let svid = east.world.svid(&east.world.west, Role::Gateway, "good", now());
-        let shows = Shows::Certificate(super::certificates::certified(&svid));
+    pub(super) async fn good(east: &GatewayUnderTest) -> Self {
+        let svid = east.fixture.svid(&east.fixture.west, Role::Gateway, "good", now());
+        let shows = ClientCertificate::Certificate(super::certificates::certified(&svid));
         let (endpoint, connection) = dial(east, shows).await.expect("a connection");
         // As a gateway of the first release, which names no format.
         let hello = r#"{"type":"hello","gateway":"good"}"#;

@@ -1,8 +1,8 @@
-//! Cluster `east`, run from files alone: what a bridge and an agent would have sent its parts. The
-//! keys of all issuers are the test's, so that it can forge what nobody issues.
+//! Runs the components of cluster `east` from cached state, without a control plane or an agent.
+//! The test holds the keys of all CAs, so it can forge certificates.
 //!
-//! Workloads listen on 127.0.0.1, on a port of the kernel's choice; the virtual IP of their service
-//! has the same port, so that no two tests want the same.
+//! Workloads listen on an ephemeral port of 127.0.0.1. Their service uses the same port on its
+//! virtual IP, so that tests do not collide.
 
 use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
@@ -35,19 +35,19 @@ const NOBODY: &str = "127.0.0.1:1";
 /// How old the issuers are.
 const PAST: Duration = Duration::from_secs(30 * 24 * 3600);
 
-pub(super) struct World {
+pub(super) struct ClusterFixture {
     folder: tempfile::TempDir,
     pub(super) east: Issuer,
     pub(super) west: Issuer,
     /// Of a cluster that nobody in `east` has heard of.
     pub(super) north: Issuer,
-    services: Vec<Home>,
+    services: Vec<LocalService>,
     /// Where the parts find their agent.
     pub(super) agent: String,
 }
 
 /// A service of `east`.
-pub(super) struct Home {
+pub(super) struct LocalService {
     pub(super) name: &'static str,
     pub(super) virtual_ip: IpAddr,
     pub(super) port: u16,
@@ -55,8 +55,8 @@ pub(super) struct Home {
     pub(super) endpoint: SocketAddr,
 }
 
-impl World {
-    pub(super) fn new(services: Vec<Home>) -> Self {
+impl ClusterFixture {
+    pub(super) fn new(services: Vec<LocalService>) -> Self {
         let past = before(PAST);
         let issuer = |cluster: &str| {
             let cluster: ClusterName = cluster.parse().expect("a name");
@@ -155,7 +155,7 @@ impl World {
     }
 }
 
-impl Home {
+impl LocalService {
     /// A service whose only endpoint is this listener.
     pub(super) fn of(name: &'static str, protocol: AppProtocol, workload: &TcpListener) -> Self {
         let endpoint = workload.local_addr().expect("it listens");

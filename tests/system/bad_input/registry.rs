@@ -1,4 +1,4 @@
-//! A registry file that is not good: what is wrong is told, and the last good one is served.
+//! An invalid registry file: the agent reports the error and keeps serving the last good file.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use rialto_types::id::Role;
 use rialto_types::service::AppProtocol;
 use serde_json::json;
 
-use super::fixture::{Home, World, call, echo};
+use super::fixture::{ClusterFixture, LocalService, call, echo};
 use crate::process::Process;
 
 const LAST_GOOD: &str = "the registry is invalid; keeping the last valid one";
@@ -16,7 +16,7 @@ const LAST_GOOD: &str = "the registry is invalid; keeping the last valid one";
 fn a_bad_registry_file_is_told_by_line_and_field_and_the_last_good_one_is_served() {
     let (echo, other) = (echo(), echo());
     let [mut home, mut later] = [("shop/echo", &echo), ("shop/later", &other)]
-        .map(|(name, workload)| Home::of(name, AppProtocol::Tcp, workload));
+        .map(|(name, workload)| LocalService::of(name, AppProtocol::Tcp, workload));
     let address = home.address();
     let later_address = later.address();
     let good = registry(&[("echo", home.port)]);
@@ -25,20 +25,20 @@ fn a_bad_registry_file_is_told_by_line_and_field_and_the_last_good_one_is_served
     for home in [&mut home, &mut later] {
         home.endpoint = "127.0.0.1:1".parse().expect("an address");
     }
-    let mut world = World::new(vec![home, later]);
-    let file = world.path("fleet.yaml");
+    let mut fixture = ClusterFixture::new(vec![home, later]);
+    let file = fixture.path("fleet.yaml");
     fs::write(&file, &good).expect("the folder takes a file");
     let settings = json!({
         "registry": { "static": file },
-        "socket": world.path("agent.sock"),
+        "socket": fixture.path("agent.sock"),
         "listen": "127.0.0.1:0",
     });
-    let (agent, up) = world.start(Role::Agent, &settings, "agent is up");
-    world.agent = up["listen"].as_str().expect("where it listens").to_owned();
+    let (agent, up) = fixture.start(Role::Agent, &settings, "agent is up");
+    fixture.agent = up["listen"].as_str().expect("where it listens").to_owned();
     // No other gateway has to find it.
     let tunnel = json!({ "listen": "127.0.0.1:0", "advertise": "127.0.0.1:1" });
     let settings = json!({ "tunnel": tunnel, "accessLog": "off" });
-    let (gateway, _) = world.start(Role::Gateway, &settings, "gateway is up");
+    let (gateway, _) = fixture.start(Role::Gateway, &settings, "gateway is up");
     let answers = |address| move |_: &Process| call(address, "well").is_ok_and(|it| it == "well");
     gateway.until("the agent's word of the workload", answers(address));
 

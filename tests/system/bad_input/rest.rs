@@ -1,4 +1,4 @@
-//! Wrong requests to the REST API: each gets a problem with its code.
+//! Invalid requests to the REST API: each gets a problem response with its error code.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! A client that takes for ever to say what it wants.
+//! A gateway closes the connection of a client that sends its request too slowly.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -8,18 +8,18 @@ use rialto_types::service::AppProtocol;
 use serde_json::json;
 
 use super::drip;
-use super::fixture::{Home, World, call};
+use super::fixture::{ClusterFixture, LocalService, call};
 
 const GOOD: &str = "GET / HTTP/1.1\r\nHost: web\r\nConnection: close\r\n\r\n";
 
 #[test]
 fn a_head_that_drips_is_given_up_and_nobody_waits_for_it() {
     let workload = web();
-    let home = Home::of("shop/web", AppProtocol::Http, &workload);
+    let home = LocalService::of("shop/web", AppProtocol::Http, &workload);
     let address = home.address();
-    let world = World::new(vec![home]);
+    let fixture = ClusterFixture::new(vec![home]);
     let settings = json!({ "tunnel": { "listen": "127.0.0.1:0" }, "accessLog": "off" });
-    let (gateway, _) = world.start(Role::Gateway, &settings, "gateway is up");
+    let (gateway, _) = fixture.start(Role::Gateway, &settings, "gateway is up");
     gateway.until_counted("rialto_gateway_listeners", &[], 1);
 
     let slow = TcpStream::connect(address).expect("the gateway listens");

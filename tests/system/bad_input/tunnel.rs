@@ -1,4 +1,5 @@
-//! Noise at the tunnel's port, and a gateway with a good certificate that speaks nonsense or lies.
+//! Random bytes at the tunnel's port, and an authenticated gateway that violates the protocol or
+//! forges identities.
 
 use std::collections::BTreeMap;
 use std::net::UdpSocket;
@@ -11,8 +12,8 @@ use rialto_wire::identity::now;
 
 use super::certificates::certified;
 use super::fake_gateway::{
-    AFFINITY, BACKEND, CALLER, DEADLINE, East, FLOW, HOPS, MODE, OFFSET, PORT, Peer, SERVICE_NAME,
-    Shows, TRACE, cut, dial, frame, open,
+    AFFINITY, BACKEND, CALLER, ClientCertificate, DEADLINE, FLOW, FakeGateway, GatewayUnderTest,
+    HOPS, MODE, OFFSET, PORT, SERVICE_NAME, TRACE, cut, dial, frame, open,
 };
 
 const REFUSALS: &str = "rialto_gateway_refusals_total";
@@ -20,8 +21,8 @@ const STRAYS: &str = "rialto_gateway_stray_datagrams_total";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_header_of_every_wrong_kind_is_refused_and_counted() {
-    let east = East::start();
-    let west = Peer::good(&east).await;
+    let east = GatewayUnderTest::start();
+    let west = FakeGateway::good(&east).await;
     let mut told: BTreeMap<&str, u64> = BTreeMap::new();
     let mut wrong = Vec::new();
     for (what, bytes, expected) in wrong_headers(east.port) {
@@ -56,7 +57,7 @@ async fn a_stream_header_of_every_wrong_kind_is_refused_and_counted() {
 }
 
 /// The code of the refusal.
-async fn answer(west: &Peer, bytes: &[u8]) -> String {
+async fn answer(west: &FakeGateway, bytes: &[u8]) -> String {
     let (mut send, mut recv) = west.open_stream().await;
     // The answer may come, and stop the stream, before all is sent.
     let _ = send.write_chunk(Bytes::copy_from_slice(bytes)).await;
@@ -129,8 +130,8 @@ fn wrong_headers(port: u16) -> Vec<(&'static str, Vec<u8>, &'static str)> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_caller_stated_for_another_cluster_is_not_believed() {
-    let east = East::start();
-    let west = Peer::good(&east).await;
+    let east = GatewayUnderTest::start();
+    let west = FakeGateway::good(&east).await;
     let callers = [
         // The called cluster's own workload, which its policies trust most.
         "spiffe://east.rialto/ns/shop/sa/cart",
@@ -155,7 +156,7 @@ async fn a_caller_stated_for_another_cluster_is_not_believed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gateway_that_does_not_greet_is_sent_away() {
-    let east = East::start();
+    let east = GatewayUnderTest::start();
     let json = |text: &str| {
         let length = u32::try_from(text.len()).expect("short");
         [&length.to_be_bytes()[..], text.as_bytes()].concat()
@@ -169,8 +170,8 @@ async fn a_gateway_that_does_not_greet_is_sent_away() {
         ("an end", Vec::new()),
     ];
     for (count, (what, greeting)) in (1..).zip(greetings) {
-        let svid = east.world.svid(&east.world.west, Role::Gateway, "rude", now());
-        let shows = Shows::Certificate(certified(&svid));
+        let svid = east.fixture.svid(&east.fixture.west, Role::Gateway, "rude", now());
+        let shows = ClientCertificate::Certificate(certified(&svid));
         let (_endpoint, connection) = dial(&east, shows).await.expect("a connection");
         let mut control = connection.open_control().await.expect("a stream");
         control.write_chunk(greeting.into()).await.expect("sent");
@@ -183,8 +184,8 @@ async fn a_gateway_that_does_not_greet_is_sent_away() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn garbage_datagrams_harm_nobody_and_are_counted_not_multiplied() {
-    let east = East::start();
-    let west = Peer::good(&east).await;
+    let east = GatewayUnderTest::start();
+    let west = FakeGateway::good(&east).await;
     let noise = UdpSocket::bind("127.0.0.1:0").expect("a socket");
     noise.connect(east.tunnel).expect("an address");
     let mut sent = 0;

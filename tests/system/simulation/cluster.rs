@@ -25,7 +25,7 @@ use rialto_types::validity::Validity;
 use rialto_wire::subscribe::Assembler;
 
 use super::control_plane::ControlPlane;
-use super::{Time, Without};
+use super::{DisabledFix, Time};
 
 /// Short, so that every run has renewals.
 const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(60);
@@ -161,7 +161,7 @@ impl Cluster {
         &mut self,
         control_plane: &mut ControlPlane,
         time: Time,
-        without: Without,
+        without: DisabledFix,
         random: &mut StdRng,
     ) {
         let nodes = if self.is_partitioned { Vec::new() } else { control_plane.running() };
@@ -183,11 +183,11 @@ impl Cluster {
         }
     }
 
-    fn take_table(&mut self, without: Without) {
+    fn take_table(&mut self, without: DisabledFix) {
         let Some(Agent { fold, .. }) = &mut self.agent else { return };
         let position = |table: &Arc<LocalTable>| (table.epoch, table.revision);
         let held = self.gateway.table.as_ref().map(position).unwrap_or_default();
-        if fold.table().map(position) < Some(held) && without != Without::AgentEpochs {
+        if fold.table().map(position) < Some(held) && without != DisabledFix::AgentEpochs {
             fold.handle_table_ahead(held.0, held.1);
             fold.refresh();
         }
@@ -196,14 +196,14 @@ impl Cluster {
         }
     }
 
-    fn renew(&mut self, control_plane: &ControlPlane, time: Time, without: Without) {
+    fn renew(&mut self, control_plane: &ControlPlane, time: Time, without: DisabledFix) {
         let Some(stream) = self.agent.as_ref().and_then(|agent| agent.stream) else { return };
         let held = self.gateway.certificate;
         let now = time.wall(self.gateway.clock);
         let offered = issue(time.wall(control_plane.nodes[stream.node].clock));
         let replaces = match without {
-            Without::CertificateValidity => now >= held.renew_at(),
-            Without::Nothing | Without::AgentEpochs | Without::RestoredAddresses => {
+            DisabledFix::CertificateValidity => now >= held.renew_at(),
+            DisabledFix::Nothing | DisabledFix::AgentEpochs | DisabledFix::RestoredAddresses => {
                 held.is_due(now) && held.accepts_replacement(offered, now)
             }
         };
@@ -219,7 +219,7 @@ impl Agent {
         cluster: &ClusterName,
         (control_plane, at): (&mut ControlPlane, usize),
         time: Time,
-        without: Without,
+        without: DisabledFix,
     ) {
         self.uplink.handle_disconnected();
         let node = &mut control_plane.nodes[at];
@@ -228,7 +228,7 @@ impl Agent {
             return;
         }
         let position =
-            view.position.filter(|_| without != Without::AgentEpochs).unwrap_or_default();
+            view.position.filter(|_| without != DisabledFix::AgentEpochs).unwrap_or_default();
         self.uplink.handle_format(Format::CURRENT);
         self.uplink.handle_position(position.epoch, position.index);
         let id = node.heard.agent_opened(cluster, time.instant());
@@ -259,10 +259,10 @@ impl Agent {
 }
 
 impl Gateway {
-    pub(super) fn trusts(&self, peer: &Self, time: Time, without: Without) -> bool {
+    pub(super) fn trusts(&self, peer: &Self, time: Time, without: DisabledFix) -> bool {
         let certificate = peer.certificate;
         let now = time.wall(self.clock);
-        let is_early = now < certificate.not_before && without == Without::CertificateValidity;
+        let is_early = now < certificate.not_before && without == DisabledFix::CertificateValidity;
         !is_early && certificate.contains(certificate.verified_at(now, CERTIFICATE_GRACE))
     }
 
@@ -272,13 +272,13 @@ impl Gateway {
         key: &SubscriberKey,
         (control_plane, node): (&mut ControlPlane, Option<usize>),
         time: Time,
-        without: Without,
+        without: DisabledFix,
     ) {
         self.subscription.take_if(|(stream, ..)| node.is_none() || !stream.is_open(control_plane));
         let (None, Some(at)) = (&self.subscription, node) else { return };
         let held = self.assembly.revision();
         let has_lost = control_plane.newest().has_lost(held);
-        if has_lost && self.format == Format::CURRENT && without != Without::RestoredAddresses {
+        if has_lost && self.format == Format::CURRENT && without != DisabledFix::RestoredAddresses {
             let addresses = self.assembly.snapshot().assigned_addresses();
             let adopt = Action::AdoptAddresses { cluster: key.cluster.clone(), addresses };
             if control_plane.commit(at, adopt, time).is_none() {
@@ -296,7 +296,7 @@ impl Gateway {
         key: &SubscriberKey,
         control_plane: &mut ControlPlane,
         time: Time,
-        without: Without,
+        without: DisabledFix,
     ) {
         let Some((stream, cursor, since)) = &mut self.subscription else { return };
         control_plane.nodes[stream.node].heard.subscriber_seen(key, stream.id, time.instant());
@@ -304,7 +304,7 @@ impl Gateway {
             (1..control_plane.newest().revision().epoch).contains(&self.assembly.revision().epoch);
         if is_restored
             && time.seconds < *since + RESTORE_HOLD
-            && without != Without::RestoredAddresses
+            && without != DisabledFix::RestoredAddresses
         {
             let agents = control_plane.gather(time).0.agents;
             if agents.iter().filter(|it| it.contact.state == ContactState::Connected).count() < 2 {

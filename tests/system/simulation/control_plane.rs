@@ -20,7 +20,7 @@ use rialto_types::id::{ClusterName, Revision};
 use rialto_types::object::Document;
 use serde_json::{Value, json};
 
-use super::{Time, Without};
+use super::{DisabledFix, Time};
 
 #[derive(Default)]
 pub(super) struct Node {
@@ -153,14 +153,20 @@ impl ControlPlane {
     }
 
     /// As `rialto restore --after`, followed by two joins.
-    pub(super) fn restore(&mut self, backup: &[u8], after: Revision, time: Time, without: Without) {
+    pub(super) fn restore(
+        &mut self,
+        backup: &[u8],
+        after: Revision,
+        time: Time,
+        without: DisabledFix,
+    ) {
         let mut state = codec::decode(backup).expect("a backup");
         let kept = state.revision();
         let clock = self.nodes[0].clock;
         let epoch = (time.wall(clock).unix_ms / 1_000).max(after.epoch + 1);
         let refound = Action::Refound(Restore { epoch, member: member(0) });
         state.apply(state.applied_index() + 1, command(refound, time, clock));
-        if without != Without::RestoredAddresses {
+        if without != DisabledFix::RestoredAddresses {
             state.reserve_lost_addresses(kept);
         }
         self.snapshot = codec::encode(&state);

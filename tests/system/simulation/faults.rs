@@ -1,4 +1,4 @@
-//! What people and machines do to the federation.
+//! The faults and user actions that the simulation injects.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const OFFSETS: [i64; 7] = [0, 0, 0, -200, -3_600, 3_600, 46_800];
 
 impl World {
     /// One event, in words; `None` if it was not possible now.
-    pub(super) fn disturb(&mut self) -> Result<Option<String>, Violation> {
+    pub(super) fn inject_fault(&mut self) -> Result<Option<String>, Violation> {
         let node = self.random.random_range(0..3);
         let at = self.random.random_range(0..2);
         let event = match self.random.random_range(0..20) {
