@@ -11,12 +11,11 @@ use serde_json::{Value, json};
 use crate::demo::{ChildGuard, PROGRAM, demo};
 use crate::running_demo::RunningDemo;
 
-/// A second, in the whole federation.
+/// Requests a second, in the whole federation.
 const LIMIT: u32 = 100;
-/// How many may come at once after a pause.
 const BURST: u32 = 20;
-/// Of `ratings`, in whose place it answers four requests at a time, each in 40 ms. Its check is told
-/// how busy these four places were since the last one.
+/// A replacement for `ratings` that serves four requests at a time, each in 40 ms. It reports its
+/// utilization to health checks.
 const BUSY: &str = r#"
 import http.server, threading, time
 class Busy(http.server.BaseHTTPRequestHandler):
@@ -47,6 +46,18 @@ Server(("10.89.3.51", 9080), Busy).serve_forever()
 
 #[test]
 fn clusters_keep_one_limit_together_and_a_busy_service_goes_on_answering() -> anyhow::Result<()> {
+    run_limits(|_| 1)
+}
+
+#[test]
+#[ignore = "needs idle cores: run `make test-throughput`"]
+fn throughput_comes_close_to_each_limit() -> anyhow::Result<()> {
+    run_limits(|on_idle_cores| on_idle_cores)
+}
+
+/// A slow machine serves fewer requests, so `at_least` decides how many must be served, from the
+/// number that idle cores reach. It never exceeds a limit, so maximums are always checked.
+fn run_limits(at_least: fn(u32) -> u32) -> anyhow::Result<()> {
     let running = RunningDemo::start(&[])?;
     running.run(&["kill", "vms.ratings-1"])?;
     let place = ["exec", "vms", "--as", "ratings-1", "--", "python3", "-c", BUSY];
@@ -55,15 +66,18 @@ fn clusters_keep_one_limit_together_and_a_busy_service_goes_on_answering() -> an
     let load = [("east", "250"), ("west", "250")];
     good(&running, "ratings", &load, 5)?;
     let served = good(&running, "ratings", &load, 10)?;
-    ensure!(served >= 600, "{served} in 10 s, of a service that bears 1,000");
+    ensure!(served >= at_least(600), "{served} in 10 s, of a service that bears 1,000");
 
     let limit = json!({ "requests": 30, "each": "Endpoint", "above": { "cpuPercent": 80 } });
     running.apply_traffic_policy("ratings", &json!({ "limits": [limit] }))?;
     good(&running, "ratings", &load, 5)?;
     let served = good(&running, "ratings", &load, 10)?;
-    ensure!((200..=360).contains(&served), "{served} in 10 s, of a busy service that gets 30");
+    ensure!(
+        (at_least(200)..=360).contains(&served),
+        "{served} in 10 s, of a busy service that gets 30"
+    );
 
-    // Four places and a line serve a gust that four places alone would refuse.
+    // A queue lets a burst through that the concurrency limit alone would reject.
     let breaker = json!({ "maxRequests": 4, "maxPending": 100, "pendingTimeout": "1m" });
     running.apply_traffic_policy("ratings", &json!({ "breaker": breaker }))?;
     let ratings = "http://ratings.books.svc.clusterset.local:9080/[1-40]";
@@ -74,6 +88,7 @@ fn clusters_keep_one_limit_together_and_a_busy_service_goes_on_answering() -> an
         "details",
         &json!({ "limits": [{ "bytes": 200_000, "burst": 1_000 }] }),
     )?;
+    // Only a minimum time is checked, which a slow machine cannot fail.
     let began = Instant::now();
     running.curl(
         "east",
@@ -91,7 +106,7 @@ fn clusters_keep_one_limit_together_and_a_busy_service_goes_on_answering() -> an
     let allowed = LIMIT * 10 * 105 / 100 + BURST;
     good(&running, "reviews", &load, 4)?;
     let served = good(&running, "reviews", &load, 10)?;
-    ensure!((LIMIT * 6..=allowed).contains(&served), "{served} in 10 s");
+    ensure!((at_least(LIMIT * 6)..=allowed).contains(&served), "{served} in 10 s");
 
     for member in ["bridge-1", "bridge-2", "bridge-3"] {
         running.run(&["kill", member])?;
@@ -100,11 +115,14 @@ fn clusters_keep_one_limit_together_and_a_busy_service_goes_on_answering() -> an
     let served = good(&running, "reviews", &load, 10)?;
     ensure!(served <= allowed, "{served} in the first 10 s without a control plane");
     let served = good(&running, "reviews", &load, 10)?;
-    ensure!((LIMIT * 5..=allowed).contains(&served), "{served} in 10 s without a control plane");
+    ensure!(
+        (at_least(LIMIT * 5)..=allowed).contains(&served),
+        "{served} in 10 s without a control plane"
+    );
     Ok(())
 }
 
-/// Good answers to callers in these clusters, who ask so often a second.
+/// Counts the successful responses to clients in these clusters, each with its request rate.
 fn good(
     running: &RunningDemo,
     service: &str,
