@@ -1,5 +1,9 @@
 //! The client commands. Each has one file with its arguments, API calls and output.
 
+use std::process::ExitCode;
+
+use anyhow::Context as _;
+
 mod apply;
 mod backup;
 mod check;
@@ -36,7 +40,7 @@ use rialto_wire::client::RestClient;
 
 use crate::failure::{CliError, Exit};
 use crate::machine;
-use crate::print::{OutputFormat, Printer};
+use crate::print::{self, OutputFormat, Printer};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum ClientCommand {
@@ -110,7 +114,17 @@ impl ApiOptions {
     }
 }
 
-pub(crate) async fn run(subcommand: ClientCommand) -> Result<Exit, CliError> {
+/// Runs a client command and returns its exit code.
+pub(crate) fn run(subcommand: ClientCommand) -> ExitCode {
+    block_on(dispatch(subcommand)).map_or_else(|error| print::finish(Err(error)), ExitCode::from)
+}
+
+pub(crate) fn block_on<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.context("cannot start the runtime")?.block_on(work)
+}
+
+async fn dispatch(subcommand: ClientCommand) -> Result<Exit, CliError> {
     match subcommand {
         ClientCommand::Get(arguments) => get::run(arguments).await,
         ClientCommand::Describe(arguments) => describe::run(arguments).await,

@@ -9,7 +9,7 @@ use crate::{codes, limits};
 use rialto_agent::kubernetes::diagnose::names;
 use rialto_types::error::Code;
 
-use crate::client::OutputOptions;
+use crate::client::{OutputOptions, block_on};
 use crate::failure::{CliError, Exit};
 use crate::print::{self, OutputFormat, Printer, TextTable};
 use crate::replay;
@@ -82,7 +82,7 @@ pub(crate) fn run(tool: &Tool) -> Result<(), CliError> {
         }
         Tool::Generate(GenerateCommand::BenchState(arguments)) => Ok(bench::run(arguments)?),
         Tool::Generate(GenerateCommand::BenchNames(arguments)) => Ok(bench::names::run(arguments)?),
-        Tool::ProbeNames => crate::block_on(probe_names()),
+        Tool::ProbeNames => block_on(probe_names()),
         Tool::Replay(arguments) => replay::run(arguments),
         Tool::Version { output } => version(&output.printer()),
     }

@@ -2,14 +2,12 @@
 
 use std::process::ExitCode;
 
-use anyhow::Context as _;
 use clap::Parser;
-
-use crate::failure::{CliError, Exit};
 
 mod client;
 mod codes;
 mod confirm;
+mod demo;
 mod failure;
 mod generate;
 mod limits;
@@ -46,32 +44,15 @@ enum RootCommand {
     Tool(generate::Tool),
 }
 
-/// Starts a runtime only where needed: the demo must leave the host's namespaces while it has one
-/// thread.
+/// Starts no runtime itself: the demo must leave the host's namespaces while it has one thread.
 fn main() -> ExitCode {
-    let arguments = Arguments::parse_from(client::reorder_common_options(std::env::args_os()));
-    let outcome = match arguments.command {
-        RootCommand::Client(command) => block_on(client::run(command)),
-        RootCommand::Serve(server) => serve::run(&server).map(|()| Exit::Done),
-        RootCommand::Restore(command) => restore::run(&command).map(|()| Exit::Done),
-        RootCommand::Tool(tool) => generate::run(&tool).map(|()| Exit::Done),
-        RootCommand::Demo(arguments) => return demo(arguments),
-    };
-    outcome.unwrap_or_else(|failure| print::failure(&failure)).into()
-}
-
-fn block_on<T>(command: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.context("cannot start the runtime")?.block_on(command)
-}
-
-fn demo(arguments: rialto_demo::Arguments) -> ExitCode {
-    // The demo's applications and load generator hold many sockets.
-    serve::open_files::raise_limit();
-    rialto_demo::run(arguments).unwrap_or_else(|error| {
-        print::note(&format!("rialto demo: {error:#}"));
-        ExitCode::FAILURE
-    })
+    match Arguments::parse_from(client::reorder_common_options(std::env::args_os())).command {
+        RootCommand::Client(command) => client::run(command),
+        RootCommand::Serve(server) => print::finish(serve::run(&server)),
+        RootCommand::Restore(command) => print::finish(restore::run(&command)),
+        RootCommand::Demo(arguments) => demo::run(arguments),
+        RootCommand::Tool(tool) => print::finish(generate::run(&tool)),
+    }
 }
 
 #[cfg(test)]

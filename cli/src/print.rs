@@ -3,11 +3,12 @@
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
+use std::process::ExitCode;
 
 pub(crate) use rialto_core::check::text::{age, count};
 use serde::Serialize;
 
-use crate::failure::{CliError, Exit};
+use crate::failure::CliError;
 
 mod escape;
 mod table;
@@ -154,12 +155,13 @@ pub(crate) fn warnings(warnings: impl IntoIterator<Item = impl Display>) {
     }
 }
 
-/// Prints an error, unless it is a closed pipe, and returns its exit code.
-pub(crate) fn failure(failure: &CliError) -> Exit {
+/// Prints a command's error, unless it is a closed pipe, and returns the exit code.
+pub(crate) fn finish(outcome: Result<(), CliError>) -> ExitCode {
+    let Err(failure) = outcome else { return ExitCode::SUCCESS };
     if !failure.text.is_empty() {
         note(&format!("{} {}", label("error"), failure.render()));
     }
-    failure.exit
+    failure.exit.into()
 }
 
 /// Prints a line that the next one overwrites. Only for terminals.

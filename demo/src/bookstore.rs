@@ -31,6 +31,7 @@ use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
 use self::content::{CHECKSUM_HEADER, TestPayload};
 use super::http::{ClientOptions, DemoConnection, RequestFailure, Url};
@@ -142,7 +143,7 @@ async fn handle(
     mut request: Request<Incoming>,
 ) -> Response<ResponseBody> {
     if let Some(key) = request.headers().get("sec-websocket-key") {
-        let accepted = messages::accept_key(key);
+        let accepted = derive_accept_key(key.as_bytes());
         let upgrade = hyper::upgrade::on(&mut request);
         tokio::spawn(messages::serve_websocket(upgrade, about(arguments, caller).to_string()));
         return upgrade_response(accepted);
@@ -265,14 +266,14 @@ fn download(size: &str) -> Response<ResponseBody> {
 }
 
 /// Builds the response that upgrades the connection to WebSocket.
-fn upgrade_response(accepted: http::HeaderValue) -> Response<ResponseBody> {
-    let mut response = Response::new(Full::default().boxed());
-    *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-    let headers = response.headers_mut();
-    headers.insert("connection", http::HeaderValue::from_static("upgrade"));
-    headers.insert("upgrade", http::HeaderValue::from_static("websocket"));
-    headers.insert("sec-websocket-accept", accepted);
-    response
+fn upgrade_response(accepted: String) -> Response<ResponseBody> {
+    Response::builder()
+        .status(StatusCode::SWITCHING_PROTOCOLS)
+        .header("connection", "upgrade")
+        .header("upgrade", "websocket")
+        .header("sec-websocket-accept", accepted)
+        .body(Full::default().boxed())
+        .expect("base64 is a header value")
 }
 
 /// Builds a gRPC response, with the status in the trailers.
@@ -280,10 +281,8 @@ fn grpc_response(reply: &Value) -> Response<ResponseBody> {
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", 0.into());
     let frames = [Frame::data(grpc::encode(&reply.to_string())), Frame::trailers(trailers)];
-    let mut response = Response::new(StreamBody::new(stream::iter(frames.map(Ok))).boxed());
-    let content_type = http::HeaderValue::from_static(grpc::CONTENT_TYPE);
-    response.headers_mut().insert("content-type", content_type);
-    response
+    let body = StreamBody::new(stream::iter(frames.map(Ok))).boxed();
+    Response::builder().header("content-type", grpc::CONTENT_TYPE).body(body).expect("a valid type")
 }
 
 fn as_json(status: StatusCode, value: &Value) -> Response<ResponseBody> {
@@ -291,11 +290,8 @@ fn as_json(status: StatusCode, value: &Value) -> Response<ResponseBody> {
 }
 
 fn text(status: StatusCode, body: String, content_type: &'static str) -> Response<ResponseBody> {
-    let mut response = Response::new(Full::new(Bytes::from(body)).boxed());
-    *response.status_mut() = status;
-    let value = http::HeaderValue::from_static(content_type);
-    response.headers_mut().insert("content-type", value);
-    response
+    let response = Response::builder().status(status).header("content-type", content_type);
+    response.body(Full::from(body).boxed()).expect("a valid content type")
 }
 
 #[cfg(test)]

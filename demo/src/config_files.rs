@@ -75,28 +75,20 @@ impl Files {
         write(&self.config(&name), &config)
     }
 
-    pub(crate) fn write_agent(&self, plan: AddressPlan, site: DemoSite) -> anyhow::Result<()> {
-        self.write_agent_with(plan, site, site.name(), (plan.agent(site), plan.agent_admin(site)))
-    }
-
-    /// Configures an extra agent that joins with the named token and listens on ephemeral ports.
-    pub(crate) fn write_extra_agent(
+    /// Configures an agent that joins with the named token. One that is not named after its site is
+    /// an extra agent, and listens on ephemeral ports.
+    pub(crate) fn write_agent(
         &self,
         plan: AddressPlan,
         site: DemoSite,
         token: &str,
     ) -> anyhow::Result<()> {
         let anywhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        self.write_agent_with(plan, site, token, (anywhere, anywhere))
-    }
-
-    fn write_agent_with(
-        &self,
-        plan: AddressPlan,
-        site: DemoSite,
-        token: &str,
-        (listen, admin): (SocketAddr, SocketAddr),
-    ) -> anyhow::Result<()> {
+        let (listen, admin) = if token == site.name() {
+            (plan.agent(site), plan.agent_admin(site))
+        } else {
+            (anywhere, anywhere)
+        };
         let registry = self.config(&format!("{site}.registry"));
         write(&registry, &registry_of(site, plan))?;
         let config = json!({

@@ -118,7 +118,7 @@ impl DemoFederation {
         self.apply(site.name(), &resource, &[]).await?;
         let token = self.cli.run_ok(&["join", "token", "--cluster", site.name()]).await?;
         self.write_token(site.name(), &token)?;
-        self.files.write_agent(self.plan, site)?;
+        self.files.write_agent(self.plan, site, site.name())?;
         let name = format!("{site}.agent");
         let admin = ReadinessProbe::Http(self.plan.agent_admin(site), "/readyz");
         let spec = self.server("agent", &name, site, admin);

@@ -4,13 +4,11 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use futures::{SinkExt as _, StreamExt as _};
-use hyper::header::HeaderValue;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
-use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
 use tokio_tungstenite::{WebSocketStream, client_async};
 
@@ -73,11 +71,6 @@ impl MessageClient {
         };
         timeout(time_max, exchange).await.unwrap_or(Err(RequestFailure::Timeout))
     }
-}
-
-/// Computes `Sec-WebSocket-Accept` from the client's key.
-pub(crate) fn accept_key(offered: &HeaderValue) -> HeaderValue {
-    derive_accept_key(offered.as_bytes()).parse().expect("base64 is a header value")
 }
 
 /// Responds to each message on an accepted WebSocket until the client closes it.

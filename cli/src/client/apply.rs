@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use rialto_types::api::{WriteOutcome, WriteResponse};
-use rialto_types::id::{Namespace, Revision};
+use rialto_types::id::Namespace;
 use rialto_types::object::Key;
 use rialto_wire::client::{RestClient, WriteOptions};
 
@@ -59,10 +59,8 @@ impl ChangeOptions {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
-    let found = documents::read(
-        &[arguments.files, arguments.named].concat(),
-        arguments.namespace.as_ref(),
-    )?;
+    let paths = [arguments.files, arguments.named].concat();
+    let found = documents::read(&paths, arguments.namespace.as_ref())?;
     let (client, printer) = arguments.api.open()?;
     let mut results = WriteBatch::default();
     for found in &found {
@@ -157,22 +155,15 @@ impl WriteBatch {
         if change.dry_run && printer.is_table() {
             printer.data(&self.summary())?;
         }
-        let newest: Option<Revision> = self.written.iter().map(|written| written.revision).max();
-        let waited = match newest {
-            Some(revision) if !change.dry_run => {
-                change.wait.until_served(client, revision, printer).await?
-            }
-            _ => None,
-        };
+        let newest = self.written.iter().map(|written| written.revision).max();
+        let newest = newest.filter(|_| !change.dry_run);
+        let waited = change.wait.until_served(client, newest, printer).await?;
         if printer.is_structured() {
             let convergence = waited.as_ref().map(|waited| &waited.convergence);
             let value = serde_json::json!({ "written": self.written, "convergence": convergence });
             printer.value(&value, |_| String::new())?;
         }
-        let waited = match &waited {
-            Some(waited) => waited.report(printer)?,
-            None => Exit::Done,
-        };
+        let waited = waited.map_or(Ok(Exit::Done), |waited| waited.report(printer))?;
         Ok(match (self.failed.first(), self.written.is_empty()) {
             (None, _) => waited,
             (Some(exit), true) => *exit,

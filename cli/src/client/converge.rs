@@ -39,14 +39,14 @@ pub(crate) struct WaitResult {
 }
 
 impl WaitOptions {
-    /// Waits if that was asked for.
+    /// Waits if that was asked for. No revision means that nothing changed.
     pub(crate) async fn until_served(
         &self,
         client: &RestClient,
-        revision: Revision,
+        revision: Option<Revision>,
         printer: &Printer,
     ) -> Result<Option<WaitResult>, CliError> {
-        let Some(time_max) = self.wait else { return Ok(None) };
+        let Some((time_max, revision)) = self.wait.zip(revision) else { return Ok(None) };
         let began = Instant::now();
         let convergence = loop {
             let convergence = client.convergence(Some(revision)).await?;
@@ -95,18 +95,12 @@ pub(crate) async fn finish_change<T: Serialize>(
     if !printer.is_structured() {
         printer.data(&text)?;
     }
-    let waited = match revision {
-        Some(revision) => wait.until_served(client, revision, printer).await?,
-        None => None,
-    };
+    let waited = wait.until_served(client, revision, printer).await?;
     if printer.is_structured() {
         let convergence = waited.as_ref().map(|waited| &waited.convergence);
         printer.value(&ChangeOutput { answer, convergence }, |_| String::new())?;
     }
-    match waited {
-        Some(waited) => waited.report(printer),
-        None => Ok(Exit::Done),
-    }
+    waited.map_or(Ok(Exit::Done), |waited| waited.report(printer))
 }
 
 impl WaitResult {

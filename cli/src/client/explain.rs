@@ -1,7 +1,5 @@
 //! `explain`: shows how a request would be routed.
 
-use std::collections::BTreeMap;
-
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::cluster::trust_domain;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId};
@@ -77,10 +75,8 @@ struct ExplainTarget {
 }
 
 fn callee(text: &str) -> Result<ExplainTarget, String> {
-    let (service, port) = match text.split_once(':') {
-        Some((service, port)) => (service, Some(port)),
-        None => (text, None),
-    };
+    let (service, port) =
+        text.split_once(':').map_or((text, None), |(name, port)| (name, Some(port)));
     let (port, protocol) = match port.and_then(|port| port.split_once('/')) {
         Some((port, protocol)) => (Some(port), protocol),
         None => (port, "tcp"),
@@ -116,7 +112,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         port,
         method: arguments.method,
         path: arguments.path,
-        headers: arguments.headers.into_iter().collect::<BTreeMap<_, _>>(),
+        headers: arguments.headers.into_iter().collect(),
         udp,
         server_name: arguments.server_name,
         gateway: arguments.gateway,

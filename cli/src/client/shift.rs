@@ -79,9 +79,7 @@ pub(crate) struct UndrainArguments {
 type BackendWeight = (ResourceName, Option<u32>);
 
 fn share(text: &str) -> Result<BackendWeight, String> {
-    let name = |name: &str| {
-        name.parse::<ResourceName>().map_err(|error: rialto_types::id::Error| error.to_string())
-    };
+    let name = |name: &str| name.parse::<ResourceName>().map_err(|error| error.to_string());
     let Some((backend, weight)) = text.split_once('=') else { return Ok((name(text)?, None)) };
     let backend = name(backend)?;
     let weight = weight

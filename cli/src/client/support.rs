@@ -1,8 +1,4 @@
 //! `support`: writes a support bundle with secrets redacted.
-//!
-//! - `support/bundle.rs`: collects files within size limits and packs the archive
-//! - `support/secrets.rs`: redacts secrets from every file
-//! - `support/machine.rs`: collects system information
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -51,13 +47,8 @@ pub(crate) struct Arguments {
     connection: ConnectionOptions,
 }
 
-/// The default admin addresses of the components.
-const DEFAULT_ADMIN_ADDRESSES: [([u8; 4], u16); 4] = [
-    ([127, 0, 0, 1], 7602),
-    ([127, 0, 0, 1], 9902),
-    ([127, 0, 0, 1], 9903),
-    ([127, 0, 0, 1], 9904),
-];
+/// The default admin ports of the control plane, agent, gateway and DNS proxy.
+const DEFAULT_ADMIN_PORTS: [u16; 4] = [7602, 9902, 9903, 9904];
 const PAGES: [&str; 3] = ["readyz", "metrics", "debug/snapshot"];
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
@@ -70,7 +61,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let own = env!("RIALTO_RELEASE");
     bundle.add("about.txt", &format!("taken at {taken_at} by `rialto` {own}\n"));
     machine::collect(&mut bundle);
-    let defaults = DEFAULT_ADMIN_ADDRESSES.map(SocketAddr::from);
+    let defaults = DEFAULT_ADMIN_PORTS.map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
     let parts = if arguments.parts.is_empty() { &defaults[..] } else { &arguments.parts };
     let gathered = async {
         for part in parts {
@@ -137,14 +128,11 @@ async fn add<T: Serialize, E: std::error::Error>(
 
 /// Fetches a component's admin pages. Few machines run all components.
 async fn pages(bundle: &mut Bundle, address: SocketAddr, is_named: bool) {
+    let dir = address.to_string().replace(':', "_");
     for page in PAGES {
         let result =
             tokio::time::timeout(limits::SUPPORT_REQUEST_TIMEOUT, admin::get(address, page)).await;
-        let name = format!(
-            "parts/{}/{}.txt",
-            address.to_string().replace(':', "_"),
-            page.replace('/', "-")
-        );
+        let name = format!("parts/{dir}/{}.txt", page.replace('/', "-"));
         match result {
             Ok(Ok(page)) => bundle.add(&name, &page.text),
             Ok(Err(error)) if !is_named && error.kind() == ErrorKind::ConnectionRefused => {

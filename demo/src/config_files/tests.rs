@@ -11,7 +11,7 @@ fn every_server_accepts_its_settings() -> anyhow::Result<()> {
         for host in BRIDGE_HOSTS {
             files.write_bridge(plan, host)?;
         }
-        files.write_agent(plan, DemoSite::East)?;
+        files.write_agent(plan, DemoSite::East, "east")?;
         files.write_gateway(plan, DemoSite::East, 11)?;
         files.write_dns(plan, DemoSite::East)?;
         let text = fs::read_to_string(files.config("bridge-2"))?;

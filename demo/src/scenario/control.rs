@@ -21,11 +21,8 @@ pub(super) async fn joined(federation: &mut DemoFederation) -> anyhow::Result<St
         ensure!(members.len() == BRIDGE_HOSTS.len(), "{} members: {status}", members.len());
         let leader = leader(&status);
         let clusters = status["clusters"].as_array().context("`status` shows no clusters")?;
-        ensure!(
-            clusters.len() == DemoSite::CLUSTERS.len(),
-            "{} clusters: {status}",
-            clusters.len()
-        );
+        let count = clusters.len();
+        ensure!(count == DemoSite::CLUSTERS.len(), "{count} clusters: {status}");
         let ages = clusters.iter().map(|cluster| cluster["agent"]["ageMs"].as_u64());
         let age = ages.map(|age| age.unwrap_or(u64::MAX)).max().unwrap_or(u64::MAX);
         if let (Some(leader), true) = (leader, u128::from(age) < limits::LAST_SEEN_MAX.as_millis())
@@ -48,7 +45,7 @@ async fn reuse_token(federation: &mut DemoFederation) -> anyhow::Result<String> 
     const NAME: &str = "thief.agent";
     let used = federation.files.join_token(DemoSite::East.name());
     std::fs::copy(&used, federation.files.join_token("thief")).context("no token to use again")?;
-    federation.files.write_extra_agent(federation.plan, DemoSite::East, "thief")?;
+    federation.files.write_agent(federation.plan, DemoSite::East, "thief")?;
     let spec = federation.server("agent", NAME, DemoSite::Control, ReadinessProbe::Immediate);
     federation.supervisor.launch(spec)?;
     let begun = Instant::now();
