@@ -57,14 +57,14 @@ pub(crate) struct ManualSetup {
 impl ManualSetup {
     pub(crate) fn start() -> anyhow::Result<Self> {
         need_namespaces()?;
-        let lock_demo = lock_demo();
+        let _lock = lock_demo();
         let parent = tempfile::tempdir()?;
         // Parts run as nobody in particular.
         fs::set_permissions(parent.path(), fs::Permissions::from_mode(0o755))?;
         let folder = parent.path().join("demo");
         let networks = ChildGuard(demo(&folder, &["networks", "--rest", "127.0.0.1:0"]).spawn()?);
         wait_until("the networks", || Ok(demo_output(&folder, &["link"])?.status.success()))?;
-        let setup = Self { _networks: networks, folder, parent, _lock: lock_demo };
+        let setup = Self { _networks: networks, folder, parent, _lock };
         setup.need_programs()?;
         Ok(setup)
     }
