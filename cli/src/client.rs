@@ -2,6 +2,8 @@
 
 use std::process::ExitCode;
 
+use anyhow::Context as _;
+
 mod apply;
 mod backup;
 mod check;
@@ -32,11 +34,11 @@ mod uninstall;
 mod unshift;
 mod upgrade;
 
-use crate::failure::{CliError, Exit};
 use connect::ConnectionOptions;
 pub(crate) use connect::reorder_common_options;
 use rialto_wire::client::RestClient;
 
+use crate::failure::{CliError, Exit};
 use crate::machine;
 use crate::print::{self, OutputFormat, Printer};
 
@@ -114,12 +116,12 @@ impl ApiOptions {
 
 /// Runs a client command and returns its exit code.
 pub(crate) fn run(subcommand: ClientCommand) -> ExitCode {
+    block_on(dispatch(subcommand)).map_or_else(|error| print::finish(Err(error)), ExitCode::from)
+}
+
+pub(crate) fn block_on<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let outcome = match runtime {
-        Ok(runtime) => runtime.block_on(dispatch(subcommand)),
-        Err(error) => Err(CliError::failed(format!("cannot start the runtime: {error}"))),
-    };
-    outcome.unwrap_or_else(|failure| print::failure(&failure)).into()
+    runtime.context("cannot start the runtime")?.block_on(work)
 }
 
 async fn dispatch(subcommand: ClientCommand) -> Result<Exit, CliError> {
@@ -136,7 +138,7 @@ async fn dispatch(subcommand: ClientCommand) -> Result<Exit, CliError> {
         ClientCommand::Support(arguments) => support::run(arguments).await,
         ClientCommand::Explain(arguments) => explain::run(arguments).await,
         ClientCommand::Join(command) => join::run(command).await,
-        ClientCommand::Leave(arguments) => join::to_exit(machine::leave(&arguments)),
+        ClientCommand::Leave(arguments) => Ok(machine::leave(&arguments).map(|()| Exit::Done)?),
         ClientCommand::Install(command) => install::run(command).await,
         ClientCommand::Uninstall(command) => uninstall::run(command).await,
         ClientCommand::History(arguments) => history::run(arguments).await,
@@ -145,8 +147,8 @@ async fn dispatch(subcommand: ClientCommand) -> Result<Exit, CliError> {
         ClientCommand::Unshift(arguments) => unshift::run(arguments).await,
         ClientCommand::Rollout(arguments) => rollout::run(arguments).await,
         ClientCommand::Fault(arguments) => fault::run(arguments).await,
-        ClientCommand::Drain(arguments) => shift::drain(arguments).await,
-        ClientCommand::Undrain(arguments) => shift::undrain(arguments).await,
+        ClientCommand::Drain(arguments) => shift::set_drained(&arguments, true).await,
+        ClientCommand::Undrain(arguments) => shift::set_drained(&arguments.drain, false).await,
         ClientCommand::Ui(arguments) => ui::run(arguments).await,
         ClientCommand::Backup(arguments) => backup::run(arguments).await,
         ClientCommand::Token(command) => token::run(command).await,

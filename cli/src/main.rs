@@ -38,7 +38,7 @@ enum RootCommand {
     #[command(flatten)]
     Serve(serve::ServerCommand),
     #[command(flatten)]
-    Anew(restore::RestoreCommand),
+    Restore(restore::RestoreCommand),
     Demo(rialto_demo::Arguments),
     #[command(flatten)]
     Tool(generate::Tool),
@@ -48,10 +48,10 @@ enum RootCommand {
 fn main() -> ExitCode {
     match Arguments::parse_from(client::reorder_common_options(std::env::args_os())).command {
         RootCommand::Client(command) => client::run(command),
-        RootCommand::Serve(server) => serve::run(&server),
-        RootCommand::Anew(command) => restore::run(&command),
+        RootCommand::Serve(server) => print::finish(serve::run(&server)),
+        RootCommand::Restore(command) => print::finish(restore::run(&command)),
         RootCommand::Demo(arguments) => demo::run(arguments),
-        RootCommand::Tool(tool) => generate::run(&tool),
+        RootCommand::Tool(tool) => print::finish(generate::run(&tool)),
     }
 }
 

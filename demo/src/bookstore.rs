@@ -31,15 +31,17 @@ use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
-use self::content::{CHECKSUM_HEADER, Checksum, TestPayload};
+use self::content::{CHECKSUM_HEADER, TestPayload};
 use super::http::{ClientOptions, DemoConnection, RequestFailure, Url};
 use super::{grpc, limits, messages};
 
 pub(crate) mod content;
 mod load;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
 pub(crate) enum BookstoreService {
     Productpage,
     Details,
@@ -60,7 +62,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     instance: String,
     #[command(flatten)]
-    vantage: ClientOptions,
+    client: ClientOptions,
     #[arg(long, default_value = "http://details.books.svc.clusterset.local:9080/")]
     details: Url,
     #[arg(long, default_value = "http://reviews.books.svc.clusterset.local:9080/")]
@@ -131,11 +133,8 @@ fn serve_connection(
     server.http1().timer(TokioTimer::new());
     let connection =
         server.serve_connection_with_upgrades(TokioIo::new(stream), service).into_owned();
-    let watched = connections.watch(connection);
     // Ends with the client, or at shutdown, which waits for all of them.
-    tokio::spawn(async move {
-        let _ = watched.await;
-    });
+    tokio::spawn(connections.watch(connection));
 }
 
 async fn handle(
@@ -144,7 +143,7 @@ async fn handle(
     mut request: Request<Incoming>,
 ) -> Response<ResponseBody> {
     if let Some(key) = request.headers().get("sec-websocket-key") {
-        let accepted = messages::accept_key(key);
+        let accepted = derive_accept_key(key.as_bytes());
         let upgrade = hyper::upgrade::on(&mut request);
         tokio::spawn(messages::serve_websocket(upgrade, about(arguments, caller).to_string()));
         return upgrade_response(accepted);
@@ -184,13 +183,13 @@ async fn handle(
         BookstoreService::Productpage => {
             let headers = request.headers();
             let (details, reviews) = tokio::join!(
-                call(&arguments.details, arguments.vantage, headers),
-                call(&arguments.reviews, arguments.vantage, headers)
+                call(&arguments.details, arguments.client, headers),
+                call(&arguments.reviews, arguments.client, headers)
             );
             vec![("details", details), ("reviews", reviews)]
         }
         BookstoreService::Reviews if arguments.version != "v1" => {
-            vec![("ratings", call(&arguments.ratings, arguments.vantage, request.headers()).await)]
+            vec![("ratings", call(&arguments.ratings, arguments.client, request.headers()).await)]
         }
         BookstoreService::Details | BookstoreService::Reviews | BookstoreService::Ratings => {
             Vec::new()
@@ -208,14 +207,8 @@ async fn handle(
 }
 
 fn about(arguments: &Arguments, caller: SocketAddr) -> Value {
-    let service = match arguments.service {
-        BookstoreService::Productpage => "productpage",
-        BookstoreService::Details => "details",
-        BookstoreService::Reviews => "reviews",
-        BookstoreService::Ratings => "ratings",
-    };
     json!({
-        "service": service,
+        "service": arguments.service,
         "version": arguments.version,
         "cluster": arguments.cluster,
         "instance": arguments.instance,
@@ -241,13 +234,13 @@ fn add_content(arguments: &Arguments, reply: &mut Value) {
 
 async fn call(
     url: &Url,
-    vantage: ClientOptions,
+    client: ClientOptions,
     headers: &HeaderMap,
 ) -> Result<Value, RequestFailure> {
     let trace = headers.get(TRACE_HEADER).and_then(|value| value.to_str().ok());
     let headers: Vec<_> = trace.map(|trace| (TRACE_HEADER, trace.to_owned())).into_iter().collect();
     let exchange = async {
-        let response = DemoConnection::open(url, vantage).await?.get(url, &headers).await?;
+        let response = DemoConnection::open(url, client).await?.get(url, &headers).await?;
         if response.status().as_u16() >= 400 {
             return Err(RequestFailure::Status);
         }
@@ -266,21 +259,21 @@ fn download(size: &str) -> Response<ResponseBody> {
     let chunks = TestPayload::new(size).map(|chunk| Ok(Frame::data(chunk)));
     let mut response = Response::new(StreamBody::new(stream::iter(chunks)).boxed());
     let headers = response.headers_mut();
-    let checksum = format!("{:016x}", Checksum::of_content(size));
+    let checksum = format!("{:016x}", TestPayload::new(size).checksum());
     headers.insert(CHECKSUM_HEADER, checksum.parse().expect("hexadecimal is a header value"));
     headers.insert("content-length", size.into());
     response
 }
 
 /// Builds the response that upgrades the connection to WebSocket.
-fn upgrade_response(accepted: http::HeaderValue) -> Response<ResponseBody> {
-    let mut response = Response::new(Full::default().boxed());
-    *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-    let headers = response.headers_mut();
-    headers.insert("connection", http::HeaderValue::from_static("upgrade"));
-    headers.insert("upgrade", http::HeaderValue::from_static("websocket"));
-    headers.insert("sec-websocket-accept", accepted);
-    response
+fn upgrade_response(accepted: String) -> Response<ResponseBody> {
+    Response::builder()
+        .status(StatusCode::SWITCHING_PROTOCOLS)
+        .header("connection", "upgrade")
+        .header("upgrade", "websocket")
+        .header("sec-websocket-accept", accepted)
+        .body(Full::default().boxed())
+        .expect("base64 is a header value")
 }
 
 /// Builds a gRPC response, with the status in the trailers.
@@ -288,10 +281,8 @@ fn grpc_response(reply: &Value) -> Response<ResponseBody> {
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", 0.into());
     let frames = [Frame::data(grpc::encode(&reply.to_string())), Frame::trailers(trailers)];
-    let mut response = Response::new(StreamBody::new(stream::iter(frames.map(Ok))).boxed());
-    let content_type = http::HeaderValue::from_static(grpc::CONTENT_TYPE);
-    response.headers_mut().insert("content-type", content_type);
-    response
+    let body = StreamBody::new(stream::iter(frames.map(Ok))).boxed();
+    Response::builder().header("content-type", grpc::CONTENT_TYPE).body(body).expect("a valid type")
 }
 
 fn as_json(status: StatusCode, value: &Value) -> Response<ResponseBody> {
@@ -299,11 +290,8 @@ fn as_json(status: StatusCode, value: &Value) -> Response<ResponseBody> {
 }
 
 fn text(status: StatusCode, body: String, content_type: &'static str) -> Response<ResponseBody> {
-    let mut response = Response::new(Full::new(Bytes::from(body)).boxed());
-    *response.status_mut() = status;
-    let value = http::HeaderValue::from_static(content_type);
-    response.headers_mut().insert("content-type", value);
-    response
+    let response = Response::builder().status(status).header("content-type", content_type);
+    response.body(Full::from(body).boxed()).expect("a valid content type")
 }
 
 #[cfg(test)]

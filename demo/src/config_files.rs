@@ -75,28 +75,20 @@ impl Files {
         write(&self.config(&name), &config)
     }
 
-    pub(crate) fn write_agent(&self, plan: AddressPlan, site: DemoSite) -> anyhow::Result<()> {
-        self.write_agent_with(plan, site, site.name(), (plan.agent(site), plan.agent_admin(site)))
-    }
-
-    /// Configures an extra agent that joins with the named token and listens on ephemeral ports.
-    pub(crate) fn write_extra_agent(
+    /// Configures an agent that joins with the named token. One that is not named after its site is
+    /// an extra agent, and listens on ephemeral ports.
+    pub(crate) fn write_agent(
         &self,
         plan: AddressPlan,
         site: DemoSite,
         token: &str,
     ) -> anyhow::Result<()> {
         let anywhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        self.write_agent_with(plan, site, token, (anywhere, anywhere))
-    }
-
-    fn write_agent_with(
-        &self,
-        plan: AddressPlan,
-        site: DemoSite,
-        token: &str,
-        (listen, admin): (SocketAddr, SocketAddr),
-    ) -> anyhow::Result<()> {
+        let (listen, admin) = if token == site.name() {
+            (plan.agent(site), plan.agent_admin(site))
+        } else {
+            (anywhere, anywhere)
+        };
         let registry = self.config(&format!("{site}.registry"));
         write(&registry, &registry_of(site, plan))?;
         let config = json!({
@@ -256,7 +248,7 @@ pub(crate) fn account(workload: &Workload) -> &'static str {
 
 pub(crate) fn write(path: &Path, value: &Value) -> anyhow::Result<()> {
     let shown = path.display();
-    let dir = path.parent().expect("settings are in a folder");
+    let dir = path.parent().expect("a file is in a directory");
     fs::create_dir_all(dir).with_context(|| format!("could not make `{}`", dir.display()))?;
     let text =
         serde_saphyr::to_string(value).with_context(|| format!("could not serialize `{shown}`"))?;

@@ -7,7 +7,6 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use rialto_types::session::SignInCode;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
 use super::federation::{DemoFederation, url};
@@ -15,7 +14,7 @@ use super::forward::forward;
 use super::namespaces::Namespaces;
 use super::plan::{AddressPlan, BRIDGE_HOSTS, DemoSite, Network, REST_PORT};
 use super::tour::what_to_try;
-use super::{DemoContext, Program, command, prometheus, scenario};
+use super::{DemoContext, Program, command, prometheus, scenario, signals};
 
 /// Runs the chosen program until it ends or a signal ends it.
 pub(crate) async fn run(
@@ -24,7 +23,7 @@ pub(crate) async fn run(
     namespaces: Option<Namespaces>,
     rest: TcpListener,
 ) -> anyhow::Result<ExitCode> {
-    let mut ended = ShutdownSignals::new()?;
+    let shutdown = signals::shutdown()?;
     let outside = rest.local_addr().context("REST has no address")?;
     let bridges: Vec<_> = BRIDGE_HOSTS.map(|host| plan.rest(host)).to_vec();
     rest.set_nonblocking(true).context("could not make REST non-blocking")?;
@@ -41,8 +40,8 @@ pub(crate) async fn run(
             inside
         }
     };
-    let DemoContext { exe: file, dir, program, seed, collector, has_prometheus } = started;
-    let mut federation = DemoFederation::new(file, &dir, plan, namespaces, server)?;
+    let DemoContext { exe, dir, program, seed, collector, has_prometheus } = started;
+    let mut federation = DemoFederation::new(exe, &dir, plan, namespaces, server)?;
     federation.files.collector = collector;
     federation.files.prometheus = has_prometheus.then(|| plan.prometheus());
     let running = async {
@@ -73,10 +72,12 @@ pub(crate) async fn run(
     };
     let result = tokio::select! {
         result = running => result,
-        () = ended.wait() => Ok(ExitCode::SUCCESS),
+        () = shutdown => Ok(ExitCode::SUCCESS),
     };
-    if !matches!(result, Ok(ExitCode::SUCCESS)) {
-        keep_logs(&dir)?;
+    if !matches!(result, Ok(ExitCode::SUCCESS))
+        && let Err(error) = keep_logs(&dir)
+    {
+        print_note(&format!("{error:#}\n"))?;
     }
     federation.supervisor.kill_all().await;
     forwards.shutdown().await;
@@ -91,32 +92,15 @@ async fn serve_commands(dir: &Path, federation: &mut DemoFederation) -> anyhow::
     Ok(ExitCode::SUCCESS)
 }
 
-struct ShutdownSignals {
-    interrupted: Signal,
-    terminated: Signal,
-}
-
-impl ShutdownSignals {
-    fn new() -> anyhow::Result<Self> {
-        Ok(Self {
-            interrupted: signal(SignalKind::interrupt()).context("could not wait for SIGINT")?,
-            terminated: signal(SignalKind::terminate()).context("could not wait for SIGTERM")?,
-        })
-    }
-
-    async fn wait(&mut self) {
-        tokio::select! {
-            _ = self.interrupted.recv() => {}
-            _ = self.terminated.recv() => {}
-        }
-    }
-}
-
 /// Saves the logs for debugging before the directory is removed.
 fn keep_logs(dir: &Path) -> anyhow::Result<()> {
     let saved = dir.with_extension("logs");
-    let _ = std::fs::remove_dir_all(&saved);
-    std::fs::rename(dir.join("logs"), &saved).context("could not keep the logs")?;
+    // Replace only the logs of an earlier demo, which starts one of these processes first.
+    if ["link.log", "east.productpage-1.log"].iter().any(|log| saved.join(log).exists()) {
+        let _ = std::fs::remove_dir_all(&saved);
+    }
+    std::fs::rename(dir.join("logs"), &saved)
+        .with_context(|| format!("could not keep the logs in `{}`", saved.display()))?;
     print_note(&format!("the logs are kept in `{}`\n", saved.display()))
 }
 
@@ -151,3 +135,6 @@ pub(crate) fn loopback_notice(reason: &anyhow::Error) -> String {
 pub(crate) fn print_note(text: &str) -> anyhow::Result<()> {
     write!(std::io::stderr(), "{text}").context("could not print")
 }
+
+#[cfg(test)]
+mod tests;

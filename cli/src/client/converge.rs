@@ -12,7 +12,7 @@ use rialto_wire::client::RestClient;
 use serde::Serialize;
 
 use crate::failure::{CliError, Exit};
-use crate::print::{self, OutputFormat, Printer, Style};
+use crate::print::{self, Printer, Style};
 
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct WaitOptions {
@@ -39,18 +39,18 @@ pub(crate) struct WaitResult {
 }
 
 impl WaitOptions {
-    /// Waits if that was asked for.
+    /// Waits if that was asked for. No revision means that nothing changed.
     pub(crate) async fn until_served(
         &self,
         client: &RestClient,
-        revision: Revision,
+        revision: Option<Revision>,
         printer: &Printer,
     ) -> Result<Option<WaitResult>, CliError> {
-        let Some(time_max) = self.wait else { return Ok(None) };
+        let Some((time_max, revision)) = self.wait.zip(revision) else { return Ok(None) };
         let began = Instant::now();
         let convergence = loop {
             let convergence = client.convergence(Some(revision)).await?;
-            if is_settled(&convergence) || began.elapsed() >= time_max {
+            if convergence.is_settled() || began.elapsed() >= time_max {
                 break convergence;
             }
             if printer.stderr_is_terminal {
@@ -92,29 +92,15 @@ pub(crate) async fn finish_change<T: Serialize>(
     (answer, revision): (&T, Option<Revision>),
     text: String,
 ) -> Result<Exit, CliError> {
-    let is_structured = matches!(printer.format, OutputFormat::Json | OutputFormat::Yaml);
-    if !is_structured {
+    if !printer.is_structured() {
         printer.data(&text)?;
     }
-    let waited = match revision {
-        Some(revision) => wait.until_served(client, revision, printer).await?,
-        None => None,
-    };
-    if is_structured {
+    let waited = wait.until_served(client, revision, printer).await?;
+    if printer.is_structured() {
         let convergence = waited.as_ref().map(|waited| &waited.convergence);
         printer.value(&ChangeOutput { answer, convergence }, |_| String::new())?;
     }
-    match waited {
-        Some(waited) => waited.report(printer),
-        None => Ok(Exit::Done),
-    }
-}
-
-/// Whether waiting is over: every subscriber has either acknowledged or rejected the revision.
-fn is_settled(convergence: &Convergence) -> bool {
-    convergence.is_complete()
-        || (convergence.warnings.is_empty()
-            && convergence.missing.iter().all(|missing| missing.refused.is_some()))
+    waited.map_or(Ok(Exit::Done), |waited| waited.report(printer))
 }
 
 impl WaitResult {
@@ -133,7 +119,7 @@ impl WaitResult {
     }
 
     pub(crate) fn report(&self, printer: &Printer) -> Result<Exit, CliError> {
-        if matches!(printer.format, OutputFormat::Table | OutputFormat::Wide) {
+        if printer.is_table() {
             printer.data(&self.render(printer.style))?;
         }
         Ok(self.exit())

@@ -1,4 +1,4 @@
-//! Parts of other releases: a newer one says what a member does not know, an older one reads less.
+//! Components of other releases: a newer one sends unknown messages, and an older one reads less.
 
 use rialto_types::id::Role;
 use rialto_wire::grpc::bridge_message::Message as ToSubscriber;
@@ -12,8 +12,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::agent::Agent;
-use crate::people::policy;
 use crate::rest::Bridge;
+use crate::running_demo::policy;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unknown_message_does_not_end_a_stream() {
