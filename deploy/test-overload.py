@@ -4,7 +4,7 @@
     RIALTO=target/release/rialto deploy/test-overload.py
 
 Runs the demo, with servers and callers in its three clusters, and prints the figures of
-docs/operating.md; fails where they are worse than it promises. Wants a release binary, Debian's
+docs/performance.md; fails where they are worse than it promises. Wants a release binary, Debian's
 `nginx-light` and `python3-yaml`, and two cores that are idle else.
 """
 

@@ -30,7 +30,7 @@ tests:
     - exp_labels: {severity: critical}
       exp_annotations:
         summary: "no member of the control plane leads: nothing can be changed"
-        runbook: "Traffic and failover go on. `rialto members` says who is silent; start them again with their data folders until more than half run. If they are lost for good, follow \"Members that are lost\" in docs/operating.md."
+        runbook: "Traffic and failover go on. `rialto members` says who is silent; start them again with their data folders until more than half run. If they are lost for good, follow \"Recover from quorum loss\" in docs/tasks/control-plane-nodes.md."
 - name: a control plane that was never watched is not missed
   interval: 1m
   input_series:

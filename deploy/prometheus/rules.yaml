@@ -72,7 +72,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: "no member of the control plane leads: nothing can be changed"
-      runbook: "Traffic and failover go on. `rialto members` says who is silent; start them again with their data folders until more than half run. If they are lost for good, follow \"Members that are lost\" in docs/operating.md."
+      runbook: "Traffic and failover go on. `rialto members` says who is silent; start them again with their data folders until more than half run. If they are lost for good, follow \"Recover from quorum loss\" in docs/tasks/control-plane-nodes.md."
   - alert: RialtoControlPlaneGone
     expr: absent(rialto_raft_leader) and on () count(last_over_time(rialto_raft_leader[1d])) > 0
     for: 2m

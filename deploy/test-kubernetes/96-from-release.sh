@@ -1,4 +1,4 @@
-# The charts of 508d764 are upgraded as docs/kubernetes.md says, with unchanged values, and the
+# The charts of 508d764 are upgraded as docs/tasks/upgrade.md says, with unchanged values, and the
 # control plane then grows to three nodes. RIALTO_RELEASED is that release's binary.
 # shellcheck shell=bash
 

@@ -1,4 +1,4 @@
-// An OpenTelemetry collector with the parts that the recipes of docs/operating.md name.
+// An OpenTelemetry collector with the parts that the recipes of docs/tasks/logs.md name.
 package main
 
 import (

@@ -52,8 +52,9 @@ ipFamily: ""
 # What is logged: a level, or directives such as `info,rialto_bridge=debug`.
 log: info
 
-# Further settings of the member, as docs/reference.md has them: `auditLog`, `otlp`, `prometheus`,
-# `certificateLifetime` and `certificateGrace`. Files can be written in /var/lib/rialto alone.
+# Further settings of the member, as docs/reference/configuration.md has them: `auditLog`, `otlp`,
+# `prometheus`, `certificateLifetime` and `certificateGrace`. Files can be written in
+# /var/lib/rialto alone.
 settings: {}
 # A Secret of the release's namespace whose keys are files in /run/rialto-secret, for the
 # `headersFile` and `caFile` of these settings.
