@@ -1,0 +1,1 @@
+"""Tests of the manual: its links, its commands and its generated pages."""

@@ -1,0 +1,129 @@
+"""Runs the manual's `console` blocks, page after page, on one demo."""
+
+import json
+import os
+import re
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import dataclass
+from http.client import HTTPConnection
+from pathlib import Path
+
+import pytest
+
+from harness.processes import PATIENCE_SECONDS, running, wait_for
+from manual.examples import Example, examples, match
+from manual.pages import blocks, manual, name_of
+
+# For a repeated command; the slowest effect that a page waits for is a failback of ten seconds.
+SETTLE_SECONDS = 30
+PAGES = [page for page in manual() if any(it.language == "console" for it in blocks(page))]
+CHANGED_KINDS = (
+    "clusters workspaces serviceexports httproutes tcproutes udproutes "
+    "accesspolicies failoverpolicies trafficpolicies"
+)
+
+
+@dataclass
+class Demo:
+    environment: dict[str, str]
+
+    def shell(self, command: str, directory: Path) -> "subprocess.CompletedProcess[str]":
+        return subprocess.run(
+            ["bash", "-c", command],
+            cwd=directory,
+            env=self.environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            encoding="utf-8",
+            timeout=PATIENCE_SECONDS,
+        )
+
+    def resources(self) -> set[str]:
+        """The kind, name and spec of every resource that a page may change."""
+        token = Path(self.environment["RIALTO_TOKEN_FILE"]).read_text().strip()
+        address = self.environment["RIALTO_SERVER"].removeprefix("http://")
+        items = []
+        with closing(HTTPConnection(address, timeout=PATIENCE_SECONDS)) as api:
+            for kind in CHANGED_KINDS.split():
+                api.request("GET", f"/api/v1/{kind}", headers={"Authorization": f"Bearer {token}"})
+                items += json.load(api.getresponse())["items"]
+        return {f"{it['kind']} {it['metadata']['name']} {it.get('spec')}" for it in items}
+
+
+@pytest.fixture(scope="module")
+def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Demo]:
+    directory = tmp_path_factory.mktemp("manual")
+    binary = directory / "rialto"
+    binary.symlink_to(os.environ["RIALTO"])
+    log = directory / "demo.log"
+    options = ["--folder", str(directory / "demo"), "--network", "namespaces"]
+    with running([binary, "demo", *options, "--rest", "127.0.0.1:0"], log) as process:
+
+        def exported() -> re.Match[str] | None:
+            assert process.poll() is None, f"the demo did not start: {log.read_text()}"
+            return re.search(r"^export (RIALTO_.*)\n", log.read_text(), re.MULTILINE)
+
+        variables = wait_for("the demo's `export` line", exported)[1].split()
+        environment = dict(variable.split("=", 1) for variable in variables)
+        started = Demo(environment | {"PATH": f"{directory}:{os.environ['PATH']}"})
+        wait_for("the demo", lambda: started.shell("rialto demo ps", directory).returncode == 0)
+        yield started
+
+
+def run(demo: Demo, directory: Path, example: Example, revisions: dict[str, str]) -> str | None:
+    """Runs one command, and describes the difference if its result is not the page's."""
+    command = " ".join(revisions.get(word, word) for word in example.command.split(" "))
+    deadline = time.monotonic() + (SETTLE_SECONDS if example.is_repeatable else 0)
+    while True:
+        ended = demo.shell(command, directory)
+        if not example.shown and ended.returncode == 0:
+            return None
+        if example.shown and (numbers := match(example.shown, ended.stdout)) is not None:
+            revisions.update(numbers)
+            return None
+        if time.monotonic() >= deadline:
+            return (
+                f"$ {command}\n--- the page shows\n{example.shown}"
+                f"--- it printed, with exit code {ended.returncode}\n{ended.stdout}"
+            )
+        time.sleep(0.2)
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
+def test_examples_work_on_the_demo(demo: Demo, page: Path, tmp_path: Path) -> None:
+    before = demo.resources()
+    revisions: dict[str, str] = {}
+    failures = []
+    for block in blocks(page):
+        if block.language == "yaml" and (named := re.match(r"# ([\w-]+\.yaml)\n", block.text)):
+            (tmp_path / named[1]).write_text(block.text)
+        # A page goes on after a mismatch, so that it still undoes its changes.
+        for example in examples(block) if block.language == "console" else []:
+            if difference := run(demo, tmp_path, example, revisions):
+                failures.append(f"{name_of(page)}:{example.line}: {difference}")
+    if left := demo.resources() ^ before:
+        failures.append(f"{name_of(page)} does not undo its changes to {sorted(left)}")
+    if failures:
+        pytest.fail("\n".join(failures), pytrace=False)
+
+
+@pytest.mark.parametrize(
+    ("shown", "printed", "result"),
+    [
+        ("a  b\n...\nd", "a b\nc\nd\n", {}),
+        ("a\n...\n", "a\n", {}),
+        ("at 1.35 after 228ms", "at 1.104 after 1.2s", {"1.35": "1.104"}),
+        ("200", "503", None),
+        ("2/3", "3/3", None),
+        ("10.89.3.1", "10.89.2.1", None),
+        ("a", "a\nb", None),
+    ],
+)
+def test_only_volatile_values_may_differ(
+    shown: str, printed: str, result: dict[str, str] | None
+) -> None:
+    assert match(shown, printed) == result
