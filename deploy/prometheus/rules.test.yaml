@@ -30,7 +30,7 @@ tests:
     - exp_labels: {severity: critical}
       exp_annotations:
         summary: "the control plane has no leader: configuration changes are blocked"
-        runbook: "Traffic and failover are unaffected. Run `rialto members` to see which nodes are unreachable, and restart them with their data directories until a quorum is running. If they are permanently lost, follow \"Members that are lost\" in docs/operating.md."
+        runbook: "Traffic and failover are unaffected. Run `rialto members` to see which nodes are unreachable, and restart them with their data directories until a quorum is running. If they are permanently lost, follow \"Recover from quorum loss\" in docs/tasks/control-plane-nodes.md."
 - name: a control plane that was never scraped fires no alert
   interval: 1m
   input_series:

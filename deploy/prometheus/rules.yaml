@@ -72,7 +72,7 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: "the control plane has no leader: configuration changes are blocked"
-      runbook: "Traffic and failover are unaffected. Run `rialto members` to see which nodes are unreachable, and restart them with their data directories until a quorum is running. If they are permanently lost, follow \"Members that are lost\" in docs/operating.md."
+      runbook: "Traffic and failover are unaffected. Run `rialto members` to see which nodes are unreachable, and restart them with their data directories until a quorum is running. If they are permanently lost, follow \"Recover from quorum loss\" in docs/tasks/control-plane-nodes.md."
   - alert: RialtoControlPlaneGone
     expr: absent(rialto_raft_leader) and on () count(last_over_time(rialto_raft_leader[1d])) > 0
     for: 2m

@@ -52,7 +52,7 @@ ipFamily: ""
 # A log level, or directives such as `info,rialto_bridge=debug`.
 log: info
 
-# Extra node configuration, as described in docs/reference.md: `auditLog`, `otlp`, `prometheus`,
+# Extra node configuration (docs/reference/configuration.md): `auditLog`, `otlp`, `prometheus`,
 # `certificateLifetime` and `certificateGrace`. Only /var/lib/rialto is writable.
 settings: {}
 # A Secret in the release's namespace that is mounted at /run/rialto-secret, for `headersFile` and
