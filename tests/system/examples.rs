@@ -1,4 +1,4 @@
-//! What `deploy/examples/` and `docs/reference.md` say is what the program reads.
+//! The examples and the references of configuration and metrics match the program.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -48,7 +48,7 @@ fn the_example_of_a_fleet_is_a_good_registry() {
 
 #[test]
 fn examples_of_settings_are_read_and_every_setting_is_documented() {
-    let guide = guide();
+    let guide = reference("configuration.md");
     check_settings(&guide, "bridge", read::<rialto_bridge::Config>(&settings("bridge")));
     check_settings(&guide, "agent", read::<rialto_agent::Config>(&settings("agent")));
     check_settings(&guide, "gateway", read::<rialto_gateway::Config>(&settings("gateway")));
@@ -61,7 +61,7 @@ fn examples_of_settings_are_read_and_every_setting_is_documented() {
 
 #[test]
 fn every_metric_is_documented() {
-    let guide = guide();
+    let guide = reference("metrics.md");
     let mut missing = Vec::new();
     for package in ["bridge", "agent", "gateway", "dns"] {
         let path = root().join(package).join("src/metrics.rs");
@@ -71,14 +71,12 @@ fn every_metric_is_documented() {
         let unknown = names.into_iter().filter(|name| !guide.contains(name.as_str()));
         missing.extend(unknown.map(|name| format!("{package}: {name}")));
     }
-    assert!(missing.is_empty(), "docs/reference.md does not tell of {missing:?}");
+    assert!(missing.is_empty(), "docs/reference/metrics.md lacks {missing:?}");
 }
 
 #[test]
 fn the_guide_tells_of_no_metric_that_is_gone() {
-    let guide = guide();
-    let (_, section) = guide.split_once("## Metrics\n").expect("a section about metrics");
-    let (section, _) = section.split_once("\n## ").expect("another section behind it");
+    let section = reference("metrics.md");
     let sources = [
         "bridge/src/metrics.rs",
         "agent/src/metrics.rs",
@@ -104,7 +102,7 @@ fn the_guide_tells_of_no_metric_that_is_gone() {
         !sources.iter().any(|source| source.contains(&literal))
     };
     let gone: Vec<&&str> = names.iter().filter(is_gone).collect();
-    assert!(gone.is_empty(), "docs/reference.md tells of {gone:?}, which nothing counts");
+    assert!(gone.is_empty(), "docs/reference/metrics.md lists unknown metrics: {gone:?}");
 }
 
 /// Every field of the settings, nested ones by their own name.
@@ -115,7 +113,7 @@ fn check_settings(guide: &str, part: &str, config: impl Serialize) {
     assert!(!names.is_empty(), "{part} has no settings");
     let missing: Vec<_> =
         names.into_iter().filter(|name| !guide.contains(&format!("`{name}`"))).collect();
-    assert!(missing.is_empty(), "docs/reference.md has no line for {missing:?} of {part}");
+    assert!(missing.is_empty(), "docs/reference/configuration.md lacks {missing:?} of {part}");
 }
 
 fn collect_names(value: &Value, into: &mut Vec<String>) {
@@ -155,8 +153,8 @@ fn settings(name: &str) -> PathBuf {
     root().join("deploy/examples/settings").join(format!("{name}.yaml"))
 }
 
-fn guide() -> String {
-    fs::read_to_string(root().join("docs/reference.md")).expect("the reference")
+fn reference(page: &str) -> String {
+    fs::read_to_string(root().join("docs/reference").join(page)).expect("the reference")
 }
 
 fn root() -> PathBuf {

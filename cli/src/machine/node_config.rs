@@ -82,7 +82,7 @@ pub(crate) fn render(addresses: &NodeAddresses, paths: &NodePaths) -> String {
     };
     let advertised = SocketAddr::new(*address, PORT);
     format!(
-        "# Agent, gateway and DNS proxy of this machine; docs/reference.md has every setting.
+        "# This machine's agent, gateway and DNS proxy; see docs/reference/configuration.md.
 agent:
   dataFolder: {data}/agent
   registry:

@@ -17,7 +17,7 @@ fn a_document_that_is_named_exists() {
             let is_part = |c: char| c.is_ascii_alphanumeric() || "._-/".contains(c);
             let words = line.split(|c: char| !is_part(c)).map(|word| word.trim_end_matches('.'));
             let missing = words.filter(|word| {
-                let name = word.trim_start_matches("./").trim_start_matches('/');
+                let name = word.trim_start_matches(['.', '/']);
                 name.ends_with(".md") && name.len() > 3 && !is_there(name)
             });
             findings.extend(missing.map(|word| format!("{}:{}: {word}", file.path, number + 1)));
