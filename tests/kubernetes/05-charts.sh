@@ -35,7 +35,7 @@ expect 'traceShare: 0' render \
   --set gateway.otlp.endpoint=http://collector:4317 --set gateway.traceShare=0
 expect 'traceShare: 0.05' render \
   --set gateway.otlp.endpoint=http://collector:4317 --set gateway.traceShare=0.05
-expect 'state the collector' render --set gateway.traceShare=0.1
+expect 'set the collector' render --set gateway.traceShare=0.1
 expect "endpoint" render --set gateway.otlp.endpoint=collector:4317
 [ "$(render --set certificateGrace=0s | grep -c 'certificateGrace: "0s"')" = 3 ]
 expect "mode" render --set mode=Rule

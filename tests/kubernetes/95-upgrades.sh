@@ -13,7 +13,7 @@ if [ -n "${KUBEBOX:-}" ]; then
       --set "advertise=$1:7600,service.loadBalancerIP=$1,adminTokenSecret=admin,$(image_of "$IMAGE")" "${@:2}"
   }
   install_control_plane "$network.250"
-  until_has "3 of 3 members" checked
+  until_has "3 of 3 nodes reachable" checked
   step "three control plane nodes have formed their group"
 
   install_east() { r join kubernetes east --kubeconfig "$EAST" --install --set "$(image_of "$IMAGE")" 2>"$work/install.log" ||
@@ -67,7 +67,7 @@ if [ -n "${KUBEBOX:-}" ]; then
   b delete pod rialto-bridge-1 --grace-period 0 --force >/dev/null 2>&1
   until_has "removed the lost node" b logs rialto-bridge-1
   control_plane_is_ready
-  until_has "3 of 3 members" checked
+  until_has "3 of 3 nodes reachable" checked
   step "a control plane node lost its volume, and joined again by itself"
 
   for what in "cluster-ca west" control-plane-ca sealing-key; do

@@ -38,7 +38,7 @@ else
   h "$WEST" upgrade rialto-bridge deploy/helm/rialto-bridge --namespace rialto-bridge --reuse-values \
     --set adminTokenSecret=admin,bootstrap=false
   control_plane_is_ready
-  until_has "3 of 3 members" checked
+  until_has "3 of 3 nodes reachable" checked
   step "the control plane has grown to three nodes"
   end_writes
   end_load
