@@ -1,6 +1,6 @@
-# Every command that the README names. Recipes stay thin: what needs logic is in the binary.
+# The commands that the README names. Recipes stay short; logic belongs in the binary.
 
-# One selection of packages for every cargo call, so that dependencies are built once per profile.
+# Every cargo call selects the same packages, so that dependencies are built once per profile.
 CARGO ?= cargo
 WORKSPACE := --workspace --locked
 RIALTO := target/release/rialto
@@ -9,9 +9,9 @@ DEBUG_RIALTO := $(TARGET)/debug/rialto
 # The Python packages of tests/ and the linters.
 VENV := $(TARGET)/tests/venv
 
-# nextest runs the tests of all packages side by side; without it, cargo runs one package at a time.
+# nextest runs the tests of all packages in parallel; without it, cargo runs one package at a time.
 TEST_RUNNER := $(if $(shell command -v cargo-nextest),nextest run,test)
-# Ignored tests are reported as skipped. That of the alerts can run where promtool is installed.
+# Ignored tests are reported as skipped. The alerts' test runs if promtool is installed.
 TEST_OPTIONS := $(if $(shell command -v promtool),\
   -- --include-ignored --skip released:: --skip ::throughput_)
 
@@ -23,15 +23,15 @@ export FROM
 export SEED RIALTO_RELEASED
 DURATION ?= 1h
 RUN_SUITE := PATH="$(VENV)/bin:$$PATH" tests/run.sh
-# Nothing is built for a RIALTO that is given.
+# Skip the build if RIALTO is set on the command line.
 BUILD_UNLESS_GIVEN := $(if $(findstring command,$(origin RIALTO)),,build)
 
-# Debian packages: the demo prints commands that use the first; the tests start the second as well.
+# Debian packages for the commands that the demo prints, and for the programs that the tests start.
 DEMO_PACKAGES := curl bind9-dnsutils iproute2
 TEST_PACKAGES := $(DEMO_PACKAGES) nginx-light postgresql python3 dnsmasq-base iperf3 openssl \
   $(if $(shell command -v chromium google-chrome),,$(if $(shell command -v npm),chromium))
 
-# The web page is built before the binary, which carries it, where Node.js is.
+# If Node.js is installed, the web UI is built first, because the binary embeds it.
 NPM := npm --prefix ui
 UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
   $(shell find ui/src ui/build -type f ! -name api.gen.ts)
@@ -43,57 +43,57 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
   check-format check-rust check-page check-scripts page deb test-deb image-root \
   setup-demo setup-test setup-python
 
-help: ## what can be made
+help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-demo: setup-demo page ## set up, then a whole federation on this machine
+demo: setup-demo page ## install prerequisites, then run a federation on this machine
 	$(CARGO) build $(WORKSPACE) --profile demo
 	$(or $(CARGO_TARGET_DIR),target)/demo/rialto demo $(ARGS)
 
-test: setup-test setup-python page ## set up, then the gate's tests; those of the web page if npm is there
+test: setup-test setup-python page ## install prerequisites, then run the gate's tests; the web UI's need npm
 	@page=; if $(has_node); then page=test-page; \
-	else echo "skipped: the tests of the web page: $(node_missing)" >&2; fi; \
+	else echo "skipped: the web UI's tests: $(node_missing)" >&2; fi; \
 	$(MAKE) --no-print-directory --keep-going test-rust test-clients-fast $$page
 
 test-rust:
 	$(CARGO) $(TEST_RUNNER) $(WORKSPACE) --no-fail-fast $(TEST_OPTIONS)
 
-# On the binary that `test-rust` has built.
+# Uses the binary that `test-rust` has built.
 test-clients-fast: setup-python
 	RIALTO=$(DEBUG_RIALTO) $(RUN_SUITE) fast $(ARGS)
 
-test-throughput: setup-test ## large downloads, a lossy link and UDP at 20 Mbit/s; needs idle cores
+test-throughput: setup-test ## test large downloads, a lossy link and UDP at 20 Mbit/s; needs idle cores
 	$(CARGO) test $(WORKSPACE) --test it -- --ignored ::throughput_
 
-# EAST and WEST are kubeconfigs, BRIDGE is HOST:PORT; or KUBEBOX makes two clusters.
-test-kubernetes: $(BUILD_UNLESS_GIVEN) ## on real clusters: KUBEBOX=PATH, or EAST=, WEST= and BRIDGE=
+# EAST and WEST are kubeconfigs, BRIDGE is HOST:PORT; or KUBEBOX creates two clusters.
+test-kubernetes: $(BUILD_UNLESS_GIVEN) ## test on real clusters: KUBEBOX=PATH, or EAST=, WEST= and BRIDGE=
 	RIALTO=$(RIALTO) tests/kubernetes/run.sh $(CHECKS)
 
-test-clients: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## real clients, directly and through two gateways; every policy on every path
+test-clients: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## compare real clients directly and through two gateways; test every policy on every path
 	@$(call install,redis-server)
 	RIALTO=$(RIALTO) $(RUN_SUITE) clients $(ARGS)
 
-test-soak: setup-demo setup-python $(BUILD_UNLESS_GIVEN) ## mixed load on the demo, with changes and restarts: DURATION=1h; needs Go
+test-soak: setup-demo setup-python $(BUILD_UNLESS_GIVEN) ## run mixed load on the demo, with changes and restarts: DURATION=1h; needs Go
 	RIALTO=$(RIALTO) $(RUN_SUITE) soak $(DURATION)
 
-simulate: ## the whole system under seeded faults, for longer than in the gate: SEEDS=5000, or SEED=N
+simulate: ## simulate the system under seeded faults, for longer than the gate: SEEDS=5000, or SEED=N
 	SEEDS=$(or $(SEEDS),5000) $(CARGO) test $(WORKSPACE) --test it -- --nocapture simulation::no_fault
 
-test-api: setup-python $(BUILD_UNLESS_GIVEN) ## schemathesis against api/openapi.json
+test-api: setup-python $(BUILD_UNLESS_GIVEN) ## run schemathesis against api/openapi.json
 	RIALTO=$(RIALTO) tests/api.sh $(ARGS)
 
-test-upgrade: setup-test ## from an earlier release and back, under load: FROM=COMMIT
+test-upgrade: setup-test ## test upgrade and downgrade under load, from an earlier release: FROM=COMMIT
 	tests/upgrade.sh
 
-test-programs: setup-test $(BUILD_UNLESS_GIVEN) ## grpc-go, WebSockets and h2load across clusters; needs Go
+test-programs: setup-test $(BUILD_UNLESS_GIVEN) ## run grpc-go, WebSockets and h2load across clusters; needs Go
 	RIALTO=$(RIALTO) tests/interop/run.sh
 
-test-telemetry: setup-test build ## into Jaeger, a collector, rsyslog and Prometheus; needs Go
+test-telemetry: setup-test build ## test export to Jaeger, an OpenTelemetry collector, rsyslog and Prometheus; needs Go
 	@$(call install,rsyslog prometheus)
 	RIALTO=$(RIALTO) tests/telemetry/metrics.sh
 	RIALTO=$(RIALTO) tests/telemetry/run.sh
 
-test-overload: setup-test build ## what is served when more is asked than can be
+test-overload: setup-test build ## measure load shedding, rate limits and cluster capacity under overload
 	@$(call install,python3-yaml)
 	RIALTO=$(RIALTO) tests/overload.py
 
@@ -102,14 +102,14 @@ test-page:
 	$(NPM) run e2e:alone
 	RIALTO_BIN=$(DEBUG_RIALTO) $(NPM) run e2e:federation
 
-bench-page: ui ## the page with 50 clusters and 2,000 services, made up
+bench-page: ui ## benchmark the web UI with 50 simulated clusters and 2,000 services
 	$(CARGO) bench $(WORKSPACE) --bench page -- --measure 20
 	CARGO=$(CARGO) $(NPM) run bench
 
-bench-kubernetes: ## an agent in front of a large cluster: KUBEBOX=PATH
+bench-kubernetes: ## benchmark an agent against a large cluster: KUBEBOX=PATH
 	CARGO=$(CARGO) bench/kubernetes.sh $(ARGS)
 
-screenshots: build ## the pictures in docs/, from a demo
+screenshots: build ## take the screenshots in docs/ from a demo
 	RIALTO_BIN=$(CURDIR)/$(RIALTO) $(NPM) run screenshots
 
 check: check-format check-scripts check-page check-rust ## formatting and lints
@@ -132,23 +132,23 @@ bench: build ## beside other proxies, DNS servers and etcd: BENCH names the benc
 	  | sed -n 's/.*"executable":"\([^"]*control-[^"]*\)".*/\1/p')" \
 	  RIALTO_BIN=$(CURDIR)/$(RIALTO) bench/run.sh $(ARGS)
 
-build: page ## the release binary, target/release/rialto, with the web page if npm is there
+build: page ## build target/release/rialto, with the web UI if npm is installed
 	$(CARGO) build $(WORKSPACE) --release
 
-deb: build ## a Debian package, target/rialto.deb
+deb: build ## build the Debian package, target/rialto.deb
 	deploy/deb.sh $(RIALTO) target/rialto.deb
 
-test-deb: deb ## the package on a machine that has nothing: a container, as root
+test-deb: deb ## test the Debian package in a minimal container; needs root
 	tests/deb.sh target/rialto.deb target/test-deb
 
-image-root: build ## the image's content as a folder, target/image-root
+image-root: build ## build the container image's content in target/image-root
 	deploy/image-root.sh $(RIALTO) target/image-root
 
-ui: ui/dist/index.html ## the web page, ui/dist
+ui: ui/dist/index.html ## build the web UI in ui/dist
 
 page:
 	@if $(has_node); then $(MAKE) --no-print-directory ui; \
-	else echo "without the web page: $(node_missing)" >&2; fi
+	else echo "building without the web UI: $(node_missing)" >&2; fi
 
 ui/node_modules/.package-lock.json: ui/package.json ui/package-lock.json
 	$(NPM) ci
@@ -162,7 +162,7 @@ setup-demo:
 setup-test:
 	@$(call install,$(TEST_PACKAGES))
 
-# Compared by content: a build directory can be newer than the checkout and still out of date.
+# Compares by content: a build directory can be newer than the checkout and still out of date.
 setup-python:
 	@$(call install,python3-venv)
 	@cmp -s tests/requirements.txt $(VENV)/requirements.txt && $(VENV)/bin/python -c '' || { \
@@ -174,11 +174,11 @@ node_missing := Node.js 20.19 or newer with npm is missing (nodejs.org; Debian 1
 has_node := command -v npm >/dev/null && node -e \
   'const [major, minor] = process.versions.node.split("."); process.exit(major * 100 + +minor < 2019 ? 1 : 0)'
 
-# Installs what is missing when root; names it and stops when not; leaves other systems alone.
+# On Debian, installs missing packages as root, or lists them and fails. Elsewhere, only lists them.
 define install
 command -v $(CARGO) >/dev/null || { echo "cargo is missing: install Rust 1.95 with rustup" >&2; exit 1; }; \
 command -v cc >/dev/null || { echo "a C compiler is missing: install gcc" >&2; exit 1; }; \
-command -v dpkg-query >/dev/null || { echo "not Debian: have $(1) yourself" >&2; exit 0; }; \
+command -v dpkg-query >/dev/null || { echo "not Debian: install $(1) yourself" >&2; exit 0; }; \
 missing=""; for package in $(1); do \
   dpkg-query -W -f '$${db:Status-Status}' $$package 2>/dev/null | grep -qx installed || missing="$$missing $$package"; \
 done; \

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs schemathesis with all its checks against api/openapi.json, on a control plane of its own.
+# Runs schemathesis with all its checks against api/openapi.json, on a temporary control plane.
 #
 #   RIALTO=target/debug/rialto tests/api.sh [ARGUMENT OF `schemathesis run`…]
 set -euo pipefail

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# The Debian package on a machine that has nothing: a container with systemd, without any network.
-# It becomes a member of the control plane and a node, serves a page to itself by its federated
-# name, restarts, is recovered and restored, leaves its cluster, and is purged. Needs root,
+# Tests the Debian package in a minimal container with systemd and without a network. The container
+# runs a control plane node and joins a cluster, fetches a page from itself by its federated name,
+# upgrades, recovers, restores a backup, leaves the cluster and purges the package. Needs root,
 # debootstrap and systemd-nspawn.
 #
-#   test-deb.sh FILE.deb [FOLDER]     FOLDER keeps the machine's system for the next time
+#   tests/deb.sh FILE.deb [DIRECTORY]     DIRECTORY caches the container's base system
 set -euo pipefail
 package="$(realpath "$1")" folder="$(realpath -m "${2:-$(mktemp -d)}")"
 
@@ -32,7 +32,7 @@ until inside systemctl is-system-running --wait 2>/dev/null | grep -qE 'running|
 done
 
 inside bash -euxo pipefail <<'INSIDE'
-# systemd-resolved answers nobody without a link.
+# systemd-resolved answers no query without a network link.
 ip link add outside type veth peer name other
 ip address add 192.0.2.2/24 dev outside
 ip link set other up
@@ -60,17 +60,17 @@ page() {
   curl -s --retry 50 --retry-delay 1 --retry-all-errors --fail http://hello.pages.svc.clusterset.local/
 }
 [ "$(page)" = "a page by its name" ]
-# It may fail for the resolvers of other names, as there are none outside.
+# `check` may fail, because the container has no upstream resolvers.
 rialto check >/srv/check || true
 grep 'healthy in every cluster' /srv/check
 
-# An upgrade restarts what runs.
+# A package upgrade restarts the running units.
 before="$(systemctl show -P MainPID rialto-node)"
 dpkg -i /srv/rialto.deb
 [ "$(systemctl show -P MainPID rialto-node)" != "$before" ]
 [ "$(page)" = "a page by its name" ]
 
-# What root repairs, the unit's user can start.
+# After root has run `recover` or `restore`, the unit still starts as its own user.
 ready
 rialto backup /srv/backup
 systemctl stop rialto-bridge
@@ -84,7 +84,7 @@ systemctl start rialto-bridge
 ready
 rialto get cluster east
 
-refused() { # WHY VERB...
+refused() { # ERROR_PATTERN COMMAND...
   if rialto "${@:2}" 2>/srv/refused; then exit 1; fi
   grep "$1" /srv/refused
 }
@@ -101,4 +101,4 @@ if resolvectl query hello.pages.svc.clusterset.local; then exit 1; fi
 apt-get purge -qy rialto
 if [ -e /etc/rialto ] || [ -e /var/lib/rialto ]; then exit 1; fi
 INSIDE
-echo "the package installs, joins, serves, upgrades, recovers, leaves and goes"
+echo "passed: install, join, call, upgrade, recover, restore, leave and purge"

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# An upgrade from an earlier release and the way back, also under load: builds the commit FROM, and
-# runs its parts beside those of this tree. What was built is kept in Cargo's target folder.
+# Tests an upgrade from an earlier release and the downgrade, also under load. Builds the commit
+# FROM and runs its components beside this tree's. The build is cached in Cargo's target directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 from="$(git rev-parse --verify --quiet "${FROM:-63a8161}^{commit}")" || {
-  echo "the commit ${FROM:-63a8161} is not here; a shallow clone gets it by \`git fetch --unshallow\`" >&2
+  echo "the commit ${FROM:-63a8161} is missing; in a shallow clone, run \`git fetch --unshallow\`" >&2
   exit 1
 }
 released="$(realpath -m "${CARGO_TARGET_DIR:-target}")/released/$from"

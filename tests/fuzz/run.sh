@@ -1,19 +1,19 @@
 #!/usr/bin/env bash
-# Looks for inputs that break a parser: tests/fuzz/run.sh TARGET [SECONDS], with a name of targets.rs.
-# What covers the code goes into corpora/TARGET.txt, one input a line in base64, which the tests
-# replay; an input that breaks something is left in the folder that is named at the end.
+# Fuzzes a parser: tests/fuzz/run.sh TARGET [SECONDS], where TARGET is a name in targets.rs. Inputs
+# that add coverage go into corpora/TARGET.txt, one per line in base64, and the tests replay them.
+# An input that crashes the parser is saved at the path that libFuzzer prints.
 set -euo pipefail
 cd "$(dirname "$0")"
-target="${1:?a target: http, tunnel, dns, log, registry or words}"
+target="${1:?name a target: http, tunnel, dns, log, registry or words}"
 seconds="${2:-1800}"
 folder="$(realpath -m "${CARGO_TARGET_DIR:-target}")/fuzz/$target"
 corpus="corpora/$target.txt"
 
-# The product's versions of everything.
+# Use the product's dependency versions.
 cp ../../Cargo.lock .
 host="$(rustc -vV | sed -n 's/^host: //p')"
 export CARGO_TARGET_DIR="${folder%/*}/build"
-# Counters for libFuzzer; by `--target`, build scripts and macros go without.
+# Coverage counters for libFuzzer; `--target` keeps them out of build scripts and macros.
 RUSTFLAGS="-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
 -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
 -Cllvm-args=-sanitizer-coverage-trace-compares -Cdebug-assertions -Coverflow-checks" \

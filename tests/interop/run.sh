@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Programs that `make test` does not install, each from its makers, across two clusters by name: all
-# interop cases of grpc-go, WebSockets by HTTP/1.1 and HTTP/2, and h2load. Needs Go, Python with
-# venv, Debian's nghttp2-client, and what the demo needs for namespaces.
+# Runs third-party programs that `make test` does not install, across two clusters by name: all
+# interop cases of grpc-go, WebSockets over HTTP/1.1 and HTTP/2, and h2load. Needs Go, Python with
+# venv, Debian's nghttp2-client, and the namespaces that the demo needs.
 #
-#   RIALTO=target/debug/rialto tests/interop/run.sh [FOLDER]     FOLDER keeps the programs
+#   RIALTO=target/debug/rialto tests/interop/run.sh [DIRECTORY]     DIRECTORY caches the programs
 set -euo pipefail
 rialto="$(realpath "${RIALTO:-target/release/rialto}")" programs="$(realpath -m "${1:-target/test-programs}")"
 cd "$(dirname "$0")"
@@ -29,7 +29,7 @@ trap finish EXIT
 children+=($!)
 until demo ps >/dev/null 2>&1; do kill -0 "${children[0]}"; done
 
-# A free workload of `vms` serves; an editor would save the registry file in the same way.
+# The servers use a free workload address of `vms`. The registry file is saved as an editor would.
 endpoint=10.89.3.9
 registry="$folder/demo/settings/vms.registry.yaml"
 "$programs/bin/python" register.py "$registry" "$endpoint" grpc-go:10000:grpc chat:8000:http
@@ -52,14 +52,14 @@ for case in empty_unary large_unary client_streaming server_streaming ping_pong 
   timeout_on_sleeping_server cancel_after_begin cancel_after_first_response \
   status_code_and_message special_status_message custom_metadata unimplemented_method \
   unimplemented_service orca_per_rpc orca_oob; do
-  # The last two look at what reaches a balancer in the client.
+  # The last two cases check the load reports that reach the client's load balancer.
   check "grpc-go $case" "$programs/client" --server_host "$host" --server_port 10000 \
     --test_case "$case" \
     --service_config_json '{"loadBalancingConfig":[{"test_backend_metrics_load_balancer":{}}]}'
 done
 chat=chat.books.svc.clusterset.local:8000
-check "WebSocket by HTTP/1.1" "$programs/bin/python" websocket.py call "ws://$chat/"
-check "WebSocket by HTTP/2" "$programs/bin/python" websocket.py call "ws+rfc8441://$chat/"
-check "h2load, 2,000 requests of 8 clients" sh -c \
+check "WebSocket over HTTP/1.1" "$programs/bin/python" websocket.py call "ws://$chat/"
+check "WebSocket over HTTP/2" "$programs/bin/python" websocket.py call "ws+rfc8441://$chat/"
+check "h2load, 2,000 requests from 8 clients" sh -c \
   "h2load -n 2000 -c 8 -m 10 http://$chat/about | tee /dev/stderr | grep -q 'status codes: 2000 2xx'"
 exit "$failed"

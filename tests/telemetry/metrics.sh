@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# A real Prometheus scrapes a whole federation: every expression of the dashboards finds series, the
-# alerts are read, and a member of the bridge shows what was counted.
+# A real Prometheus scrapes a demo and loads the alerts. Every dashboard expression must return
+# series, and the control plane must serve past metrics from it.
 #
-#   RIALTO=BINARY test-metrics.sh
+#   RIALTO=BINARY tests/telemetry/metrics.sh
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 rialto=$(realpath "${RIALTO:-target/release/rialto}")
@@ -21,7 +21,7 @@ until_true "the demo is ready" "$rialto" demo ps
 prometheus=$(grep -oP 'give Grafana \K\S+' "$work/demo.log")
 server=$(grep -oP 'RIALTO_SERVER=\K\S+' "$work/demo.log")
 
-until_true "every expression of the dashboards finds series" \
+until_true "every dashboard expression returns series" \
   python3 tests/telemetry/expressions.py "$prometheus" deploy/prometheus/*.json
 
 past() {
@@ -35,4 +35,4 @@ known = {name: [it for it in values if it is not None]
 assert known["requestsPerSecond"][-1] > 0 and known["p95Ms"][-1] > 0, known
 print(known)'
 }
-until_true "the bridge has the figures of earlier times" past
+until_true "the control plane serves past metrics" past

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# What a federation tells of its requests and changes, as real programs take it: an OpenTelemetry
+# Sends a federation's traces, access log and audit log to real programs: an OpenTelemetry
 # collector, Jaeger behind it, and rsyslog. Builds the first two from Go modules, once.
 #
-#   RIALTO=BINARY test-telemetry.sh [FOLDER FOR WHAT IS BUILT]
+#   RIALTO=BINARY tests/telemetry/run.sh [BUILD_DIRECTORY]
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 rialto=$(realpath "${RIALTO:-target/release/rialto}")
@@ -53,7 +53,7 @@ service:
 YAML
 run jaeger "$jaeger" --config "$work/jaeger.yaml"
 
-# The recipes as they are, but for their addresses and paths.
+# The recipes of deploy/logs/, unchanged except for addresses and paths.
 recipe() {
   sed -e "s#/var/log/rialto/#$work/#" -e "s/0.0.0.0:4317/127.0.0.1:$otlp/" \
     -e "s/jaeger.example.net:4317/127.0.0.1:$jaeger_otlp/" \
@@ -61,7 +61,7 @@ recipe() {
 }
 recipe collector.yaml >"$work/collector.yaml"
 cat >"$work/kept.yaml" <<YAML
-# Jaeger takes no logs.
+# Jaeger does not accept logs.
 exporters: {file: {path: $work/logs.json, flush_interval: 100ms}}
 service:
   pipelines: {logs: {exporters: [file]}}
@@ -80,8 +80,8 @@ touch "$work/access.log"
 run rsyslog rsyslogd -n -f "$work/rsyslog.conf" -i "$work/rsyslog.pid"
 
 listens() { python3 -c 'import socket, sys; socket.create_connection(("127.0.0.1", int(sys.argv[1])))' "$1"; }
-until_true "Jaeger takes spans" listens "$jaeger_otlp"
-until_true "the collector takes spans" listens "$otlp"
+until_true "Jaeger accepts spans" listens "$jaeger_otlp"
+until_true "the collector accepts spans" listens "$otlp"
 
 export RIALTO_DEMO_FOLDER=$work/demo
 run demo "$rialto" demo --traces "127.0.0.1:$otlp" --rest 127.0.0.1:0
@@ -89,16 +89,16 @@ until_true "the demo is ready" "$rialto" demo ps
 
 trace=0123456789abcdef0123456789abcdef
 call() { "$rialto" demo exec vms -- curl -sSf -m 5 -H "traceparent: 00-$trace-00000000000000aa-01" "http://$1.books.svc.clusterset.local:9080/"; }
-until_true "a page of the bookstore" call productpage
+until_true "the bookstore serves a page" call productpage
 is_whole() {
   curl -sSf "http://127.0.0.1:$jaeger_http/api/traces/$trace" | python3 tests/telemetry/whole.py
 }
-until_true "Jaeger has the request's way through two gateways" is_whole
+until_true "Jaeger has the request's trace through two gateways" is_whole
 cat "$work/last"
 
 log=$("$rialto" demo ps | awk '$1 == "vms.gateway-1" { print $3 }')
 grep '^{' "$log" >>"$work/access.log"
-until_true "rsyslog passes the access log on" grep -q '"service":"books/productpage"' "$work/syslog.log"
+until_true "rsyslog forwards the access log" grep -q '"service":"books/productpage"' "$work/syslog.log"
 tail -n 1 "$work/syslog.log"
 until_true "the collector reads the access log" grep -q 'books/productpage' "$work/logs.json"
 
@@ -107,4 +107,4 @@ cat >"$work/bridge.yaml" <<YAML
  auditLog: otlp, otlp: {endpoint: "http://127.0.0.1:$otlp"}}
 YAML
 run bridge "$rialto" bridge --config "$work/bridge.yaml"
-until_true "the collector gets the audit log of a bridge" grep -q 'rialto.change' "$work/logs.json"
+until_true "the collector receives the control plane's audit log" grep -q 'rialto.change' "$work/logs.json"
