@@ -32,6 +32,7 @@ pub(crate) mod inbound;
 pub(crate) mod outbound;
 pub(crate) mod peer;
 pub(crate) mod permit;
+pub(crate) mod select;
 
 /// The protocol-specific steps of the inbound and outbound loops.
 pub(crate) trait CallProtocol {

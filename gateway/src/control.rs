@@ -18,6 +18,7 @@ use std::time::Duration;
 use crate::limits;
 use anyhow::Context;
 use base64::Engine;
+use futures::FutureExt;
 use prometheus_client::registry::Registry;
 use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
@@ -42,12 +43,13 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
+use crate::handover;
 use crate::metrics::Metrics;
 use crate::quota::LocalQuotas;
 use crate::traffic::Outbox;
 use crate::tunnel::quic;
-use crate::workers::{WorkerThreads, Workers, WorkersConfig};
-use crate::{handover, worker};
+use crate::worker::{self, WorkerCommand, WorkerGroup, WorkerOptions};
+use crate::workers::{WorkerThreads, Workers};
 
 mod telemetry;
 
@@ -69,7 +71,6 @@ pub struct Gateway {
     drain_time_max: Duration,
     control: Arc<GatewayControl>,
     admin: SocketAddr,
-    workers: Workers,
     threads: WorkerThreads,
     telemetry: Telemetry,
     tasks: JoinSet<&'static str>,
@@ -106,7 +107,8 @@ impl Gateway {
         let (access_log, tracer, telemetry) = telemetry::start(&config, (&id, &cluster), &metrics)?;
         let mut tunnel = config.tunnel_options(&metrics);
         tunnel.quic.secret = quic::ResetSecret::load(&config.data_folder);
-        let setup = WorkersConfig {
+        let setup = WorkerOptions {
+            group: WorkerGroup::default(),
             gateway: id.clone(),
             identity: identity.clone(),
             tunnel,
@@ -121,8 +123,7 @@ impl Gateway {
         let (workers, threads, address) = Workers::start(config.workers(), &setup).await?;
         tracing::info!(%address, admin = %admin_address, gateway = %id, %cluster, "gateway is up");
 
-        let control =
-            Arc::new(GatewayControl::new(&cluster, identity.clone(), workers.clone(), metrics));
+        let control = Arc::new(GatewayControl::new(&cluster, identity.clone(), workers, metrics));
         let mut tasks = JoinSet::new();
         let component = subscribe::JoinedComponent {
             identity,
@@ -145,7 +146,6 @@ impl Gateway {
             drain_time_max,
             control,
             admin,
-            workers,
             threads,
             telemetry,
             tasks,
@@ -166,11 +166,12 @@ impl Gateway {
         let failed = tokio::select! {
             () = stopped => None,
             Some(ended) = self.tasks.join_next() => Some(ended),
-            () = self.workers.ended() => Some(Ok("a worker")),
+            () = self.control.workers.ended() => Some(Ok("a worker")),
         };
         tracing::info!("gateway is draining");
         let within = self.drain_time_max;
-        self.workers.stop(within).await;
+        // An error only means that a worker has already exited.
+        let _ = self.control.workers.broadcast(|| WorkerCommand::Stop { within }).await;
         self.threads.join().await;
         self.tasks.shutdown().await;
         if failed.is_none() {
@@ -213,17 +214,14 @@ struct GatewayControl {
 
 impl ConfigHandler for GatewayControl {
     async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), String> {
-        let anchors = read_anchors(&snapshot, &self.local_domain)?;
+        let anchors = read_anchors(&snapshot, &self.local_domain).map_err(|it| it.to_string())?;
         let index = i64::try_from(snapshot.revision.index).unwrap_or(i64::MAX);
         self.anchors.send_replace(anchors);
         self.merge_anchors();
         let runtime = self.runtime.borrow().for_snapshot(&snapshot);
         self.runtime.send_replace(runtime.clone());
         self.quotas.apply_snapshot(&snapshot, &runtime);
-        self.workers
-            .apply_snapshot(&snapshot, &runtime)
-            .await
-            .map_err(|error| error.to_string())?;
+        self.workers.apply_snapshot(&snapshot, &runtime).await.map_err(|it| it.to_string())?;
         self.metrics.snapshot_index.set(index);
         Ok(())
     }
@@ -297,25 +295,14 @@ impl GatewayControl {
             }
             "the admin listener"
         });
-        let watching = Arc::clone(self);
-        tasks.spawn(async move {
-            watching.watch_identity().await;
-            "the identity watcher"
-        });
-        let counting = Arc::clone(self);
-        tasks.spawn(async move {
-            counting.report_traffic().await;
-            "the traffic reporter"
-        });
-        tasks.spawn(async move {
-            crate::memory::trim_periodically().await;
-            "the memory trimmer"
-        });
-        let sharing = Arc::clone(self);
-        tasks.spawn(async move {
-            sharing.quotas.run().await;
-            "the global rate limit task"
-        });
+        let control = || Arc::clone(self);
+        tasks.spawn(control().watch_identity().map(|()| "the identity watcher"));
+        tasks.spawn(control().report_traffic().map(|()| "the traffic reporter"));
+        tasks.spawn(crate::memory::trim_periodically().map(|()| "the memory trimmer"));
+        let control = control();
+        tasks.spawn(
+            async move { control.quotas.run().map(|()| "the global rate limit task").await },
+        );
     }
 
     async fn hand_over(&self, time_max: Duration) {
@@ -352,7 +339,7 @@ impl GatewayControl {
     }
 
     /// Collects the workers' traffic statistics every two seconds.
-    async fn report_traffic(&self) {
+    async fn report_traffic(self: Arc<Self>) {
         let mut ticks = interval_at(Instant::now() + limits::TRAFFIC_STEP, limits::TRAFFIC_STEP);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -366,7 +353,7 @@ impl GatewayControl {
     }
 
     /// Notifies the workers when the certificate or the trust anchors change.
-    async fn watch_identity(&self) {
+    async fn watch_identity(self: Arc<Self>) {
         let mut changes = self.identity.watch();
         let mut certificate = self.identity.svid();
         while changes.changed().await.is_ok() {
@@ -375,9 +362,11 @@ impl GatewayControl {
             let renewed = self.identity.svid();
             let notified = if Arc::ptr_eq(&renewed, &certificate) {
                 let rotated = Arc::new(self.rotated.borrow().clone());
-                self.workers.recheck(&rotated).await
+                self.workers
+                    .broadcast(|| WorkerCommand::Recheck { rotated: Arc::clone(&rotated) })
+                    .await
             } else {
-                self.workers.renew().await
+                self.workers.broadcast(|| WorkerCommand::Renew).await
             };
             certificate = renewed;
             if notified.is_err() {
@@ -402,17 +391,19 @@ fn fingerprints(bundle: &TrustBundle) -> BTreeSet<(TrustDomain, String)> {
     bundle.domains().flat_map(of).collect()
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("invalid trust anchor of cluster `{0}`: {1}")]
+struct InvalidAnchor(ClusterName, base64::DecodeError);
+
 fn read_anchors(
     snapshot: &Snapshot,
     local_domain: &TrustDomain,
-) -> Result<Vec<(TrustDomain, Vec<u8>)>, String> {
+) -> Result<Vec<(TrustDomain, Vec<u8>)>, InvalidAnchor> {
     let mut anchors = Vec::new();
     for entry in snapshot.clusters.values().filter(|entry| entry.trust_domain != *local_domain) {
         for anchor in &entry.anchors {
-            let der =
-                base64::engine::general_purpose::STANDARD.decode(anchor).map_err(|error| {
-                    format!("invalid trust anchor of cluster `{}`: {error}", entry.name)
-                })?;
+            let der = base64::engine::general_purpose::STANDARD.decode(anchor);
+            let der = der.map_err(|error| InvalidAnchor(entry.name.clone(), error))?;
             anchors.push((entry.trust_domain.clone(), der));
         }
     }

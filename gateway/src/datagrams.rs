@@ -2,7 +2,6 @@
 //! (GSO, GRO).
 
 use std::cell::RefCell;
-use std::fmt;
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::task::{Context, Poll, ready};
@@ -33,12 +32,6 @@ pub(crate) struct UdpPeer {
     pub(crate) address: SocketAddr,
     /// The local address that the peer sends to, and that replies come from.
     pub(crate) local_ip: Option<IpAddr>,
-}
-
-impl fmt::Debug for UdpBatcher {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("UdpBatcher").finish_non_exhaustive()
-    }
 }
 
 impl UdpBatcher {

@@ -18,6 +18,7 @@
 //! HTTP/1.1. Only `transport`, `client_sink`, `http2`, `upstream`, `outbound` and `inbound` do I/O.
 
 use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use crate::shared::WorkerState;
@@ -78,9 +79,8 @@ impl From<u16> for ResponseStatus {
 }
 
 /// State shared by all HTTP requests of one worker.
-#[derive(Debug)]
 pub(crate) struct HttpContext {
-    pub(crate) shared: WorkerState,
+    pub(crate) shared: Rc<WorkerState>,
     upstreams: upstream::UpstreamPool,
     pub(crate) streams: stream_pool::StreamPools,
     retry_budget: budget::DefaultRetryBudget,
@@ -97,8 +97,12 @@ pub(crate) struct HttpContext {
 
 impl HttpContext {
     /// Creates the context for one of `workers` workers.
-    pub(crate) fn new(shared: WorkerState, config: &config::HttpConfig, workers: usize) -> Self {
-        let upstreams = upstream::UpstreamPool::new(config, shared.metrics().memory.clone());
+    pub(crate) fn new(
+        shared: Rc<WorkerState>,
+        config: &config::HttpConfig,
+        workers: usize,
+    ) -> Self {
+        let upstreams = upstream::UpstreamPool::new(config, shared.metrics.memory.clone());
         Self {
             shared,
             upstreams,
@@ -117,7 +121,7 @@ impl HttpContext {
     pub(crate) async fn reap_idle(&self) {
         tokio::select! {
             () = self.sweep() => {}
-            () = self.shared.draining() => {}
+            () = self.shared.flows.draining() => {}
         }
         // Connections to peers only close when they have no streams left.
         self.streams.close_all();

@@ -8,9 +8,11 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
+use std::time::Instant;
 
 use crate::limits;
 use nix::errno::Errno;
+use rialto_core::choose;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::ServiceName;
 use rialto_types::local::LocalTable;
@@ -23,7 +25,7 @@ use tokio::task::AbortHandle;
 
 use crate::config::CaptureMode;
 use crate::datagrams;
-use crate::shared::WorkerState;
+use crate::shared::{Tables, WorkerState};
 use crate::socket::set_options;
 
 /// A connection from a local workload, and the service port that it dialled.
@@ -95,12 +97,6 @@ impl HostAddress {
     }
 }
 
-impl fmt::Debug for IngressListeners {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("IngressListeners").field("open", &self.open).finish_non_exhaustive()
-    }
-}
-
 #[derive(Debug)]
 struct IngressListener {
     target: ListenerTarget,
@@ -139,16 +135,15 @@ impl IngressListeners {
     }
 
     /// Opens missing listeners and closes those of removed services. Open flows continue.
-    pub(crate) fn reconcile(&mut self, shared: &WorkerState) {
-        if self.capture == CaptureMode::Off || shared.is_draining() {
+    pub(crate) fn reconcile(&mut self, shared: &WorkerState, worker: usize) {
+        if self.capture == CaptureMode::Off || shared.flows.is_draining() {
             return;
         }
-        let tables = shared.tables();
+        let tables = shared.tables.current();
         self.handlers.host_address.0.set(host_address(&tables.local));
         let wanted = desired_listeners(&tables.snapshot, self.capture);
-        let (wanted, unserved): (ServicePorts, ServicePorts) = wanted
-            .into_iter()
-            .partition(|(listen_address, target)| is_served(shared, *listen_address, target));
+        let (wanted, unserved): (ServicePorts, ServicePorts) =
+            wanted.into_iter().partition(|(address, target)| is_served(shared, *address, target));
         self.unserved = unserved;
         self.open.retain(|address, listener| {
             let is_wanted = wanted.get(address).is_some_and(|(service, port)| {
@@ -173,9 +168,9 @@ impl IngressListeners {
                 // The host does not support this address family, so no client can use it.
                 Err(error) if error.raw_os_error() == Some(Errno::EAFNOSUPPORT as i32) => {}
                 Err(error) => {
-                    shared.metrics().listener_failures.inc();
+                    shared.metrics.listener_failures.inc();
                     let is_new = self.failed.insert(listening, error.to_string()).is_none();
-                    if is_new && shared.is_first() {
+                    if is_new && worker == 0 {
                         tracing::warn!(
                             address = %listening,
                             %error,
@@ -186,7 +181,7 @@ impl IngressListeners {
                 }
             }
         }
-        shared.update_stats(|share| share.listeners = self.open.len());
+        shared.metrics.workers.update(worker, |stats| stats.listeners = self.open.len());
     }
 
     /// Listener failures that an operator must fix.
@@ -195,13 +190,9 @@ impl IngressListeners {
     }
 
     /// Opens the listeners of services that have become available again.
-    pub(crate) fn reopen(&mut self, shared: &WorkerState) {
-        if self
-            .unserved
-            .iter()
-            .any(|(listen_address, target)| is_served(shared, *listen_address, target))
-        {
-            self.reconcile(shared);
+    pub(crate) fn reopen(&mut self, shared: &WorkerState, worker: usize) {
+        if self.unserved.iter().any(|(address, target)| is_served(shared, *address, target)) {
+            self.reconcile(shared, worker);
         }
     }
 
@@ -322,12 +313,17 @@ fn findings(failed: &BTreeMap<ListenAddress, String>) -> Vec<Finding> {
     vec![Finding::new("listeners", FindingLevel::Failed, text).with_fix(fix)]
 }
 
+/// Whether any endpoint can serve the port. UDP sockets always stay open.
 fn is_served(
     shared: &WorkerState,
-    listen_address: ListenAddress,
+    at: ListenAddress,
     (service, port): &(ServiceName, u16),
 ) -> bool {
-    listen_address.transport == Transport::Udp || shared.is_served(service, *port)
+    let health = shared.health.state.borrow();
+    at.transport == Transport::Udp
+        || shared.tables.with(|Tables { snapshot, local, .. }| {
+            choose::is_served(snapshot, local, &health, (service, *port), Instant::now())
+        })
 }
 
 fn listen(address: SocketAddr) -> io::Result<TcpListener> {

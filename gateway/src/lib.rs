@@ -6,7 +6,7 @@
 //!                          choose, admit, retry (core)                admit, choose (core)
 //!
 //!   control ─> workers ─> worker: starts the flows of one thread
-//!                           └──> shared: per-worker state (tables, health, pool, counters)
+//!                           └──> shared: per-worker state (tables, health, flows, telemetry)
 //! ```
 //!
 //! Modules depend only on lower layers. From the top: `worker`; `tcp`, `udp` and `http`; `call`,
@@ -24,6 +24,7 @@ mod ingress;
 mod limits;
 pub mod memory;
 pub mod metrics;
+mod notify;
 mod observe;
 mod quota;
 mod scratch;
@@ -37,7 +38,7 @@ mod traffic;
 pub mod tunnel;
 mod udp;
 mod udp_flows;
-pub mod worker;
+mod worker;
 mod workers;
 
 /// Fuzzing entry points for the parsers of untrusted input.

@@ -32,6 +32,10 @@ pub enum Side {
     Far,
 }
 
+impl Side {
+    pub(crate) const BOTH: [Self; 2] = [Self::Near, Self::Far];
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct FlowLabels {
     pub side: Side,
@@ -108,7 +112,6 @@ pub struct Metrics {
 /// The counters that nearly every flow of one side updates, cached to avoid label lookups.
 #[derive(Debug)]
 pub(crate) struct SideCounters {
-    pub(crate) open: Gauge,
     pub(crate) tcp_served: LocalCounter,
     pub(crate) udp_served: LocalCounter,
     pub(crate) http_served: LocalCounter,
@@ -127,7 +130,6 @@ impl SideCounters {
             LocalCounter::new(metrics.bytes.get_or_create(&labels).clone())
         };
         Self {
-            open: metrics.open_flows.get_or_create(&SideLabel { side }).clone(),
             tcp_served: served("tcp"),
             udp_served: served("udp"),
             http_served: served("http"),
@@ -145,6 +147,14 @@ impl SideCounters {
 }
 
 impl Metrics {
+    pub(crate) fn count_refusal(&self, side: Side, reason: &'static str) {
+        self.refusals.get_or_create(&SideReason { side, reason }).inc();
+    }
+
+    pub(crate) fn count_retry(&self, reason: &'static str) {
+        self.retries.get_or_create(&ReasonLabel { reason }).inc();
+    }
+
     pub(crate) fn set_findings(&self, findings: Vec<Finding>) {
         self.findings.send_if_modified(|current| {
             let is_new = *current != findings;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use rialto_core::adapt::AdaptivePermit;
 use rialto_core::authorize::{Call, CallerInfo, Operation};
-use rialto_core::choose::{self, LoadGuard, affinity};
+use rialto_core::choose::{self, LoadGuard};
 use rialto_core::health;
 use rialto_core::outcome::{self, Outcome};
 use rialto_types::error::Code;
@@ -16,11 +16,11 @@ use rialto_wire::identity;
 use tokio::time::Instant;
 
 use crate::access_log::{AccessRecord, HttpRecord};
-use crate::metrics::{FlowLabels, Side, SideReason};
-use crate::shared::{SelectedTarget, Tables, WorkerState};
+use crate::metrics::{FlowLabels, Side};
+use crate::shared::{Tables, WorkerState};
 use crate::trace::{self, RequestTrace};
 use crate::traffic::{self, PendingRequestGuard, TraceExemplar, TrafficCounter, TrafficCounters};
-use crate::tunnel::header::{Backend, OpenHeader, StreamMode};
+use crate::tunnel::header::OpenHeader;
 use crate::tunnel::pool::PeerId;
 
 /// Payload bytes of a flow, by direction.
@@ -126,15 +126,15 @@ impl Observer<'_> {
 #[derive(Debug)]
 pub(crate) struct FlowInfo {
     side: Side,
-    id: u128,
+    pub(crate) id: u128,
     time: Timestamp,
-    started: Instant,
-    caller: CallerInfo,
+    pub(crate) started: Instant,
+    pub(crate) caller: CallerInfo,
     caller_address: Option<IpAddr>,
     service: ServiceName,
     /// The fallback service, once the call has fallen back to it.
     fallback: Option<ServiceName>,
-    port: u16,
+    pub(crate) port: u16,
     transport: Transport,
     pub(crate) route: Option<String>,
     pub(crate) backend: Option<ServiceName>,
@@ -142,7 +142,7 @@ pub(crate) struct FlowInfo {
     failure: Option<(Code, &'static str)>,
     /// Whether the caller disconnected before the request ended.
     is_abandoned: bool,
-    timing: AttemptTiming,
+    pub(crate) timing: AttemptTiming,
     pub(crate) attempts: u32,
     pub(crate) bytes: ByteCounts,
     /// Counts the flow towards its endpoint's load while it is active.
@@ -207,18 +207,6 @@ impl FlowInfo {
         Self { transport: Transport::Udp, ..self }
     }
 
-    pub(crate) fn id(&self) -> u128 {
-        self.id
-    }
-
-    pub(crate) fn started(&self) -> Instant {
-        self.started
-    }
-
-    pub(crate) fn timing(&self) -> &AttemptTiming {
-        &self.timing
-    }
-
     /// Makes this a call to the fallback `service`. Metrics still count it for the original
     /// service.
     pub(crate) fn set_fallback(&mut self, service: ServiceName) {
@@ -231,7 +219,7 @@ impl FlowInfo {
     }
 
     /// The service whose routes and policies apply.
-    fn effective_service(&self) -> &ServiceName {
+    pub(crate) fn effective_service(&self) -> &ServiceName {
         self.fallback.as_ref().unwrap_or(&self.service)
     }
 
@@ -246,35 +234,12 @@ impl FlowInfo {
         }
     }
 
-    pub(crate) fn caller(&self) -> &CallerInfo {
-        &self.caller
-    }
-
     /// The input for policy checks, without HTTP details.
     pub(crate) fn as_call(&self) -> Call<'_> {
         let service = self.effective_service();
         let backend = self.backend.as_ref().unwrap_or(service);
         let operation = Operation { service, backend, http: None };
         Call { caller: &self.caller, operation, headers: None }
-    }
-
-    /// Builds the stream header that describes this flow to a peer gateway.
-    pub(crate) fn header(&self, mode: StreamMode, chosen: &SelectedTarget) -> OpenHeader {
-        let is_routed = chosen.backend != *self.effective_service() || chosen.port != self.port;
-        OpenHeader {
-            mode,
-            service: self.effective_service().clone(),
-            port: self.port,
-            backend: is_routed
-                .then(|| Backend { service: chosen.backend.clone(), port: chosen.port }),
-            caller: self.caller.identity.clone(),
-            hops: 1,
-            flow: self.id,
-            offset: 0,
-            trace: None,
-            deadline_ms: None,
-            affinity: chosen.affinity.map(affinity::AffinityKey::number),
-        }
     }
 
     pub(crate) fn start_peer_attempt(&mut self, peer: &PeerId) {
@@ -350,10 +315,10 @@ impl FlowInfo {
             self.failure = Some((Code::UpstreamTimeout, "client_gone"));
         }
         let side = self.side;
-        let metrics = shared.metrics();
+        let WorkerState { metrics, telemetry, .. } = shared;
         let counted =
-            (side == Side::Near).then(|| self.count(outcome, http.as_ref(), shared.traffic()));
-        let common = shared.counters(side);
+            (side == Side::Near).then(|| self.count(outcome, http.as_ref(), &telemetry.traffic));
+        let common = &telemetry.counters[side as usize];
         common.bytes_to_service.inc_by(self.bytes.from_client);
         common.bytes_to_caller.inc_by(self.bytes.to_client);
         // A caller that cancels a streaming response counts as served; only the access log shows
@@ -370,7 +335,7 @@ impl FlowInfo {
                 };
                 let labels = FlowLabels { side, protocol, code: code.to_string() };
                 metrics.flows.get_or_create(&labels).inc();
-                metrics.refusals.get_or_create(&SideReason { side, reason }).inc();
+                metrics.count_refusal(side, reason);
             }
         }
         let traceparent = trace.as_ref().map(|trace| trace.traceparent());
@@ -406,8 +371,8 @@ impl FlowInfo {
             bytes_from_client: self.bytes.from_client,
             bytes_to_client: self.bytes.to_client,
         };
-        shared.access_log().write(&record);
-        let Some((tracer, trace)) = shared.tracer().zip(trace) else { return };
+        telemetry.access_log.write(&record);
+        let Some((tracer, trace)) = telemetry.tracer.as_ref().zip(trace) else { return };
         if let (Some(id), Some((counter, result))) = (tracer.end(trace, &record), counted) {
             counter.set_exemplar(result, TraceExemplar { id, latency: self.latency() });
         }

@@ -3,7 +3,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::fmt;
 
 use tokio::sync::Notify;
 
@@ -48,11 +47,5 @@ impl<Job> TaskPool<Job> {
 impl<Job> Default for TaskPool<Job> {
     fn default() -> Self {
         Self { jobs: RefCell::default(), idle: Cell::new(0), arrived: Notify::new() }
-    }
-}
-
-impl<Job> fmt::Debug for TaskPool<Job> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TaskPool").field("idle", &self.idle.get()).finish_non_exhaustive()
     }
 }

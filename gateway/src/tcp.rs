@@ -52,11 +52,15 @@ async fn connect(shared: &WorkerState, endpoint: SocketAddr) -> Result<TcpStream
     match timeout(limits::ENDPOINT_CONNECT_TIME_MAX, connecting).await {
         Ok(Ok(stream)) => {
             prepare(&stream);
-            shared.observe_endpoint(Transport::Tcp, endpoint, EndpointOutcome::Success);
+            shared.health.observe_endpoint(Transport::Tcp, endpoint, EndpointOutcome::Success);
             Ok(stream)
         }
         Ok(Err(_)) | Err(_) => {
-            shared.observe_endpoint(Transport::Tcp, endpoint, EndpointOutcome::ConnectFailure);
+            shared.health.observe_endpoint(
+                Transport::Tcp,
+                endpoint,
+                EndpointOutcome::ConnectFailure,
+            );
             Err(AttemptError::new(AttemptFailure::NotConnected, "connect_failed"))
         }
     }

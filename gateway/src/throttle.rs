@@ -9,7 +9,7 @@ use rialto_core::rate::bytes::{self as limit, ByteGrant, DatagramLimiter, Toward
 use crate::shared::WorkerState;
 
 /// Always uses the current policies, because a flow may last for days.
-#[derive(Debug, Clone, Copy)]
+#[derive(Clone, Copy)]
 pub(crate) struct Throttle<'a> {
     pub(crate) shared: &'a WorkerState,
     pub(crate) call: Call<'a>,
@@ -17,19 +17,20 @@ pub(crate) struct Throttle<'a> {
 
 impl Throttle<'_> {
     pub(crate) fn is_limited(&self) -> bool {
-        self.shared.with_tables(|tables| limit::are_limited(tables.view(), &self.call))
+        self.shared.tables.with(|tables| limit::are_limited(tables.view(), &self.call))
     }
 
     /// Reserves bandwidth for up to `ready` bytes.
     pub(crate) fn reserve(&self, ready: usize) -> ByteGrant {
         self.shared
-            .with_tables(|tables| limit::reserve(tables.view(), &self.call, ready, Instant::now()))
+            .tables
+            .with(|tables| limit::reserve(tables.view(), &self.call, ready, Instant::now()))
     }
 
     /// Waits until a reservation is due. Returns how many bytes may be sent.
     pub(crate) async fn wait(&self, ByteGrant { bytes, wait }: ByteGrant) -> usize {
         if !wait.is_zero() {
-            self.shared.metrics().throttled_bytes.inc_by(bytes as u64);
+            self.shared.metrics.throttled_bytes.inc_by(bytes as u64);
             // Boxed, so that the futures of unlimited flows do not contain a timer.
             Box::pin(tokio::time::sleep(wait)).await;
         }
@@ -46,12 +47,12 @@ impl Throttle<'_> {
         if !self.is_limited() {
             return;
         }
-        let tables = self.shared.tables();
+        let tables = self.shared.tables.current();
         let now = Instant::now();
         datagrams.retain(|datagram| {
             let passes = flow.admit(tables.view(), &self.call, (datagram.len(), towards), now);
             if !passes {
-                self.shared.metrics().throttled_bytes.inc_by(datagram.len() as u64);
+                self.shared.metrics.throttled_bytes.inc_by(datagram.len() as u64);
             }
             passes
         });

@@ -34,7 +34,7 @@ use state::UdpFlowState;
 fn is_current(shared: &WorkerState, attempt: &EndpointAttempt<'_>) -> bool {
     let backend = attempt.flow.as_call().operation.backend;
     let port = (Transport::Udp, attempt.port);
-    shared.with_tables(|tables| {
+    shared.tables.with(|tables| {
         tables.is_same(attempt.tables)
             || choose::is_endpoint(&tables.local, backend, port, attempt.address)
     })

@@ -11,34 +11,31 @@
 //! they use is in `shared`, a lower layer.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
-use std::fmt;
-use std::net::SocketAddr;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::limits;
-use rialto_core::health::{self, HealthNotice, PathStats, PeerRef};
+use rialto_core::health::{HealthEvent, HealthNotice, PathStats, PeerRef};
 use rialto_types::error::Chain;
-use rialto_types::id::InstanceId;
+use rialto_types::id::{InstanceId, Role};
 use rialto_wire::identity::{self, ExpectedPeer, Identity};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::Notify;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-use crate::access_log::AccessLog;
 use crate::config::CaptureMode;
 use crate::datagrams::UdpBatcher;
 use crate::http::HttpContext;
 use crate::ingress::IngressListeners;
-use crate::metrics::{Metrics, PeerEvent};
-use crate::shared::{self, WorkerState};
+use crate::metrics::{PeerEvent, Side, SideCounters};
+use crate::scratch::ScratchBuffer;
+use crate::shared::{FlowTelemetry, FlowTracker, HealthTracker, TableStore, Tables, WorkerState};
 use crate::task_pool::TaskPool;
-use crate::trace::Tracer;
-use crate::tunnel::pool::{PeerId, PoolEvent, TunnelPool};
+use crate::traffic::TrafficCounters;
+use crate::tunnel::pool::{Authenticate, IdentityError, PeerId, PoolEvent, TunnelPool};
 use crate::tunnel::quic::{BindError, TunnelTls};
-use crate::tunnel::{TunnelEndpoint, TunnelOptions};
+use crate::tunnel::{ConnectionStats, TunnelEndpoint};
+use crate::udp_flows::UdpFlows;
 
 mod command;
 mod detect;
@@ -48,161 +45,104 @@ mod run;
 
 use flows::InboundStream;
 
-pub use crate::shared::Tables;
-pub use command::{
-    WorkerCommand, WorkerGroup, WorkerOptions, WorkerStartError, WorkerThread, start,
-};
-pub use inspect::{WorkerDump, to_json};
+pub(crate) use command::{WorkerCommand, WorkerGroup, WorkerOptions, WorkerStartError, start};
+pub(crate) use inspect::{WorkerDump, to_json};
 
-/// A handle to this thread's worker. Clones refer to the same worker.
-#[derive(Clone)]
-pub struct Worker {
-    inner: Rc<WorkerInner>,
-}
+const GATEWAY: Role = Role::Gateway;
 
-struct WorkerInner {
-    shared: WorkerState,
-    http: Rc<HttpContext>,
+pub(crate) struct Worker {
+    pub(crate) shared: Rc<WorkerState>,
+    pub(crate) http: Rc<HttpContext>,
     group: WorkerGroup,
     gateway: InstanceId,
     identity: Identity,
     capture: CaptureMode,
     listeners: RefCell<IngressListeners>,
     streams: TaskPool<InboundStream>,
-    detector: Rc<detect::ProtocolDetector>,
+    detector: detect::ProtocolDetector,
     /// Makes `run` send a health summary to the peers immediately.
     summary_due: Notify,
     /// When the current interval began, and the refused connections in it.
     refusal_warnings: Cell<(Instant, u32)>,
 }
 
-impl fmt::Debug for Worker {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Worker").field("gateway", &self.inner.gateway).finish_non_exhaustive()
-    }
-}
-
-/// The arguments of [`Worker::new`].
-struct WorkerParts {
-    group: WorkerGroup,
-    gateway: InstanceId,
-    identity: Identity,
-    tunnel: TunnelOptions,
-    capture: CaptureMode,
-    http: crate::config::HttpConfig,
-    tables: Tables,
-    metrics: Arc<Metrics>,
-    access_log: AccessLog,
-    tracer: Option<Tracer>,
-    udp: crate::config::UdpLimits,
-}
-
 impl Worker {
     /// Must be called inside the `LocalSet` of the worker's runtime.
-    fn new(parts: WorkerParts) -> Result<Self, BindError> {
-        let WorkerParts { group, gateway, identity, tunnel, capture, tables, metrics, .. } = parts;
-        let access_log = parts.access_log;
-        let tracer = parts.tracer;
-        let tls =
-            TunnelTls {
-                client: Arc::new(identity.client_config(ExpectedPeer::Role(GATEWAY), &[])),
-                server: Arc::new(identity.server_config(
-                    identity::ClientAuth::Required(ExpectedPeer::Role(GATEWAY)),
-                    &[],
-                )),
-            };
+    fn new(options: WorkerOptions) -> Result<Rc<Self>, BindError> {
+        let WorkerOptions { group, gateway, identity, tunnel, capture, metrics, .. } = options;
+        let client_auth = identity::ClientAuth::Required(ExpectedPeer::Role(GATEWAY));
+        let tls = TunnelTls {
+            client: Arc::new(identity.client_config(ExpectedPeer::Role(GATEWAY), &[])),
+            server: Arc::new(identity.server_config(client_auth, &[])),
+        };
         let endpoint = TunnelEndpoint::bind(&tunnel, &tls)?;
         let no_socket = |source| BindError::Socket { address: tunnel.quic.listen, source };
         let batches = UdpBatcher::new().map_err(no_socket)?;
-        let workers = group.others.len() + 1;
-        let inner = Rc::new_cyclic(|inner: &Weak<WorkerInner>| {
-            let pool = start_pool(inner, endpoint, gateway.clone());
-            let for_notices = inner.clone();
-            let for_accepts = inner.clone();
-            let notice = move |notice| {
-                if let Some(inner) = for_notices.upgrade() {
-                    Worker { inner }.handle_notice(notice);
-                }
-            };
-            let on_accept = move |client| {
-                if let Some(inner) = for_accepts.upgrade() {
-                    Worker { inner }.serve_client(client);
-                }
-            };
-            let reading = inner.clone();
-            let read = move |port| {
-                let reading = reading.clone();
-                let task = async move {
-                    let Some(inner) = reading.upgrade() else { return };
-                    let read = Worker { inner }.serve_udp(port);
-                    read.await;
-                };
-                tokio::task::spawn_local(task).abort_handle()
-            };
-            let index = group.index;
-            let notice = Box::new(notice);
-            let shared = WorkerState::new(shared::WorkerStateParts {
-                index,
-                tables,
-                notice,
-                pool,
-                metrics,
-                access_log,
-                tracer,
-                batches,
-                udp: parts.udp,
+        let telemetry = FlowTelemetry {
+            access_log: options.access_log,
+            tracer: options.tracer,
+            traffic: TrafficCounters::new(),
+            counters: Side::BOTH.map(|side| SideCounters::new(&metrics, side)),
+        };
+        Ok(Rc::new_cyclic(|worker: &Weak<Self>| {
+            let weak = worker.clone();
+            let authenticate: Box<Authenticate> = Box::new(move |certificates| {
+                weak.upgrade().ok_or(IdentityError::NotRunning)?.identify(certificates)
             });
-            WorkerInner {
-                http: Rc::new(HttpContext::new(shared.clone(), &parts.http, workers)),
+            let on_event = Box::new(callback(worker, Self::handle_pool));
+            let shared = Rc::new(WorkerState {
+                tables: TableStore::new(Tables::empty(options.cluster)),
+                health: HealthTracker::new(Box::new(callback(worker, Self::handle_notice))),
+                flows: FlowTracker::new(&metrics),
+                udp_flows: UdpFlows::new(options.udp, metrics.udp_evictions.clone()),
+                pool: TunnelPool::start(endpoint, gateway.clone(), authenticate, on_event),
+                scratch: ScratchBuffer::new(metrics.memory.clone()),
+                metrics,
+                telemetry,
+                batches,
+            });
+            let on_accept = Rc::new(callback(worker, Self::serve_client));
+            let for_udp = Rc::clone(&shared);
+            let spawn_udp = Rc::new(move |port| flows::spawn_udp(&for_udp, capture, port));
+            let workers = group.others.len() + 1;
+            Self {
+                http: Rc::new(HttpContext::new(Rc::clone(&shared), &options.http, workers)),
                 shared,
                 group,
                 gateway,
                 identity,
                 capture,
-                listeners: RefCell::new(IngressListeners::new(
-                    capture,
-                    Rc::new(on_accept),
-                    Rc::new(read),
-                )),
+                listeners: RefCell::new(IngressListeners::new(capture, on_accept, spawn_udp)),
                 streams: TaskPool::default(),
-                detector: Rc::default(),
+                detector: detect::ProtocolDetector::default(),
                 summary_due: Notify::new(),
                 refusal_warnings: Cell::new((Instant::now(), 0)),
             }
-        });
-        Ok(Self { inner })
+        }))
     }
 
-    pub(crate) fn shared(&self) -> &WorkerState {
-        &self.inner.shared
+    /// Whether this is worker 0, which logs the events that all workers see.
+    fn is_first(&self) -> bool {
+        self.group.index == 0
     }
 
-    #[cfg(test)]
-    pub(crate) fn http(&self) -> &HttpContext {
-        &self.inner.http
-    }
-
-    fn handle_notice(&self, notice: HealthNotice) {
+    fn handle_notice(self: &Rc<Self>, notice: HealthNotice) {
         match notice {
             HealthNotice::EndpointEjected { transport, address, duration } => {
-                self.shared().metrics().ejections.inc();
-                self.inner.summary_due.notify_one();
-                self.inner.group.broadcast(|| WorkerCommand::Ejected {
-                    transport,
-                    address,
-                    duration,
-                });
+                self.shared.metrics.ejections.inc();
+                self.summary_due.notify_one();
+                self.group.broadcast(|| WorkerCommand::Ejected { transport, address, duration });
                 tracing::debug!(%address, ?transport, ?duration, "endpoint ejected");
             }
             HealthNotice::EndpointReturned { address, .. } => {
-                self.inner.summary_due.notify_one();
+                self.summary_due.notify_one();
                 tracing::debug!(%address, "endpoint is no longer ejected");
             }
             // Every worker sees the same peer events, so only the first logs them.
             HealthNotice::PeerUp { .. }
             | HealthNotice::PeerDown { .. }
             | HealthNotice::PeerDraining { .. }
-                if !self.shared().is_first() => {}
+                if !self.is_first() => {}
             HealthNotice::PeerUp { cluster, gateway } => {
                 tracing::info!(%cluster, %gateway, "peer gateway is up");
             }
@@ -215,10 +155,10 @@ impl Worker {
         }
     }
 
-    fn handle_pool(&self, event: PoolEvent) {
-        let shared = self.shared();
+    fn handle_pool(self: &Rc<Self>, event: PoolEvent) {
+        let shared = &self.shared;
         let count = |event, reason| {
-            shared.metrics().peer_events.get_or_create(&PeerEvent { event, reason }).inc();
+            shared.metrics.peer_events.get_or_create(&PeerEvent { event, reason }).inc();
         };
         match event {
             PoolEvent::Up { peer, connection, dialled, format } => {
@@ -226,13 +166,13 @@ impl Worker {
                 let reads = format.number();
                 tracing::debug!(%peer, %connection, dialled, reads, "a peer's connection is up");
                 let path = self.path(&peer);
-                shared.observe(health::HealthEvent::PeerConnected { peer: as_ref(&peer), path });
+                shared.health.observe(HealthEvent::PeerConnected { peer: as_ref(&peer), path });
             }
             PoolEvent::Down { peer, connection, reason } => {
                 count("down", reason.label());
                 tracing::debug!(%peer, %connection, %reason, "connection to peer gateway ended");
-                if !shared.pool().is_connected(&peer) {
-                    shared.observe(health::HealthEvent::PeerLost { peer: as_ref(&peer) });
+                if !shared.pool.is_connected(&peer) {
+                    shared.health.observe(HealthEvent::PeerLost { peer: as_ref(&peer) });
                 }
             }
             PoolEvent::DialFailed { peer, reason } => {
@@ -252,107 +192,85 @@ impl Worker {
                 self.serve_inbound(InboundStream { peer, send, recv })
             }
             PoolEvent::Summary { peer, services } => {
-                let cluster = &peer.cluster;
-                let summaries = &services[..];
-                shared.observe(health::HealthEvent::Summaries { cluster, summaries });
+                shared.health.observe(HealthEvent::Summaries {
+                    cluster: &peer.cluster,
+                    summaries: &services,
+                });
             }
             PoolEvent::DeadPorts { peer, ports } => {
-                let cluster = &peer.cluster;
-                let ports = &ports[..];
-                shared.observe(health::HealthEvent::DeadPorts { cluster, ports });
+                shared
+                    .health
+                    .observe(HealthEvent::DeadPorts { cluster: &peer.cluster, ports: &ports });
             }
             PoolEvent::Draining { peer } => {
-                shared.observe(health::HealthEvent::PeerDraining { peer: as_ref(&peer) });
+                shared.health.observe(HealthEvent::PeerDraining { peer: as_ref(&peer) });
             }
         }
-        shared.dispatch_notices();
+        shared.health.dispatch_notices();
     }
 
     fn may_warn_of_refusal(&self) -> bool {
-        let (began, count) = match self.inner.refusal_warnings.get() {
+        let (began, count) = match self.refusal_warnings.get() {
             (began, _) if began.elapsed() >= limits::REFUSAL_WARNING_INTERVAL => {
                 (Instant::now(), 0)
             }
             current => current,
         };
-        self.inner.refusal_warnings.set((began, count.saturating_add(1)));
+        self.refusal_warnings.set((began, count.saturating_add(1)));
         count < limits::REFUSAL_WARNINGS_MAX
     }
 
     fn path(&self, peer: &PeerId) -> PathStats {
-        let connections = self.shared().pool().connections();
+        let connections = self.shared.pool.connections();
         let of_peer = connections.iter().filter(|report| report.peer == *peer);
-        of_peer.min_by_key(|report| report.idle_time).map_or(
-            PathStats { rtt: Duration::ZERO, pto: Duration::ZERO },
-            |report| PathStats { rtt: report.stats.round_trip, pto: report.stats.probe_timeout },
-        )
+        let stats = of_peer.min_by_key(|report| report.idle_time).map(|report| report.stats);
+        path_stats(&stats.unwrap_or_default())
     }
-}
 
-fn as_ref(peer: &PeerId) -> PeerRef<'_> {
-    PeerRef { cluster: &peer.cluster, gateway: &peer.gateway }
-}
-
-const GATEWAY: rialto_types::id::Role = rialto_types::id::Role::Gateway;
-
-/// Starts the pool. Its callbacks do nothing before the worker is constructed or after it is
-/// dropped.
-fn start_pool(
-    inner: &Weak<WorkerInner>,
-    endpoint: TunnelEndpoint,
-    gateway: InstanceId,
-) -> TunnelPool {
-    let for_auth = inner.clone();
-    let for_events = inner.clone();
-    TunnelPool::start(
-        endpoint,
-        gateway,
-        Box::new(move |certificates| match for_auth.upgrade() {
-            Some(inner) => inner.identify(certificates),
-            None => Err("the gateway is starting or stopping".into()),
-        }),
-        Box::new(move |event| {
-            if let Some(inner) = for_events.upgrade() {
-                Worker { inner }.handle_pool(event);
-            }
-        }),
-    )
-}
-
-impl WorkerInner {
     /// Verifies the certificate chain and returns the remote gateway that it identifies.
-    fn identify(&self, certificates: &[CertificateDer<'static>]) -> Result<PeerId, String> {
+    fn identify(&self, certificates: &[CertificateDer<'static>]) -> Result<PeerId, IdentityError> {
         let now = identity::now();
-        let id = self.identity.verify(certificates, &ExpectedPeer::Role(GATEWAY), now).map_err(
-            |error| {
-                self.identity.count_refusal(error.reason());
-                error.to_string()
-            },
-        )?;
+        let verified = self.identity.verify(certificates, &ExpectedPeer::Role(GATEWAY), now);
+        let verified = verified.inspect_err(|error| self.identity.count_refusal(error.reason()));
+        let id = verified.map_err(IdentityError::Invalid)?;
         let Some((_, gateway)) = id.as_component() else {
-            return Err(format!("`{id}` is not a gateway"));
+            return Err(IdentityError::NotGateway(id));
         };
-        let tables = self.shared.tables();
+        let tables = self.shared.tables.current();
         let domain = id.trust_domain();
-        let known = tables.snapshot.clusters.values().find(|entry| entry.trust_domain == domain);
-        match known {
-            Some(entry) if entry.name == tables.local.cluster => {
-                Err(format!("`{id}` is a gateway of the local cluster"))
-            }
+        match tables.snapshot.clusters.values().find(|entry| entry.trust_domain == domain) {
+            Some(entry) if entry.name == tables.local.cluster => Err(IdentityError::Local(id)),
             // A removed gateway keeps its certificate, so expiry is the only way to lock it out.
             Some(entry)
                 if identity::peer::not_after(certificates).is_ok_and(|end| end < now)
                     && !entry.gateways.iter().any(|known| known.id == gateway) =>
             {
                 self.identity.count_refusal("expired");
-                Err(format!(
-                    "the certificate of `{id}` expired, and the gateway is not in the snapshot"
-                ))
+                Err(IdentityError::Expired(id))
             }
             Some(entry) => Ok(PeerId { cluster: entry.name.clone(), gateway }),
-            None => Err(format!("`{id}` belongs to a cluster that is not in the snapshot")),
+            None => Err(IdentityError::UnknownCluster(id)),
         }
     }
+}
+
+/// Wraps a method as a callback, which does nothing before the worker is constructed or after it is
+/// dropped.
+fn callback<T>(worker: &Weak<Worker>, method: fn(&Rc<Worker>, T)) -> impl Fn(T) + use<T> {
+    let worker = worker.clone();
+    move |event| {
+        if let Some(worker) = worker.upgrade() {
+            method(&worker, event);
+        }
+    }
+}
+
+fn path_stats(stats: &ConnectionStats) -> PathStats {
+    PathStats { rtt: stats.round_trip, pto: stats.probe_timeout }
+}
+
+fn as_ref(peer: &PeerId) -> PeerRef<'_> {
+    PeerRef { cluster: &peer.cluster, gateway: &peer.gateway }
 }
 
 #[cfg(test)]

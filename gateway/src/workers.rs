@@ -8,27 +8,21 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::limits;
 use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
-use rialto_types::id::{ClusterName, InstanceId};
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::TrafficReport;
-use rialto_wire::identity::{Identity, TrustBundle};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::access_log::AccessLog;
-use crate::config::CaptureMode;
-use crate::metrics::Metrics;
-use crate::trace::Tracer;
 use crate::traffic;
+use crate::tunnel::bind_worker_sockets;
 use crate::tunnel::quic::{BindError, WorkerSocket};
-use crate::tunnel::{TunnelOptions, bind_worker_sockets};
 use crate::worker::{
-    self, Tables, WorkerCommand, WorkerDump, WorkerGroup, WorkerOptions, WorkerStartError,
+    self, WorkerCommand, WorkerDump, WorkerGroup, WorkerOptions, WorkerStartError,
 };
 
 /// The command channels to all workers. Clones reach the same workers.
@@ -37,46 +31,13 @@ pub(crate) struct Workers {
     commands: Arc<[mpsc::Sender<WorkerCommand>]>,
 }
 
-/// The workers' threads, to be awaited after `Workers::stop`.
+/// The workers' threads, to be awaited after `WorkerCommand::Stop`.
 #[derive(Debug)]
 pub(crate) struct WorkerThreads {
-    threads: Vec<worker::WorkerThread>,
+    threads: Vec<std::thread::JoinHandle<()>>,
     /// Kept open, because the kernel renumbers the sockets on the tunnel address when one is
     /// closed.
     _sockets: Vec<WorkerSocket>,
-}
-
-/// The configuration that all workers of a gateway share.
-#[derive(Debug)]
-pub(crate) struct WorkersConfig {
-    pub(crate) gateway: InstanceId,
-    pub(crate) identity: Identity,
-    pub(crate) tunnel: TunnelOptions,
-    pub(crate) capture: CaptureMode,
-    pub(crate) http: crate::config::HttpConfig,
-    pub(crate) cluster: ClusterName,
-    pub(crate) metrics: Arc<Metrics>,
-    pub(crate) access_log: AccessLog,
-    pub(crate) tracer: Option<Tracer>,
-    pub(crate) udp: crate::config::UdpLimits,
-}
-
-impl WorkersConfig {
-    fn for_worker(&self, group: WorkerGroup, socket: WorkerSocket) -> WorkerOptions {
-        WorkerOptions {
-            group,
-            gateway: self.gateway.clone(),
-            identity: self.identity.clone(),
-            tunnel: self.tunnel.for_worker(socket),
-            capture: self.capture,
-            http: self.http,
-            tables: Tables::empty(self.cluster.clone()),
-            metrics: Arc::clone(&self.metrics),
-            access_log: self.access_log.for_worker(),
-            tracer: self.tracer.as_ref().map(Tracer::for_worker),
-            udp: self.udp,
-        }
-    }
 }
 
 /// A worker's thread has exited, or is about to.
@@ -88,7 +49,7 @@ impl Workers {
     /// Starts the threads and waits until all have bound the tunnel address, which it returns.
     pub(crate) async fn start(
         count: usize,
-        setup: &WorkersConfig,
+        setup: &WorkerOptions,
     ) -> Result<(Self, WorkerThreads, SocketAddr), WorkerStartError> {
         let listen = setup.tunnel.quic.listen;
         let sockets = bind_worker_sockets(&setup.tunnel, count).map_err(|source| {
@@ -106,11 +67,8 @@ impl Workers {
             threads.push(thread);
             address = bound;
         }
-        Ok((
-            Self { commands: commands.into() },
-            WorkerThreads { threads, _sockets: sockets },
-            address,
-        ))
+        let threads = WorkerThreads { threads, _sockets: sockets };
+        Ok((Self { commands: commands.into() }, threads, address))
     }
 
     /// Returns once all new flows use this snapshot.
@@ -129,19 +87,8 @@ impl Workers {
 
     /// Returns once all new flows use this local table.
     pub(crate) async fn apply_table(&self, table: &Arc<LocalTable>) -> Result<(), Stopping> {
-        self.request_all(|done| WorkerCommand::Table { table: Arc::clone(table), done })
-            .await
-            .map(drop)
-    }
-
-    /// Notifies the workers of a new certificate.
-    pub(crate) async fn renew(&self) -> Result<(), Stopping> {
-        self.broadcast(|| WorkerCommand::Renew).await
-    }
-
-    /// Notifies the workers that the trust anchors have changed.
-    pub(crate) async fn recheck(&self, rotated: &Arc<TrustBundle>) -> Result<(), Stopping> {
-        self.broadcast(|| WorkerCommand::Recheck { rotated: Arc::clone(rotated) }).await
+        let table = |done| WorkerCommand::Table { table: Arc::clone(table), done };
+        self.request_all(table).await.map(drop)
     }
 
     /// Uses the first worker's view. All workers soon learn the same about endpoints and peers.
@@ -174,12 +121,6 @@ impl Workers {
         std::iter::from_fn(next).collect()
     }
 
-    /// Tells all workers to stop accepting, drain open flows for at most `within`, and exit.
-    pub(crate) async fn stop(&self, within: Duration) {
-        // An error only means that a worker has already exited.
-        let _ = self.broadcast(|| WorkerCommand::Stop { within }).await;
-    }
-
     /// Resolves when any worker's thread has exited.
     pub(crate) async fn ended(&self) {
         let closed = self.commands.iter().map(|commands| Box::pin(commands.closed()));
@@ -190,7 +131,7 @@ impl Workers {
         self.commands.iter().any(mpsc::Sender::is_closed)
     }
 
-    async fn broadcast(&self, make: impl Fn() -> WorkerCommand) -> Result<(), Stopping> {
+    pub(crate) async fn broadcast(&self, make: impl Fn() -> WorkerCommand) -> Result<(), Stopping> {
         let sends = self.commands.iter().map(|commands| commands.send(make()));
         let sends = futures::future::join_all(sends).await;
         if sends.iter().all(Result::is_ok) { Ok(()) } else { Err(Stopping) }
@@ -212,6 +153,10 @@ impl Workers {
 impl WorkerThreads {
     /// Waits for all threads to exit. The workers must have been told to stop.
     pub(crate) async fn join(self) {
-        futures::future::join_all(self.threads.into_iter().map(worker::WorkerThread::join)).await;
+        for thread in self.threads {
+            if !matches!(tokio::task::spawn_blocking(|| thread.join()).await, Ok(Ok(()))) {
+                tracing::error!("the worker's thread panicked");
+            }
+        }
     }
 }

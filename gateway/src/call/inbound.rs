@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::time::Instant;
 
 use rialto_core::admission::RateLimitCharge;
+use rialto_core::choose::{EndpointRequest, affinity::AffinityKey, choose_endpoint};
 use rialto_core::refusal::{RefusalCode, Rejection};
 use rialto_core::retry::{FailedAttempt, Retries, RetryDecision, RetryKind, TriedTarget};
 use rialto_types::service::Transport;
@@ -30,12 +31,9 @@ impl Inbound<'_> {
         let port = open.target().1;
         // The source gateway enforces the deadline of a queued request.
         let call = &as_call(flow, request);
-        let admission = AdmissionRequest { shared, call, transport }.admit(
-            protocol,
-            RateLimitCharge::Due,
-            None,
-        );
-        let CheckedPermit { permit, checked, .. } = admission.await?;
+        let admission = AdmissionRequest { shared, call, transport };
+        let CheckedPermit { permit, checked, .. } =
+            admission.admit(protocol, RateLimitCharge::Due, None).await?;
         // The low bits of a UDP flow's id hash its client, so a client returns to the same
         // endpoint.
         let draw = match transport {
@@ -44,18 +42,12 @@ impl Inbound<'_> {
         };
         let mut retries = Retries::new(RetryKind::Inbound, draw);
         loop {
-            let tables = shared.tables();
-            let address = choose(shared, &tables, open, &retries, draw)?;
-            flow.start_endpoint_attempt(&tables, port, address);
+            let tables = &shared.tables.current();
+            let address = choose(shared, tables, open, &retries, draw)?;
+            flow.start_endpoint_attempt(tables, port, address);
             let call = &as_call(flow, request);
-            let attempt = EndpointAttempt {
-                address,
-                port,
-                flow,
-                permit: &permit,
-                tables: &tables,
-                retry: None,
-            };
+            let attempt =
+                EndpointAttempt { address, port, flow, permit: &permit, tables, retry: None };
             let admission = AdmissionRequest { shared, call, transport };
             let served = pin!(protocol.to_endpoint(&attempt));
             let served = admission.while_permitted(checked, port, served).await?;
@@ -69,7 +61,7 @@ impl Inbound<'_> {
             if let RetryDecision::GiveUp(_) = retries.handle_failure(attempt, Instant::now()) {
                 return Err(CallAbort::Rejected(rejection.unwrap_or_else(|| connect_failed(open))));
             }
-            shared.count_retry(reason);
+            shared.metrics.count_retry(reason);
         }
     }
 }
@@ -83,22 +75,33 @@ fn choose(
     retries: &Retries<'_>,
     draw: u64,
 ) -> Result<SocketAddr, CallAbort> {
-    let excluded = retries.excluded();
     let (backend, port) = open.target();
+    let choose_without = |tried: &[TriedTarget]| {
+        let excluded: Vec<_> = tried.iter().map(TriedTarget::as_excluded).collect();
+        let request = EndpointRequest {
+            dialled: &open.service,
+            service: backend,
+            transport: open.mode.transport(),
+            port,
+            affinity: open.affinity.map(AffinityKey::from_number),
+            excluded: &excluded,
+        };
+        let health = shared.health.state.borrow();
+        choose_endpoint(&tables.snapshot, &tables.local, &health, &request, Instant::now(), draw)
+    };
+    let excluded = retries.excluded();
     let endpoints = || tables.local.services.get(backend).map_or(&[][..], |held| &**held);
     let failed = tables.runtime.failures().of(open.flow, endpoints, port);
     if !failed.is_empty() {
         let failed = failed.into_iter().map(TriedTarget::Endpoint);
         let avoided: Vec<TriedTarget> = excluded.iter().cloned().chain(failed).collect();
-        if let Ok(address) = shared.choose_endpoint(tables, open, &avoided, draw) {
+        if let Ok(address) = choose_without(&avoided) {
             return Ok(address);
         }
     }
-    shared.choose_endpoint(tables, open, excluded, draw).map_err(|refusal| {
-        let code = RefusalCode::of(refusal.code);
-        let is_first = excluded.is_empty();
-        CallAbort::Rejected(if is_first {
-            Rejection::of_code(code, refusal.text)
+    choose_without(excluded).map_err(|refusal| {
+        CallAbort::Rejected(if excluded.is_empty() {
+            Rejection::of_code(RefusalCode::of(refusal.code), refusal.text)
         } else {
             connect_failed(open)
         })

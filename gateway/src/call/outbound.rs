@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rialto_core::admission::{self, RateLimitCharge};
+use rialto_core::choose::affinity::AffinityKey;
 use rialto_core::fault::{self, FaultAction, InjectedFault};
 use rialto_core::refusal::{RefusalCode, Rejection};
 use rialto_core::retry::{
@@ -18,13 +19,14 @@ use rialto_wire::identity;
 use tokio::time::{Instant, sleep};
 
 use super::permit::{AdmissionRequest, CheckedPermit, hold};
+use super::select::{CallTarget, SelectedTarget, TargetQuery, TargetSelector};
 use super::{
     AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason, RequestView, as_call,
 };
 use crate::limits;
 use crate::observe::FlowInfo;
-use crate::shared::{CallTarget, SelectedTarget, Tables, TargetQuery, WorkerState};
-use crate::tunnel::header::{self, OpenHeader, OpenResponse};
+use crate::shared::{Tables, WorkerState};
+use crate::tunnel::header::{self, Backend, OpenHeader, OpenResponse, StreamMode};
 use crate::tunnel::pool::{OpenedStream, PeerId};
 use crate::tunnel::{RecvStream, TunnelConnection};
 
@@ -90,60 +92,46 @@ impl Outbound<'_> {
         };
         let mut is_first = true;
         loop {
-            let tables = self.tables(is_first);
-            let chosen = self.choose(&tables, &mut state).await?;
+            let tables = &self.tables(is_first);
+            let chosen = &self.choose(tables, &mut state).await?;
             if std::mem::take(&mut is_first) {
-                self.begin(protocol, &tables, &chosen, &mut state).await?;
+                self.begin(protocol, tables, chosen, &mut state).await?;
             }
             let result = match &chosen.target {
-                CallTarget::Local(address) => {
-                    let is_stale = self.admit(protocol, &mut state).await;
-                    match is_stale {
-                        Ok(true) => continue,
-                        Ok(false) => {
-                            self.try_endpoint(protocol, &tables, (*address, chosen.port), &state)
-                                .await?
-                        }
-                        // Another cluster may have capacity.
-                        Err(CallAbort::Rejected(rejection))
-                            if rejection.refusal == RefusalCode::AtCapacity =>
-                        {
-                            Err(AttemptError::with_rejection(
-                                AttemptFailure::Refused(rejection.refusal),
-                                rejection,
-                            ))
-                        }
-                        Err(stopped) => return Err(stopped),
+                CallTarget::Local(address) => match self.admit(protocol, &mut state).await {
+                    Ok(true) => continue,
+                    Ok(false) => {
+                        let endpoint = (*address, chosen.port);
+                        self.try_endpoint(protocol, tables, endpoint, &state).await?
                     }
-                }
+                    // Another cluster may have capacity.
+                    Err(CallAbort::Rejected(full)) if full.refusal == RefusalCode::AtCapacity => {
+                        Err(AttemptError::with_rejection(
+                            AttemptFailure::Refused(full.refusal),
+                            full,
+                        ))
+                    }
+                    Err(abort) => return Err(abort),
+                },
                 CallTarget::Remote(peer) => {
                     state.admitted = None;
                     self.flow.start_peer_attempt(peer);
-                    self.await_response();
-                    self.explain_in_trace(&tables);
+                    self.observe_attempt(tables);
                     let Self { shared, flow, query, retries, .. } = &self;
                     let retry = RetryContext { retries, deadline: state.deadline };
-                    let attempt = PeerAttempt {
-                        shared,
-                        peer,
-                        chosen: &chosen,
-                        flow,
-                        tables: &tables,
-                        retry,
-                        query,
-                    };
+                    let attempt = PeerAttempt { shared, peer, chosen, flow, tables, retry, query };
                     protocol.to_peer(&attempt).await
                 }
             };
             match result {
                 Ok(done) => return Ok(done),
-                Err(failed) => self.back_off(failed, &tables, &chosen, &mut state).await?,
+                Err(failed) => self.back_off(failed, tables, chosen, &mut state).await?,
             }
         }
     }
 
     fn tables(&self, is_first: bool) -> Rc<Tables> {
-        let current = self.shared.tables();
+        let current = self.shared.tables.current();
         match self.routed_by {
             Some(routed_by) if is_first => Rc::clone(routed_by),
             Some(routed_by) if !routed_by.is_same(&current) => {
@@ -158,7 +146,8 @@ impl Outbound<'_> {
         tables: &Tables,
         state: &mut OutboundState,
     ) -> Result<SelectedTarget, CallAbort> {
-        match self.shared.choose_or_wait(tables, &self.query, &mut self.retries).await {
+        let selector = TargetSelector { shared: self.shared, tables, query: &self.query };
+        match selector.choose_or_wait(&mut self.retries).await {
             Ok(chosen) => {
                 if self.flow.backend.as_ref() != Some(&chosen.backend) {
                     // A permit is valid for one backend only.
@@ -170,7 +159,7 @@ impl Outbound<'_> {
                 Ok(chosen)
             }
             Err(refusal) => {
-                self.flow.backend = WorkerState::intended_backend(tables, &self.query);
+                self.flow.backend = selector.intended_backend();
                 let has_tried = self.retries.tried().next().is_some();
                 let reason = if has_tried { "all_tried" } else { "no_choice" };
                 // The last attempt's error is more useful than "no target left".
@@ -201,7 +190,7 @@ impl Outbound<'_> {
         state: &mut OutboundState,
     ) -> Result<(), CallAbort> {
         let timeout = chosen.timeout.into_iter().chain(self.timeout).min();
-        let mut deadline = timeout.map(|timeout| self.flow.started() + timeout);
+        let mut deadline = timeout.map(|timeout| self.flow.started + timeout);
         state.deadline = deadline.filter(|_| self.request.is_some());
         if let Some(InjectedFault { delay, action: end }) = self.sample_fault(tables, chosen) {
             if !delay.is_zero() {
@@ -236,7 +225,7 @@ impl Outbound<'_> {
         if snapshot.traffic.is_empty() || self.query.flow.transport() == Transport::Udp {
             return None;
         }
-        let caller = self.flow.caller();
+        let caller = &self.flow.caller;
         let now = identity::now();
         fault::sample(snapshot, self.query.service, &chosen.backend, caller, now, rand::random())
     }
@@ -269,8 +258,7 @@ impl Outbound<'_> {
         let CheckedPermit { permit, checked, .. } =
             state.admitted.as_ref().expect("admitted before");
         self.flow.start_endpoint_attempt(tables, port, address);
-        self.await_response();
-        self.explain_in_trace(tables);
+        self.observe_attempt(tables);
         let retry = Some(RetryContext { retries: &self.retries, deadline: state.deadline });
         let attempt = EndpointAttempt { address, port, flow: self.flow, permit, tables, retry };
         let call = &as_call(self.flow, self.request);
@@ -280,16 +268,15 @@ impl Outbound<'_> {
         request.while_permitted(*checked, port, served).await
     }
 
-    fn await_response(&self) {
+    /// Counts an HTTP request as pending, and adds the routing decision to a sampled trace.
+    fn observe_attempt(&self, tables: &Tables) {
         if matches!(self.query.flow, rialto_core::choose::FlowKind::Http(_)) {
-            self.flow.await_response(self.shared.traffic());
+            self.flow.await_response(&self.shared.telemetry.traffic);
         }
-    }
-
-    fn explain_in_trace(&self, tables: &Tables) {
         self.flow.with_trace(|trace| {
             if trace.is_sampled() {
-                trace.explain(self.shared.reasons(tables, &self.query, self.retries.excluded()));
+                let selector = TargetSelector { shared: self.shared, tables, query: &self.query };
+                trace.explain(selector.reasons(self.retries.excluded()));
             }
         });
     }
@@ -303,7 +290,7 @@ impl Outbound<'_> {
         state: &mut OutboundState,
     ) -> Result<(), CallAbort> {
         let AttemptError { failure, reason, rejection, can_replay } = failed;
-        let rejection = rejection.map(|it| admission::add_caller_address(it, self.flow.caller()));
+        let rejection = rejection.map(|it| admission::add_caller_address(it, &self.flow.caller));
         state.last_error = rejection.or(state.last_error.take());
         let cluster = match &chosen.target {
             CallTarget::Local(_) => &tables.local.cluster,
@@ -313,7 +300,7 @@ impl Outbound<'_> {
             FailedAttempt { target: chosen.target.as_tried(), cluster, failure, can_replay };
         match self.retries.handle_failure(attempt, Instant::now().into_std()) {
             RetryDecision::Retry { backoff } => {
-                self.shared.count_retry(reason);
+                self.shared.metrics.count_retry(reason);
                 if !backoff.is_zero() {
                     Box::pin(sleep(backoff)).await;
                 }
@@ -342,9 +329,28 @@ impl Outbound<'_> {
 }
 
 impl PeerAttempt<'_> {
-    /// Opens a stream to the peer and writes the header.
-    pub(crate) async fn open(&self, header: &OpenHeader) -> Result<OpenedStream, AttemptError> {
-        self.shared.open(self.peer, header).await.map_err(|error| {
+    /// Opens a stream to the peer and writes the header that describes the call.
+    pub(crate) async fn open(
+        &self,
+        mode: StreamMode,
+        deadline_ms: Option<u32>,
+    ) -> Result<OpenedStream, AttemptError> {
+        let Self { chosen, flow, .. } = *self;
+        let service = flow.effective_service();
+        let is_routed = chosen.backend != *service || chosen.port != flow.port;
+        let header = OpenHeader {
+            mode,
+            service: service.clone(),
+            port: flow.port,
+            backend: is_routed
+                .then(|| Backend { service: chosen.backend.clone(), port: chosen.port }),
+            caller: flow.caller.identity.clone(),
+            hops: 1,
+            flow: flow.id,
+            deadline_ms,
+            affinity: chosen.affinity.map(AffinityKey::number),
+        };
+        self.shared.pool.open_flow(self.peer, &header).await.map_err(|error| {
             tracing::debug!(peer = %self.peer, error = %Chain(&error), "stream not opened");
             AttemptError::new(AttemptFailure::NotConnected, "not_connected")
         })
@@ -354,11 +360,13 @@ impl PeerAttempt<'_> {
     /// target can serve the call, it keeps waiting, because the peer may only be slow.
     pub(crate) fn on_accept_timeout(&self) -> bool {
         // Other calls then avoid this peer.
-        self.shared.suspect(self.peer);
+        self.shared.pool.suspect(self.peer);
         let retries = self.retry.retries;
         let peer = TriedTarget::Gateway(self.peer.clone());
         let tried: Vec<TriedTarget> = retries.tried().cloned().chain([peer]).collect();
-        retries.may_abandon_gateway() && self.shared.choose(self.tables, self.query, &tried).is_ok()
+        let Self { shared, tables, query, .. } = *self;
+        retries.may_abandon_gateway()
+            && TargetSelector { shared, tables, query }.choose(&tried).is_ok()
     }
 
     /// Waits until the peer accepts a TCP connection or a UDP flow.

@@ -2,10 +2,9 @@
 //! and the peer must be allowed to vouch for the caller.
 
 use rialto_core::authorize::{self, CallerInfo};
-use rialto_core::choose;
 use rialto_core::refusal::Rejection;
 
-use crate::metrics::{Side, SideReason};
+use crate::metrics::Side;
 use crate::observe::FlowInfo;
 use crate::shared::{FlowGuard, Tables, WorkerState};
 use crate::tunnel::header::{OpenHeader, OpenResponse, RefusalCode, StreamRefusal};
@@ -25,7 +24,7 @@ pub(crate) fn admit(
     open: OpenHeader,
 ) -> Result<AdmittedStream, StreamRefusal> {
     let guard = acquire_flow(shared)?;
-    let tables = shared.tables();
+    let tables = shared.tables.current();
     if !tables.local.is_from_agent() {
         // Another gateway of this cluster may know its endpoints.
         let text = "the gateway has just started and has no endpoints yet";
@@ -37,11 +36,11 @@ pub(crate) fn admit(
 
 /// Registers an inbound flow, unless the gateway is draining or at its flow limit.
 pub(crate) fn acquire_flow(shared: &WorkerState) -> Result<FlowGuard, StreamRefusal> {
-    if shared.is_draining() {
+    if shared.flows.is_draining() {
         return Err(StreamRefusal::new(RefusalCode::Draining, "the gateway is stopping"));
     }
     let too_many = || StreamRefusal::new(RefusalCode::Overloaded, "too many flows are open");
-    shared.track_flow(Side::Far).ok_or_else(too_many)
+    shared.flows.track(Side::Far).ok_or_else(too_many)
 }
 
 /// Returns the caller if the peer may vouch for it.
@@ -56,13 +55,8 @@ pub(crate) fn verify_caller(
         // cluster.
         tracing::warn!(%peer, reason = %refusal, "caller identity claimed by a peer is not \
              trusted");
-        convert(&refusal)
+        StreamRefusal::new(RefusalCode::of(refusal.code), refusal.text)
     })
-}
-
-/// Converts a refusal from `core` to its tunnel form.
-fn convert(refusal: &choose::CallError) -> StreamRefusal {
-    StreamRefusal::new(RefusalCode::of(refusal.code), refusal.text.clone())
 }
 
 /// Refuses a stream that has no flow yet, and counts the refusal.
@@ -73,8 +67,7 @@ pub(crate) async fn refuse_stream(
     recv: &mut RecvStream,
     refusal: StreamRefusal,
 ) {
-    let labels = SideReason { side: Side::Far, reason: refusal.code.label() };
-    shared.metrics().refusals.get_or_create(&labels).inc();
+    shared.metrics.count_refusal(Side::Far, refusal.code.label());
     tracing::debug!(%peer, %refusal, "stream refused");
     refuse(send, recv, refusal).await;
 }

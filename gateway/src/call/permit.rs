@@ -43,9 +43,9 @@ impl AdmissionRequest<'_> {
         let Self { shared, call, transport } = self;
         let now = Instant::now();
         let admission =
-            shared.with_tables(|it| admission::admit(it.view(), call, transport, tokens, now));
+            shared.tables.with(|it| admission::admit(it.view(), call, transport, tokens, now));
         // Read before any wait, so that an export removed during the wait is noticed.
-        let checked = shared.snapshots().count();
+        let checked = shared.tables.snapshots.count();
         match admission {
             Admission::Permit(permit) => Ok(CheckedPermit { permit, checked, has_waited: false }),
             Admission::Refused(rejection) => Err(CallAbort::Rejected(rejection)),
@@ -72,13 +72,13 @@ impl AdmissionRequest<'_> {
 
     async fn wait(self, mut wait: Box<QueuedRequest>) -> Result<Permit, Rejection> {
         let expiry = sleep(wait.timeout());
-        let snapshots = self.shared.snapshots();
+        let snapshots = &self.shared.tables.snapshots;
         let mut watch = snapshots.watch(snapshots.count());
         let acquire = poll_fn(|context| {
             // A new snapshot may raise the limit, or deny the request.
             while watch.poll_changed(context).is_ready() {}
             let waker = context.waker();
-            self.shared.with_tables(|it| wait.poll(it.view(), self.call, waker, Instant::now()))
+            self.shared.tables.with(|it| wait.poll(it.view(), self.call, waker, Instant::now()))
         });
         tokio::select! {
             biased;
@@ -96,10 +96,10 @@ pub(crate) fn until_revoked<F: Future>(
     check: impl Fn(GatewayView<'_>) -> Result<(), Rejection>,
     mut work: Pin<&mut F>,
 ) -> impl Future<Output = Result<F::Output, CallAbort>> {
-    let mut watch = shared.snapshots().watch(checked);
+    let mut watch = shared.tables.snapshots.watch(checked);
     poll_fn(move |context| {
         while watch.poll_changed(context).is_ready() {
-            if let Err(rejection) = shared.with_tables(|tables| check(tables.view())) {
+            if let Err(rejection) = shared.tables.with(|tables| check(tables.view())) {
                 tracing::debug!(reason = %rejection.text, "a configuration change closed a call");
                 let rejection = Rejection { reason: "revoked", ..rejection };
                 return Poll::Ready(Err(CallAbort::Revoked(rejection)));

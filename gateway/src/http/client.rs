@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use rialto_core::authorize::{self, CallerInfo};
+use rialto_core::authorize::CallerInfo;
 use rialto_types::error::Code;
 use rialto_types::id::ServiceName;
 use tokio::time::timeout;
@@ -29,7 +29,7 @@ use crate::access_log::HttpRecord;
 use crate::grpc;
 use crate::limits;
 use crate::observe::FlowInfo;
-use crate::shared::{Tables, WorkerState};
+use crate::shared::Tables;
 
 mod attempt;
 mod fallback;
@@ -72,7 +72,7 @@ pub(super) struct ClientInfo<'a> {
 
 /// Serves one client: reads its requests from `source` and writes the responses to `sink`.
 pub(super) struct ClientHandler<'a, R, W> {
-    http: &'a Rc<HttpContext>,
+    pub(super) http: &'a Rc<HttpContext>,
     /// The tables at the time of the last request.
     tables: Rc<Tables>,
     /// The client's identity according to `tables`.
@@ -92,14 +92,10 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         source: R,
         sink: W,
     ) -> Self {
-        let tables = http.shared.tables();
-        let caller = authorize::local_caller(&tables.snapshot, &tables.local, downstream.address);
+        let tables = http.shared.tables.current();
+        let caller = tables.caller(downstream.address);
         let limits = http.limits.get();
         Self { http, tables, caller, downstream, source, sink, pool: None, limits }
-    }
-
-    pub(super) fn shared(&self) -> &'a WorkerState {
-        &self.http.shared
     }
 
     /// Rejects a request with unparseable headers. The connection must close, because the start of
@@ -121,7 +117,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
     ) -> Option<CloseMode> {
         let (tables, mut flow) = self.start_flow(Some(head));
         let http = self.http;
-        let keep_alive = head.is_persistent() && !http.shared.is_draining();
+        let keep_alive = head.is_persistent() && !http.shared.flows.is_draining();
         let (result, is_consumed) = match RoutedRequest::new(http, &tables, self.downstream, head) {
             // An unread body would be parsed as the next request.
             Err(error) => (Err(error), head.framing() == Framing::None),
@@ -197,7 +193,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
             }
             Err(RequestAbort::ClientGone) => {
                 // A gRPC client cancels its call when the deadline passes.
-                let elapsed = flow.started().elapsed() + limits::DEADLINE_SKEW;
+                let elapsed = flow.started.elapsed() + limits::DEADLINE_SKEW;
                 if head.grpc_timeout().is_some_and(|time_max| elapsed >= time_max) {
                     flow.fail(Code::UpstreamTimeout, "timed_out");
                 }
@@ -209,10 +205,9 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
 
     /// Starts the flow for the next request, and returns it with the tables that apply to it.
     fn start_flow(&mut self, head: Option<&RequestHead>) -> (Rc<Tables>, FlowInfo) {
-        let tables = self.http.shared.tables();
+        let tables = self.http.shared.tables.current();
         if !tables.is_same(&self.tables) {
-            self.caller =
-                authorize::local_caller(&tables.snapshot, &tables.local, self.downstream.address);
+            self.caller = tables.caller(self.downstream.address);
             self.tables = Rc::clone(&tables);
         }
         let ClientInfo { address, service, port, .. } = self.downstream;

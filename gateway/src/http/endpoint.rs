@@ -74,7 +74,7 @@ impl<'a> EndpointCall<'a> {
             ..*options
         };
         let message = (head, request);
-        let scratch = shared.scratch();
+        let scratch = &shared.scratch;
         let served = upstream::serve(
             &http.upstreams,
             connection,
@@ -102,10 +102,10 @@ impl<'a> EndpointCall<'a> {
         let now = Instant::now();
         let outcome = self.outcome(result, options, now);
         observer.on_end(outcome, now);
-        if let Some(took) = flow.timing().waited(now) {
-            let mut health = shared.health().borrow_mut();
+        if let Some(took) = flow.timing.waited(now) {
+            let mut health = shared.health.state.borrow_mut();
             health.observe(HealthEvent::Latency { address, took }, now);
-            if let Some((_, at)) = flow.timing().response()
+            if let Some((_, at)) = flow.timing.response()
                 && !matches!(outcome, Some(Outcome::Failed(Cause::NoResponse { .. })))
             {
                 health.observe(HealthEvent::Responded { address, took }, at);
@@ -113,11 +113,11 @@ impl<'a> EndpointCall<'a> {
         }
         let is_success = |it: &Response| it.status < 400 && it.grpc_status.unwrap_or(0) == 0;
         if !result.as_ref().is_ok_and(is_success) {
-            tables.runtime.failures().record(flow.id(), address);
+            tables.runtime.failures().record(flow.id, address);
         }
         match outcome {
             Some(outcome) => self.observe(outcome),
-            None => shared.dispatch_notices(),
+            None => shared.health.dispatch_notices(),
         }
     }
 
@@ -128,7 +128,7 @@ impl<'a> EndpointCall<'a> {
         options: &ExchangeOptions<'_>,
         now: Instant,
     ) -> Option<Outcome> {
-        let timing = self.attempt.flow.timing();
+        let timing = &self.attempt.flow.timing;
         let outcome = match result {
             Ok(response) => Outcome::from_response(response.status, response.grpc_status),
             Err(ExchangeError::RetriableStatus(status)) => Outcome::from_response(*status, None),
@@ -165,7 +165,7 @@ impl<'a> EndpointCall<'a> {
 
     fn observe(&self, outcome: Outcome) {
         let shared = &self.http.shared;
-        shared.observe(HealthEvent::Call { address: self.attempt.address, outcome });
-        shared.dispatch_notices();
+        shared.health.observe(HealthEvent::Call { address: self.attempt.address, outcome });
+        shared.health.dispatch_notices();
     }
 }

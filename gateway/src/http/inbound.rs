@@ -53,13 +53,13 @@ pub(crate) async fn serve(
     let limits = http.limits.get();
     let timer = pin!(LazyAlarm::timer());
     let names_endpoint = open.affinity.is_some()
-        && http.shared.pool().supports(peer, Format::EIGHTH)
-        && http.shared.with_tables(|tables| choose::pins_sessions(&tables.snapshot, &open.service));
+        && http.shared.pool.supports(peer, Format::EIGHTH)
+        && http.shared.tables.with(|tables| choose::pins_sessions(&tables.snapshot, &open.service));
     let mut stream = InboundHttpStream {
         names_endpoint,
         peer,
         http,
-        tables: http.shared.tables(),
+        tables: http.shared.tables.current(),
         open,
         caller,
         source: TunnelSource::new(recv),
@@ -67,7 +67,7 @@ pub(crate) async fn serve(
         alarm: LazyAlarm::new(timer),
         limits,
     };
-    let mut draining = pin!(http.shared.draining());
+    let mut draining = pin!(http.shared.flows.draining());
     let mut guard = Some(guard);
     while stream.serve_request().await == StreamAction::Reuse {
         drop(guard.take());
@@ -128,7 +128,7 @@ impl InboundHttpStream<'_> {
         next: NextRequestHeader,
     ) -> Result<FlowGuard, StreamRefusal> {
         let guard = peer::acquire_flow(&self.http.shared)?;
-        let tables = self.http.shared.tables();
+        let tables = self.http.shared.tables.current();
         if !tables.is_same(&self.tables) {
             self.caller = peer::verify_caller(&tables, peer, &self.open)?;
             self.tables = tables;
@@ -222,12 +222,12 @@ impl InboundHttpStream<'_> {
         let rejection = abort.into_rejection();
         // An older gateway would not pass `Retry-After` on from a refusal.
         let needs_response =
-            rejection.retry_after.is_some() && !http.shared.pool().supports(peer, Format::EIGHTH);
+            rejection.retry_after.is_some() && !http.shared.pool.supports(peer, Format::EIGHTH);
         if !is_accepted && !needs_response {
             return refuse(http, flow, Some(head), source, sink, rejection.into()).await;
         }
         source.stop(ResetCode::Cancelled);
-        if flow.timing().response().is_some() {
+        if flow.timing.response().is_some() {
             flow.fail(rejection.code, rejection.reason);
             sink.reset(ResetCode::Revoked);
             return end_flow(http, flow, Some(head), ResponseStatus::default());

@@ -25,25 +25,25 @@ use super::http2;
 use super::local_response::LocalResponse;
 use super::transport::{ChunkSource, TcpSource};
 use crate::ingress::Downstream;
-use crate::shared::WorkerState;
+use crate::shared::FlowTracker;
 use crate::socket::reset;
 
 /// Serves a local workload's connection until it closes, and hands it over if it turns out to be
 /// HTTP/2.
-pub(crate) async fn serve(http: Rc<HttpContext>, mut incoming: Downstream) {
+pub(crate) async fn serve(http: &Rc<HttpContext>, mut incoming: Downstream) {
     let action = {
         let (reader, writer) = incoming.stream.split();
-        let source = TcpSource::new(reader, http.shared.scratch());
+        let source = TcpSource::new(reader, &http.shared.scratch);
         let address = incoming.source.ip();
         let service = &incoming.service;
         let port = incoming.port;
         let downstream = ClientInfo { address, service, port, is_http2: false };
         let sink = ClientSink::new(writer, http.limits.get().half_close);
-        serve_requests(ClientHandler::new(&http, downstream, source, sink)).await
+        serve_requests(ClientHandler::new(http, downstream, source, sink)).await
     };
     match action {
         ConnectionAction::Close(CloseMode::Clean) => {}
-        ConnectionAction::Close(CloseMode::Linger) => linger(incoming.stream, &http).await,
+        ConnectionAction::Close(CloseMode::Linger) => linger(incoming.stream, http).await,
         ConnectionAction::Close(CloseMode::Reset) => reset(&incoming.stream),
         ConnectionAction::ServeHttp2(prefix) => http2::server::serve(http, incoming, prefix).await,
     }
@@ -69,7 +69,7 @@ type TcpClient<'a> = ClientHandler<'a, TcpSource<'a>, ClientSink<'a>>;
 /// Ends the wait for a client's next request, on idle timeout or drain.
 struct IdleTimer<'a, D> {
     alarm: LazyAlarm<'a>,
-    shared: &'a WorkerState,
+    flows: &'a FlowTracker,
     draining: Pin<&'a mut D>,
     is_watching: bool,
 }
@@ -77,7 +77,7 @@ struct IdleTimer<'a, D> {
 impl<D: FusedFuture<Output = ()>> IdleTimer<'_, D> {
     fn poll_expired(&mut self, deadline: &mut Instant, context: &mut Context<'_>) -> Poll<()> {
         // Polling takes a lock, and one poll is enough to register the waker.
-        let is_due = !std::mem::replace(&mut self.is_watching, true) || self.shared.is_draining();
+        let is_due = !std::mem::replace(&mut self.is_watching, true) || self.flows.is_draining();
         if is_due
             && !self.draining.is_terminated()
             && self.draining.as_mut().poll(context).is_ready()
@@ -91,10 +91,10 @@ impl<D: FusedFuture<Output = ()>> IdleTimer<'_, D> {
 }
 
 async fn serve_requests(mut client: TcpClient<'_>) -> ConnectionAction {
-    let shared = client.shared();
+    let flows = &*client.http.shared.flows;
     let timer = pin!(LazyAlarm::timer());
-    let draining = pin!(shared.draining().fuse());
-    let mut idle = IdleTimer { alarm: LazyAlarm::new(timer), shared, draining, is_watching: false };
+    let draining = pin!(flows.draining().fuse());
+    let mut idle = IdleTimer { alarm: LazyAlarm::new(timer), flows, draining, is_watching: false };
     loop {
         client.sink.expect_response();
         let close = match next_request(&mut client, &mut idle).await {
@@ -150,7 +150,7 @@ async fn linger(mut stream: TcpStream, http: &HttpContext) {
     }
     let drain = async {
         loop {
-            let read = http.shared.scratch().read(&mut stream, limits::HTTP_READ_BYTES_MAX);
+            let read = http.shared.scratch.read(&mut stream, limits::HTTP_READ_BYTES_MAX);
             match timeout(limits::HTTP1_LINGER_PAUSE_MAX, read).await {
                 Ok(Ok(chunk)) if !chunk.is_empty() => {}
                 Ok(_) | Err(_) => return,

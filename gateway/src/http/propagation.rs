@@ -9,10 +9,10 @@ use crate::trace::RequestTrace;
 
 /// Starts the request's span. Without a parsed head there is no incoming trace context.
 pub(super) fn begin(shared: &WorkerState, flow: &mut FlowInfo, head: Option<&RequestHead>) {
-    let Some(tracer) = shared.tracer() else { return };
+    let Some(tracer) = &shared.telemetry.tracer else { return };
     let headers = head.into_iter().flat_map(|head| head.headers().iter());
     let mut trace =
-        RequestTrace::begin(tracer, headers.map(|(_, name, value)| (name, value)), flow.id());
+        RequestTrace::begin(tracer, headers.map(|(_, name, value)| (name, value)), flow.id);
     if let Some(head) = head {
         // The path of a gRPC call is its method name.
         let call = head.is_grpc().then(|| head.path().trim_start_matches('/'));

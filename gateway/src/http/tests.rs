@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::exchange::RequestLimits;
 use super::may_be_request;
-use crate::metrics::{ReasonLabel, Side, SideReason};
+use crate::metrics::{ReasonLabel, Side, SideLabel, SideReason};
 use crate::worker::tests::{Origin, Power, World, local, read_all, service};
 
 mod balancing;
@@ -76,7 +76,7 @@ async fn a_stream_to_another_cluster_serves_one_request_after_another() {
     local(async {
         let origin = Server::start(|request| ok(&request)).await;
         let mut world = World::with(&[("west", &origin)]).await;
-        let waiting = |world: &World| world.gateways["east"].worker.http().streams.idle_count();
+        let waiting = |world: &World| world.gateways["east"].worker.http.streams.idle_count();
         for _ in 0..3 {
             let mut client = Client::of(&world).await;
             for request in [GET, POST] {
@@ -88,7 +88,8 @@ async fn a_stream_to_another_cluster_serves_one_request_after_another() {
                 tokio::task::yield_now().await;
             }
         }
-        let open = &world.gateways["west"].worker.shared().counters(Side::Far).open;
+        let open = &world.gateways["west"].metrics.open_flows;
+        let open = open.get_or_create(&SideLabel { side: Side::Far }).clone();
         while open.get() != 0 {
             tokio::task::yield_now().await;
         }
@@ -201,7 +202,7 @@ async fn requests_are_counted_near_the_caller_by_how_they_ended() {
         let report = |cluster: &str| {
             let gateway = &world.gateways[cluster];
             let now = std::time::Instant::now();
-            gateway.worker.shared().traffic().report(&[], &gateway.metrics.traffic, now)
+            gateway.worker.shared.telemetry.traffic.report(&[], &gateway.metrics.traffic, now)
         };
         // The last answer may be with the client before its request has ended.
         let mut entries = report("east").entries;
@@ -558,7 +559,7 @@ async fn a_slow_client_is_told_so_and_an_idle_one_is_let_go() {
         let origin = Server::start(|request| ok(&request)).await;
         let world = World::with(&[("west", &origin)]).await;
         let short = Duration::from_millis(20);
-        let http = world.gateways["east"].worker.http();
+        let http = &world.gateways["east"].worker.http;
         let limits = http.limits.get();
         http.limits.set(RequestLimits { head: short, client_idle: short, idle: short, ..limits });
 

@@ -25,7 +25,7 @@ mod resets;
 use resets::{RelaySocket, WrapError, socket_error, stream_reset, unless_sender_reset};
 
 /// The byte counters and limits of a relay. `read` and `written` refer to its first socket.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct RelayMeter<'a> {
     pub(crate) read: ByteCounter<'a>,
     pub(crate) written: ByteCounter<'a>,

@@ -41,7 +41,7 @@ impl Detection {
 
     /// Counts a connection that bypasses the port's request rules, and logs the first one.
     pub(crate) fn report_uninspected(&self, shared: &WorkerState, reason: &'static str) {
-        shared.metrics().uninspected_connections.inc();
+        shared.metrics.uninspected_connections.inc();
         if !self.has_warned.replace(true) {
             tracing::warn!(
                 service = %self.service,

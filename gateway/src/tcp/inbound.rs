@@ -83,7 +83,7 @@ impl CallProtocol for InboundTcp<'_> {
             throttle: Some(Throttle { shared, call: attempt.flow.as_call() }),
         };
         let relayed = copy::relay_tunnel(
-            shared.scratch(),
+            &shared.scratch,
             (endpoint, TcpRelayError::Endpoint),
             send,
             recv,

@@ -2,8 +2,8 @@
 
 use std::cell::Cell;
 
+use rialto_core::choose;
 use rialto_core::retry::{Retries, RetryKind};
-use rialto_core::{authorize, choose};
 use rialto_types::error::Code;
 use tokio::net::TcpStream;
 
@@ -12,11 +12,12 @@ use super::detection::{Detection, ServerStream};
 use super::server_name::TlsPreread;
 use super::{RelayResult, connect};
 use crate::call::outbound::{Outbound, PeerAttempt, PeerProtocol};
+use crate::call::select::TargetQuery;
 use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason};
 use crate::ingress::Downstream;
 use crate::limits;
 use crate::observe::{ByteCounts, FlowInfo};
-use crate::shared::{TargetQuery, WorkerState};
+use crate::shared::WorkerState;
 use crate::socket::reset;
 use crate::throttle::Throttle;
 use crate::traffic::TrafficCounter;
@@ -26,13 +27,13 @@ use crate::tunnel::pool::OpenedStream;
 /// Serves a local workload's connection until it ends. With `detection`, the client has sent
 /// nothing so far, and the connection is returned unread if it may still carry HTTP.
 pub(crate) async fn serve(
-    shared: WorkerState,
+    shared: &WorkerState,
     incoming: Downstream,
     detection: Option<&Detection>,
 ) -> Option<Downstream> {
     let Downstream { mut stream, source, service, port } = incoming;
-    let tables = shared.tables();
-    let caller = authorize::local_caller(&tables.snapshot, &tables.local, source.ip());
+    let tables = shared.tables.current();
+    let caller = tables.caller(source.ip());
     let mut flow = FlowInfo::outbound(caller, source.ip(), service.clone(), port, rand::random());
     let hello = match choose::reads_server_name(&tables.snapshot, &service, port) {
         true => TlsPreread::read(&mut stream).await,
@@ -42,7 +43,7 @@ pub(crate) async fn serve(
     let draw = rand::random();
     let kind = choose::FlowKind::Tcp { server_name: hello.name.as_deref() };
     let outbound = Outbound {
-        shared: &shared,
+        shared,
         flow: &mut flow,
         query: TargetQuery { service: &service, port, flow: kind, caller: source.ip(), draw },
         request: None,
@@ -51,14 +52,8 @@ pub(crate) async fn serve(
         retries: Retries::new(RetryKind::Flow, draw),
     };
     let bytes = Cell::default();
-    let mut client = OutboundTcp {
-        shared: &shared,
-        stream,
-        hello: &hello,
-        detection,
-        endpoint: None,
-        bytes: &bytes,
-    };
+    let mut client =
+        OutboundTcp { shared, stream, hello: &hello, detection, endpoint: None, bytes: &bytes };
     let may_be_http = match outbound.run(&mut client).await {
         Ok(None) => true,
         Ok(Some(relayed)) => {
@@ -83,7 +78,7 @@ pub(crate) async fn serve(
         }
     };
     flow.bytes = bytes.get();
-    flow.end(&shared);
+    flow.end(shared);
     let stream = client.stream;
     may_be_http.then_some(Downstream { stream, source, service, port })
 }
@@ -140,7 +135,7 @@ impl CallProtocol for OutboundTcp<'_> {
         if self.may_be_http(Some(ServerStream::Endpoint(&endpoint))).await {
             return Ok(None);
         }
-        let counter = attempt.flow.counter(shared.traffic());
+        let counter = attempt.flow.counter(&shared.telemetry.traffic);
         let meter = RelayMeter {
             idle_max: attempt.permit.idle_timeout(),
             throttle: Some(Throttle { shared, call: attempt.flow.as_call() }),
@@ -152,7 +147,7 @@ impl CallProtocol for OutboundTcp<'_> {
             return Ok(Some(Err(TcpRelayError::Endpoint(error))));
         }
         Ok(Some(
-            copy::relay_sockets(shared.scratch(), &mut self.stream, endpoint, &guard.meter).await,
+            copy::relay_sockets(&shared.scratch, &mut self.stream, endpoint, &guard.meter).await,
         ))
     }
 
@@ -169,7 +164,7 @@ impl CallProtocol for OutboundTcp<'_> {
 
 impl PeerProtocol for OutboundTcp<'_> {
     async fn to_peer(&mut self, attempt: &PeerAttempt<'_>) -> Result<Self::Done, AttemptError> {
-        let opened = attempt.open(&attempt.flow.header(StreamMode::Tcp, attempt.chosen)).await?;
+        let opened = attempt.open(StreamMode::Tcp, None).await?;
         let OpenedStream { mut send, mut recv, connection } = opened;
         attempt.accepted(&mut recv, &connection).await?;
         if self.may_be_http(Some(ServerStream::Peer(&mut recv))).await {
@@ -178,9 +173,9 @@ impl PeerProtocol for OutboundTcp<'_> {
         if let Err(error) = self.hello.replay_to_peer(&mut send, &mut recv).await {
             return Ok(Some(Err(TcpRelayError::Endpoint(error))));
         }
-        let counter = attempt.flow.counter(self.shared.traffic());
+        let counter = attempt.flow.counter(&self.shared.telemetry.traffic);
         let guard = MeterGuard { meter: meter_for(&counter), total: self.bytes };
-        let scratch = self.shared.scratch();
+        let scratch = &self.shared.scratch;
         let client = (&mut self.stream, TcpRelayError::Client as _);
         let relayed = copy::relay_tunnel(scratch, client, &mut send, &mut recv, &guard.meter);
         Ok(Some(relayed.await))

@@ -120,10 +120,6 @@ pub struct OpenHeader {
     pub hops: u8,
     /// The flow ID for logs, the same on every gateway.
     pub flow: u128,
-    /// Bytes of the flow that were sent on an earlier stream.
-    pub offset: u64,
-    /// `traceparent` of W3C Trace Context.
-    pub trace: Option<String>,
     /// Milliseconds left until the request's deadline.
     pub deadline_ms: Option<u32>,
     /// The session affinity key. A gateway that does not know the field picks an endpoint without
@@ -154,13 +150,7 @@ impl OpenHeader {
             writer.field(FIELD_CALLER, caller.as_str().as_bytes());
         }
         writer.field(FIELD_HOPS, &[self.hops]);
-        if self.offset != 0 {
-            writer.field(FIELD_OFFSET, &self.offset.to_be_bytes());
-        }
         writer.field(FIELD_FLOW, &self.flow.to_be_bytes());
-        if let Some(trace) = self.trace.as_deref().filter(|trace| is_trace(trace)) {
-            writer.field(FIELD_TRACE, trace.as_bytes());
-        }
         if let Some(deadline_ms) = self.deadline_ms {
             writer.field(FIELD_DEADLINE, &deadline_ms.to_be_bytes());
         }
@@ -184,12 +174,10 @@ impl OpenHeader {
         let mut port = None;
         let mut backend = None;
         let mut caller = None;
-        let mut trace = None;
         let mut deadline_ms = None;
         let mut affinity = None;
         let mut hops = 0;
         let mut flow = 0;
-        let mut offset = 0;
         let mut is_reusable = false;
         let mut is_http2 = false;
         while let Some((field, value)) = next_field(&mut fields, &mut seen)? {
@@ -202,13 +190,14 @@ impl OpenHeader {
                 FIELD_BACKEND => backend = Some(parse_backend(value)?),
                 FIELD_CALLER => caller = Some(name_value("caller", value)?),
                 FIELD_HOPS => hops = u8_value("hops", value)?,
-                FIELD_OFFSET => offset = u64::from_be_bytes(exact("offset", value)?),
                 FIELD_FLOW => flow = u128::from_be_bytes(exact("flow", value)?),
-                FIELD_TRACE => trace = Some(parse_trace(value)?),
                 FIELD_DEADLINE => {
                     deadline_ms = Some(u32::from_be_bytes(exact("deadline", value)?));
                 }
                 FIELD_AFFINITY => affinity = Some(u64::from_be_bytes(exact("affinity", value)?)),
+                // Earlier releases may send these two. They are validated, but nothing reads them.
+                FIELD_OFFSET => _ = exact::<8>("offset", value)?,
+                FIELD_TRACE if !is_trace(text_value("trace", value)?) => return Err(Error::Trace),
                 unknown if unknown & CRITICAL != 0 => return Err(Error::NotUnderstood(unknown)),
                 _ => {}
             }
@@ -231,8 +220,6 @@ impl OpenHeader {
             caller,
             hops,
             flow,
-            offset,
-            trace,
             deadline_ms,
             affinity,
         })
@@ -501,11 +488,6 @@ fn parse_backend(value: &[u8]) -> Result<Backend, Error> {
     Ok(Backend { service: name_value("backend", service)?, port: port_value("backend", port)? })
 }
 
-fn parse_trace(value: &[u8]) -> Result<String, Error> {
-    let trace = text_value("trace", value)?;
-    if is_trace(trace) { Ok(trace.to_owned()) } else { Err(Error::Trace) }
-}
-
 /// W3C Trace Context 3.2: lower-case hex in groups; later versions may be longer.
 fn is_trace(text: &str) -> bool {
     (55..=128).contains(&text.len())
@@ -513,11 +495,7 @@ fn is_trace(text: &str) -> bool {
 }
 
 fn truncate(text: &str) -> &str {
-    let mut end = text.len().min(limits::REFUSAL_REASON_BYTES_MAX);
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    &text[..end]
+    &text[..text.floor_char_boundary(limits::REFUSAL_REASON_BYTES_MAX)]
 }
 
 struct FieldWriter {

@@ -30,15 +30,17 @@ use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::header::OpenHeader;
 use super::message::{self, ConnectionOwner, PeerMessage};
 use super::migration::MigrationRequest;
 use super::quic::DialError;
 use super::{
-    ConnectionId, ConnectionLost, ConnectionStats, RecvStream, SendStream, TransportKind,
-    TunnelConnection, TunnelEndpoint, TunnelIncoming,
+    ConnectionId, ConnectionLost, ConnectionStats, RecvStream, SendStream, StreamError,
+    TransportKind, TunnelConnection, TunnelEndpoint, TunnelIncoming,
 };
 
 mod connection;
+mod event;
 mod preference;
 mod rebalance;
 mod slot;
@@ -46,106 +48,11 @@ mod slot;
 use preference::{PathSample, TransportPreference};
 use slot::DialSlot;
 
+pub use event::{Error, IdentityError, OpenError, PoolEvent};
 pub use rialto_core::choose::PeerId;
 
 /// Identifies the peer from its certificate chain, or returns why it is rejected.
-pub type Authenticate = dyn Fn(&[CertificateDer<'static>]) -> Result<PeerId, String>;
-
-/// An event on the pool's connections. It is delivered synchronously, so the handler must not
-/// block.
-#[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "handed on at once, for which a box costs more")]
-pub enum PoolEvent {
-    Up {
-        peer: PeerId,
-        connection: ConnectionId,
-        dialled: bool,
-        /// The newest format that the peer can read.
-        format: Format,
-    },
-    Down {
-        peer: PeerId,
-        connection: ConnectionId,
-        reason: ConnectionLost,
-    },
-    DialFailed {
-        peer: PeerId,
-        reason: Error,
-    },
-    /// An incoming connection was rejected.
-    Refused {
-        address: SocketAddr,
-        reason: Error,
-    },
-    /// The peer opened a flow.
-    Stream {
-        peer: PeerId,
-        send: SendStream,
-        recv: RecvStream,
-    },
-    Summary {
-        peer: PeerId,
-        services: Vec<HealthSummary>,
-    },
-    DeadPorts {
-        peer: PeerId,
-        ports: Vec<DeadPort>,
-    },
-    Draining {
-        peer: PeerId,
-    },
-}
-
-/// Why a connection could not be established, or was rejected.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    #[error("cannot dial")]
-    Dial(#[source] DialError),
-    #[error("no handshake within {} ms", .0.as_millis())]
-    TimedOut(Duration),
-    #[error("handshake failed")]
-    Handshake(#[source] ConnectionLost),
-    #[error("peer's certificate is refused: {0}")]
-    Identity(String),
-    #[error("peer is `{found}`, but `{expected}` was dialled; check its address")]
-    WrongPeer { expected: PeerId, found: PeerId },
-    #[error("cannot exchange hello messages with the peer")]
-    Hello(#[source] message::Error),
-    #[error("peer's first message is not a hello")]
-    NoHello,
-    #[error("peer already has {0} connections")]
-    TooMany(usize),
-    #[error("too many handshakes are in progress")]
-    TooManyHandshakes,
-}
-
-impl Error {
-    /// The value of the `reason` label in metrics.
-    pub fn label(&self) -> &'static str {
-        match self {
-            Self::Dial(_) => "dial",
-            Self::TimedOut(_) => "timed_out",
-            Self::Handshake(_) => "handshake",
-            Self::Identity(_) => "identity",
-            Self::WrongPeer { .. } => "other_peer",
-            Self::Hello(_) | Self::NoHello => "greeting",
-            Self::TooMany(_) => "too_many_connections",
-            Self::TooManyHandshakes => "too_many_handshakes",
-        }
-    }
-}
-
-#[derive(Debug, thiserror::Error)]
-pub enum OpenError {
-    #[error("no connection to gateway `{0}` can take a flow")]
-    NotConnected(PeerId),
-    #[error("the connection to gateway `{peer}` was lost")]
-    Lost {
-        peer: PeerId,
-        #[source]
-        source: ConnectionLost,
-    },
-}
+pub type Authenticate = dyn Fn(&[CertificateDer<'static>]) -> Result<PeerId, IdentityError>;
 
 /// A stream just opened to a peer, and the connection that carries it.
 #[derive(Debug)]
@@ -430,6 +337,23 @@ impl TunnelPool {
             Ok((send, recv)) => Ok(OpenedStream { send, recv, connection }),
             Err(source) => Err(OpenError::Lost { peer: peer.clone(), source }),
         }
+    }
+
+    /// Opens a stream and writes its header. The caller reads the response within
+    /// `connection.response_timeout()` and reports a timeout with `suspect`.
+    pub(crate) async fn open_flow(
+        &self,
+        peer: &PeerId,
+        header: &OpenHeader,
+    ) -> Result<OpenedStream, OpenError> {
+        let opened = timeout(limits::OPEN_RESPONSE_TIME_MIN, self.open(peer)).await;
+        let mut opened = opened.map_err(|_| OpenError::NotConnected(peer.clone()))??;
+        let source = match opened.send.write_chunk(header.encode()).await {
+            Ok(()) => return Ok(opened),
+            Err(StreamError::ConnectionLost(source)) => source,
+            Err(_) => ConnectionLost::Transport("the stream was stopped before its header".into()),
+        };
+        Err(OpenError::Lost { peer: peer.clone(), source })
     }
 
     /// Marks a peer after a flow timed out. Other peers are preferred until it sends something.

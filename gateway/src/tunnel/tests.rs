@@ -159,8 +159,6 @@ async fn refused_before_any_payload_and_read_too_far_is_put_back() {
             caller: None,
             hops: 0,
             flow: 1,
-            offset: 0,
-            trace: None,
             deadline_ms: None,
             affinity: None,
         };

@@ -2,7 +2,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
-use std::fmt;
 use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
@@ -17,24 +16,18 @@ use super::relay::{DatagramIo, UdpRelayError};
 use crate::datagrams::UdpPeer;
 use crate::ingress::{HostAddress, UdpListener};
 use crate::limits;
-use crate::metrics::{Side, SideReason};
+use crate::metrics::Side;
 use crate::shared::{FlowGuard, WorkerState};
 use crate::udp_flows::FlowSlot;
 
 /// Receives the datagrams for a service port and dispatches them to flows by sender.
 pub(crate) struct UdpDispatcher {
-    shared: WorkerState,
+    shared: Rc<WorkerState>,
     socket: Rc<UdpSocket>,
     service: ServiceName,
     port: u16,
     callers: HostAddress,
     inboxes: Rc<Inboxes>,
-}
-
-impl fmt::Debug for UdpDispatcher {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("UdpDispatcher").field("service", &self.service).finish_non_exhaustive()
-    }
 }
 
 /// The receive queues of a listener's clients.
@@ -50,7 +43,7 @@ struct ClientInbox {
 
 /// The client end of a flow.
 pub(crate) struct UdpClient {
-    shared: WorkerState,
+    shared: Rc<WorkerState>,
     socket: Rc<UdpSocket>,
     peer: UdpPeer,
     inbox: Rc<ClientInbox>,
@@ -58,13 +51,13 @@ pub(crate) struct UdpClient {
     slot: FlowSlot,
     _guard: FlowGuard,
     /// The address that identifies the calling workload.
-    pub(super) source: IpAddr,
+    pub(crate) source: IpAddr,
     pub(super) service: ServiceName,
     pub(super) port: u16,
 }
 
 impl UdpDispatcher {
-    pub(crate) fn new(shared: WorkerState, port: UdpListener) -> Self {
+    pub(crate) fn new(shared: Rc<WorkerState>, port: UdpListener) -> Self {
         let UdpListener { socket, service, port, host_address: callers } = port;
         Self { shared, socket: Rc::new(socket), service, port, callers, inboxes: Rc::default() }
     }
@@ -73,7 +66,7 @@ impl UdpDispatcher {
     pub(crate) async fn run(self, start: impl Fn(UdpClient)) {
         loop {
             let read = poll_fn(|context| {
-                self.shared.batches().poll_receive(&self.socket, context, |peer, datagram| {
+                self.shared.batches.poll_receive(&self.socket, context, |peer, datagram| {
                     if let Some(client) = self.dispatch(peer, datagram) {
                         start(client);
                     }
@@ -100,17 +93,16 @@ impl UdpDispatcher {
     fn add_client(&self, peer: UdpPeer) -> Option<UdpClient> {
         let source =
             self.callers.source(peer.address.ip(), peer.local_ip.unwrap_or(peer.address.ip()));
-        let slot = self.shared.udp_flows().add_outbound(source, Instant::now());
-        self.shared.metrics().arrivals.set();
-        let Some((slot, guard)) = slot.zip(self.shared.track_flow(Side::Near)) else {
-            let reason = SideReason { side: Side::Near, reason: "too_many_flows" };
-            self.shared.metrics().refusals.get_or_create(&reason).inc();
+        let slot = self.shared.udp_flows.add_outbound(source, Instant::now());
+        self.shared.metrics.arrivals.set();
+        let Some((slot, guard)) = slot.zip(self.shared.flows.track(Side::Near)) else {
+            self.shared.metrics.count_refusal(Side::Near, "too_many_flows");
             return None;
         };
         let inbox = Rc::<ClientInbox>::default();
         self.inboxes.borrow_mut().insert(peer, Rc::clone(&inbox));
         Some(UdpClient {
-            shared: self.shared.clone(),
+            shared: Rc::clone(&self.shared),
             socket: Rc::clone(&self.socket),
             peer,
             inbox,
@@ -152,10 +144,6 @@ impl ClientInbox {
 }
 
 impl UdpClient {
-    pub(crate) fn source(&self) -> IpAddr {
-        self.source
-    }
-
     pub(super) fn address(&self) -> SocketAddr {
         self.peer.address
     }
@@ -212,7 +200,7 @@ impl DatagramIo for UdpClient {
 
     fn send(&mut self, _: &mut Context<'_>, datagrams: &[Bytes]) -> Result<(), UdpRelayError> {
         // All clients share the socket, so an error may concern another client.
-        if let Err(error) = self.shared.batches().send(&self.socket, self.peer, datagrams) {
+        if let Err(error) = self.shared.batches.send(&self.socket, self.peer, datagrams) {
             tracing::debug!(%error, client = %self.peer.address, "cannot send a UDP response");
         }
         Ok(())

@@ -17,17 +17,17 @@ use crate::call::AttemptError;
 use crate::datagrams::{self, UdpPeer};
 use crate::shared::WorkerState;
 
-pub(super) struct UdpEndpoint {
-    shared: WorkerState,
+pub(super) struct UdpEndpoint<'a> {
+    shared: &'a WorkerState,
     socket: UdpSocket,
     peer: UdpPeer,
     has_responded: bool,
 }
 
-impl UdpEndpoint {
+impl<'a> UdpEndpoint<'a> {
     /// Connects and immediately sends `first`.
     pub(super) fn connect(
-        shared: &WorkerState,
+        shared: &'a WorkerState,
         address: SocketAddr,
         first: &[Bytes],
     ) -> Result<Self, AttemptError> {
@@ -37,13 +37,13 @@ impl UdpEndpoint {
         })
     }
 
-    fn open(shared: &WorkerState, address: SocketAddr, first: &[Bytes]) -> io::Result<Self> {
+    fn open(shared: &'a WorkerState, address: SocketAddr, first: &[Bytes]) -> io::Result<Self> {
         let socket = datagrams::open(address.ip())?;
         socket.connect(&address.into())?;
         let socket = UdpSocket::from_std(socket.into())?;
         let peer = UdpPeer { address, local_ip: None };
-        shared.batches().send(&socket, peer, first)?;
-        Ok(Self { shared: shared.clone(), socket, peer, has_responded: false })
+        shared.batches.send(&socket, peer, first)?;
+        Ok(Self { shared, socket, peer, has_responded: false })
     }
 
     /// Checks for an ICMP error, which Tokio reports as write readiness. After the endpoint's first
@@ -64,7 +64,7 @@ impl UdpEndpoint {
     }
 
     fn observe(&self, outcome: EndpointOutcome) {
-        self.shared.observe_endpoint(Transport::Udp, self.peer.address, outcome);
+        self.shared.health.observe_endpoint(Transport::Udp, self.peer.address, outcome);
     }
 
     fn refused(&self, error: io::Error) -> UdpRelayError {
@@ -73,7 +73,7 @@ impl UdpEndpoint {
     }
 }
 
-impl DatagramIo for UdpEndpoint {
+impl DatagramIo for UdpEndpoint<'_> {
     fn poll_receive(
         &mut self,
         context: &mut Context<'_>,
@@ -82,7 +82,7 @@ impl DatagramIo for UdpEndpoint {
         if !self.has_responded {
             self.check_icmp_error(context).map_err(|error| self.refused(error))?;
         }
-        let batches = self.shared.batches();
+        let batches = &self.shared.batches;
         let received =
             batches.poll_receive(&self.socket, context, |_, datagram| into.push(datagram));
         let received = received.map_err(|error| self.refused(error))?;
@@ -94,7 +94,7 @@ impl DatagramIo for UdpEndpoint {
     }
 
     fn send(&mut self, _: &mut Context<'_>, datagrams: &[Bytes]) -> Result<(), UdpRelayError> {
-        let sent = self.shared.batches().send(&self.socket, self.peer, datagrams);
+        let sent = self.shared.batches.send(&self.socket, self.peer, datagrams);
         sent.map_err(|error| self.refused(error))
     }
 }

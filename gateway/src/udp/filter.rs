@@ -54,7 +54,7 @@ impl<'a> DatagramFilter<'a> {
     fn inject_loss(&self, datagrams: &mut Vec<Bytes>) {
         let Throttle { shared, call } = &self.throttle;
         let count = datagrams.len();
-        shared.with_tables(|tables| {
+        shared.tables.with(|tables| {
             let snapshot = &tables.snapshot;
             if snapshot.traffic.is_empty() {
                 return;
@@ -67,7 +67,7 @@ impl<'a> DatagramFilter<'a> {
         });
         if let lost @ 1.. = count - datagrams.len() {
             let labels = SideReason { side: Side::Near, reason: "fault" };
-            shared.metrics().refusals.get_or_create(&labels).inc_by(lost as u64);
+            shared.metrics.refusals.get_or_create(&labels).inc_by(lost as u64);
         }
     }
 }

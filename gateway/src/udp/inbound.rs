@@ -82,6 +82,6 @@ impl CallProtocol for InboundUdp<'_> {
 /// Resolves once the gateway has drained long enough that further datagrams should go to another
 /// gateway.
 async fn drained(shared: &WorkerState) {
-    shared.draining().await;
+    shared.flows.draining().await;
     sleep(limits::UDP_DRAIN_TIME).await;
 }

@@ -4,8 +4,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::task::{Context, Waker};
 
+use rialto_core::choose::FlowKind;
 use rialto_core::retry::{AttemptFailure, Retries, RetryKind};
-use rialto_core::{authorize, choose};
 use rialto_types::format::Format;
 use tokio::time::timeout;
 
@@ -16,18 +16,19 @@ use super::relay::{DatagramIo, relay};
 use super::state::UdpFlowState;
 use super::stream::UdpTunnelStream;
 use crate::call::outbound::{Outbound, PeerAttempt, PeerProtocol};
+use crate::call::select::TargetQuery;
 use crate::call::{AttemptError, CallProtocol, EndpointAttempt};
 use crate::limits;
 use crate::observe::FlowInfo;
-use crate::shared::{TargetQuery, WorkerState};
+use crate::shared::WorkerState;
 use crate::tunnel::datagrams::DatagramSender;
 use crate::tunnel::header::{RefusalCode, StreamMode};
 use crate::tunnel::pool::OpenedStream;
 
 /// Serves a client's flow until it ends.
-pub(crate) async fn serve(shared: WorkerState, mut client: UdpClient) {
+pub(crate) async fn serve(shared: &WorkerState, mut client: UdpClient) {
     let source = client.source;
-    let caller = shared.with_tables(|it| authorize::local_caller(&it.snapshot, &it.local, source));
+    let caller = shared.tables.with(|it| it.caller(source));
     let service = client.service.clone();
     let port = client.port;
     // Hash the client, so that it gets the same endpoint after an idle timeout or through another
@@ -40,27 +41,21 @@ pub(crate) async fn serve(shared: WorkerState, mut client: UdpClient) {
     let _ = client.poll_receive(&mut Context::from_waker(Waker::noop()), &mut first);
     state.record_requests(&mut first);
     let outbound = Outbound {
-        shared: &shared,
+        shared,
         flow: &mut flow,
-        query: TargetQuery {
-            service: &service,
-            port,
-            flow: choose::FlowKind::Udp,
-            caller: source,
-            draw,
-        },
+        query: TargetQuery { service: &service, port, flow: FlowKind::Udp, caller: source, draw },
         request: None,
         routed_by: None,
         timeout: None,
         retries: Retries::new(RetryKind::Flow, draw),
     };
-    let mut sender = OutboundUdp { shared: &shared, client, state };
+    let mut sender = OutboundUdp { shared, client, state };
     let stopped = outbound.run(&mut sender).await.err().map(|stopped| stopped.into_rejection());
     if let Some(rejection) = &stopped {
         flow.fail(rejection.code, rejection.reason);
     }
     flow.bytes = sender.state.bytes;
-    flow.end(&shared);
+    flow.end(shared);
     if stopped.is_some() {
         let _ = timeout(limits::UDP_REFUSED_TIME, sender.client.discard()).await;
     }
@@ -101,7 +96,7 @@ impl CallProtocol for OutboundUdp<'_> {
         let shared = self.shared;
         let filter = self.filter(attempt.flow, RelayPosition::ClientAndEndpoint);
         let mut endpoint = UdpEndpoint::connect(shared, attempt.address, &self.state.replay)?;
-        self.state.counter = Some(attempt.flow.counter(shared.traffic()));
+        self.state.counter = Some(attempt.flow.counter(&shared.telemetry.traffic));
         let is_current = || super::is_current(shared, attempt);
         let ended =
             relay(&mut self.client, &mut endpoint, &mut self.state, &filter, is_current).await;
@@ -112,7 +107,7 @@ impl CallProtocol for OutboundUdp<'_> {
 impl PeerProtocol for OutboundUdp<'_> {
     async fn to_peer(&mut self, attempt: &PeerAttempt<'_>) -> Result<(), AttemptError> {
         let filter = self.filter(attempt.flow, RelayPosition::ClientAndPeer);
-        if !self.shared.pool().supports(attempt.peer, Format::FIFTH) {
+        if !self.shared.pool.supports(attempt.peer, Format::FIFTH) {
             return Err(AttemptError::new(
                 AttemptFailure::Refused(RefusalCode::NotUnderstood),
                 "peer_too_old",
@@ -122,7 +117,7 @@ impl PeerProtocol for OutboundUdp<'_> {
             opened = open(attempt, &self.state) => opened?,
             () = self.client.closed() => return Ok(()),
         };
-        self.state.counter = Some(attempt.flow.counter(self.shared.traffic()));
+        self.state.counter = Some(attempt.flow.counter(&self.shared.telemetry.traffic));
         let ended = relay(&mut self.client, &mut stream, &mut self.state, &filter, || true).await;
         stream.finish();
         super::finish_attempt(ended, &mut self.state)
@@ -134,7 +129,7 @@ async fn open(
     attempt: &PeerAttempt<'_>,
     state: &UdpFlowState,
 ) -> Result<UdpTunnelStream, AttemptError> {
-    let opened = attempt.open(&attempt.flow.header(StreamMode::Udp, attempt.chosen)).await?;
+    let opened = attempt.open(StreamMode::Udp, None).await?;
     let OpenedStream { send, mut recv, connection } = opened;
     recv.expect_datagrams();
     let mut sender = DatagramSender::new(send);

@@ -24,7 +24,7 @@ impl UdpTunnelStream {
 
     /// For a flow that another gateway opened; it counts towards `udp.inboundFlowsMax`.
     pub(super) fn inbound(shared: &WorkerState, sender: DatagramSender, recv: RecvStream) -> Self {
-        let slot = shared.udp_flows().add_inbound(tokio::time::Instant::now());
+        let slot = shared.udp_flows.add_inbound(tokio::time::Instant::now());
         Self { slot: Some(slot), ..Self::new(sender, recv) }
     }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
-use rialto_types::id::InstanceId;
+use rialto_types::id::{ClusterName, InstanceId};
 use rialto_types::local::LocalTable;
 use rialto_types::service::Transport;
 use rialto_types::snapshot::Snapshot;
@@ -17,17 +17,17 @@ use rialto_wire::identity::{Identity, TrustBundle};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
 
-use super::{Tables, Worker, WorkerDump, WorkerParts};
+use super::{Worker, WorkerDump};
 use crate::access_log::AccessLog;
 use crate::config::CaptureMode;
 use crate::metrics::Metrics;
 use crate::trace::Tracer;
 use crate::tunnel::TunnelOptions;
-use crate::tunnel::quic::BindError;
+use crate::tunnel::quic::{BindError, WorkerSocket};
 
 /// A command to a worker.
 #[derive(Debug)]
-pub enum WorkerCommand {
+pub(crate) enum WorkerCommand {
     /// Apply this snapshot. `done` fires once all new flows use it.
     Snapshot {
         snapshot: Arc<Snapshot>,
@@ -70,27 +70,13 @@ pub enum WorkerCommand {
     },
 }
 
-/// The join handle of a worker's thread.
-#[derive(Debug)]
-pub struct WorkerThread(thread::JoinHandle<()>);
-
-impl WorkerThread {
-    /// Waits for the thread to exit. The worker must have been told to stop.
-    pub async fn join(self) {
-        let joined = tokio::task::spawn_blocking(move || self.0.join()).await;
-        if !matches!(joined, Ok(Ok(()))) {
-            tracing::error!("the worker's thread panicked");
-        }
-    }
-}
-
 /// A worker's index, and the channels to the gateway's other workers.
 #[derive(Debug, Default)]
-pub struct WorkerGroup {
+pub(crate) struct WorkerGroup {
     /// Starts at 0.
-    pub index: usize,
+    pub(crate) index: usize,
     /// Weak, so that the control side alone keeps the workers running.
-    pub others: Vec<mpsc::WeakSender<WorkerCommand>>,
+    pub(crate) others: Vec<mpsc::WeakSender<WorkerCommand>>,
 }
 
 impl WorkerGroup {
@@ -106,7 +92,7 @@ impl WorkerGroup {
 
 /// Why a worker did not start.
 #[derive(Debug, thiserror::Error)]
-pub enum WorkerStartError {
+pub(crate) enum WorkerStartError {
     #[error("the tunnel cannot start")]
     Bind(#[source] BindError),
     #[error("the worker's thread cannot start")]
@@ -117,69 +103,57 @@ pub enum WorkerStartError {
 
 /// Everything that a new worker needs.
 #[derive(Debug)]
-pub struct WorkerOptions {
-    pub group: WorkerGroup,
-    pub gateway: InstanceId,
-    pub identity: Identity,
-    pub tunnel: TunnelOptions,
-    pub capture: CaptureMode,
-    pub http: crate::config::HttpConfig,
-    pub tables: Tables,
-    pub metrics: Arc<Metrics>,
-    pub access_log: AccessLog,
-    pub tracer: Option<Tracer>,
-    pub udp: crate::config::UdpLimits,
+pub(crate) struct WorkerOptions {
+    pub(crate) group: WorkerGroup,
+    pub(crate) gateway: InstanceId,
+    pub(crate) identity: Identity,
+    pub(crate) tunnel: TunnelOptions,
+    pub(crate) capture: CaptureMode,
+    pub(crate) http: crate::config::HttpConfig,
+    pub(crate) cluster: ClusterName,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) access_log: AccessLog,
+    pub(crate) tracer: Option<Tracer>,
+    pub(crate) udp: crate::config::UdpLimits,
+}
+
+impl WorkerOptions {
+    /// Copies the options for the worker that owns `socket`.
+    pub(crate) fn for_worker(&self, group: WorkerGroup, socket: WorkerSocket) -> Self {
+        Self {
+            group,
+            gateway: self.gateway.clone(),
+            identity: self.identity.clone(),
+            tunnel: self.tunnel.for_worker(socket),
+            cluster: self.cluster.clone(),
+            metrics: Arc::clone(&self.metrics),
+            access_log: self.access_log.for_worker(),
+            tracer: self.tracer.as_ref().map(Tracer::for_worker),
+            ..*self
+        }
+    }
 }
 
 /// Starts the worker's thread and waits until its tunnel is bound.
-pub async fn start(
+pub(crate) async fn start(
     options: WorkerOptions,
     commands: mpsc::Receiver<WorkerCommand>,
-) -> Result<(WorkerThread, SocketAddr), WorkerStartError> {
+) -> Result<(thread::JoinHandle<()>, SocketAddr), WorkerStartError> {
     let (ready, bound) = oneshot::channel();
-    let thread = thread::Builder::new()
-        .name(format!("worker-{}", options.group.index))
-        .spawn(move || run_thread(options, commands, ready))
-        .map_err(WorkerStartError::Thread)?;
-    let address = bound.await.map_err(|_| WorkerStartError::Ended)??;
-    Ok((WorkerThread(thread), address))
-}
-
-type ReadySender = oneshot::Sender<Result<SocketAddr, WorkerStartError>>;
-
-fn run_thread(options: WorkerOptions, commands: mpsc::Receiver<WorkerCommand>, ready: ReadySender) {
-    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            let _ = ready.send(Err(WorkerStartError::Thread(error)));
-            return;
-        }
+    let thread = thread::Builder::new().name(format!("worker-{}", options.group.index));
+    // Sending to `ready` fails only if the caller has stopped waiting.
+    let run = move || match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Err(error) => drop(ready.send(Err(WorkerStartError::Thread(error)))),
+        Ok(runtime) => LocalSet::new().block_on(&runtime, async move {
+            let worker = match Worker::new(options) {
+                Ok(worker) => worker,
+                Err(error) => return drop(ready.send(Err(WorkerStartError::Bind(error)))),
+            };
+            let address = worker.shared.pool.endpoint().local_address();
+            let _ = ready.send(address.map_err(WorkerStartError::Thread));
+            worker.run(commands).await;
+        }),
     };
-    let local = LocalSet::new();
-    local.block_on(&runtime, async move {
-        let parts = WorkerParts {
-            group: options.group,
-            gateway: options.gateway,
-            identity: options.identity,
-            tunnel: options.tunnel,
-            capture: options.capture,
-            http: options.http,
-            tables: options.tables,
-            metrics: options.metrics,
-            access_log: options.access_log,
-            tracer: options.tracer,
-            udp: options.udp,
-        };
-        let worker = match Worker::new(parts) {
-            Ok(worker) => worker,
-            Err(error) => {
-                // `start` is waiting for this result.
-                let _ = ready.send(Err(WorkerStartError::Bind(error)));
-                return;
-            }
-        };
-        let address = worker.inner.shared.pool().endpoint().local_address();
-        let _ = ready.send(address.map_err(WorkerStartError::Thread));
-        worker.run(commands).await;
-    });
+    let thread = thread.spawn(run).map_err(WorkerStartError::Thread)?;
+    Ok((thread, bound.await.map_err(|_| WorkerStartError::Ended)??))
 }

@@ -47,10 +47,10 @@ impl ProtocolDetector {
     ) -> DetectedProtocol {
         let protocol = protocol_of(shared, client);
         let needs_requests = || {
-            shared.with_tables(|it| detect::needs_http(&it.snapshot, &client.service, client.port))
+            shared.tables.with(|it| detect::needs_http(&it.snapshot, &client.service, client.port))
         };
         // A gateway that does not know a protocol treats its ports as TCP ports.
-        let is_known_to_peers = shared.pool().all_support(protocol.format());
+        let is_known_to_peers = shared.pool.all_support(protocol.format());
         match protocol {
             AppProtocol::Tcp | AppProtocol::Udp => DetectedProtocol::Tcp,
             AppProtocol::Http => DetectedProtocol::Http,
@@ -83,7 +83,7 @@ impl ProtocolDetector {
         let sniffing = timeout(limits::HTTP_CLIENT_IDLE, client_sends_http(&client.stream));
         let is_http = tokio::select! {
             is_http = sniffing => is_http,
-            () = shared.draining() => return DetectedProtocol::Http,
+            () = shared.flows.draining() => return DetectedProtocol::Http,
         };
         match is_http {
             Ok(Some(true)) => {
@@ -128,7 +128,8 @@ impl ProtocolDetector {
 
 fn protocol_of(shared: &WorkerState, client: &Downstream) -> AppProtocol {
     shared
-        .with_tables(|it| choose::protocol(&it.snapshot, &client.service, client.port))
+        .tables
+        .with(|it| choose::protocol(&it.snapshot, &client.service, client.port))
         .unwrap_or_default()
 }
 
@@ -137,7 +138,7 @@ async fn guess(shared: &WorkerState, client: &Downstream) -> DetectedProtocol {
     let mut first = [0; http::FIRST_BYTES];
     let peeked = tokio::select! {
         peeked = timeout(limits::HTTP_CLIENT_IDLE, client.stream.peek(&mut first)) => peeked,
-        () = shared.draining() => return DetectedProtocol::Http,
+        () = shared.flows.draining() => return DetectedProtocol::Http,
     };
     let Ok(Ok(count)) = peeked else { return DetectedProtocol::Http };
     let first = &first[..count];
@@ -149,5 +150,5 @@ async fn guess(shared: &WorkerState, client: &Downstream) -> DetectedProtocol {
 fn is_http2_for_old_peer(shared: &WorkerState, client: &Downstream, first: &[u8]) -> bool {
     first.starts_with(b"PRI ")
         && protocol_of(shared, client) != AppProtocol::Http2
-        && !shared.pool().all_support(Format::SEVENTH)
+        && !shared.pool.all_support(Format::SEVENTH)
 }

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{Tables, Worker};
+use super::Worker;
 use crate::metrics::Side;
+use crate::shared::Tables;
 use crate::tunnel::pool::ConnectionReport;
 
 /// One worker's state.
 #[derive(Debug)]
-pub struct WorkerDump {
+pub(crate) struct WorkerDump {
     worker: usize,
     tables: Tables,
     connections: Vec<ConnectionReport>,
@@ -23,26 +24,26 @@ pub struct WorkerDump {
 
 impl Worker {
     pub(super) fn inspect(&self) -> WorkerDump {
-        let shared = &self.inner.shared;
-        let listeners = self.inner.listeners.borrow();
+        let shared = &self.shared;
+        let listeners = self.listeners.borrow();
         let failed = listeners.failed().iter();
         WorkerDump {
-            worker: self.inner.group.index,
-            tables: Tables::clone(&shared.tables()),
-            connections: shared.pool().connections(),
+            worker: self.group.index,
+            tables: shared.tables.with(Tables::clone),
+            connections: shared.pool.connections(),
             listeners: listeners.addresses().iter().map(ToString::to_string).collect(),
             failed_listeners: failed
                 .map(|(address, why)| (address.to_string(), why.clone()))
                 .collect(),
-            outbound: shared.open_flows(Side::Near),
-            inbound: shared.open_flows(Side::Far),
-            is_draining: shared.is_draining(),
+            outbound: shared.flows.count(Side::Near),
+            inbound: shared.flows.count(Side::Far),
+            is_draining: shared.flows.is_draining(),
         }
     }
 }
 
 /// Merges the workers' states into one JSON object. Returns null if no worker responded.
-pub fn to_json(workers: &[WorkerDump]) -> Value {
+pub(crate) fn to_json(workers: &[WorkerDump]) -> Value {
     let Some(first) = workers.iter().min_by_key(|dump| dump.worker) else {
         return Value::Null;
     };

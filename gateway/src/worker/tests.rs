@@ -1,6 +1,8 @@
 //! Two clusters on loopback: real tunnel, real certificates, real sockets.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 use rialto_core::health::EndpointOutcome;
 use rialto_types::cluster::{GatewayAddress, trust_domain};
@@ -17,13 +19,15 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::{JoinSet, LocalSet};
+use tokio::time::timeout;
 
 use super::*;
-use crate::config::CaptureMode;
+use crate::access_log::AccessLog;
 use crate::ingress::Downstream;
-use crate::metrics::{ReasonLabel, Side};
+use crate::metrics::{Metrics, ReasonLabel};
+use crate::trace::Tracer;
 use crate::tunnel::header::OpenHeader;
-use crate::tunnel::{TransportMode, bind_worker_sockets};
+use crate::tunnel::{TransportMode, TunnelOptions, bind_worker_sockets};
 
 mod breaker;
 mod datagrams;
@@ -197,7 +201,7 @@ async fn every_worker_carries_flows_and_they_end_in_their_order() {
         }
         let far = &world.gateways["west"];
         let open: Vec<usize> =
-            far.workers.iter().map(|w| w.shared().open_flows(Side::Far)).collect();
+            far.workers.iter().map(|w| w.shared.flows.count(Side::Far)).collect();
         assert_eq!(open.iter().sum::<usize>(), 16);
         assert!(open.iter().all(|count| *count > 0), "a worker of the peer is idle: {open:?}");
         let far_side = crate::metrics::SideLabel { side: Side::Far };
@@ -223,11 +227,11 @@ async fn an_endpoint_that_one_worker_ejects_is_left_by_all() {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
         let is_out = |worker: &Worker| {
             let now = std::time::Instant::now();
-            let health = worker.shared().health().borrow();
+            let health = worker.shared.health.state.borrow();
             health.endpoints(Transport::Tcp).ejected_until(address, now).is_some()
         };
         while !is_out(first) {
-            first.shared().observe_endpoint(
+            first.shared.health.observe_endpoint(
                 Transport::Tcp,
                 address,
                 EndpointOutcome::ConnectFailure,
@@ -279,21 +283,21 @@ async fn a_flow_waits_for_its_caller_to_be_known_and_no_longer_than_the_bound() 
             Arc::make_mut(&mut table.callers).insert(known.into(), caller);
             worker.apply_tables(Tables {
                 local: Arc::new(table),
-                ..Tables::clone(&worker.shared().tables())
+                ..worker.shared.tables.with(Tables::clone)
             });
         };
         let began = Instant::now();
-        tokio::join!(worker.shared().wait_for_caller(known.into()), told);
+        tokio::join!(worker.shared.tables.wait_for_caller(known.into()), told);
         assert!(began.elapsed() < limits::CALLER_WAIT_MAX, "{:?}", began.elapsed());
 
         let began = Instant::now();
-        worker.shared().wait_for_caller(stranger.into()).await;
+        worker.shared.tables.wait_for_caller(stranger.into()).await;
         let waited = began.elapsed();
         assert!(waited >= limits::CALLER_WAIT_MAX, "{waited:?}");
         assert!(waited < 2 * limits::CALLER_WAIT_MAX, "{waited:?}");
         // The next connection of the same address does not wait again.
         let began = Instant::now();
-        worker.shared().wait_for_caller(stranger.into()).await;
+        worker.shared.tables.wait_for_caller(stranger.into()).await;
         assert_eq!(began.elapsed(), Duration::ZERO);
     })
     .await;
@@ -315,14 +319,12 @@ async fn a_caller_of_another_cluster_is_not_believed() {
             caller: Some(forged),
             hops: 1,
             flow: 1,
-            offset: 0,
-            trace: None,
             deadline_ms: None,
             affinity: None,
         };
         let east = &world.gateways["east"].worker;
         let peer = PeerId { cluster: name("west"), gateway: "g1".parse().expect("valid") };
-        let mut opened = east.shared().open(&peer, &header).await.expect("opens");
+        let mut opened = east.shared.pool.open_flow(&peer, &header).await.expect("opens");
         let answer = crate::tunnel::header::read_response(&mut opened.recv).await;
         let Ok(crate::tunnel::header::OpenResponse::Refused(refusal)) = answer else {
             panic!("{answer:?}");
@@ -381,7 +383,8 @@ async fn bytes_of_a_flow_are_counted_as_they_pass_and_the_flow_when_it_ends() {
         let east = &world.gateways["east"];
         let counted = || {
             let now = std::time::Instant::now();
-            let report = east.worker.shared().traffic().report(&[], &east.metrics.traffic, now);
+            let report =
+                east.worker.shared.telemetry.traffic.report(&[], &east.metrics.traffic, now);
             let mut counts = rialto_types::traffic::TrafficCounts::default();
             report.entries.iter().for_each(|entry| counts.merge(&entry.counts));
             (counts.requests, counts.bytes_from_client, counts.bytes_to_client)
@@ -443,7 +446,7 @@ async fn a_tcp_port_that_nobody_serves_refuses_until_somebody_does() {
         // East learns of it from west's gateway, and looks at what is open now and then.
         let east = &world.gateways["east"].workers[0];
         while !refuses().await {
-            east.inner.listeners.borrow_mut().reconcile(east.shared());
+            east.listeners.borrow_mut().reconcile(&east.shared, 0);
             tokio::task::yield_now().await;
         }
         world.is_healthy = true;
@@ -535,8 +538,8 @@ pub(crate) struct World {
 
 pub(crate) struct Gateway {
     /// The one to which local workloads come, unless a test says otherwise.
-    pub(crate) worker: Worker,
-    workers: Vec<Worker>,
+    pub(crate) worker: Rc<Worker>,
+    workers: Vec<Rc<Worker>>,
     pub(crate) metrics: Arc<Metrics>,
     address: SocketAddr,
     commands: Vec<mpsc::Sender<WorkerCommand>>,
@@ -570,18 +573,17 @@ impl Gateway {
 }
 
 /// What a gateway's tunnel hangs on.
-#[derive(Debug)]
-pub(crate) struct Power(Vec<Worker>);
+pub(crate) struct Power(Vec<Rc<Worker>>);
 
 impl Power {
     /// From here on no packet leaves, and none arrives.
     pub(crate) fn cut(&self) {
-        self.0.iter().for_each(|worker| worker.shared().pool().endpoint().freeze());
+        self.0.iter().for_each(|worker| worker.shared.pool.endpoint().freeze());
     }
 
     /// It was only away for a while.
     pub(crate) fn restore(&self) {
-        self.0.iter().for_each(|worker| worker.shared().pool().endpoint().thaw());
+        self.0.iter().for_each(|worker| worker.shared.pool.endpoint().thaw());
     }
 }
 
@@ -639,7 +641,7 @@ impl World {
     pub(crate) async fn start(&mut self) {
         self.begin();
         for worker in self.gateways.values().flat_map(|gateway| &gateway.workers) {
-            while worker.shared().pool().connections().len() < 4 * (self.gateways.len() - 1)
+            while worker.shared.pool.connections().len() < 4 * (self.gateways.len() - 1)
                 || !self.is_informed(worker)
             {
                 tokio::task::yield_now().await;
@@ -659,8 +661,8 @@ impl World {
 
     /// Whether the worker has heard how the service is everywhere else.
     fn is_informed(&self, worker: &Worker) -> bool {
-        let own = worker.shared().tables().local.cluster.clone();
-        let health = worker.shared().health().borrow();
+        let own = worker.shared.tables.current().local.cluster.clone();
+        let health = worker.shared.health.state.borrow();
         let now = std::time::Instant::now();
         self.endpoints.keys().all(|cluster| {
             let cluster = name(cluster);
@@ -694,13 +696,13 @@ impl World {
         for (number, (seat, received)) in seats.into_iter().zip(received).enumerate() {
             let others = (0..count).filter(|other| *other != number);
             let others = others.map(|other| commands[other].downgrade()).collect();
-            let worker = Worker::new(WorkerParts {
+            let worker = Worker::new(WorkerOptions {
                 group: WorkerGroup { index: number, others },
                 gateway: gateway.clone(),
                 identity: identity.clone(),
                 tunnel: TunnelOptions { transports: self.carriers, ..TunnelOptions::new(any) }
                     .for_worker(seat),
-                tables: Tables::empty(name(cluster)),
+                cluster: name(cluster),
                 metrics: Arc::clone(&metrics),
                 access_log: AccessLog::disabled(),
                 tracer: self.tracers.get(cluster).map(Tracer::for_worker),
@@ -712,7 +714,7 @@ impl World {
             tasks.spawn_local(worker.clone().run(received));
             workers.push(worker);
         }
-        let address = workers[0].shared().pool().endpoint().local_address().expect("bound");
+        let address = workers[0].shared.pool.endpoint().local_address().expect("bound");
         Gateway { worker: workers[0].clone(), workers, metrics, address, commands, tasks }
     }
 
@@ -720,7 +722,7 @@ impl World {
     pub(crate) fn apply(&self) {
         for (cluster, gateway) in &self.gateways {
             let snapshot = Arc::new(self.snapshot());
-            let runtime = gateway.worker.shared().tables().runtime.for_snapshot(&snapshot);
+            let runtime = gateway.worker.shared.tables.current().runtime.for_snapshot(&snapshot);
             let tables = Tables { snapshot, local: Arc::new(self.table(cluster)), runtime };
             gateway.workers.iter().for_each(|worker| worker.apply_tables(tables.clone()));
         }
@@ -832,7 +834,7 @@ impl World {
     }
 
     /// As if the kernel had given the connection to this worker.
-    async fn connect_to(&self, worker: &Worker, caller: Ipv4Addr) -> TcpStream {
+    async fn connect_to(&self, worker: &Rc<Worker>, caller: Ipv4Addr) -> TcpStream {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
         let address = listener.local_addr().expect("bound");
         let socket = TcpSocket::new_v4().expect("a socket");

@@ -29,7 +29,7 @@ use crate::http::stream_pool::{PoolKey, StreamPool};
 use crate::http::transport::{ChunkSink, ChunkSource, TunnelSink, TunnelSource};
 use crate::http::{HttpContext, propagation, upstream};
 use crate::observe::FlowInfo;
-use crate::tunnel::header::{NextRequestHeader, OpenHeader, StreamMode, StreamRefusal};
+use crate::tunnel::header::{NextRequestHeader, StreamMode, StreamRefusal};
 use crate::tunnel::pool::OpenedStream;
 
 /// Why a request ends without a complete response from the service.
@@ -52,7 +52,7 @@ pub(super) enum RequestAbort {
 impl RequestAbort {
     pub(super) fn from_abort(abort: CallAbort, flow: &FlowInfo) -> Self {
         match abort {
-            CallAbort::Revoked(rejection) if flow.timing().response().is_some() => {
+            CallAbort::Revoked(rejection) if flow.timing.response().is_some() => {
                 Self::Revoked(rejection)
             }
             CallAbort::Rejected(rejection) | CallAbort::Revoked(rejection) => {
@@ -64,7 +64,7 @@ impl RequestAbort {
             }),
             CallAbort::FaultReset => Self::Reset,
             CallAbort::CallerClosed => {
-                flow.timing().set_waiting_since(flow.started().into_std());
+                flow.timing.set_waiting_since(flow.started.into_std());
                 Self::ClientGone
             }
         }
@@ -155,9 +155,17 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         let deadline_ms = retry.deadline.map(milliseconds_until);
         let (opened, opened_at, next) = match streams.checkout(&pool) {
             Some((opened, opened_at)) => {
-                (opened, opened_at, NextRequestHeader { flow: flow.id(), deadline_ms }.encode())
+                (opened, opened_at, NextRequestHeader { flow: flow.id, deadline_ms }.encode())
             }
-            None => (self.open(attempt, deadline_ms).await?, Instant::now(), Bytes::new()),
+            None => {
+                let mode = if self.downstream.is_http2 {
+                    StreamMode::Http2Reusable
+                } else {
+                    StreamMode::HttpReusable
+                };
+                let opened = attempt.open(mode, deadline_ms).await;
+                (opened.map_err(|_| ExchangeError::NotSent)?, Instant::now(), Bytes::new())
+            }
         };
         let OpenedStream { send, recv, connection } = opened;
         let accept_timeout = AcceptTimeout {
@@ -178,7 +186,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         };
         let mut source = TunnelSource::new(recv);
         let mut sink = TunnelSink::new(send);
-        sink.allow_neutral(self.http.shared.pool().supports(attempt.peer, Format::EIGHTH));
+        sink.allow_neutral(self.http.shared.pool.supports(attempt.peer, Format::EIGHTH));
         sink.defer(next);
         let RequestIo { request, client, alarm, .. } = &mut *self.io;
         let result =
@@ -204,7 +212,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
     /// endpoint.
     fn check_peer_format(&self, attempt: &PeerAttempt<'_>) -> Result<(), ExchangeError> {
         let PeerAttempt { peer, chosen, tables, .. } = attempt;
-        let pool = self.http.shared.pool();
+        let pool = &self.http.shared.pool;
         let sent = upstream::client_protocol(self.head, self.downstream.is_http2);
         let upstream =
             || detect::upstream_protocol(&tables.snapshot, &chosen.backend, chosen.port, sent);
@@ -218,7 +226,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
     /// Returns the pool of idle streams for this caller and destination.
     fn stream_pool(&mut self, attempt: &PeerAttempt<'_>) -> Rc<StreamPool> {
         let PeerAttempt { peer, chosen, flow, .. } = *attempt;
-        let caller = &flow.caller().identity;
+        let caller = &flow.caller.identity;
         let affinity = chosen.affinity.map(AffinityKey::number);
         let ClientInfo { service, port, is_http2, .. } = self.downstream;
         // Compare without cloning: most requests of a client go to the same destination as its last
@@ -243,21 +251,6 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
             is_http2,
         };
         Rc::clone(self.io.pool.insert(self.http.streams.pool(key)))
-    }
-
-    async fn open(
-        &self,
-        attempt: &PeerAttempt<'_>,
-        deadline_ms: Option<u32>,
-    ) -> Result<OpenedStream, ExchangeError> {
-        let trace = self.head.trace_parent().map(str::to_owned);
-        let mode = if self.downstream.is_http2 {
-            StreamMode::Http2Reusable
-        } else {
-            StreamMode::HttpReusable
-        };
-        let header = OpenHeader { trace, deadline_ms, ..attempt.flow.header(mode, attempt.chosen) };
-        attempt.open(&header).await.map_err(|_| ExchangeError::NotSent)
     }
 
     /// Separates final results from failures that `core::retry` may retry.
@@ -320,7 +313,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
                 return Ok(Err(RequestAbort::Interrupted { status, truncation }));
             }
         };
-        flow.timing().discard_response();
+        flow.timing.discard_response();
         Err(AttemptError { can_replay: self.io.request.can_replay(), ..failed })
     }
 }

@@ -37,11 +37,11 @@ impl RoutedRequest<'_> {
     ) -> Result<Response, RequestAbort> {
         let shared = &self.http.shared;
         let service = self.downstream.service;
-        let caller = &flow.caller().clone();
+        let caller = &flow.caller.clone();
         let http = Some(http_request(self.head(), &[]));
         let operation = Operation { service, backend: service, http };
-        let checked = shared.snapshots().count();
-        let tables = shared.tables();
+        let checked = shared.tables.snapshots.count();
+        let tables = shared.tables.current();
         let entry = fallback::find(&tables.snapshot, caller, &operation, error.code);
         match entry.filter(|_| !flow.has_fallen_back()) {
             Some(FallbackEntry::Service(other)) if io.request.can_replay() => {

@@ -7,8 +7,8 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use rialto_core::choose;
 use rialto_core::retry::{Retries, RetryKind};
-use rialto_core::{authorize, choose};
 use rialto_types::id::ServiceName;
 use rialto_types::snapshot::MirrorEntry;
 use tokio::time::timeout;
@@ -17,6 +17,7 @@ use super::ClientInfo;
 use super::attempt::{OutboundRequest, RequestIo};
 use super::routed::headers_for_routes;
 use crate::call::outbound::Outbound;
+use crate::call::select::TargetQuery;
 use crate::http::alarm::LazyAlarm;
 use crate::http::chunks::Chunks;
 use crate::http::exchange::{ExchangeOptions, ProxyRequest};
@@ -26,7 +27,7 @@ use crate::http::{HttpContext, policy};
 use crate::limits;
 use crate::metrics::ReasonLabel;
 use crate::observe::FlowInfo;
-use crate::shared::{Tables, TargetQuery};
+use crate::shared::Tables;
 
 /// Sends a copy of the request to each mirror, each in its own task.
 pub(super) fn send<'a>(
@@ -56,7 +57,7 @@ pub(super) fn send<'a>(
             body: BufferedBody(body.into_iter()),
         };
         let guard = MirrorGuard::new(http);
-        http.shared.spawn(async move {
+        http.shared.flows.spawn(async move {
             let http = &guard.0;
             let responded = timeout(limits::MIRROR_TIME_MAX, copy.send(http)).await;
             count(http, if responded == Ok(true) { "answered" } else { "failed" });
@@ -65,7 +66,7 @@ pub(super) fn send<'a>(
 }
 
 fn count(http: &HttpContext, reason: &'static str) {
-    http.shared.metrics().mirrored.get_or_create(&ReasonLabel { reason }).inc();
+    http.shared.metrics.mirrored.get_or_create(&ReasonLabel { reason }).inc();
 }
 
 /// Counts a mirrored request as active until it is dropped.
@@ -101,7 +102,7 @@ impl MirrorRequest {
     async fn send(mut self, http: &HttpContext) -> bool {
         let Ok(head) = RequestHead::parse(self.head.clone()) else { return false };
         let tables = &self.tables;
-        let caller = authorize::local_caller(&tables.snapshot, &tables.local, self.address);
+        let caller = tables.caller(self.address);
         let service = self.service.clone();
         let mut flow = FlowInfo::outbound(caller, self.address, service, self.port, rand::random());
         let timer = pin!(LazyAlarm::timer());

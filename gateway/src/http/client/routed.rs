@@ -12,6 +12,7 @@ use super::attempt::{OutboundRequest, RequestAbort, RequestIo};
 use super::filters::{request_changes, route_filters, route_response};
 use super::{ClientInfo, default_host, mirror};
 use crate::call::outbound::Outbound;
+use crate::call::select::TargetQuery;
 use crate::http::exchange::{ExchangeOptions, Response};
 use crate::http::head::RequestHead;
 use crate::http::local_response::LocalResponse;
@@ -19,7 +20,7 @@ use crate::http::policy::{self, http_request};
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::http::{HttpContext, hop};
 use crate::observe::FlowInfo;
-use crate::shared::{Tables, TargetQuery};
+use crate::shared::Tables;
 
 pub(super) struct RoutedRequest<'a> {
     pub(super) http: &'a Rc<HttpContext>,

@@ -38,7 +38,7 @@ pub(super) async fn should_close(
         }
     };
     tokio::select! {
-        () = shared.draining() => {}
+        () = shared.flows.draining() => {}
         () = idle => {}
     }
 }

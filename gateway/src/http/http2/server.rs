@@ -36,26 +36,26 @@ use crate::http::local_response::LocalResponse;
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::ingress::Downstream;
 use crate::memory::MemoryBudget;
-use crate::metrics::{Side, SideReason};
+use crate::metrics::Side;
 use crate::shared::FlowGuard;
 
 /// Serves a connection until it closes. `prefix` holds the bytes that were already read from it.
-pub(crate) async fn serve(http: Rc<HttpContext>, incoming: Downstream, prefix: Bytes) {
+pub(crate) async fn serve(http: &Rc<HttpContext>, incoming: Downstream, prefix: Bytes) {
     let Downstream { stream, source, service, port } = incoming;
     let protocol =
-        http.shared.with_tables(|tables| choose::protocol(&tables.snapshot, &service, port));
+        http.shared.tables.with(|tables| choose::protocol(&tables.snapshot, &service, port));
     let is_translated = protocol == Some(AppProtocol::Http);
     let caller =
         Http2Client { address: source.ip(), service, port, is_translated, active: Cell::new(0) };
     let socket = Http2Socket::for_client(stream, prefix);
     let window =
-        StreamWindow::new(http.http2.stream_window_bytes, http.shared.metrics().memory.usage());
+        StreamWindow::new(http.http2.stream_window_bytes, http.shared.metrics.memory.usage());
     let settings = settings::for_client(&http.http2, window.bytes());
     let handshake = timeout(http.limits.get().head, settings.handshake(socket.clone()));
     let Ok(Ok(connection)) = socket.drive(handshake).await else {
         return tracing::debug!("a client's HTTP/2 connection failed during its handshake");
     };
-    socket.drive(accept_streams(&http, &Rc::new(caller), connection, window, &socket)).await;
+    socket.drive(accept_streams(http, &Rc::new(caller), connection, window, &socket)).await;
 }
 
 async fn accept_streams(
@@ -67,7 +67,7 @@ async fn accept_streams(
 ) {
     let shared = &http.shared;
     let idle_max = http.limits.get().client_idle;
-    let upstream = shared.with_tables(|it| {
+    let upstream = shared.tables.with(|it| {
         detect::upstream_protocol(
             &it.snapshot,
             &caller.service,
@@ -75,7 +75,7 @@ async fn accept_streams(
             DownstreamProtocol::Http2,
         )
     });
-    let mut draining = pin!(shared.draining().fuse());
+    let mut draining = pin!(shared.flows.draining().fuse());
     let mut is_ending = false;
     let mut last_request = Instant::now();
     let mut idle = pin!(sleep_until(last_request + idle_max));
@@ -86,9 +86,8 @@ async fn accept_streams(
         pin!(keep_alive::timed_out(pings, &http.http2, &caller.active, activity));
     loop {
         let accept = poll_fn(|context| {
-            window.update(shared.metrics().memory.usage(), |it| {
-                connection.set_initial_window_size(it)
-            });
+            window
+                .update(shared.metrics.memory.usage(), |it| connection.set_initial_window_size(it));
             pin!(connection.accept()).poll(context)
         });
         tokio::select! {
@@ -108,7 +107,7 @@ async fn accept_streams(
                 }
                 // With a gateway of an earlier release, the client's next connection is forwarded
                 // unparsed.
-                if !shared.pool().all_support(upstream.format()) {
+                if !shared.pool.all_support(upstream.format()) {
                     connection.graceful_shutdown();
                 }
             }
@@ -170,8 +169,7 @@ impl FloodGuard {
         if self.resets != http.http2.resets_per_second_max + 1 {
             return false;
         }
-        let reason = SideReason { side: Side::Near, reason: "too_many_resets" };
-        http.shared.metrics().refusals.get_or_create(&reason).inc();
+        http.shared.metrics.count_refusal(Side::Near, "too_many_resets");
         tracing::info!(
             service = %caller.service,
             limit = "http.http2.resetsPerSecondMax",
@@ -215,9 +213,8 @@ fn start(
     // A stream that its client has reset is free for `h2` at once, while its task may still be
     // connecting. Without this, resets would get a client around the stream limit.
     let has_capacity = caller.active.get() < 2 * http.http2.streams_max as usize;
-    let Some(guard) = has_capacity.then(|| http.shared.track_flow(Side::Near)).flatten() else {
-        let reason = SideReason { side: Side::Near, reason: "too_many_flows" };
-        http.shared.metrics().refusals.get_or_create(&reason).inc();
+    let Some(guard) = has_capacity.then(|| http.shared.flows.track(Side::Near)).flatten() else {
+        http.shared.metrics.count_refusal(Side::Near, "too_many_flows");
         // REFUSED_STREAM lets the client retry any request safely.
         return respond.send_reset(Reason::REFUSED_STREAM);
     };
@@ -232,7 +229,8 @@ fn start(
         caller: Rc::clone(caller),
         guard,
     };
-    http.http2_requests.submit(accepted, || http.shared.spawn(serve_requests(Rc::clone(http))));
+    http.http2_requests
+        .submit(accepted, || http.shared.flows.spawn(serve_requests(Rc::clone(http))));
 }
 
 /// An accepted request that waits for a pooled task.
@@ -248,7 +246,7 @@ pub(crate) struct AcceptedRequest {
 
 /// A pooled task: serves requests from any connection, one at a time.
 async fn serve_requests(http: Rc<HttpContext>) {
-    let budget = &http.shared.metrics().memory;
+    let budget = &http.shared.metrics.memory;
     let timer = pin!(LazyAlarm::timer());
     let mut alarm = LazyAlarm::new(timer);
     while let Some(accepted) = http.http2_requests.next().await {
@@ -290,7 +288,7 @@ async fn serve_request(
     let began = Instant::now();
     let parsed = RequestHead::parse(head);
     let sink = ResponseSink {
-        budget: &http.shared.metrics().memory,
+        budget: &http.shared.metrics.memory,
         respond,
         is_head_request: parsed.as_ref().is_ok_and(RequestHead::is_head_request),
         is_websocket: !body.borrow().is_framed(),

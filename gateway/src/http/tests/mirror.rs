@@ -26,7 +26,7 @@ impl World {
     /// Has a cluster serve the shadow, beside the service that all tests have.
     fn serve_shadow(&self, cluster: &str, server: &Server) {
         for (own, gateway) in &self.gateways {
-            let tables = gateway.worker.shared().tables();
+            let tables = gateway.worker.shared.tables.current();
             let mut snapshot = (*tables.snapshot).clone();
             let mut entry = snapshot.services.get(&service()).expect("exported").clone();
             entry.name = shadow();
@@ -46,7 +46,7 @@ impl World {
             }
             let runtime = tables.runtime.for_snapshot(&snapshot);
             let tables = Tables { snapshot: Arc::new(snapshot), local: Arc::new(local), runtime };
-            gateway.worker.shared().replace_tables(tables);
+            gateway.worker.shared.replace_tables(tables);
         }
     }
 

@@ -34,7 +34,7 @@ async fn left_after(
 pub(super) fn counts(world: &World) -> TrafficCounts {
     let east = &world.gateways["east"];
     let now = std::time::Instant::now();
-    let report = east.worker.shared().traffic().report(&[], &east.metrics.traffic, now);
+    let report = east.worker.shared.telemetry.traffic.report(&[], &east.metrics.traffic, now);
     let mut counts = TrafficCounts::default();
     report.entries.iter().for_each(|entry| counts.merge(&entry.counts));
     counts

@@ -20,8 +20,9 @@ async fn falling_back(cluster: &'static str, server: &Server) -> World {
     world.start().await;
     let mut front = world.gateways["east"]
         .worker
-        .shared()
-        .tables()
+        .shared
+        .tables
+        .current()
         .snapshot
         .services
         .get(&service())

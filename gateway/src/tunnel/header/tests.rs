@@ -11,8 +11,6 @@ fn open() -> OpenHeader {
         caller: Some("spiffe://east.rialto/ns/books/sa/productpage".parse().expect("valid")),
         hops: 1,
         flow: 0x0123_4567_89ab_cdef_0123_4567_89ab_cdef,
-        offset: 77,
-        trace: Some("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01".into()),
         deadline_ms: Some(5_000),
         affinity: Some(0xfedc_ba98_7654_3210),
     }
@@ -56,8 +54,6 @@ fn round_trip() {
         caller: None,
         hops: 0,
         flow: 0,
-        offset: 0,
-        trace: None,
         deadline_ms: None,
         affinity: None,
         ..open()
@@ -76,6 +72,14 @@ fn a_stream_that_may_be_kept_is_one_of_http_to_who_does_not_know_that() {
     let (known, added) = kept[PREFIX_BYTES..].split_at(plain.len() - PREFIX_BYTES);
     assert_eq!((known, added), (&plain[PREFIX_BYTES..], &[FIELD_KEEP, 0, 0][..]));
     assert_eq!(FIELD_KEEP & CRITICAL, 0);
+}
+
+#[test]
+fn offset_and_trace_from_an_earlier_release_are_accepted() {
+    let trace = b"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+    let earlier = fields(0, &[(FIELD_OFFSET, &77u64.to_be_bytes()), (FIELD_TRACE, trace)]);
+    let plain = OpenHeader::decode(&fields(0, &[])).expect("valid");
+    assert_eq!(OpenHeader::decode(&earlier), Ok(plain));
 }
 
 #[test]
@@ -200,7 +204,7 @@ proptest! {
         port in 1u16..,
         backend in prop::option::of(("[a-z]{1,63}/[a-z]{1,63}", 1u16..)),
         caller in prop::option::of("spiffe://[a-z.]{1,200}/[a-zA-Z0-9_]{1,255}/sa"),
-        numbers in (0..=limits::TUNNEL_HOPS_MAX, any::<u128>(), any::<u64>()),
+        numbers in (0..=limits::TUNNEL_HOPS_MAX, any::<u128>()),
         deadline_ms in any::<Option<u32>>(),
         affinity in any::<Option<u64>>(),
     ) {
@@ -215,8 +219,6 @@ proptest! {
             caller: caller.map(|caller| caller.parse().expect("made valid")),
             hops: numbers.0,
             flow: numbers.1,
-            offset: numbers.2,
-            trace: None,
             deadline_ms,
             affinity,
         };

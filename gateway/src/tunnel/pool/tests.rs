@@ -39,7 +39,11 @@ impl Gateway {
             id.gateway.clone(),
             Box::new(move |certificates| {
                 let peer = peer_of(certificates);
-                if admits(peer.cluster.as_str()) { Ok(peer) } else { Err("not one of us".into()) }
+                if admits(peer.cluster.as_str()) {
+                    Ok(peer)
+                } else {
+                    Err(IdentityError::NotRunning)
+                }
             }),
             Box::new(move |event| {
                 let _ = sender.try_send(event);
@@ -122,8 +126,6 @@ fn open_header() -> OpenHeader {
         caller: None,
         hops: 0,
         flow: 1,
-        offset: 0,
-        trace: None,
         deadline_ms: None,
         affinity: None,
     }

@@ -29,7 +29,7 @@ async fn a_silent_client_is_carried_as_tcp_only_once_either_end_shows_another_pr
             world.rules = vec![http_rule()];
             world.serve(cluster, &origin);
             world.start().await;
-            let shared = world.gateways["east"].worker.shared();
+            let shared = &world.gateways["east"].worker.shared;
             let detector = ProtocolDetector::default();
             let (mut client, near) = silent_client().await;
             let DetectedProtocol::Undecided(detection) = detector.detect(shared, &near).await
@@ -37,7 +37,7 @@ async fn a_silent_client_is_carried_as_tcp_only_once_either_end_shows_another_pr
                 panic!("the client has said nothing");
             };
             client.write_all(sent_late.as_bytes()).await.expect("writes");
-            let served = crate::tcp::outbound::serve(shared.clone(), near, Some(&detection));
+            let served = crate::tcp::outbound::serve(shared, near, Some(&detection));
             if is_http {
                 let near = served.await.expect("the connection is returned");
                 client.write_all(b"GET / HTTP/1.1\r\n").await.expect("writes");
@@ -71,7 +71,7 @@ async fn a_silent_client_is_reset_if_no_endpoint_serves() {
         world.start().await;
         let (_client, near) = silent_client().await;
         let detection = crate::tcp::detection::Detection::new(service(), PORT);
-        let shared = world.gateways["east"].worker.shared().clone();
+        let shared = &world.gateways["east"].worker.shared;
         assert!(crate::tcp::outbound::serve(shared, near, Some(&detection)).await.is_none());
     })
     .await;

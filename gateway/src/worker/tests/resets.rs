@@ -53,7 +53,8 @@ async fn a_reset_reaches_a_stalled_reader_and_is_an_error_only_if_the_endpoint_s
 
             let east = &world.gateways["east"];
             let now = std::time::Instant::now();
-            let report = east.worker.shared().traffic().report(&[], &east.metrics.traffic, now);
+            let report =
+                east.worker.shared.telemetry.traffic.report(&[], &east.metrics.traffic, now);
             let mut counts = rialto_types::traffic::TrafficCounts::default();
             report.entries.iter().for_each(|entry| counts.merge(&entry.counts));
             let expected = (1, u64::from(!is_upload), 0);

@@ -3,16 +3,15 @@
 
 use std::fmt::{self, Write as _};
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use rialto_core::choose::{self, CallError, Choice, Excluded, Stage};
+use rialto_core::choose::{self, CallError, Choice, NoTrace, RouteRequest, Stage};
 use rialto_core::retry::{Retries, TriedTarget};
 use rialto_types::error::Code;
 use rialto_types::id::ServiceName;
 use tokio::time::timeout_at;
 
-use super::{Tables, WorkerState};
-use crate::limits;
+use crate::shared::{Tables, WorkerState};
 use crate::tunnel::pool::PeerId;
 
 /// An owned copy of `core`'s selection.
@@ -89,102 +88,40 @@ impl choose::DecisionTrace for ReasonCollector {
     }
 }
 
-impl WorkerState {
-    /// Selects the target of an outbound flow or request. Peers that timed out or are reconnecting
-    /// are used only if there is no alternative.
-    pub(crate) fn choose(
-        &self,
-        tables: &Tables,
-        query: &TargetQuery<'_>,
-        tried: &[TriedTarget],
-    ) -> Result<SelectedTarget, CallError> {
+/// Evaluates a query against one version of the tables and the worker's current health.
+#[derive(Clone, Copy)]
+pub(super) struct TargetSelector<'a> {
+    pub(super) shared: &'a WorkerState,
+    pub(super) tables: &'a Tables,
+    pub(super) query: &'a TargetQuery<'a>,
+}
+
+impl<'a> TargetSelector<'a> {
+    /// Peers that timed out or are reconnecting are used only if there is no alternative.
+    pub(super) fn choose(self, tried: &[TriedTarget]) -> Result<SelectedTarget, CallError> {
         let suspects = self.suspects();
-        match self.choose_without(tables, query, (tried, &suspects)) {
-            Err(_) if !suspects.is_empty() => self.choose_without(tables, query, (tried, &[])),
+        let choice = match self.choose_without(tried, &suspects, &mut NoTrace) {
+            Err(_) if !suspects.is_empty() => self.choose_without(tried, &[], &mut NoTrace),
             decided => decided,
-        }
-    }
-
-    fn suspects(&self) -> Vec<TriedTarget> {
-        self.inner.pool.suspects().into_iter().map(TriedTarget::Gateway).collect()
-    }
-
-    fn choose_without(
-        &self,
-        tables: &Tables,
-        query: &TargetQuery<'_>,
-        (tried, suspects): (&[TriedTarget], &[TriedTarget]),
-    ) -> Result<SelectedTarget, CallError> {
-        let excluded: Vec<Excluded<'_>> =
-            tried.iter().chain(suspects).map(TriedTarget::as_excluded).collect();
-        self.choose_among(tables, query, &excluded, &mut choose::NoTrace).map(SelectedTarget::from)
-    }
-
-    fn choose_among<'a>(
-        &self,
-        tables: &'a Tables,
-        query: &TargetQuery<'_>,
-        excluded: &[Excluded<'_>],
-        trace: &mut impl choose::DecisionTrace,
-    ) -> Result<Choice<'a>, CallError> {
-        let TargetQuery { service, port, flow, caller, draw } = *query;
-        let request = choose::RouteRequest { service, port, flow, caller: Some(caller), excluded };
-        let Tables { snapshot, local, .. } = tables;
-        let now = self.active_now();
-        let health = self.inner.health.borrow();
-        choose::choose_traced(snapshot, local, &health, &request, now, draw, trace)
-    }
-
-    /// The reasons for the selected cluster, as `rialto explain` prints them.
-    pub(crate) fn reasons(
-        &self,
-        tables: &Tables,
-        query: &TargetQuery<'_>,
-        tried: &[TriedTarget],
-    ) -> String {
-        let suspects = self.suspects();
-        let excluded: Vec<Excluded<'_>> =
-            tried.iter().chain(&suspects).map(TriedTarget::as_excluded).collect();
-        let mut reasons = ReasonCollector::default();
-        // The target is already selected; this run only collects the reasons.
-        let _ = self.choose_among(tables, query, &excluded, &mut reasons);
-        reasons.0
-    }
-
-    /// The backend that the route selected, for a call that found no target.
-    pub(crate) fn intended_backend(
-        tables: &Tables,
-        query: &TargetQuery<'_>,
-    ) -> Option<ServiceName> {
-        let TargetQuery { service, port, flow, caller, draw } = *query;
-        let caller = Some(caller);
-        let request = choose::RouteRequest { service, port, flow, caller, excluded: &[] };
-        choose::routed_backend(&tables.snapshot, &request, draw).cloned()
-    }
-
-    /// The current time, capped shortly after the last tick. After the process was suspended, the
-    /// first flow must not mistake the pause for unresponsive peers.
-    fn active_now(&self) -> Instant {
-        let latest = self.inner.last_tick.get() + 2 * limits::WORKER_TICK;
-        latest.min(Instant::now())
+        };
+        choice.map(SelectedTarget::from)
     }
 
     /// Like [`Self::choose`], but retries targets that timed out or broke if no other is left. If
     /// all suitable gateways are being dialled, as after startup or a network outage, it waits for
     /// the first to connect.
-    pub(crate) async fn choose_or_wait(
-        &self,
-        tables: &Tables,
-        query: &TargetQuery<'_>,
+    pub(super) async fn choose_or_wait(
+        self,
         retries: &mut Retries<'_>,
     ) -> Result<SelectedTarget, CallError> {
-        let pool = &self.inner.pool;
+        let pool = &self.shared.pool;
         if retries.fails_fast() {
-            return self.choose_without(tables, query, (retries.excluded(), &self.suspects()));
+            let choice = self.choose_without(retries.excluded(), &self.suspects(), &mut NoTrace);
+            return choice.map(SelectedTarget::from);
         }
         loop {
             let changed = pool.changed();
-            let deadline = match self.choose(tables, query, retries.excluded()) {
+            let deadline = match self.choose(retries.excluded()) {
                 Ok(chosen) => {
                     let CallTarget::Remote(peer) = &chosen.target else { return Ok(chosen) };
                     let Some(until) = pool.wait_deadline(peer) else { return Ok(chosen) };
@@ -201,5 +138,40 @@ impl WorkerState {
             // After the deadline, the next selection is final.
             let _ = timeout_at(deadline, changed).await;
         }
+    }
+
+    /// The reasons for the selected cluster, as `rialto explain` prints them.
+    pub(super) fn reasons(self, tried: &[TriedTarget]) -> String {
+        let mut reasons = ReasonCollector::default();
+        // The target is already selected; this run only collects the reasons.
+        let _ = self.choose_without(tried, &self.suspects(), &mut reasons);
+        reasons.0
+    }
+
+    /// The backend that the route selected, for a call that found no target.
+    pub(super) fn intended_backend(self) -> Option<ServiceName> {
+        let TargetQuery { service, port, flow, caller, draw } = *self.query;
+        let request = RouteRequest { service, port, flow, caller: Some(caller), excluded: &[] };
+        choose::routed_backend(&self.tables.snapshot, &request, draw).cloned()
+    }
+
+    fn suspects(self) -> Vec<TriedTarget> {
+        self.shared.pool.suspects().into_iter().map(TriedTarget::Gateway).collect()
+    }
+
+    fn choose_without(
+        self,
+        tried: &[TriedTarget],
+        suspects: &[TriedTarget],
+        trace: &mut impl choose::DecisionTrace,
+    ) -> Result<Choice<'a>, CallError> {
+        let excluded: &Vec<_> =
+            &tried.iter().chain(suspects).map(TriedTarget::as_excluded).collect();
+        let TargetQuery { service, port, flow, caller, draw } = *self.query;
+        let request = RouteRequest { service, port, flow, caller: Some(caller), excluded };
+        let Tables { snapshot, local, .. } = self.tables;
+        let now = self.shared.health.active_now();
+        let health = self.shared.health.state.borrow();
+        choose::choose_traced(snapshot, local, &health, &request, now, draw, trace)
     }
 }

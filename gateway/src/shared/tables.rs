@@ -1,0 +1,101 @@
+//! The routing tables that a worker currently serves.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Instant;
+
+use rialto_core::authorize::{self, CallerInfo};
+use rialto_core::runtime::{GatewayView, Runtime};
+use rialto_types::id::ClusterName;
+use rialto_types::local::LocalTable;
+use rialto_types::snapshot::Snapshot;
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use super::snapshot_watch::SnapshotCounter;
+use super::unknown_sources::UnknownSources;
+use crate::limits;
+use crate::notify::wait_until;
+
+/// A consistent view of the snapshot, the local table and the runtime counters.
+#[derive(Debug, Clone)]
+pub(crate) struct Tables {
+    pub(crate) snapshot: Arc<Snapshot>,
+    pub(crate) local: Arc<LocalTable>,
+    /// The counters that belong to this snapshot.
+    pub(crate) runtime: Runtime,
+}
+
+impl Tables {
+    /// Tables with no services and no known callers.
+    pub(crate) fn empty(cluster: ClusterName) -> Self {
+        let local = LocalTable {
+            cluster,
+            epoch: 0,
+            revision: 0,
+            services: BTreeMap::new(),
+            callers: Arc::default(),
+            usage: BTreeMap::new(),
+        };
+        Self { snapshot: Arc::default(), local: Arc::new(local), runtime: Runtime::default() }
+    }
+
+    pub(crate) fn view(&self) -> GatewayView<'_> {
+        GatewayView { snapshot: &self.snapshot, local: &self.local, runtime: &self.runtime }
+    }
+
+    /// Whether both point to the same snapshot and local table.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.snapshot, &other.snapshot) && Arc::ptr_eq(&self.local, &other.local)
+    }
+
+    /// The local workload with this source address.
+    pub(crate) fn caller(&self, source: IpAddr) -> CallerInfo {
+        authorize::local_caller(&self.snapshot, &self.local, source)
+    }
+}
+
+/// Holds the current tables and announces their changes.
+pub(crate) struct TableStore {
+    current: RefCell<Rc<Tables>>,
+    changed: Notify,
+    /// Separate from `changed`, because every open call waits for it.
+    pub(crate) snapshots: SnapshotCounter,
+    unknown_sources: RefCell<UnknownSources>,
+}
+
+impl TableStore {
+    pub(crate) fn new(tables: Tables) -> Self {
+        let (changed, snapshots, unknown_sources) = Default::default();
+        Self { current: RefCell::new(Rc::new(tables)), changed, snapshots, unknown_sources }
+    }
+
+    pub(crate) fn current(&self) -> Rc<Tables> {
+        Rc::clone(&self.current.borrow())
+    }
+
+    /// Borrows the tables for one closure, without cloning the `Rc`.
+    pub(crate) fn with<T>(&self, read: impl FnOnce(&Tables) -> T) -> T {
+        read(&self.current.borrow())
+    }
+
+    pub(super) fn replace(&self, tables: Tables) -> Rc<Tables> {
+        self.changed.notify_waiters();
+        self.current.replace(Rc::new(tables))
+    }
+
+    /// Waits until the local table has an identity for this source address. A pod may call before
+    /// the agent has seen it. After a timeout, the flow continues without an identity.
+    pub(crate) async fn wait_for_caller(&self, source: IpAddr) {
+        let is_known = || self.with(|tables| tables.caller(source).identity.is_some());
+        if is_known() || self.unknown_sources.borrow().contains(source, Instant::now()) {
+            return;
+        }
+        if timeout(limits::CALLER_WAIT_MAX, wait_until(&self.changed, is_known)).await.is_err() {
+            self.unknown_sources.borrow_mut().insert(source, Instant::now());
+        }
+    }
+}
