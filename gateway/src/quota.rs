@@ -1,8 +1,8 @@
 //! This gateway's shares of the rate limits. All workers use the same shares.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use rialto_core::quota::QuotaClient;
 use rialto_core::runtime::Runtime;
 use rialto_types::id::ClusterName;
@@ -34,11 +34,11 @@ impl LocalQuotas {
 
     /// Applies the rate limits of a snapshot. Call it before any worker uses the snapshot.
     pub(crate) fn apply_snapshot(&self, snapshot: &Snapshot, runtime: &Runtime) {
-        lock(&self.holder).handle_snapshot(snapshot, runtime, &self.cluster, Instant::now());
+        self.holder.lock().handle_snapshot(snapshot, runtime, &self.cluster, Instant::now());
     }
 
     pub(crate) fn apply_shares(&self, shares: &QuotaShares) {
-        lock(&self.holder).handle_shares(shares, Instant::now());
+        self.holder.lock().handle_shares(shares, Instant::now());
     }
 
     /// Periodically measures demand and checks how old the shares are. Never returns.
@@ -47,9 +47,9 @@ impl LocalQuotas {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let mut holder = lock(&self.holder);
+            let mut holder = self.holder.lock();
             if !holder.is_idle() {
-                *lock(&self.demands) = Some(holder.tick(Instant::now()));
+                *self.demands.lock() = Some(holder.tick(Instant::now()));
                 self.demands_ready.notify_one();
             }
         }
@@ -59,7 +59,7 @@ impl LocalQuotas {
     pub(crate) async fn next_demands(&self) -> Demands {
         loop {
             let notified = self.demands_ready.notified();
-            let newest = lock(&self.demands).take();
+            let newest = self.demands.lock().take();
             if let Some(demands) = newest {
                 return demands;
             }
@@ -69,7 +69,7 @@ impl LocalQuotas {
 
     /// The current shares, for debugging.
     pub(crate) fn to_json(&self) -> serde_json::Value {
-        let holder = lock(&self.holder);
+        let holder = self.holder.lock();
         let shares = holder.shares().map(|(quota, share)| {
             let percent = f64::from(share) * 100.0 / f64::from(rialto_types::quota::WHOLE);
             let limit = format!("{} limits[{}]", quota.service, quota.place);
@@ -77,8 +77,4 @@ impl LocalQuotas {
         });
         shares.collect()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -7,7 +7,7 @@ use std::io::Write;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId, Timestamp};
 use rialto_types::service::Transport;
 
-use super::{AccessRecord, HttpRecord, Side};
+use super::{AccessRecord, HttpRecord};
 
 /// Caches the formatted current second, which most consecutive records of a busy gateway share.
 #[derive(Debug, Default)]
@@ -37,16 +37,10 @@ pub(super) fn write(record: &AccessRecord<'_>, timestamps: &mut TimestampCache, 
     line.out.extend_from_slice(timestamps.format_second(record.time).as_bytes());
     let ms = record.time.unix_ms % TimestampCache::MS;
     for place in [100, 10, 1] {
-        line.out.push(digit(ms / place % 10));
+        line.out.push(b"0123456789"[(ms / place % 10) as usize]);
     }
     line.out.extend_from_slice(b"Z\"");
-    line.text(
-        "side",
-        Some(match record.side {
-            Side::Near => "near",
-            Side::Far => "far",
-        }),
-    );
+    line.text("side", Some(record.side.label()));
     line.hex("flow", record.flow);
     line.text("caller", record.caller.map(SpiffeId::as_str));
     line.text("callerCluster", Some(record.caller_cluster.as_str()));
@@ -147,16 +141,8 @@ impl<'a> ObjectWriter<'a> {
         write!(self.key(key), "\"{value}\"").expect("a Vec takes all");
     }
 
-    fn number(&mut self, key: &str, mut value: u64) {
-        const DIGITS: usize = 20;
-        let mut digits = [0; DIGITS];
-        let mut start = DIGITS;
-        while start == DIGITS || value > 0 {
-            start -= 1;
-            digits[start] = digit(value % 10);
-            value /= 10;
-        }
-        self.key(key).extend_from_slice(&digits[start..]);
+    fn number(&mut self, key: &str, value: u64) {
+        self.key(key).extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
     }
 
     fn hex(&mut self, key: &str, value: u128) {
@@ -169,8 +155,4 @@ impl<'a> ObjectWriter<'a> {
         }
         out.push(b'"');
     }
-}
-
-fn digit(value: u64) -> u8 {
-    b'0' + u8::try_from(value).expect("a digit fits into a byte")
 }

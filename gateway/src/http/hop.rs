@@ -141,7 +141,7 @@ pub(crate) fn write_neutral_response(
     if changes.is_none() {
         return out.put_slice(&response.bytes()[1..]);
     }
-    put_decimal(response.status(), out);
+    out.put_slice(itoa::Buffer::new().format(response.status()).as_bytes());
     out.put_slice(b"\r\n");
     write_headers(response.headers(), changes, out, |_, _| true);
 }
@@ -157,7 +157,7 @@ pub(crate) fn write_response(
     const ADDED_BYTES_MAX: usize = 64;
     out.reserve(response.size() + ADDED_BYTES_MAX);
     out.put_slice(b"HTTP/1.1 ");
-    put_decimal(response.status(), out);
+    out.put_slice(itoa::Buffer::new().format(response.status()).as_bytes());
     out.put_u8(b' ');
     out.put_slice(response.reason());
     out.put_slice(b"\r\n");
@@ -209,13 +209,6 @@ pub(crate) fn write_header(name: &[u8], value: &[u8], out: &mut BytesMut) {
     out.put_slice(b": ");
     out.put_slice(value);
     out.put_slice(b"\r\n");
-}
-
-fn put_decimal(status: u16, out: &mut BytesMut) {
-    for place in [100, 10, 1] {
-        let digit = u8::try_from(status / place % 10).expect("a digit fits into a byte");
-        out.put_u8(b'0' + digit);
-    }
 }
 
 #[cfg(test)]

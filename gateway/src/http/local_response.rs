@@ -1,6 +1,7 @@
 //! Responses that the gateway generates itself: an error code and a short text that says what to
 //! do.
 
+use ::http::StatusCode;
 use bytes::{BufMut, Bytes, BytesMut};
 use rialto_core::refusal::Rejection;
 use rialto_types::error::Code;
@@ -136,23 +137,7 @@ pub(super) fn format_headers<'a>(headers: impl IntoIterator<Item = &'a HeaderFie
 }
 
 fn reason_phrase(status: u16) -> &'static str {
-    match status {
-        200..=299 => "OK",
-        400 => "Bad Request",
-        403 => "Forbidden",
-        404 => "Not Found",
-        408 => "Request Timeout",
-        417 => "Expectation Failed",
-        429 => "Too Many Requests",
-        431 => "Request Header Fields Too Large",
-        500 => "Internal Server Error",
-        501 => "Not Implemented",
-        502 => "Bad Gateway",
-        503 => "Service Unavailable",
-        504 => "Gateway Timeout",
-        505 => "HTTP Version Not Supported",
-        _ => "Error",
-    }
+    StatusCode::from_u16(status).ok().and_then(|status| status.canonical_reason()).unwrap_or("")
 }
 
 #[cfg(test)]

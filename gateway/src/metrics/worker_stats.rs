@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;
@@ -44,13 +44,13 @@ impl PeerStats {
 
 impl WorkerStatsMap {
     pub(crate) fn update(&self, worker: usize, change: impl FnOnce(&mut WorkerStats)) {
-        let mut workers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut workers = self.0.lock();
         change(workers.entry(worker).or_default());
     }
 
     /// Aggregates the workers' gauges. A listener counts only if every worker has opened it.
     fn total(&self) -> WorkerStats {
-        let workers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let workers = self.0.lock();
         let mut total = WorkerStats {
             listeners: workers.values().map(|stats| stats.listeners).min().unwrap_or_default(),
             ..WorkerStats::default()

@@ -86,16 +86,12 @@ fn host_name(host: &str) -> &str {
 
 /// The attributes of an access log record, except for times and HTTP.
 fn of_flow(record: &AccessRecord<'_>) -> Attributes {
-    let side = match record.side {
-        Side::Near => "near",
-        Side::Far => "far",
-    };
     let transport = match record.transport {
         Transport::Tcp => "tcp",
         Transport::Udp => "udp",
     };
     let mut out: Attributes = vec![
-        ("rialto.side", side.into()),
+        ("rialto.side", record.side.label().into()),
         ("rialto.flow", format!("{:032x}", record.flow).into()),
         ("rialto.service", record.service.to_string().into()),
         ("server.port", record.port.into()),

@@ -1,9 +1,9 @@
 //! A small queue of traffic reports for the control plane, so that a short disconnect loses none.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
 
 use crate::limits;
+use parking_lot::Mutex;
 use rialto_types::traffic::TrafficReport;
 use tokio::sync::Notify;
 
@@ -16,7 +16,7 @@ pub(crate) struct Outbox {
 
 impl Outbox {
     pub(crate) fn put(&self, report: TrafficReport) {
-        let mut reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reports = self.reports.lock();
         if reports.len() >= limits::TRAFFIC_REPORTS_WAITING_MAX {
             reports.pop_front();
         }
@@ -28,7 +28,7 @@ impl Outbox {
     pub(crate) async fn take(&self) -> TrafficReport {
         loop {
             let filled = self.filled.notified();
-            let oldest = self.reports.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+            let oldest = self.reports.lock().pop_front();
             if let Some(report) = oldest {
                 return report;
             }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use crate::limits;
+use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, NoLabelSet};
 use prometheus_client::metrics::MetricType;
@@ -123,7 +123,7 @@ impl Totals {
         let owners = snapshot.owners.as_ref().map(|entry| entry.workspaces.clone());
         let callers =
             CallerWorkspaces { cluster: cluster.to_string(), owners: owners.unwrap_or_default() };
-        *self.callers.lock().unwrap_or_else(PoisonError::into_inner) = callers;
+        *self.callers.lock() = callers;
     }
 
     pub(super) fn add(&self, key: Option<&TrafficKey>, delta: &CounterDelta) {
@@ -131,8 +131,8 @@ impl Totals {
         if counts.is_empty() {
             return;
         }
-        let callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut by_labels = self.by_labels.lock().unwrap_or_else(PoisonError::into_inner);
+        let callers = self.callers.lock();
+        let mut by_labels = self.by_labels.lock();
         let mut labels = key
             .map_or_else(|| TrafficLabels::other(&callers), |key| TrafficLabels::of(key, &callers));
         if by_labels.len() >= limits::TRAFFIC_METRICS_MAX && !by_labels.contains_key(&labels) {
@@ -159,14 +159,14 @@ impl Totals {
                 reason: carried.because.as_str(),
             })
         });
-        *self.transports.lock().unwrap_or_else(PoisonError::into_inner) = labels.collect();
+        *self.transports.lock() = labels.collect();
     }
 
     fn encode_transports(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let help = "1 for the transport that new flows to a peer gateway use, with the reason";
         let mut metric =
             encoder.encode_descriptor("peer_carrier", help, None, MetricType::Gauge)?;
-        for labels in self.transports.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+        for labels in self.transports.lock().iter() {
             metric.encode_family(labels)?.encode_gauge(&1u32)?;
         }
         Ok(())
@@ -174,7 +174,7 @@ impl Totals {
 
     #[cfg(test)]
     pub(super) fn series(&self) -> usize {
-        self.by_labels.lock().unwrap_or_else(PoisonError::into_inner).len()
+        self.by_labels.lock().len()
     }
 }
 
@@ -230,7 +230,7 @@ fn encode_bytes(
 impl Collector for Totals {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         self.encode_transports(&mut encoder)?;
-        let by_labels = self.by_labels.lock().unwrap_or_else(PoisonError::into_inner);
+        let by_labels = self.by_labels.lock();
         encode_refused(&by_labels, &mut encoder)?;
         encode_bytes(&by_labels, &mut encoder)?;
         let help = "completed requests and flows from local callers";

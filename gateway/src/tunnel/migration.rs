@@ -11,8 +11,9 @@
 //! ends during a migration ends both streams.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{ConnectionId, ConnectionLoad, RecvStream, SendStream};
@@ -63,15 +64,11 @@ impl Migrations {
 
     /// Passes the replacement stream to the registered receiving half. Returns it if there is none.
     pub(super) fn hand_over(&self, stream: u64, next: RecvStream) -> Result<(), Box<RecvStream>> {
-        let receiver = self.receivers().remove(&stream);
+        let receiver = self.receivers.lock().remove(&stream);
         match receiver {
             Some(half) => half.send(next).map_err(Box::new),
             None => Err(Box::new(next)),
         }
-    }
-
-    fn receivers(&self) -> MutexGuard<'_, BTreeMap<u64, oneshot::Sender<RecvStream>>> {
-        self.receivers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -88,7 +85,7 @@ impl MigrationSlot {
     pub(super) fn register(load: &Arc<ConnectionLoad>, stream: u64) -> Option<Self> {
         load.migrations.requests.get()?;
         let (half, next) = oneshot::channel();
-        load.migrations.receivers().insert(stream, half);
+        load.migrations.receivers.lock().insert(stream, half);
         Some(Self { load: Arc::clone(load), stream, next })
     }
 
@@ -100,6 +97,6 @@ impl MigrationSlot {
 
 impl Drop for MigrationSlot {
     fn drop(&mut self) {
-        self.load.migrations.receivers().remove(&self.stream);
+        self.load.migrations.receivers.lock().remove(&self.stream);
     }
 }

@@ -7,10 +7,11 @@
 //! ```
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use rialto_core::memory::PathRtt;
 use rustls::pki_types::CertificateDer;
 use tokio::net::TcpStream;
@@ -231,23 +232,22 @@ impl Drop for TlsConnection {
 
 impl TlsShared {
     fn mux(&self) -> MutexGuard<'_, Mux> {
-        self.mux.lock().unwrap_or_else(PoisonError::into_inner)
+        self.mux.lock()
     }
 
     fn tcp_stats(&self) -> MutexGuard<'_, TcpStats> {
-        self.tcp_stats.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tcp_stats.lock()
     }
 
     fn close(&self, reason: &str) {
         if self.mux().lost().is_none() {
-            reason
-                .clone_into(&mut self.close_reason.lock().unwrap_or_else(PoisonError::into_inner));
+            reason.clone_into(&mut self.close_reason.lock());
             self.set_lost(ConnectionLost::ClosedLocally);
         }
     }
 
     fn take_close_reason(&self) -> String {
-        std::mem::take(&mut self.close_reason.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.close_reason.lock())
     }
 
     fn set_lost(&self, lost: ConnectionLost) {

@@ -13,19 +13,20 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::io;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use crate::limits;
 use bytes::BytesMut;
-use quinn_proto::{ConnectionHandle, DatagramEvent, Transmit};
+use parking_lot::Mutex;
+use quinn_proto::{ConnectionHandle, DatagramEvent, EcnCodepoint, Transmit};
 
 use super::batching::ReceiveBatching;
 use super::deadlines::DeadlineQueue;
 use super::duplicate::{DuplicateQueue, TransmitSize};
-use super::socket::{QuicSocket, ReceiveBuffers, SendStatus, from_kernel};
-use super::state::{QuicState, SharedConnection, TransmitQueue, lock};
+use super::socket::{QuicSocket, ReceiveBuffers, SendStatus};
+use super::state::{QuicState, SharedConnection, TransmitQueue};
 use super::stray::{ConnectionIdKey, StrayDatagrams};
 use super::timer::PreciseTimer;
 use super::wait::WakerSet;
@@ -158,14 +159,14 @@ impl Future for QuicDriver {
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let Self { shared, inner } = self.get_mut();
-        inner.run(shared, &mut lock(&shared.table), context)
+        inner.run(shared, &mut shared.table.lock(), context)
     }
 }
 
 impl Drop for QuicDriver {
     /// The runtime is shutting down, so fail all waiting tasks.
     fn drop(&mut self) {
-        let mut table = lock(&self.shared.table);
+        let mut table = self.shared.table.lock();
         for entry in table.connections() {
             entry
                 .lock()
@@ -387,7 +388,7 @@ impl DriverState {
         for datagram in received.chunks(meta.stride.max(1)) {
             // Copy each one, or a single unread datagram would keep the whole message allocated.
             let data = BytesMut::from(datagram);
-            let ecn = meta.ecn.map(from_kernel);
+            let ecn = meta.ecn.and_then(|ecn| EcnCodepoint::from_bits(ecn as u8));
             let event =
                 table.endpoint.handle(now, meta.addr, meta.dst_ip, ecn, data, &mut response);
             match event {

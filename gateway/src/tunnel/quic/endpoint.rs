@@ -2,17 +2,18 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::Poll;
 
 use crate::limits;
+use parking_lot::Mutex;
 use quinn_proto::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn_proto::{TransportConfig, VarInt};
 
 use super::driver::{ConnectionTable, EndpointShared, QuicDriver};
 use super::options::QuicOptions;
 use super::socket::QuicSocket;
-use super::state::{ConnectionGuard, TransmitQueue, lock};
+use super::state::{ConnectionGuard, TransmitQueue};
 use super::steer::WorkerSocket;
 use super::stray::{self, ConnectionIdKey};
 use super::{CLOSE_NORMAL, QuicConnection, congestion, convert_lost};
@@ -108,7 +109,7 @@ impl SocketEndpoint {
             .ok_or_else(|| start_error("the tunnel listens on IPv4 only".into()))?;
         let shared = {
             let now = super::now();
-            let mut table = lock(&self.handle.0.table);
+            let mut table = self.handle.0.table.lock();
             let (connection, state) = table
                 .endpoint
                 .connect(now, self.client.clone(), remote, server_name)
@@ -124,7 +125,7 @@ impl SocketEndpoint {
     /// Waits for the next incoming connection. Returns `None` once the endpoint is closed.
     pub(super) async fn accept(&self) -> Option<QuicIncoming> {
         std::future::poll_fn(|context| {
-            let mut table = lock(&self.handle.0.table);
+            let mut table = self.handle.0.table.lock();
             match table.incoming.pop_front() {
                 Some(incoming) => Poll::Ready(Some(incoming)),
                 None if table.is_closed => Poll::Ready(None),
@@ -140,14 +141,14 @@ impl SocketEndpoint {
 
     /// Stops accepting connections. Existing ones are unaffected.
     pub(super) fn stop_accepting(&self) {
-        lock(&self.handle.0.table).endpoint.set_server_config(None);
+        self.handle.0.table.lock().endpoint.set_server_config(None);
     }
 
     /// Closes all connections and waits until the peers have been notified.
     pub(super) async fn close(&self, reason: &str) {
         let now = super::now();
         {
-            let mut table = lock(&self.handle.0.table);
+            let mut table = self.handle.0.table.lock();
             table.is_closed = true;
             table.accepting.wake();
             for shared in table.connections() {
@@ -155,7 +156,7 @@ impl SocketEndpoint {
             }
         }
         std::future::poll_fn(|context| {
-            let mut table = lock(&self.handle.0.table);
+            let mut table = self.handle.0.table.lock();
             if table.is_empty() {
                 return Poll::Ready(());
             }
@@ -186,7 +187,7 @@ struct EndpointHandle(Arc<EndpointShared>);
 
 impl EndpointHandle {
     fn new(shared: Arc<EndpointShared>) -> Self {
-        lock(&shared.table).handles += 1;
+        shared.table.lock().handles += 1;
         Self(shared)
     }
 }
@@ -199,7 +200,7 @@ impl Clone for EndpointHandle {
 
 impl Drop for EndpointHandle {
     fn drop(&mut self) {
-        lock(&self.0.table).handles -= 1;
+        self.0.table.lock().handles -= 1;
         self.0.queue.wake();
     }
 }
@@ -230,7 +231,7 @@ impl QuicIncoming {
     pub fn request_validation(mut self) {
         let Some(incoming) = self.incoming.take() else { return };
         let mut response = Vec::new();
-        let retried = lock(&self.handle.0.table).endpoint.retry(incoming, &mut response);
+        let retried = self.handle.0.table.lock().endpoint.retry(incoming, &mut response);
         match retried {
             Ok(transmit) => {
                 self.handle.0.socket.send(&transmit, &response);
@@ -254,7 +255,7 @@ impl QuicIncoming {
         let EndpointShared { socket, queue, table } = &*self.handle.0;
         let now = super::now();
         let mut response = Vec::new();
-        let mut table = lock(table);
+        let mut table = table.lock();
         match table.endpoint.accept(incoming, now, &mut response, None) {
             Ok((connection, state)) => {
                 Ok(ConnectionGuard(table.insert(connection, state, queue, now)))
@@ -273,7 +274,7 @@ impl Drop for QuicIncoming {
     fn drop(&mut self) {
         if let Some(incoming) = self.incoming.take() {
             let mut response = Vec::new();
-            let transmit = lock(&self.handle.0.table).endpoint.refuse(incoming, &mut response);
+            let transmit = self.handle.0.table.lock().endpoint.refuse(incoming, &mut response);
             self.handle.0.socket.send(&transmit, &response);
         }
     }

@@ -1,6 +1,5 @@
 //! The tunnel's UDP socket, with batched sends (GSO) and receives (GRO, `recvmmsg`).
 
-use std::fmt;
 use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
 use std::sync::Once;
@@ -10,8 +9,8 @@ use std::task::{Context, Poll, ready};
 
 use crate::limits;
 use nix::sys::socket::{setsockopt, sockopt};
-use quinn_proto::{EcnCodepoint, Transmit};
-use quinn_udp::{RecvMeta, UdpSockRef, UdpSocketState};
+use quinn_proto::Transmit;
+use quinn_udp::{EcnCodepoint, RecvMeta, UdpSockRef, UdpSocketState};
 use tokio::io::Interest;
 
 /// The largest message that the kernel coalesces from, or segments into, datagrams.
@@ -20,6 +19,7 @@ const MESSAGE_BYTES: usize = 65_507;
 /// Messages read in one call.
 pub(super) const MESSAGES: usize = 4;
 
+#[derive(Debug)]
 pub(super) struct QuicSocket {
     io: tokio::net::UdpSocket,
     state: UdpSocketState,
@@ -47,12 +47,6 @@ impl Default for ReceiveBuffers {
             bytes: std::array::from_fn(|_| vec![0; limits::TUNNEL_RECEIVE_BYTES].into()),
             meta: [RecvMeta::default(); MESSAGES],
         }
-    }
-}
-
-impl fmt::Debug for QuicSocket {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("QuicSocket").field("io", &self.io).finish_non_exhaustive()
     }
 }
 
@@ -90,7 +84,7 @@ impl QuicSocket {
         }
         let transmit = quinn_udp::Transmit {
             destination: transmit.destination,
-            ecn: transmit.ecn.map(to_kernel),
+            ecn: transmit.ecn.and_then(|ecn| EcnCodepoint::from_bits(ecn as u8)),
             contents: &contents[..transmit.size],
             segment_size: transmit.segment_size,
             src_ip: transmit.src_ip,
@@ -140,22 +134,6 @@ impl QuicSocket {
                 tracing::debug!(%error, "the tunnel's socket reports an error");
             }
         }
-    }
-}
-
-fn to_kernel(ecn: EcnCodepoint) -> quinn_udp::EcnCodepoint {
-    match ecn {
-        EcnCodepoint::Ect0 => quinn_udp::EcnCodepoint::Ect0,
-        EcnCodepoint::Ect1 => quinn_udp::EcnCodepoint::Ect1,
-        EcnCodepoint::Ce => quinn_udp::EcnCodepoint::Ce,
-    }
-}
-
-pub(super) fn from_kernel(ecn: quinn_udp::EcnCodepoint) -> EcnCodepoint {
-    match ecn {
-        quinn_udp::EcnCodepoint::Ect0 => EcnCodepoint::Ect0,
-        quinn_udp::EcnCodepoint::Ect1 => EcnCodepoint::Ect1,
-        quinn_udp::EcnCodepoint::Ce => EcnCodepoint::Ce,
     }
 }
 

@@ -2,11 +2,12 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use quinn_proto::coding::Codec;
 use quinn_proto::{ConnectionHandle, Dir, Event, StreamEvent, StreamId, VarInt};
 use rustc_hash::FxHashMap;
@@ -29,7 +30,7 @@ impl TransmitQueue {
     /// Queues a connection. The driver runs after the flows that are ready, and sends all their
     /// writes together.
     pub(super) fn push(&self, handle: ConnectionHandle) {
-        let (waiting, driver) = &mut *lock(&self.0);
+        let (waiting, driver) = &mut *self.0.lock();
         waiting.push(handle);
         if let Some(driver) = driver.take() {
             driver.wake();
@@ -37,23 +38,19 @@ impl TransmitQueue {
     }
 
     pub(super) fn wake(&self) {
-        if let Some(driver) = lock(&self.0).1.take() {
+        if let Some(driver) = self.0.lock().1.take() {
             driver.wake();
         }
     }
 
     pub(super) fn take(&self, into: &mut Vec<ConnectionHandle>, driver: &Waker) {
-        let (waiting, stored) = &mut *lock(&self.0);
+        let (waiting, stored) = &mut *self.0.lock();
         into.append(waiting);
         store_waker(stored, driver);
     }
 }
 
 /// Flows and the driver run on one thread, so these locks are never contended.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 pub(super) struct SharedConnection {
     state: Mutex<QuicState>,
     queue: Arc<TransmitQueue>,
@@ -150,7 +147,7 @@ impl SharedConnection {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, QuicState> {
-        lock(&self.state)
+        self.state.lock()
     }
 
     /// Queues the connection for the driver to send its data.

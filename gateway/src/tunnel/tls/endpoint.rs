@@ -2,8 +2,9 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
@@ -108,7 +109,7 @@ impl TlsEndpoint {
 
     /// Closes all connections and waits until the peers have been notified.
     pub async fn close(&self, reason: &str) {
-        let connections = std::mem::take(&mut *self.common.connections());
+        let connections = std::mem::take(&mut *self.common.connections.lock());
         for connection in connections.iter().filter_map(Weak::upgrade) {
             connection.close(reason);
         }
@@ -168,14 +169,10 @@ impl TlsContext {
             #[cfg(test)]
             &self.frozen,
         );
-        let mut connections = self.connections();
+        let mut connections = self.connections.lock();
         connections.retain(|connection| connection.strong_count() > 0);
         connections.push(Arc::downgrade(&connection));
         Ok(super::super::TunnelConnection::tls(connection))
-    }
-
-    fn connections(&self) -> std::sync::MutexGuard<'_, Vec<Weak<TlsConnection>>> {
-        self.connections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

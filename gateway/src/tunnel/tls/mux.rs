@@ -4,13 +4,13 @@
 //! A stream queues only data for which the peer has granted credit, so a stalled reader never
 //! occupies the shared queue.
 
-use std::collections::{HashMap, VecDeque};
-use std::hash::{BuildHasherDefault, Hasher};
+use std::collections::VecDeque;
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
 
 use bytes::Bytes;
 use rialto_core::memory::{PathRtt, ReceiveWindow};
+use rustc_hash::FxHashMap;
 
 use super::frame::{self, CONTROL, ControlFrame, DataHeader, DecodedFrame, HEADER_BYTES};
 use super::record::RecordBuilder;
@@ -43,7 +43,8 @@ pub(super) enum MuxError {
 
 #[derive(Debug)]
 pub(super) struct Mux {
-    streams: HashMap<u32, MuxStream, BuildHasherDefault<IdHasher>>,
+    /// Hash collision attacks are no concern: a peer can hold only a few thousand streams.
+    streams: FxHashMap<u32, MuxStream>,
     /// The next local stream ID to try: odd on the dialling side, even on the accepting side.
     next_id: u32,
     opened: usize,
@@ -80,7 +81,7 @@ enum DrainPing {
 
 impl Mux {
     pub(super) fn new(has_dialled: bool, version: TunnelVersion, budget: &MemoryBudget) -> Self {
-        let mut streams = HashMap::default();
+        let mut streams = FxHashMap::default();
         streams.insert(CONTROL, MuxStream::new(true, version));
         Self {
             streams,
@@ -312,9 +313,7 @@ impl Mux {
     /// Rearms the driver's waker. The next stream with data to send wakes it once.
     pub(super) fn begin_turn(&mut self, context: &Context<'_>) {
         self.is_woken = false;
-        if !self.driver.as_ref().is_some_and(|waker| waker.will_wake(context.waker())) {
-            self.driver = Some(context.waker().clone());
-        }
+        store_waker(&mut self.driver, context.waker());
     }
 
     fn wake_driver(&mut self) {
@@ -540,28 +539,6 @@ impl Mux {
         self.peer_opens = self.peer_opens.wrapping_add(1);
         self.acceptor.take().into_iter().for_each(Waker::wake);
         Ok(())
-    }
-}
-
-/// A fast hasher for stream IDs. Collision attacks are no concern: a peer can hold only a few
-/// thousand.
-#[derive(Debug, Default)]
-struct IdHasher(u64);
-
-impl Hasher for IdHasher {
-    fn write(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.write_u32(u32::from(*byte));
-        }
-    }
-
-    fn write_u32(&mut self, number: u32) {
-        self.0 = (self.0.rotate_left(8) ^ u64::from(number)).wrapping_mul(0x9E37_79B9_7F4A_7C15);
-    }
-
-    fn finish(&self) -> u64 {
-        // The hash table uses both the high and the low bits.
-        self.0 ^ (self.0 >> 32)
     }
 }
 
