@@ -15,6 +15,16 @@
 //! and the compiler lists every place that a new transport must handle. Replacing the QUIC driver
 //! changes only `quic`.
 
+/// Evaluates `$call` with the value of either variant of a [`ByTransport`].
+macro_rules! dispatch {
+    ($value:expr, $inner:ident => $call:expr) => {
+        match $value {
+            ByTransport::Quic($inner) => $call,
+            ByTransport::Tls($inner) => $call,
+        }
+    };
+}
+
 mod bulk;
 mod congestion;
 mod credit;
@@ -23,6 +33,7 @@ mod endpoint;
 mod error;
 pub(crate) mod fuzz;
 pub mod header;
+mod liveness;
 mod load;
 pub mod message;
 mod migration;
@@ -51,14 +62,13 @@ pub use stream::{CHUNKS_PER_READ, ChunksWritten, RecvStream, SendStream};
 
 /// A connection to a peer gateway. Clones refer to the same connection.
 #[derive(Debug, Clone)]
-pub struct TunnelConnection {
-    inner: TransportConnection,
-}
+pub struct TunnelConnection(ByTransport<Arc<quic::QuicConnection>, Arc<tls::TlsConnection>>);
 
+/// A connection or stream half of either transport.
 #[derive(Debug, Clone)]
-enum TransportConnection {
-    Quic(Arc<quic::QuicConnection>),
-    Tls(Arc<tls::TlsConnection>),
+enum ByTransport<Q, T> {
+    Quic(Q),
+    Tls(T),
 }
 
 /// The transport of a tunnel connection.
@@ -117,116 +127,77 @@ pub struct ConnectionStats {
     pub probe_timeout: Duration,
     pub packets_sent: u64,
     pub packets_lost: u64,
-    pub bytes_sent: u64,
     pub bytes_received: u64,
     pub mtu: u16,
 }
 
 impl TunnelConnection {
-    fn quic(connection: Arc<quic::QuicConnection>) -> Self {
-        Self { inner: TransportConnection::Quic(connection) }
-    }
-
-    fn tls(connection: Arc<tls::TlsConnection>) -> Self {
-        Self { inner: TransportConnection::Tls(connection) }
-    }
-
     pub fn transport(&self) -> TransportKind {
-        match &self.inner {
-            TransportConnection::Quic(_) => TransportKind::Quic,
-            TransportConnection::Tls(_) => TransportKind::Tcp,
+        match &self.0 {
+            ByTransport::Quic(_) => TransportKind::Quic,
+            ByTransport::Tls(_) => TransportKind::Tcp,
         }
     }
 
     pub fn id(&self) -> ConnectionId {
-        match &self.inner {
-            TransportConnection::Quic(connection) => connection.id(),
-            TransportConnection::Tls(connection) => connection.id(),
-        }
+        dispatch!(&self.0, connection => connection.id)
     }
 
     /// The certificate chain that the peer presented in the handshake, leaf first.
     pub fn peer_certificates(&self) -> &[rustls::pki_types::CertificateDer<'static>] {
-        match &self.inner {
-            TransportConnection::Quic(connection) => connection.peer_certificates(),
-            TransportConnection::Tls(connection) => connection.peer_certificates(),
-        }
+        dispatch!(&self.0, connection => &connection.peer_certificates)
     }
 
     pub fn remote_address(&self) -> SocketAddr {
-        match &self.inner {
-            TransportConnection::Quic(connection) => connection.remote_address(),
-            TransportConnection::Tls(connection) => connection.remote_address(),
-        }
+        dispatch!(&self.0, connection => connection.remote_address())
     }
 
     /// Opens a stream. The peer learns of it with the first bytes, so write the header immediately.
     /// A stream that is opened but not written would be accepted out of order.
     pub async fn open(&self) -> Result<(SendStream, RecvStream), ConnectionLost> {
-        match &self.inner {
-            TransportConnection::Quic(connection) => connection.open().await,
-            TransportConnection::Tls(connection) => connection.open().await,
-        }
+        dispatch!(&self.0, connection => connection.open().await)
     }
 
     /// The next stream that the peer opened.
     pub async fn accept(&self) -> Result<(SendStream, RecvStream), ConnectionLost> {
-        match &self.inner {
-            TransportConnection::Quic(connection) => connection.accept().await,
-            TransportConnection::Tls(connection) => connection.accept().await,
-        }
+        dispatch!(&self.0, connection => connection.accept().await)
     }
 
     /// Opens the control stream, which carries messages between the two gateways.
     pub async fn open_control(&self) -> Result<SendStream, ConnectionLost> {
-        match &self.inner {
-            TransportConnection::Quic(connection) => connection.open_control().await,
-            TransportConnection::Tls(connection) => Ok(connection.open_control()),
+        match &self.0 {
+            ByTransport::Quic(connection) => connection.open_control().await,
+            ByTransport::Tls(connection) => Ok(connection.open_control()),
         }
     }
 
     pub async fn accept_control(&self) -> Result<RecvStream, ConnectionLost> {
-        match &self.inner {
-            TransportConnection::Quic(connection) => connection.accept_control().await,
-            TransportConnection::Tls(connection) => Ok(connection.accept_control()),
+        match &self.0 {
+            ByTransport::Quic(connection) => connection.accept_control().await,
+            ByTransport::Tls(connection) => Ok(connection.accept_control()),
         }
     }
 
     /// Closes the connection and all its streams immediately.
     pub fn close(&self, reason: &str) {
-        match &self.inner {
-            TransportConnection::Quic(connection) => connection.close(reason),
-            TransportConnection::Tls(connection) => connection.close(reason),
-        }
+        dispatch!(&self.0, connection => connection.close(reason))
     }
 
     /// Resolves when either side has closed the connection.
     pub async fn closed(&self) -> ConnectionLost {
-        match &self.inner {
-            TransportConnection::Quic(connection) => connection.closed().await,
-            TransportConnection::Tls(connection) => connection.closed().await,
-        }
+        dispatch!(&self.0, connection => connection.closed().await)
     }
 
     pub fn is_closed(&self) -> bool {
-        match &self.inner {
-            TransportConnection::Quic(connection) => connection.is_closed(),
-            TransportConnection::Tls(connection) => connection.is_closed(),
-        }
+        dispatch!(&self.0, connection => connection.is_closed())
     }
 
     pub fn stats(&self) -> ConnectionStats {
-        match &self.inner {
-            TransportConnection::Quic(connection) => connection.stats(),
-            TransportConnection::Tls(connection) => connection.stats(),
-        }
+        dispatch!(&self.0, connection => connection.stats())
     }
 
     fn round_trip(&self) -> Duration {
-        match &self.inner {
-            TransportConnection::Quic(connection) => connection.round_trip(),
-            TransportConnection::Tls(connection) => connection.round_trip(),
-        }
+        dispatch!(&self.0, connection => connection.round_trip())
     }
 
     /// How long to wait for the response to an open header before trying another gateway.
@@ -253,34 +224,24 @@ impl TunnelConnection {
 
     /// Makes a live peer send something. Not needed for QUIC, which acknowledges packets itself.
     fn ping(&self) {
-        match &self.inner {
-            TransportConnection::Quic(_) => {}
-            TransportConnection::Tls(connection) => connection.ping(),
+        if let ByTransport::Tls(connection) = &self.0 {
+            connection.ping();
         }
     }
 
     /// Time since anything was received, in steps of `TUNNEL_TICK`.
     pub fn idle_time(&self) -> Duration {
-        match &self.inner {
-            TransportConnection::Quic(connection) => connection.idle_time(),
-            TransportConnection::Tls(connection) => connection.idle_time(),
-        }
+        dispatch!(&self.0, connection => connection.idle_time())
     }
 
     pub fn load(&self) -> &ConnectionLoad {
-        match &self.inner {
-            TransportConnection::Quic(connection) => connection.load(),
-            TransportConnection::Tls(connection) => connection.load(),
-        }
+        dispatch!(&self.0, connection => &connection.load)
     }
 
     /// Resolves when every stream has ended and the peer has acknowledged its last byte. Call it
     /// after `ConnectionLoad::retire`.
     pub async fn drained(&self) {
-        match &self.inner {
-            TransportConnection::Quic(connection) => connection.drained().await,
-            TransportConnection::Tls(connection) => connection.drained().await,
-        }
+        dispatch!(&self.0, connection => connection.drained().await)
     }
 }
 

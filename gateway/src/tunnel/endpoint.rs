@@ -3,6 +3,8 @@
 use std::io;
 use std::net::SocketAddr;
 
+use futures::future::OptionFuture;
+
 use super::quic::{BindError, DialError, TunnelTls};
 use super::{ConnectionLost, TransportKind, TunnelConnection, quic, tls};
 use crate::limits;
@@ -111,23 +113,11 @@ impl TunnelEndpoint {
 
     /// Waits for the next incoming connection. Returns `None` once the endpoint is closed.
     pub async fn accept(&self) -> Option<TunnelIncoming> {
-        let by_quic = async {
-            match &self.quic {
-                Some(quic) => {
-                    quic.accept().await.map(|incoming| TunnelIncoming::Quic(Box::new(incoming)))
-                }
-                None => std::future::pending().await,
-            }
-        };
-        let by_tls = async {
-            match &self.tls {
-                Some(tls) => TunnelIncoming::Tls(tls.accept().await),
-                None => std::future::pending().await,
-            }
-        };
+        let by_quic = OptionFuture::from(self.quic.as_ref().map(quic::QuicEndpoint::accept));
+        let by_tls = OptionFuture::from(self.tls.as_ref().map(tls::TlsEndpoint::accept));
         tokio::select! {
-            incoming = by_quic => incoming,
-            incoming = by_tls => Some(incoming),
+            Some(incoming) = by_quic => incoming.map(|it| TunnelIncoming::Quic(Box::new(it))),
+            Some(incoming) = by_tls => Some(TunnelIncoming::Tls(incoming)),
         }
     }
 
@@ -139,16 +129,8 @@ impl TunnelEndpoint {
 
     /// Closes all connections and waits until the peers have been notified.
     pub async fn close(&self, reason: &str) {
-        let by_quic = async {
-            if let Some(quic) = &self.quic {
-                quic.close(reason).await;
-            }
-        };
-        let by_tls = async {
-            if let Some(tls) = &self.tls {
-                tls.close(reason).await;
-            }
-        };
+        let by_quic = OptionFuture::from(self.quic.as_ref().map(|quic| quic.close(reason)));
+        let by_tls = OptionFuture::from(self.tls.as_ref().map(|tls| tls.close(reason)));
         tokio::join!(by_quic, by_tls);
     }
 }
@@ -170,7 +152,7 @@ pub fn bind_worker_sockets(
     }
 }
 
-/// An incoming connection before its handshake.
+/// An incoming connection before its handshake. Dropping it refuses it.
 #[derive(Debug)]
 pub enum TunnelIncoming {
     Quic(Box<quic::QuicIncoming>),
@@ -196,16 +178,8 @@ impl TunnelIncoming {
 
     /// Asks the peer to validate its address (QUIC Retry). Keeps no state.
     pub fn request_validation(self) {
-        match self {
-            Self::Quic(incoming) => incoming.request_validation(),
-            Self::Tls(_) => {}
-        }
-    }
-
-    pub fn refuse(self) {
-        match self {
-            Self::Quic(incoming) => incoming.refuse(),
-            Self::Tls(incoming) => drop(incoming),
+        if let Self::Quic(incoming) = self {
+            incoming.request_validation();
         }
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use super::migration::Migrations;
+use crate::notify::wait_until;
 
 /// Stream counts of a connection, which the pool uses to place new flows.
 #[derive(Debug, Default)]
@@ -51,24 +52,12 @@ impl ConnectionLoad {
 
     /// Resolves when `retire` was called.
     pub async fn retired(&self) {
-        loop {
-            let changed = self.changed.notified();
-            if self.is_retired() {
-                return;
-            }
-            changed.await;
-        }
+        wait_until(&self.changed, || self.is_retired()).await;
     }
 
     /// Resolves when no half is open.
     pub async fn idle(&self) {
-        loop {
-            let changed = self.changed.notified();
-            if self.halves() == 0 {
-                return;
-            }
-            changed.await;
-        }
+        wait_until(&self.changed, || self.halves() == 0).await;
     }
 
     pub(super) fn open_half(self: &Arc<Self>) -> HalfGuard {
@@ -105,14 +94,10 @@ impl HalfGuard {
 
 fn set(state: &mut bool, value: bool, count: &AtomicUsize) -> bool {
     let before = std::mem::replace(state, value);
-    match (before, value) {
-        (false, true) => {
-            count.fetch_add(1, Ordering::Relaxed);
-        }
-        (true, false) => {
-            count.fetch_sub(1, Ordering::Relaxed);
-        }
-        (false, false) | (true, true) => {}
+    if value && !before {
+        count.fetch_add(1, Ordering::Relaxed);
+    } else if before && !value {
+        count.fetch_sub(1, Ordering::Relaxed);
     }
     before
 }

@@ -19,7 +19,6 @@ use std::time::Duration;
 
 use crate::limits;
 use rialto_types::api::ExplainStep;
-use rialto_types::cluster::trust_domain;
 use rialto_types::format::Format;
 use rialto_types::id::InstanceId;
 use rialto_types::report::{DeadPort, HealthSummary};
@@ -28,15 +27,14 @@ use rustls::pki_types::CertificateDer;
 use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::header::OpenHeader;
-use super::message::{self, ConnectionOwner, PeerMessage};
+use super::message::{ConnectionOwner, PeerMessage};
 use super::migration::MigrationRequest;
-use super::quic::DialError;
 use super::{
     ConnectionId, ConnectionLost, ConnectionStats, RecvStream, SendStream, StreamError,
-    TransportKind, TunnelConnection, TunnelEndpoint, TunnelIncoming,
+    TransportKind, TunnelConnection, TunnelEndpoint,
 };
 
 mod connection;
@@ -45,7 +43,7 @@ mod preference;
 mod rebalance;
 mod slot;
 
-use preference::{PathSample, TransportPreference};
+use preference::TransportPreference;
 use slot::DialSlot;
 
 pub use event::{Error, IdentityError, OpenError, PoolEvent};
@@ -132,9 +130,7 @@ impl PeerState {
             preference: TransportPreference::new(transport),
         }
     }
-}
 
-impl PeerState {
     /// Until when a flow should wait for a connection to this peer.
     fn wait_deadline(&self, now: Instant) -> Option<Instant> {
         if self.address.is_none() || self.connections.iter().any(PeerConnection::is_usable) {

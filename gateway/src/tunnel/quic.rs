@@ -12,15 +12,19 @@ use crate::limits;
 use quinn_proto::{ConnectionError, Dir, StreamId, VarInt};
 use rustls::pki_types::CertificateDer;
 
-use super::{ConnectionId, ConnectionLoad, ConnectionLost, ConnectionStats};
+use super::credit::{AlpnProtocols, TunnelVersion};
+use super::{
+    ByTransport, ConnectionId, ConnectionLoad, ConnectionLost, ConnectionStats, RecvStream,
+    SendStream,
+};
 
 mod batching;
 mod congestion;
+mod credit;
 mod deadlines;
 mod driver;
 mod duplicate;
 mod endpoint;
-mod liveness;
 mod options;
 mod ports;
 mod reorder;
@@ -31,7 +35,6 @@ mod steer;
 mod stray;
 mod stream;
 mod timer;
-mod wait;
 mod windows;
 
 use state::ConnectionGuard;
@@ -44,6 +47,10 @@ pub use steer::{WorkerSocket, bind_worker_sockets};
 pub use stray::StrayDatagrams;
 pub(super) use stream::{QuicRecvStream, QuicSendStream};
 
+/// A change to flow control or to the stream header's meaning needs a new version.
+const PROTOCOLS: AlpnProtocols =
+    AlpnProtocols([(TunnelVersion::V2, b"rialto/2"), (TunnelVersion::V1, b"rialto/1")]);
+
 /// Application close codes of a connection.
 const CLOSE_NORMAL: VarInt = VarInt::from_u32(0);
 const CLOSE_IDLE: VarInt = VarInt::from_u32(1);
@@ -55,10 +62,10 @@ const ACK_DELAY_MAX: Duration = Duration::from_millis(25);
 /// One QUIC connection and its load.
 #[derive(Debug)]
 pub struct QuicConnection {
-    id: ConnectionId,
+    pub(super) id: ConnectionId,
     shared: ConnectionGuard,
-    peer_certificates: Vec<CertificateDer<'static>>,
-    load: Arc<ConnectionLoad>,
+    pub(super) peer_certificates: Vec<CertificateDer<'static>>,
+    pub(super) load: Arc<ConnectionLoad>,
 }
 
 impl QuicConnection {
@@ -70,56 +77,45 @@ impl QuicConnection {
             .unwrap_or_default();
         let id = ConnectionId::next();
         let load = Arc::default();
-        super::TunnelConnection::quic(Arc::new(Self { id, shared, peer_certificates, load }))
-    }
-
-    pub(super) fn id(&self) -> ConnectionId {
-        self.id
-    }
-
-    pub(super) fn peer_certificates(&self) -> &[CertificateDer<'static>] {
-        &self.peer_certificates
+        let connection = Arc::new(Self { id, shared, peer_certificates, load });
+        super::TunnelConnection(ByTransport::Quic(connection))
     }
 
     pub(super) fn remote_address(&self) -> SocketAddr {
         self.shared.lock().connection.remote_address()
     }
 
-    pub(super) fn load(&self) -> &ConnectionLoad {
-        &self.load
-    }
-
-    pub(super) async fn open(
-        self: &Arc<Self>,
-    ) -> Result<(super::SendStream, super::RecvStream), ConnectionLost> {
+    pub(super) async fn open(self: &Arc<Self>) -> Result<(SendStream, RecvStream), ConnectionLost> {
         Ok(self.wrap(self.shared.open(Dir::Bi).await?))
     }
 
     pub(super) async fn accept(
         self: &Arc<Self>,
-    ) -> Result<(super::SendStream, super::RecvStream), ConnectionLost> {
+    ) -> Result<(SendStream, RecvStream), ConnectionLost> {
         Ok(self.wrap(self.shared.accept(Dir::Bi).await?))
     }
 
-    pub(super) async fn open_control(
-        self: &Arc<Self>,
-    ) -> Result<super::SendStream, ConnectionLost> {
+    pub(super) async fn open_control(self: &Arc<Self>) -> Result<SendStream, ConnectionLost> {
         let id = self.shared.open(Dir::Uni).await?;
         // The control stream is not a flow and never ends, so it must not count as load.
-        Ok(super::SendStream::quic(QuicSendStream::new(id, Arc::clone(self)), &Arc::default()))
+        Ok(SendStream::new(
+            ByTransport::Quic(QuicSendStream::new(id, Arc::clone(self))),
+            &Arc::default(),
+        ))
     }
 
-    pub(super) async fn accept_control(
-        self: &Arc<Self>,
-    ) -> Result<super::RecvStream, ConnectionLost> {
+    pub(super) async fn accept_control(self: &Arc<Self>) -> Result<RecvStream, ConnectionLost> {
         let id = self.shared.accept(Dir::Uni).await?;
-        Ok(super::RecvStream::quic(QuicRecvStream::new(id, Arc::clone(self)), &Arc::default()))
+        Ok(RecvStream::new(
+            ByTransport::Quic(QuicRecvStream::new(id, Arc::clone(self))),
+            &Arc::default(),
+        ))
     }
 
-    fn wrap(self: &Arc<Self>, id: StreamId) -> (super::SendStream, super::RecvStream) {
-        let send = QuicSendStream::new(id, Arc::clone(self));
-        let recv = QuicRecvStream::new(id, Arc::clone(self));
-        (super::SendStream::quic(send, &self.load), super::RecvStream::quic(recv, &self.load))
+    fn wrap(self: &Arc<Self>, id: StreamId) -> (SendStream, RecvStream) {
+        let send = ByTransport::Quic(QuicSendStream::new(id, Arc::clone(self)));
+        let recv = ByTransport::Quic(QuicRecvStream::new(id, Arc::clone(self)));
+        (SendStream::new(send, &self.load), RecvStream::new(recv, &self.load))
     }
 
     pub(super) fn close(&self, reason: &str) {
@@ -151,7 +147,6 @@ impl QuicConnection {
             probe_timeout: probe_timeout(stats.path.rtt),
             packets_sent: stats.path.sent_packets,
             packets_lost: stats.path.lost_packets,
-            bytes_sent: stats.udp_tx.bytes,
             bytes_received: stats.udp_rx.bytes,
             mtu: stats.path.current_mtu,
         }
@@ -193,9 +188,9 @@ fn convert_lost(error: &ConnectionError) -> ConnectionLost {
         ConnectionError::ApplicationClosed(close) => {
             ConnectionLost::ClosedByPeer(String::from_utf8_lossy(&close.reason).into_owned())
         }
-        ConnectionError::TimedOut => ConnectionLost::IdleTimeout(Duration::from_millis(u64::from(
-            limits::TUNNEL_IDLE_TIMEOUT_MS,
-        ))),
+        ConnectionError::TimedOut => ConnectionLost::IdleTimeout(Duration::from_millis(
+            limits::TUNNEL_IDLE_TIMEOUT_MS.into(),
+        )),
         ConnectionError::VersionMismatch
         | ConnectionError::TransportError(_)
         | ConnectionError::ConnectionClosed(_)

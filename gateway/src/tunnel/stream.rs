@@ -1,18 +1,18 @@
 //! The transport-independent send and receive halves of a tunnel stream.
 
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
-use bytes::{Bytes, BytesMut};
-use rialto_core::memory::ReceiveWindow;
+use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::bulk::BulkDetector;
 use super::load::{ConnectionLoad, HalfGuard};
 use super::migration::MigrationSlot;
-use super::{ResetCode, StreamError, quic, tls};
+use super::{ByTransport, ResetCode, StreamError, quic, tls};
 use crate::limits;
 
 /// Chunks taken from a stream in one call; one `writev` carries as many.
@@ -38,38 +38,10 @@ pub struct SendStream {
     has_migrated: bool,
 }
 
-#[derive(Debug)]
-enum SendInner {
-    Quic(quic::QuicSendStream),
-    Tls(tls::TlsSendStream),
-}
-
-impl SendInner {
-    fn id(&self) -> u64 {
-        match self {
-            Self::Quic(stream) => stream.id(),
-            Self::Tls(stream) => stream.id(),
-        }
-    }
-
-    fn finish(&mut self) -> Result<(), StreamError> {
-        match self {
-            Self::Quic(stream) => stream.finish(),
-            Self::Tls(stream) => stream.finish(),
-        }
-    }
-}
+type SendInner = ByTransport<quic::QuicSendStream, tls::TlsSendStream>;
 
 impl SendStream {
-    pub(super) fn quic(stream: quic::QuicSendStream, load: &Arc<ConnectionLoad>) -> Self {
-        Self::new(SendInner::Quic(stream), load)
-    }
-
-    pub(super) fn tls(stream: tls::TlsSendStream, load: &Arc<ConnectionLoad>) -> Self {
-        Self::new(SendInner::Tls(stream), load)
-    }
-
-    fn new(inner: SendInner, load: &Arc<ConnectionLoad>) -> Self {
+    pub(super) fn new(inner: SendInner, load: &Arc<ConnectionLoad>) -> Self {
         let bulk = BulkDetector::new(Instant::now());
         Self { inner, half: load.open_half(), bulk, next: None, has_migrated: false }
     }
@@ -80,10 +52,7 @@ impl SendStream {
     }
 
     pub(crate) fn round_trip(&self) -> Duration {
-        match &self.inner {
-            SendInner::Quic(stream) => stream.round_trip(),
-            SendInner::Tls(stream) => stream.round_trip(),
-        }
+        dispatch!(&self.inner, stream => stream.round_trip())
     }
 
     /// Writes as much as flow control allows, without copying. `chunks` must not be empty.
@@ -93,10 +62,7 @@ impl SendStream {
         chunks: &mut [Bytes],
     ) -> Poll<Result<ChunksWritten, StreamError>> {
         self.migrate_if_ready();
-        let poll = match &mut self.inner {
-            SendInner::Quic(stream) => stream.poll_write_chunks(context, chunks),
-            SendInner::Tls(stream) => stream.poll_write_chunks(context, chunks),
-        };
+        let poll = dispatch!(&mut self.inner, stream => stream.poll_write_chunks(context, chunks));
         let was_blocked = self.half.set_blocked(poll.is_pending());
         if let Poll::Ready(Ok(written)) = &poll
             && self.bulk.add(written.bytes, was_blocked, Instant::now)
@@ -111,7 +77,8 @@ impl SendStream {
         let is_bulk = self.bulk.is_bulk();
         let was_bulk = self.half.set_bulk(is_bulk);
         if (is_bulk || was_bulk) && self.next.is_none() {
-            self.next = self.half.load().migrations.request(self.inner.id(), is_bulk);
+            let id = dispatch!(&self.inner, stream => stream.id());
+            self.next = self.half.load().migrations.request(id, is_bulk);
         }
     }
 
@@ -129,7 +96,7 @@ impl SendStream {
 
     fn migrate_to(&mut self, mut next: Self) {
         // If this fails, the peer has stopped the stream, and the next write reports that.
-        if self.inner.finish().is_ok() {
+        if dispatch!(&mut self.inner, stream => stream.finish()).is_ok() {
             next.half.set_bulk(self.bulk.is_bulk());
             (self.inner, self.half, self.has_migrated) = (next.inner, next.half, true);
         }
@@ -139,7 +106,7 @@ impl SendStream {
         &mut self,
         chunks: &mut [Bytes],
     ) -> impl Future<Output = Result<ChunksWritten, StreamError>> {
-        std::future::poll_fn(move |context| self.poll_write_chunks(context, chunks))
+        poll_fn(move |context| self.poll_write_chunks(context, chunks))
     }
 
     pub async fn write_all_chunks(&mut self, mut chunks: &mut [Bytes]) -> Result<(), StreamError> {
@@ -158,8 +125,8 @@ impl SendStream {
     /// datagrams or this one is too large.
     pub(super) fn send_datagram(&mut self, datagram: &[u8]) -> bool {
         match &mut self.inner {
-            SendInner::Quic(stream) => stream.send_datagram(datagram),
-            SendInner::Tls(_) => false,
+            ByTransport::Quic(stream) => stream.send_datagram(datagram),
+            ByTransport::Tls(_) => false,
         }
     }
 
@@ -172,15 +139,12 @@ impl SendStream {
                 self.migrate_to(next);
             }
         }
-        self.inner.finish()
+        dispatch!(&mut self.inner, stream => stream.finish())
     }
 
     /// Aborts this direction. Data that the peer has not received yet may be lost.
     pub fn reset(&mut self, code: ResetCode) {
-        match &mut self.inner {
-            SendInner::Quic(stream) => stream.reset(code),
-            SendInner::Tls(stream) => stream.reset(code),
-        }
+        dispatch!(&mut self.inner, stream => stream.reset(code))
     }
 }
 
@@ -198,38 +162,10 @@ pub struct RecvStream {
     expects_datagrams: bool,
 }
 
-#[derive(Debug)]
-enum RecvInner {
-    Quic(quic::QuicRecvStream),
-    Tls(tls::TlsRecvStream),
-}
-
-impl RecvInner {
-    fn id(&self) -> u64 {
-        match self {
-            Self::Quic(stream) => stream.id(),
-            Self::Tls(stream) => stream.id(),
-        }
-    }
-
-    fn with_window<T>(&self, work: impl FnOnce(&mut ReceiveWindow) -> T) -> Option<T> {
-        match self {
-            Self::Quic(stream) => stream.with_window(work),
-            Self::Tls(stream) => stream.with_window(work),
-        }
-    }
-}
+type RecvInner = ByTransport<quic::QuicRecvStream, tls::TlsRecvStream>;
 
 impl RecvStream {
-    pub(super) fn quic(stream: quic::QuicRecvStream, load: &Arc<ConnectionLoad>) -> Self {
-        Self::new(RecvInner::Quic(stream), load)
-    }
-
-    pub(super) fn tls(stream: tls::TlsRecvStream, load: &Arc<ConnectionLoad>) -> Self {
-        Self::new(RecvInner::Tls(stream), load)
-    }
-
-    fn new(inner: RecvInner, load: &Arc<ConnectionLoad>) -> Self {
+    pub(super) fn new(inner: RecvInner, load: &Arc<ConnectionLoad>) -> Self {
         Self {
             migration: None,
             inner,
@@ -268,10 +204,8 @@ impl RecvStream {
         chunks: &mut [Bytes],
     ) -> Poll<Result<Option<usize>, StreamError>> {
         loop {
-            let taken = ready!(match &mut self.inner {
-                RecvInner::Quic(stream) => stream.poll_read_chunks(context, chunks),
-                RecvInner::Tls(stream) => stream.poll_read_chunks(context, chunks),
-            })?;
+            let polled = dispatch!(&mut self.inner, it => it.poll_read_chunks(context, chunks));
+            let taken = ready!(polled)?;
             if let Some(count) = taken {
                 self.record_read(&chunks[..count]);
                 return Poll::Ready(Ok(taken));
@@ -297,29 +231,34 @@ impl RecvStream {
         if self.migration.is_none()
             && (was_evaluated || self.bulk.bytes() >= limits::BULK_BYTES / 4)
         {
-            self.migration = MigrationSlot::register(self.half.load(), self.inner.id());
+            self.register_migration();
         }
     }
 
     /// Switches to `next` and returns the bytes already buffered from it.
     fn migrate_to(&mut self, mut next: Self) -> Bytes {
         next.half.set_bulk(self.bulk.is_bulk());
-        if let Some(previous) = self.inner.with_window(|window| window.clone()) {
-            next.inner.with_window(|window| window.continue_from(&previous));
+        if let Some(old) = dispatch!(&self.inner, it => it.with_window(|window| window.clone())) {
+            dispatch!(&next.inner, it => it.with_window(|window| window.continue_from(&old)));
         }
         if self.expects_datagrams {
             next.expect_datagrams();
         }
-        self.migration = MigrationSlot::register(next.half.load(), next.inner.id());
         (self.inner, self.half, self.has_migrated) = (next.inner, next.half, true);
+        self.register_migration();
         next.unread
+    }
+
+    fn register_migration(&mut self) {
+        let id = dispatch!(&self.inner, stream => stream.id());
+        self.migration = MigrationSlot::register(self.half.load(), id);
     }
 
     pub fn read_chunks(
         &mut self,
         chunks: &mut [Bytes],
     ) -> impl Future<Output = Result<Option<usize>, StreamError>> {
-        std::future::poll_fn(move |context| self.poll_read_chunks(context, chunks))
+        poll_fn(move |context| self.poll_read_chunks(context, chunks))
     }
 
     pub async fn read_chunk(&mut self) -> Result<Option<Bytes>, StreamError> {
@@ -330,10 +269,7 @@ impl RecvStream {
 
     /// Resolves if the peer resets this direction, for a reader that is not reading.
     pub(crate) async fn reset_by_peer(&mut self) -> StreamError {
-        let code = std::future::poll_fn(|context| match &mut self.inner {
-            RecvInner::Quic(stream) => stream.poll_reset(context),
-            RecvInner::Tls(stream) => stream.poll_reset(context),
-        });
+        let code = poll_fn(|context| dispatch!(&mut self.inner, it => it.poll_reset(context)));
         StreamError::Reset(code.await)
     }
 
@@ -341,17 +277,15 @@ impl RecvStream {
     /// dropped.
     pub(crate) fn expect_datagrams(&mut self) {
         self.expects_datagrams = true;
-        match &mut self.inner {
-            RecvInner::Quic(stream) => stream.expect_datagrams(),
-            RecvInner::Tls(_) => {}
+        if let ByTransport::Quic(stream) = &mut self.inner {
+            stream.expect_datagrams();
         }
     }
 
     /// Takes the received datagrams. Their arrival wakes the stream's reader.
     pub(super) fn take_datagrams(&mut self, into: &mut Vec<Bytes>) {
-        match &mut self.inner {
-            RecvInner::Quic(stream) => stream.take_datagrams(into),
-            RecvInner::Tls(_) => {}
+        if let ByTransport::Quic(stream) = &mut self.inner {
+            stream.take_datagrams(into);
         }
     }
 
@@ -363,7 +297,7 @@ impl RecvStream {
     /// Reads one more chunk into the buffer. Returns `false` at the end of the stream.
     pub(super) async fn fill_buffer(&mut self) -> Result<bool, StreamError> {
         let mut chunk = [Bytes::new()];
-        let count = std::future::poll_fn(|context| self.poll_transport(context, &mut chunk));
+        let count = poll_fn(|context| self.poll_transport(context, &mut chunk));
         let is_open = count.await?.is_some();
         let [chunk] = chunk;
         self.unread = join(std::mem::take(&mut self.unread), chunk);
@@ -376,10 +310,7 @@ impl RecvStream {
         if let Some(mut next) = self.migration.take().and_then(|mut slot| slot.take()) {
             next.stop(code);
         }
-        match &mut self.inner {
-            RecvInner::Quic(stream) => stream.stop(code),
-            RecvInner::Tls(stream) => stream.stop(code),
-        }
+        dispatch!(&mut self.inner, stream => stream.stop(code))
     }
 }
 
@@ -391,8 +322,5 @@ fn join(first: Bytes, second: Bytes) -> Bytes {
     if first.is_empty() {
         return second;
     }
-    let mut joined = BytesMut::with_capacity(first.len() + second.len());
-    joined.extend_from_slice(&first);
-    joined.extend_from_slice(&second);
-    joined.freeze()
+    [first, second].concat().into()
 }

@@ -18,7 +18,11 @@ use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio_util::task::TaskTracker;
 
-use super::{ConnectionId, ConnectionLoad, ConnectionLost, ConnectionStats};
+use super::{
+    ByTransport, ConnectionId, ConnectionLoad, ConnectionLost, ConnectionStats, RecvStream,
+    SendStream,
+};
+use crate::notify::{wait_for, wait_until};
 use crate::socket::TcpStats;
 
 mod driver;
@@ -40,10 +44,10 @@ use session::TlsSession;
 /// A TLS tunnel connection. Dropping the last handle closes it.
 #[derive(Debug)]
 pub struct TlsConnection {
-    id: ConnectionId,
-    peer_certificates: Vec<CertificateDer<'static>>,
+    pub(super) id: ConnectionId,
+    pub(super) peer_certificates: Vec<CertificateDer<'static>>,
     remote_address: SocketAddr,
-    load: Arc<ConnectionLoad>,
+    pub(super) load: Arc<ConnectionLoad>,
     shared: Arc<TlsShared>,
 }
 
@@ -56,7 +60,6 @@ struct TlsShared {
     /// The reason sent to the peer in the `Close` frame.
     close_reason: Mutex<String>,
     received: AtomicU64,
-    sent: AtomicU64,
     idle_us: AtomicU64,
     tcp_stats: Mutex<TcpStats>,
     #[cfg(test)]
@@ -80,7 +83,6 @@ impl TlsConnection {
             changed: Notify::new(),
             close_reason: Mutex::default(),
             received: AtomicU64::new(0),
-            sent: AtomicU64::new(0),
             idle_us: AtomicU64::new(0),
             tcp_stats: Mutex::new(stats),
             #[cfg(test)]
@@ -96,55 +98,37 @@ impl TlsConnection {
         self.shared.mux()
     }
 
-    pub(super) fn id(&self) -> ConnectionId {
-        self.id
-    }
-
-    pub(super) fn peer_certificates(&self) -> &[CertificateDer<'static>] {
-        &self.peer_certificates
-    }
-
     pub(super) fn remote_address(&self) -> SocketAddr {
         self.remote_address
     }
 
-    pub(super) fn load(&self) -> &ConnectionLoad {
-        &self.load
-    }
-
-    pub(super) async fn open(
-        self: &Arc<Self>,
-    ) -> Result<(super::SendStream, super::RecvStream), ConnectionLost> {
+    pub(super) async fn open(self: &Arc<Self>) -> Result<(SendStream, RecvStream), ConnectionLost> {
         let id = std::future::poll_fn(|context| self.mux().poll_open(context)).await?;
-        Ok(self.wrap(id, &self.load))
+        Ok(self.wrap(id))
     }
 
     pub(super) async fn accept(
         self: &Arc<Self>,
-    ) -> Result<(super::SendStream, super::RecvStream), ConnectionLost> {
+    ) -> Result<(SendStream, RecvStream), ConnectionLost> {
         let id = std::future::poll_fn(|context| self.mux().poll_accept(context)).await?;
-        Ok(self.wrap(id, &self.load))
+        Ok(self.wrap(id))
     }
 
-    pub(super) fn open_control(self: &Arc<Self>) -> super::SendStream {
+    pub(super) fn open_control(self: &Arc<Self>) -> SendStream {
         // The control stream is not a flow and never ends, so it must not count as load.
-        let stream = TlsSendStream::new(frame::CONTROL, Arc::clone(self));
-        super::SendStream::tls(stream, &Arc::default())
+        let stream = ByTransport::Tls(TlsSendStream::new(frame::CONTROL, Arc::clone(self)));
+        SendStream::new(stream, &Arc::default())
     }
 
-    pub(super) fn accept_control(self: &Arc<Self>) -> super::RecvStream {
-        let stream = TlsRecvStream::new(frame::CONTROL, Arc::clone(self));
-        super::RecvStream::tls(stream, &Arc::default())
+    pub(super) fn accept_control(self: &Arc<Self>) -> RecvStream {
+        let stream = ByTransport::Tls(TlsRecvStream::new(frame::CONTROL, Arc::clone(self)));
+        RecvStream::new(stream, &Arc::default())
     }
 
-    fn wrap(
-        self: &Arc<Self>,
-        id: u32,
-        load: &Arc<ConnectionLoad>,
-    ) -> (super::SendStream, super::RecvStream) {
-        let send = TlsSendStream::new(id, Arc::clone(self));
-        let recv = TlsRecvStream::new(id, Arc::clone(self));
-        (super::SendStream::tls(send, load), super::RecvStream::tls(recv, load))
+    fn wrap(self: &Arc<Self>, id: u32) -> (SendStream, RecvStream) {
+        let send = ByTransport::Tls(TlsSendStream::new(id, Arc::clone(self)));
+        let recv = ByTransport::Tls(TlsRecvStream::new(id, Arc::clone(self)));
+        (SendStream::new(send, &self.load), RecvStream::new(recv, &self.load))
     }
 
     pub(super) fn close(&self, reason: &str) {
@@ -152,13 +136,7 @@ impl TlsConnection {
     }
 
     pub(super) async fn closed(&self) -> ConnectionLost {
-        loop {
-            let changed = self.shared.changed.notified();
-            if let Some(lost) = self.mux().lost() {
-                return lost.clone();
-            }
-            changed.await;
-        }
+        wait_for(&self.shared.changed, || self.mux().lost().cloned()).await
     }
 
     pub(super) fn is_closed(&self) -> bool {
@@ -170,7 +148,7 @@ impl TlsConnection {
     }
 
     pub(super) fn round_trip(&self) -> Duration {
-        self.shared.tcp_stats().round_trip
+        self.shared.tcp_stats.lock().round_trip
     }
 
     /// Sends a ping. The kernel acknowledges TCP segments even if the process hangs, so only a pong
@@ -180,14 +158,13 @@ impl TlsConnection {
     }
 
     pub(super) fn stats(&self) -> ConnectionStats {
-        let stats = *self.shared.tcp_stats();
+        let stats = *self.shared.tcp_stats.lock();
         ConnectionStats {
             round_trip: stats.round_trip,
             round_trip_min: stats.round_trip_min,
             probe_timeout: stats.timeout,
             packets_sent: stats.segments_sent,
             packets_lost: stats.segments_retransmitted,
-            bytes_sent: self.shared.sent.load(Ordering::Relaxed),
             bytes_received: self.shared.received.load(Ordering::Relaxed),
             mtu: stats.mtu,
         }
@@ -211,16 +188,8 @@ impl TlsConnection {
     /// Resolves when the peer has received everything queued so far, or the connection is lost.
     async fn delivered(&self) {
         self.mux().drain();
-        loop {
-            let changed = self.shared.changed.notified();
-            {
-                let mux = self.mux();
-                if mux.is_drained() || mux.lost().is_some() {
-                    return;
-                }
-            }
-            changed.await;
-        }
+        let is_done = |mux: &Mux| mux.is_drained() || mux.lost().is_some();
+        wait_until(&self.shared.changed, || is_done(&self.mux())).await;
     }
 }
 
@@ -235,19 +204,11 @@ impl TlsShared {
         self.mux.lock()
     }
 
-    fn tcp_stats(&self) -> MutexGuard<'_, TcpStats> {
-        self.tcp_stats.lock()
-    }
-
     fn close(&self, reason: &str) {
         if self.mux().lost().is_none() {
             reason.clone_into(&mut self.close_reason.lock());
             self.set_lost(ConnectionLost::ClosedLocally);
         }
-    }
-
-    fn take_close_reason(&self) -> String {
-        std::mem::take(&mut self.close_reason.lock())
     }
 
     fn set_lost(&self, lost: ConnectionLost) {
@@ -259,7 +220,7 @@ impl TlsShared {
     fn update_stats(&self, latest: Option<TcpStats>, idle_time: Duration) -> Duration {
         let idle_us = u64::try_from(idle_time.as_micros()).unwrap_or(u64::MAX);
         self.idle_us.store(idle_us, Ordering::Relaxed);
-        let mut stats = self.tcp_stats();
+        let mut stats = self.tcp_stats.lock();
         if let Some(latest) = latest {
             *stats = latest;
         }

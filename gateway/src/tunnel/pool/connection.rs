@@ -1,17 +1,19 @@
 //! The lifecycle of one pooled connection: handshake, authentication, `Hello`, streams and control
 //! messages.
 
+use std::rc::Rc;
+use std::time::Duration;
+
 use rialto_types::error::Chain;
 use rialto_types::format::Format;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::Instant;
 
 use super::slot::with_timeout;
-use super::{
-    ConnectionLost, ConnectionOwner, Duration, Error, Instant, Notify, PeerConnection, PeerId,
-    PeerMessage, PeerState, PoolEvent, Rc, TransportKind, TunnelConnection, TunnelIncoming,
-    TunnelPool, limits, message, mpsc,
-};
-use crate::tunnel::SendStream;
-use crate::tunnel::message::ControlReader;
+use super::{Error, PeerConnection, PeerId, PeerState, PoolEvent, TunnelPool};
+use crate::limits;
+use crate::tunnel::message::{self, ConnectionOwner, ControlReader, PeerMessage};
+use crate::tunnel::{ConnectionLost, SendStream, TransportKind, TunnelConnection, TunnelIncoming};
 
 impl TunnelPool {
     /// Accepts connections, with a limited number of concurrent handshakes.
@@ -25,7 +27,7 @@ impl TunnelPool {
                 continue;
             }
             if self.inner.handshakes.available_permits() == 0 {
-                incoming.refuse();
+                drop(incoming);
                 self.emit(PoolEvent::Refused { address, reason: Error::TooManyHandshakes });
                 continue;
             }
@@ -73,14 +75,10 @@ impl TunnelPool {
         renew: Option<Rc<Notify>>,
     ) -> Result<TunnelConnection, Error> {
         let mut control = connection.open_control().await.map_err(Error::Handshake)?;
-        let hello = PeerMessage::Hello {
-            gateway: self.inner.gateway.clone(),
-            format: Format::CURRENT,
-            place: Some(ConnectionOwner {
-                worker: self.inner.worker_id,
-                connection: connection.id(),
-            }),
-        };
+        let place =
+            Some(ConnectionOwner { worker: self.inner.worker_id, connection: connection.id() });
+        let gateway = self.inner.gateway.clone();
+        let hello = PeerMessage::Hello { gateway, format: Format::CURRENT, place };
         message::write(&mut control, &hello).await.map_err(Error::Hello)?;
         let mut reader =
             ControlReader::new(connection.accept_control().await.map_err(Error::Handshake)?);

@@ -2,19 +2,22 @@
 //! transports.
 
 use std::cell::Cell;
+use std::net::SocketAddr;
 use std::pin::pin;
+use std::rc::Rc;
 use std::time::Duration;
 
 use rand::RngExt;
-use tokio::sync::oneshot;
-use tokio::time::{MissedTickBehavior, interval};
+use rialto_types::cluster::trust_domain;
+use tokio::sync::{Notify, oneshot};
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
-use super::{
-    AbortHandle, DialError, Error, Instant, Notify, PathSample, PeerConnection, PeerId, PeerState,
-    PoolEvent, Rc, SocketAddr, TransportKind, TunnelConnection, TunnelPool, limits, sleep, timeout,
-    trust_domain,
-};
-use crate::tunnel::ConnectionLost;
+use super::preference::PathSample;
+use super::{Error, PeerConnection, PeerId, PeerState, PoolEvent, TunnelPool};
+use crate::limits;
+use crate::tunnel::quic::DialError;
+use crate::tunnel::{ConnectionLost, TransportKind, TunnelConnection};
 
 /// A task that maintains one dialled connection.
 pub(super) struct DialSlot {

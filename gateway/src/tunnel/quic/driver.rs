@@ -29,11 +29,11 @@ use super::socket::{QuicSocket, ReceiveBuffers, SendStatus};
 use super::state::{QuicState, SharedConnection, TransmitQueue};
 use super::stray::{ConnectionIdKey, StrayDatagrams};
 use super::timer::PreciseTimer;
-use super::wait::WakerSet;
 use super::windows::QuicWindows;
 use super::{CLOSE_IDLE, CLOSE_NORMAL, QuicOptions, idle_timeout};
 use crate::memory::MemoryBudget;
 use crate::tunnel::ConnectionLost;
+use crate::tunnel::waker::WakerSet;
 
 /// State shared by the endpoint's handles and its driver.
 pub(super) struct EndpointShared {

@@ -16,21 +16,30 @@ use super::socket::QuicSocket;
 use super::state::{ConnectionGuard, TransmitQueue};
 use super::steer::WorkerSocket;
 use super::stray::{self, ConnectionIdKey};
-use super::{CLOSE_NORMAL, QuicConnection, congestion, convert_lost};
-use crate::tunnel::credit::AlpnProtocols;
-use crate::tunnel::{ConnectionLost, TunnelVersion};
+use super::{CLOSE_NORMAL, PROTOCOLS, QuicConnection, congestion, convert_lost};
+use crate::tunnel::ConnectionLost;
 
-/// A change to flow control or to the stream header's meaning needs a new version.
-pub(super) const PROTOCOLS: AlpnProtocols =
-    AlpnProtocols([(TunnelVersion::V2, b"rialto/2"), (TunnelVersion::V1, b"rialto/1")]);
-
-/// Client and server TLS configuration. The caller provides verifiers and certificates. The
-/// endpoint sets ALPN and disables resumption, because a resumed handshake would skip the
-/// verifiers.
+/// Client and server TLS configuration. The caller provides verifiers and certificates.
 #[derive(Debug, Clone)]
 pub struct TunnelTls {
     pub client: Arc<rustls::ClientConfig>,
     pub server: Arc<rustls::ServerConfig>,
+}
+
+impl TunnelTls {
+    /// Sets ALPN and disables resumption, because a resumed handshake would skip the verifiers.
+    pub(crate) fn with_protocols(&self, protocols: Vec<Vec<u8>>) -> Self {
+        let mut client = rustls::ClientConfig::clone(&self.client);
+        client.alpn_protocols.clone_from(&protocols);
+        client.resumption = rustls::client::Resumption::disabled();
+        client.enable_early_data = false;
+        let mut server = rustls::ServerConfig::clone(&self.server);
+        server.alpn_protocols = protocols;
+        server.send_tls13_tickets = 0;
+        server.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
+        server.max_early_data_size = 0;
+        Self { client: Arc::new(client), server: Arc::new(server) }
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -77,13 +86,20 @@ impl SocketEndpoint {
         let socket = worker.socket().and_then(QuicSocket::new).map_err(socket_error)?;
         let transport = Arc::new(transport(options));
         let ids = options.secret.ids().for_worker(worker.steering);
+        let tls = tls.with_protocols(PROTOCOLS.up_to(options.version_max));
+        let crypto = QuicServerConfig::try_from(tls.server).map_err(|_| BindError::Tls)?;
+        let mut server = quinn_proto::ServerConfig::with_crypto(Arc::new(crypto));
+        server.transport_config(Arc::clone(&transport));
+        server.max_incoming(limits::TUNNEL_HANDSHAKES_MAX);
         let endpoint = quinn_proto::Endpoint::new(
             Arc::new(endpoint_config(options, ids)),
-            Some(Arc::new(server_config(&tls.server, &transport, options.version_max)?)),
+            Some(Arc::new(server)),
             !socket.may_fragment(),
             None,
         );
-        let mut client = client_config(&tls.client, &transport, options.version_max)?;
+        let crypto = QuicClientConfig::try_from(tls.client).map_err(|_| BindError::Tls)?;
+        let mut client = quinn_proto::ClientConfig::new(Arc::new(crypto));
+        client.transport_config(transport);
         let steering = worker.steering;
         client.initial_dst_cid_provider(Arc::new(move || steering.initial_id()));
         let queue = Arc::new(TransmitQueue::default());
@@ -129,10 +145,7 @@ impl SocketEndpoint {
             match table.incoming.pop_front() {
                 Some(incoming) => Poll::Ready(Some(incoming)),
                 None if table.is_closed => Poll::Ready(None),
-                None => {
-                    table.accepting.add(context.waker());
-                    Poll::Pending
-                }
+                None => table.accepting.wait(context),
             }
         })
         .await
@@ -157,11 +170,7 @@ impl SocketEndpoint {
         }
         std::future::poll_fn(|context| {
             let mut table = self.handle.0.table.lock();
-            if table.is_empty() {
-                return Poll::Ready(());
-            }
-            table.emptying.add(context.waker());
-            Poll::Pending
+            if table.is_empty() { Poll::Ready(()) } else { table.emptying.wait(context) }
         })
         .await;
     }
@@ -175,9 +184,7 @@ fn to_socket_family(local: SocketAddr, remote: SocketAddr) -> Option<SocketAddr>
         (SocketAddr::V6(_), SocketAddr::V4(remote)) => {
             Some((remote.ip().to_ipv6_mapped(), remote.port()).into())
         }
-        (SocketAddr::V4(_), SocketAddr::V4(_)) | (SocketAddr::V6(_), SocketAddr::V6(_)) => {
-            Some(remote)
-        }
+        _ => Some(remote),
     }
 }
 
@@ -205,7 +212,7 @@ impl Drop for EndpointHandle {
     }
 }
 
-/// An incoming connection of which only the first packet has arrived.
+/// An incoming connection of which only the first packet has arrived. Dropping it refuses it.
 #[derive(Debug)]
 pub struct QuicIncoming {
     /// `None` once it is accepted, refused or asked to retry.
@@ -240,9 +247,6 @@ impl QuicIncoming {
             Err(error) => self.incoming = Some(error.into_incoming()),
         }
     }
-
-    /// Refuses the connection. Dropping it has the same effect.
-    pub fn refuse(self) {}
 
     pub async fn handshake(mut self) -> Result<crate::tunnel::TunnelConnection, ConnectionLost> {
         let shared = self.accept()?;
@@ -290,38 +294,6 @@ fn endpoint_config(options: &QuicOptions, ids: ConnectionIdKey) -> quinn_proto::
         .grease_quic_bit(false)
         .supported_versions(vec![stray::VERSION]);
     config
-}
-
-fn server_config(
-    tls: &rustls::ServerConfig,
-    transport: &Arc<TransportConfig>,
-    version_max: TunnelVersion,
-) -> Result<quinn_proto::ServerConfig, BindError> {
-    let mut tls = tls.clone();
-    tls.alpn_protocols = PROTOCOLS.up_to(version_max);
-    tls.send_tls13_tickets = 0;
-    tls.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
-    tls.max_early_data_size = 0;
-    let crypto = QuicServerConfig::try_from(tls).map_err(|_| BindError::Tls)?;
-    let mut config = quinn_proto::ServerConfig::with_crypto(Arc::new(crypto));
-    config.transport_config(Arc::clone(transport));
-    config.max_incoming(limits::TUNNEL_HANDSHAKES_MAX);
-    Ok(config)
-}
-
-fn client_config(
-    tls: &rustls::ClientConfig,
-    transport: &Arc<TransportConfig>,
-    version_max: TunnelVersion,
-) -> Result<quinn_proto::ClientConfig, BindError> {
-    let mut tls = tls.clone();
-    tls.alpn_protocols = PROTOCOLS.up_to(version_max);
-    tls.resumption = rustls::client::Resumption::disabled();
-    tls.enable_early_data = false;
-    let crypto = QuicClientConfig::try_from(tls).map_err(|_| BindError::Tls)?;
-    let mut config = quinn_proto::ClientConfig::new(Arc::new(crypto));
-    config.transport_config(Arc::clone(transport));
-    Ok(config)
 }
 
 fn transport(options: &QuicOptions) -> TransportConfig {

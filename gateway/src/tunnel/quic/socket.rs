@@ -11,6 +11,7 @@ use crate::limits;
 use nix::sys::socket::{setsockopt, sockopt};
 use quinn_proto::Transmit;
 use quinn_udp::{EcnCodepoint, RecvMeta, UdpSockRef, UdpSocketState};
+use socket2::{Domain, Protocol, Socket, Type};
 use tokio::io::Interest;
 
 /// The largest message that the kernel coalesces from, or segments into, datagrams.
@@ -146,12 +147,8 @@ pub(super) fn open_socket(address: SocketAddr) -> io::Result<std::net::UdpSocket
 }
 
 /// Like [`open_socket`], but does not bind.
-pub(super) fn new_socket(address: SocketAddr) -> io::Result<socket2::Socket> {
-    let socket = socket2::Socket::new(
-        socket2::Domain::for_address(address),
-        socket2::Type::DGRAM,
-        Some(socket2::Protocol::UDP),
-    )?;
+pub(super) fn new_socket(address: SocketAddr) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
     socket.set_nonblocking(true)?;
     let wanted = limits::TUNNEL_SOCKET_BUFFER_BYTES;
     // The `FORCE` option ignores the system limit and needs CAP_NET_ADMIN.

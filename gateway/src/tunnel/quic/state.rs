@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Poll, Waker};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -13,14 +13,13 @@ use quinn_proto::{ConnectionHandle, Dir, Event, StreamEvent, StreamId, VarInt};
 use rustc_hash::FxHashMap;
 
 use super::duplicate::{RecentLoss, TransmitSize};
-use super::liveness::IdleTracker;
-use super::wait::WakerSet;
 use super::windows::{CREDIT_STREAM_INDEX, QuicWindows};
 use super::{CLOSE_NORMAL, convert_lost};
 use crate::limits;
 use crate::tunnel::ConnectionLost;
 use crate::tunnel::credit::StreamCredit;
-use crate::tunnel::waker::store_waker;
+use crate::tunnel::liveness::IdleTracker;
+use crate::tunnel::waker::{WakerSet, store_waker};
 
 /// The connections that have data to send, and the waker of the driver.
 #[derive(Debug, Default)]
@@ -400,13 +399,6 @@ impl QuicState {
         let Some(slot) = self.slots.get_mut(&id) else { return };
         slot.is_drained = false;
         slot.reader.take().into_iter().chain(slot.reset_watcher.take()).for_each(Waker::wake);
-    }
-}
-
-impl WakerSet {
-    fn wait<T>(&mut self, context: &Context<'_>) -> Poll<T> {
-        self.add(context.waker());
-        Poll::Pending
     }
 }
 

@@ -1,6 +1,5 @@
 //! The driver's timer, set to the earliest deadline.
 
-use std::fmt;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, RawFd};
 use std::pin::Pin;
@@ -29,14 +28,6 @@ struct KernelTimer(TimerFd);
 impl AsRawFd for KernelTimer {
     fn as_raw_fd(&self) -> RawFd {
         self.0.as_fd().as_raw_fd()
-    }
-}
-
-impl fmt::Debug for PreciseTimer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PreciseTimer")
-            .field("sleep_until", &self.sleep_until)
-            .finish_non_exhaustive()
     }
 }
 

@@ -6,7 +6,6 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -20,6 +19,7 @@ use super::session::{TlsSession, poll_receive};
 use crate::limits;
 use crate::socket::TcpStats;
 use crate::tunnel::ConnectionLost;
+use crate::tunnel::liveness::IdleTracker;
 
 thread_local! {
     /// The read buffer shared by all connections of a thread, since most of them are usually idle.
@@ -54,29 +54,17 @@ pub(super) struct TlsDriver {
     decoder: TlsFrameDecoder,
     record: RecordBuilder,
     shared: Arc<TlsShared>,
-    liveness: IdleMonitor,
-}
-
-/// Closes the connection when nothing is received for too long.
-struct IdleMonitor {
     ticks: Interval,
-    received: u64,
-    idle_time: Duration,
-    last_tick: Instant,
+    liveness: IdleTracker,
 }
 
 impl TlsDriver {
     pub(super) fn new(socket: TcpStream, session: TlsSession, shared: Arc<TlsShared>) -> Self {
         let mut ticks = tokio::time::interval(limits::TUNNEL_TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let liveness = IdleMonitor {
-            ticks,
-            received: 0,
-            idle_time: Duration::ZERO,
-            last_tick: Instant::now(),
-        };
+        let liveness = IdleTracker::new(Instant::now().into_std());
         let (decoder, record) = Default::default();
-        Self { socket, session, decoder, record, shared, liveness }
+        Self { socket, session, decoder, record, shared, ticks, liveness }
     }
 
     pub(super) async fn run(mut self) {
@@ -107,7 +95,7 @@ impl TlsDriver {
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<ConnectionLost> {
         #[cfg(test)]
         if self.shared.is_frozen() {
-            while self.liveness.ticks.poll_tick(context).is_ready() {}
+            while self.ticks.poll_tick(context).is_ready() {}
             return Poll::Pending;
         }
         if let Some(lost) = self.poll_liveness(context) {
@@ -167,10 +155,7 @@ impl TlsDriver {
             }
             // The flush also sends `rustls`' own records.
             let had_more = self.session.unsent() >= limits::TLS_UNSENT_BYTES_MAX;
-            let mut sent = 0;
-            let flushed = self.session.poll_flush(&mut self.socket, context, &mut sent);
-            self.shared.sent.fetch_add(sent, Ordering::Relaxed);
-            match flushed {
+            match self.session.poll_flush(&mut self.socket, context) {
                 Poll::Ready(done) => done?,
                 Poll::Pending => return Ok(()),
             }
@@ -180,19 +165,11 @@ impl TlsDriver {
         }
     }
 
+    /// Ends the connection when nothing is received for too long.
     fn poll_liveness(&mut self, context: &mut Context<'_>) -> Option<ConnectionLost> {
-        while let Poll::Ready(now) = self.liveness.ticks.poll_tick(context) {
-            let IdleMonitor { received, idle_time, last_tick, .. } = &mut self.liveness;
-            // A longer gap means that this process was suspended, which says nothing about the
-            // peer.
-            *idle_time += now.duration_since(*last_tick).min(2 * limits::TUNNEL_TICK);
-            *last_tick = now;
-            let now_received = self.shared.received.load(Ordering::Relaxed);
-            if now_received != *received {
-                *received = now_received;
-                *idle_time = Duration::ZERO;
-            }
-            let idle_time = *idle_time;
+        while let Poll::Ready(now) = self.ticks.poll_tick(context) {
+            let received = self.shared.received.load(Ordering::Relaxed);
+            let idle_time = self.liveness.update(received, now.into_std());
             let timeout = self.shared.update_stats(TcpStats::of(&self.socket), idle_time);
             if idle_time >= limits::PEER_SILENCE_MIN.max(limits::PEER_SILENCE_PTOS * timeout) {
                 return Some(ConnectionLost::IdleTimeout(idle_time));
@@ -207,7 +184,7 @@ impl TlsDriver {
     /// Sends the `Close` frame and waits for the peer to close its side. If unread data remained
     /// here, the kernel would send a reset, which discards what the peer has not read yet.
     async fn close_gracefully(&mut self) {
-        let reason = self.shared.take_close_reason();
+        let reason = std::mem::take(&mut *self.shared.close_reason.lock());
         let mut frame = Vec::new();
         ControlFrame::Close { reason }.encode(&mut frame);
         self.record.clear();
@@ -217,8 +194,7 @@ impl TlsDriver {
         }
         self.session.close();
         let Self { socket, session, .. } = self;
-        let flushed =
-            std::future::poll_fn(|context| session.poll_flush(socket, context, &mut 0)).await;
+        let flushed = std::future::poll_fn(|context| session.poll_flush(socket, context)).await;
         if flushed.is_err() || socket.shutdown().await.is_err() {
             return;
         }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
-use socket2::SockRef;
+use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
@@ -16,7 +16,7 @@ use crate::limits;
 use crate::memory::MemoryBudget;
 use crate::tunnel::credit::AlpnProtocols;
 use crate::tunnel::quic::{DialError, QuicOptions, TunnelTls};
-use crate::tunnel::{ConnectionLost, TunnelVersion};
+use crate::tunnel::{ByTransport, ConnectionLost, TunnelConnection, TunnelVersion};
 
 /// A change to the meaning of frames or of the stream header needs a new version.
 const PROTOCOLS: AlpnProtocols =
@@ -33,8 +33,7 @@ pub struct TlsEndpoint {
 /// What every connection of an endpoint needs.
 #[derive(Debug, Clone)]
 struct TlsContext {
-    client: Arc<rustls::ClientConfig>,
-    server: Arc<rustls::ServerConfig>,
+    tls: TunnelTls,
     budget: MemoryBudget,
     drivers: TaskTracker,
     connections: Arc<Mutex<Vec<Weak<TlsConnection>>>>,
@@ -46,8 +45,7 @@ impl TlsEndpoint {
     /// Must be called on the runtime that will drive the endpoint.
     pub fn bind(address: SocketAddr, options: &QuicOptions, tls: &TunnelTls) -> io::Result<Self> {
         let common = TlsContext {
-            client: client_config(&tls.client, options.version_max),
-            server: server_config(&tls.server, options.version_max),
+            tls: tls.with_protocols(PROTOCOLS.up_to(options.version_max)),
             budget: options.budget.clone(),
             drivers: TaskTracker::new(),
             connections: Arc::default(),
@@ -66,11 +64,11 @@ impl TlsEndpoint {
         &self,
         address: SocketAddr,
         server_name: &str,
-    ) -> Result<super::super::TunnelConnection, DialError> {
+    ) -> Result<TunnelConnection, DialError> {
         let start = |reason: String| DialError::Start { address, reason };
         let name = ServerName::try_from(server_name.to_owned());
         let name = name.map_err(|error| start(error.to_string()))?;
-        let client = rustls::ClientConnection::new(Arc::clone(&self.common.client), name);
+        let client = rustls::ClientConnection::new(Arc::clone(&self.common.tls.client), name);
         let client = client.map_err(|error| start(error.to_string()))?;
         let socket = TcpStream::connect(address).await;
         let socket = socket.map_err(|error| start(error.to_string()))?;
@@ -137,8 +135,8 @@ impl TlsIncoming {
         self.address
     }
 
-    pub async fn handshake(self) -> Result<super::super::TunnelConnection, ConnectionLost> {
-        let server = rustls::ServerConnection::new(Arc::clone(&self.common.server));
+    pub async fn handshake(self) -> Result<TunnelConnection, ConnectionLost> {
+        let server = rustls::ServerConnection::new(Arc::clone(&self.common.tls.server));
         let server = server.map_err(|error| ConnectionLost::Transport(error.to_string()))?;
         self.common.start(self.socket, self.address, server.into()).await
     }
@@ -150,7 +148,7 @@ impl TlsContext {
         socket: TcpStream,
         address: SocketAddr,
         tls: rustls::Connection,
-    ) -> Result<super::super::TunnelConnection, ConnectionLost> {
+    ) -> Result<TunnelConnection, ConnectionLost> {
         let failed = |error: io::Error| ConnectionLost::Transport(error.to_string());
         prepare(&socket).map_err(failed)?;
         let mut session = TlsSession::new(tls);
@@ -172,32 +170,8 @@ impl TlsContext {
         let mut connections = self.connections.lock();
         connections.retain(|connection| connection.strong_count() > 0);
         connections.push(Arc::downgrade(&connection));
-        Ok(super::super::TunnelConnection::tls(connection))
+        Ok(TunnelConnection(ByTransport::Tls(connection)))
     }
-}
-
-/// Both configurations disable resumption, because a resumed handshake would skip the verifiers.
-fn server_config(
-    tls: &rustls::ServerConfig,
-    version_max: TunnelVersion,
-) -> Arc<rustls::ServerConfig> {
-    let mut tls = tls.clone();
-    tls.alpn_protocols = PROTOCOLS.up_to(version_max);
-    tls.send_tls13_tickets = 0;
-    tls.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
-    tls.max_early_data_size = 0;
-    Arc::new(tls)
-}
-
-fn client_config(
-    tls: &rustls::ClientConfig,
-    version_max: TunnelVersion,
-) -> Arc<rustls::ClientConfig> {
-    let mut tls = tls.clone();
-    tls.alpn_protocols = PROTOCOLS.up_to(version_max);
-    tls.resumption = rustls::client::Resumption::disabled();
-    tls.enable_early_data = false;
-    Arc::new(tls)
 }
 
 /// Whether a TCP listener can be bound to the address.
@@ -205,12 +179,8 @@ pub fn is_free(address: SocketAddr) -> bool {
     listen(address).is_ok()
 }
 
-fn listen(address: SocketAddr) -> io::Result<socket2::Socket> {
-    let socket = socket2::Socket::new(
-        socket2::Domain::for_address(address),
-        socket2::Type::STREAM,
-        Some(socket2::Protocol::TCP),
-    )?;
+fn listen(address: SocketAddr) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_nonblocking(true)?;
     socket.set_reuse_address(true)?;
     // Each worker has a listener of its own.

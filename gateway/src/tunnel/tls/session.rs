@@ -118,20 +118,16 @@ impl TlsSession {
         self.tls.send_close_notify();
     }
 
-    /// Ready when everything is written to the socket. Adds the written bytes to `sent`.
+    /// Ready when everything is written to the socket.
     pub(super) fn poll_flush(
         &mut self,
         socket: &mut TcpStream,
         context: &mut Context<'_>,
-        sent: &mut u64,
     ) -> Poll<io::Result<()>> {
         while self.tls.wants_write() {
             let mut writer = PollWriter { socket, context };
             match self.tls.write_tls(&mut writer) {
-                Ok(count) => {
-                    *sent += count as u64;
-                    self.unsent = self.unsent.saturating_sub(count);
-                }
+                Ok(count) => self.unsent = self.unsent.saturating_sub(count),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Poll::Pending,
                 Err(error) => return Poll::Ready(Err(error)),
             }
@@ -170,22 +166,16 @@ struct PollWriter<'a, 'b, 'c> {
     context: &'b mut Context<'c>,
 }
 
-impl PollWriter<'_, '_, '_> {
-    fn block(poll: Poll<io::Result<usize>>) -> io::Result<usize> {
-        match poll {
-            Poll::Ready(result) => result,
-            Poll::Pending => Err(io::ErrorKind::WouldBlock.into()),
-        }
-    }
-}
-
 impl io::Write for PollWriter<'_, '_, '_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.write_vectored(&[IoSlice::new(bytes)])
     }
 
     fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        Self::block(poll_send_slices(self.socket, self.context, slices))
+        match poll_send_slices(self.socket, self.context, slices) {
+            Poll::Ready(result) => result,
+            Poll::Pending => Err(io::ErrorKind::WouldBlock.into()),
+        }
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -24,7 +24,7 @@ async fn garbage_and_silence_of_strangers_hurt_nobody() {
         });
     assert_eq!(dialled.expect("dials").peer_certificates().len(), 2);
     assert_eq!(accepted.expect("accepts").peer_certificates().len(), 2);
-    waiting.refuse();
+    drop(waiting);
     assert_eq!(silent.read(&mut [0]).await.ok(), Some(0));
 }
 

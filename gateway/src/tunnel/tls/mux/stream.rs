@@ -17,7 +17,7 @@ pub(super) struct MuxStream {
     pub(super) credit: StreamCredit,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct MuxSend {
     state: SendState,
     queue: VecDeque<Bytes>,
@@ -30,8 +30,9 @@ pub(super) struct MuxSend {
     pub(super) waker: Option<Waker>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum SendState {
+    #[default]
     Open,
     /// Ends after the queued data is sent.
     Finishing,
@@ -40,7 +41,7 @@ enum SendState {
     Stopped(ResetCode),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct MuxRecv {
     state: ReceiveState,
     pub(super) chunks: VecDeque<Bytes>,
@@ -52,8 +53,9 @@ pub(super) struct MuxRecv {
     pub(super) waker: Option<Waker>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum ReceiveState {
+    #[default]
     Open,
     Ended,
     Reset(ResetCode),
@@ -66,24 +68,8 @@ impl MuxStream {
                 TunnelVersion::V1 => StreamCredit::fixed(limits::TLS_V1_STREAM_WINDOW_BYTES),
                 TunnelVersion::V2 => StreamCredit::default(),
             },
-            sending: MuxSend {
-                state: SendState::Open,
-                queue: VecDeque::new(),
-                queued: 0,
-                is_announced,
-                is_ready: false,
-                is_dropped: false,
-                waker: None,
-            },
-            receiving: MuxRecv {
-                state: ReceiveState::Open,
-                chunks: VecDeque::new(),
-                unread: 0,
-                received: 0,
-                stopped: None,
-                is_dropped: false,
-                waker: None,
-            },
+            sending: MuxSend { is_announced, ..MuxSend::default() },
+            receiving: MuxRecv::default(),
         }
     }
 

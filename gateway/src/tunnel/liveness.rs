@@ -21,7 +21,7 @@ impl IdleTracker {
         self.idle_time
     }
 
-    /// Takes the total of received datagrams and returns how long it has not changed.
+    /// Takes the total of received datagrams or bytes, and returns how long it has not changed.
     pub(super) fn update(&mut self, received: u64, now: Instant) -> Duration {
         // A longer gap means that this process was suspended, which says nothing about the peer.
         let elapsed = now.saturating_duration_since(self.last_tick);
