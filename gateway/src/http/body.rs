@@ -189,22 +189,10 @@ impl BodyDecoder {
 
     /// Handles EOF from the sender. It is an error unless the body is complete or close-delimited.
     pub(crate) fn on_eof(&mut self) -> Result<(), CodecError> {
-        match self.state {
-            BodyState::Complete => Ok(()),
-            BodyState::UntilClose => {
-                self.state = BodyState::Complete;
-                Ok(())
-            }
-            BodyState::Length(_)
-            | BodyState::ChunkSize { .. }
-            | BodyState::ChunkExtension { .. }
-            | BodyState::ChunkSizeLf { .. }
-            | BodyState::ChunkData(_)
-            | BodyState::ChunkDataCr
-            | BodyState::ChunkDataLf
-            | BodyState::Trailers
-            | BodyState::Frames(_) => Err(CodecError::Truncated),
+        if self.state == BodyState::UntilClose {
+            self.state = BodyState::Complete;
         }
+        if self.is_complete() { Ok(()) } else { Err(CodecError::Truncated) }
     }
 
     fn decode_frames(

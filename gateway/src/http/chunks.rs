@@ -104,6 +104,14 @@ impl Chunks {
     }
 }
 
+impl From<Bytes> for Chunks {
+    fn from(chunk: Bytes) -> Self {
+        let mut chunks = Self::default();
+        chunks.push(chunk);
+        chunks
+    }
+}
+
 impl Buf for Chunks {
     fn remaining(&self) -> usize {
         self.bytes

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use super::alarm::LazyAlarm;
 use super::chunks::Chunks;
-use super::exchange::{ExchangeOptions, ProxyRequest, RequestLimits, Response, Truncation};
+use super::exchange::{ProxyRequest, RequestLimits, RequestOptions, Response, Truncation};
 use super::head::{Framing, RequestHead};
 use super::hop::ClientConnection;
 use super::local_response::LocalResponse;
@@ -125,10 +125,10 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                 let mut request =
                     ProxyRequest::new(&mut self.source, bytes, routed.head().framing());
                 propagation::inject(&flow, &mut request);
-                let mut options = ExchangeOptions::new(routed.head(), self.limits);
+                let mut options = RequestOptions::new(routed.head(), self.limits);
                 options.keep_alive = keep_alive;
                 options.client_version = head.version();
-                options.shared = Some(&http.shared);
+                options.flows = Some(&http.shared.flows);
                 let Self { sink: client, pool, .. } = self;
                 let mut io = RequestIo { request: &mut request, client, alarm, pool };
                 let result = routed.send(&mut flow, options, &mut io).await;
@@ -219,8 +219,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
 
     /// Returns whether the write succeeded in time.
     async fn write(&mut self, response: Bytes) -> bool {
-        let mut out = Chunks::default();
-        out.push(response);
+        let mut out = Chunks::from(response);
         let write = self.sink.write(&mut out);
         matches!(timeout(self.limits.idle, write).await, Ok(Ok(())))
     }

@@ -37,9 +37,9 @@ impl<'a> EndpointCall<'a> {
     ) -> Self {
         let backend = attempt.flow.as_call().operation.backend;
         let sent = upstream::client_protocol(head, is_http2);
-        let spoken =
+        let upstream =
             detect::upstream_protocol(&attempt.tables.snapshot, backend, attempt.port, sent);
-        Self { http, attempt, head, upstream: spoken }
+        Self { http, attempt, head, upstream }
     }
 
     /// A connection from the pool, or a new one.
@@ -74,15 +74,9 @@ impl<'a> EndpointCall<'a> {
             ..*options
         };
         let message = (head, request);
-        let scratch = &shared.scratch;
-        let served = upstream::serve(
-            &http.upstreams,
-            connection,
-            message,
-            client,
-            (&options, alarm),
-            scratch,
-        );
+        let pool = &http.upstreams;
+        let served =
+            upstream::serve(pool, connection, message, client, (&options, alarm), &shared.scratch);
         let result = served.await;
         if result != Err(ExchangeError::NotSent) {
             self.report_outcome(&observer, &result, &options);

@@ -112,50 +112,7 @@ pub(crate) enum CodecError {
 impl CodecError {
     /// The response status for a request with this error (RFC 9110 section 15).
     pub(crate) fn status(self) -> u16 {
-        match self {
-            Self::HeadTooLarge
-            | Self::TooManyHeaders
-            | Self::TrailerTooLarge
-            | Self::Http2HeadTooLarge
-            | Self::Http2TooManyHeaders
-            | Self::Http2TrailerTooLarge => 431,
-            Self::Version | Self::Http2Preface => 505,
-            Self::Connect => 501,
-            Self::Expectation => 417,
-            Self::BareLineFeed
-            | Self::BareCarriageReturn
-            | Self::Nul
-            | Self::ControlCharacter
-            | Self::EmptyStartLine
-            | Self::FoldedHeader
-            | Self::RequestLine
-            | Self::StatusLine
-            | Self::Target
-            | Self::TargetCharacter
-            | Self::Http2TargetTooLong
-            | Self::LengthMismatch
-            | Self::Frame
-            | Self::SpaceBeforeColon
-            | Self::HeaderName
-            | Self::HeaderValue
-            | Self::HostMissing
-            | Self::HostRepeated
-            | Self::HostInvalid
-            | Self::ContentLength
-            | Self::ContentLengthRepeated
-            | Self::LengthWithChunked
-            | Self::TransferEncoding
-            | Self::TransferEncodingInHttp10
-            | Self::Connection
-            | Self::UnexpectedUpgrade
-            | Self::TooManyInterim
-            | Self::ChunkSize
-            | Self::ChunkExtension
-            | Self::ChunkEnd
-            | Self::TrailerSyntax
-            | Self::ForbiddenTrailer
-            | Self::Truncated => 400,
-        }
+        self.status_and_label().0
     }
 
     /// The Rialto error code for the status.
@@ -169,45 +126,49 @@ impl CodecError {
 
     /// The `reason` in the refusal metric and the access log.
     pub(crate) fn label(self) -> &'static str {
+        self.status_and_label().1
+    }
+
+    fn status_and_label(self) -> (u16, &'static str) {
         match self {
-            Self::BareLineFeed => "bare_line_feed",
-            Self::BareCarriageReturn => "bare_carriage_return",
-            Self::Nul => "nul",
-            Self::ControlCharacter => "control_character",
-            Self::EmptyStartLine => "empty_start_line",
-            Self::FoldedHeader => "folded_field",
-            Self::HeadTooLarge | Self::Http2HeadTooLarge => "head_too_large",
-            Self::TooManyHeaders | Self::Http2TooManyHeaders => "too_many_fields",
-            Self::RequestLine => "request_line",
-            Self::StatusLine => "status_line",
-            Self::Target | Self::TargetCharacter | Self::Http2TargetTooLong => "target",
-            Self::LengthMismatch => "length_mismatch",
-            Self::Frame => "frame",
-            Self::Version => "version",
-            Self::Http2Preface => "http2_preface",
-            Self::Connect => "connect",
-            Self::SpaceBeforeColon => "space_before_colon",
-            Self::HeaderName => "field_name",
-            Self::HeaderValue => "field_value",
-            Self::HostMissing => "host_missing",
-            Self::HostRepeated => "host_repeated",
-            Self::HostInvalid => "host_invalid",
-            Self::ContentLength => "content_length",
-            Self::ContentLengthRepeated => "content_length_repeated",
-            Self::LengthWithChunked => "length_with_chunked",
-            Self::TransferEncoding => "transfer_encoding",
-            Self::TransferEncodingInHttp10 => "transfer_encoding_in_http10",
-            Self::Connection => "connection",
-            Self::Expectation => "expectation",
-            Self::UnexpectedUpgrade => "unasked_switch",
-            Self::TooManyInterim => "too_many_interim",
-            Self::ChunkSize => "chunk_size",
-            Self::ChunkExtension => "chunk_extension",
-            Self::ChunkEnd => "chunk_end",
-            Self::TrailerTooLarge | Self::Http2TrailerTooLarge => "trailer_too_large",
-            Self::TrailerSyntax => "trailer_syntax",
-            Self::ForbiddenTrailer => "trailer_field",
-            Self::Truncated => "truncated",
+            Self::BareLineFeed => (400, "bare_line_feed"),
+            Self::BareCarriageReturn => (400, "bare_carriage_return"),
+            Self::Nul => (400, "nul"),
+            Self::ControlCharacter => (400, "control_character"),
+            Self::EmptyStartLine => (400, "empty_start_line"),
+            Self::FoldedHeader => (400, "folded_field"),
+            Self::HeadTooLarge | Self::Http2HeadTooLarge => (431, "head_too_large"),
+            Self::TooManyHeaders | Self::Http2TooManyHeaders => (431, "too_many_fields"),
+            Self::RequestLine => (400, "request_line"),
+            Self::StatusLine => (400, "status_line"),
+            Self::Target | Self::TargetCharacter | Self::Http2TargetTooLong => (400, "target"),
+            Self::LengthMismatch => (400, "length_mismatch"),
+            Self::Frame => (400, "frame"),
+            Self::Version => (505, "version"),
+            Self::Http2Preface => (505, "http2_preface"),
+            Self::Connect => (501, "connect"),
+            Self::SpaceBeforeColon => (400, "space_before_colon"),
+            Self::HeaderName => (400, "field_name"),
+            Self::HeaderValue => (400, "field_value"),
+            Self::HostMissing => (400, "host_missing"),
+            Self::HostRepeated => (400, "host_repeated"),
+            Self::HostInvalid => (400, "host_invalid"),
+            Self::ContentLength => (400, "content_length"),
+            Self::ContentLengthRepeated => (400, "content_length_repeated"),
+            Self::LengthWithChunked => (400, "length_with_chunked"),
+            Self::TransferEncoding => (400, "transfer_encoding"),
+            Self::TransferEncodingInHttp10 => (400, "transfer_encoding_in_http10"),
+            Self::Connection => (400, "connection"),
+            Self::Expectation => (417, "expectation"),
+            Self::UnexpectedUpgrade => (400, "unasked_switch"),
+            Self::TooManyInterim => (400, "too_many_interim"),
+            Self::ChunkSize => (400, "chunk_size"),
+            Self::ChunkExtension => (400, "chunk_extension"),
+            Self::ChunkEnd => (400, "chunk_end"),
+            Self::TrailerTooLarge | Self::Http2TrailerTooLarge => (431, "trailer_too_large"),
+            Self::TrailerSyntax => (400, "trailer_syntax"),
+            Self::ForbiddenTrailer => (400, "trailer_field"),
+            Self::Truncated => (400, "truncated"),
         }
     }
 }

@@ -9,7 +9,6 @@
 //! Both directions run concurrently in one task, because a service may respond before it has read
 //! the whole request, and a client may wait for `100 Continue`.
 
-use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
 use std::task::Poll;
@@ -33,7 +32,7 @@ use super::replay::ReplayBuffer;
 use super::session::SessionHeaders;
 use super::transport::{AcceptError, ChunkSink, ChunkSource};
 use crate::observe::Observer;
-use crate::shared::WorkerState;
+use crate::shared::FlowTracker;
 use crate::throttle::Throttle;
 use crate::tunnel::header::StreamRefusal;
 
@@ -43,7 +42,6 @@ mod request;
 mod response_body;
 mod throttled;
 mod timeouts;
-mod traced;
 mod websocket;
 
 use convert::Http1Request;
@@ -53,25 +51,36 @@ use response_body::{BodyRelay, read_upstream};
 use throttled::Throttled;
 use timeouts::wait_for_timeout;
 
-/// The options, limits and callbacks of one attempt.
+/// The options that all attempts of a request share.
 #[derive(Clone, Copy)]
-pub(crate) struct ExchangeOptions<'a> {
+pub(crate) struct RequestOptions<'a> {
     pub(crate) is_head_request: bool,
     pub(crate) client_version: HttpVersion,
     /// Whether the service may respond with a protocol upgrade, such as WebSocket.
     pub(crate) may_upgrade: bool,
     /// Whether the request body has no idle timeout. In a gRPC stream, the two sides take turns.
     pub(crate) may_pause: bool,
-    /// Signals draining, which closes WebSockets.
-    pub(crate) shared: Option<&'a WorkerState>,
-    /// The idle timeout of a WebSocket.
-    pub(crate) idle_max: Option<Duration>,
     /// Whether the client's connection may stay open.
     pub(crate) keep_alive: bool,
-    /// `None` for an endpoint, which accepts a request by accepting the connection.
-    pub(crate) accept_timeout: Option<AcceptTimeout<'a>>,
+    /// Signals draining, which closes WebSockets.
+    pub(crate) flows: Option<&'a FlowTracker>,
     /// The route's response header changes.
     pub(crate) changes: Option<&'a HeaderModifier>,
+    pub(crate) limits: RequestLimits,
+}
+
+/// The timeouts and callbacks of one attempt.
+#[derive(Clone, Copy)]
+pub(crate) struct ExchangeOptions<'a> {
+    pub(crate) request: &'a RequestOptions<'a>,
+    /// The deadline for the complete response.
+    pub(crate) deadline: Option<Instant>,
+    /// The idle timeout of a WebSocket.
+    pub(crate) idle_max: Option<Duration>,
+    /// `None` for an endpoint, which accepts a request by accepting the connection.
+    pub(crate) accept_timeout: Option<AcceptTimeout<'a>>,
+    /// Whether the acceptance has not been sent to the source gateway yet.
+    pub(crate) is_accept_deferred: bool,
     pub(crate) session: Option<&'a SessionHeaders<'a>>,
     /// Decides from the status whether to discard a response and retry. It is only called while the
     /// request can be replayed.
@@ -80,11 +89,6 @@ pub(crate) struct ExchangeOptions<'a> {
     pub(crate) observer: Option<&'a Observer<'a>>,
     /// The bandwidth limit. Only set at the endpoint's gateway.
     pub(crate) throttle: Option<&'a Throttle<'a>>,
-    /// The deadline for the complete response.
-    pub(crate) deadline: Option<Instant>,
-    /// Whether the acceptance has not been sent to the source gateway yet.
-    pub(crate) is_accept_deferred: bool,
-    pub(crate) limits: RequestLimits,
 }
 
 /// How long a peer may take to accept or refuse a request. The rule is the same as for TCP and UDP
@@ -98,25 +102,31 @@ pub(crate) struct AcceptTimeout<'a> {
     pub(crate) on_timeout: &'a dyn Fn() -> bool,
 }
 
-impl ExchangeOptions<'_> {
+impl RequestOptions<'_> {
     pub(crate) fn new(request: &RequestHead, limits: RequestLimits) -> Self {
         Self {
             is_head_request: request.is_head_request(),
             client_version: request.version(),
             may_upgrade: request.upgrade().is_some(),
             may_pause: request.is_grpc(),
-            shared: None,
-            idle_max: None,
             keep_alive: request.is_persistent(),
-            accept_timeout: None,
+            flows: None,
             changes: None,
+            limits,
+        }
+    }
+
+    pub(crate) fn attempt(&self, deadline: Option<Instant>) -> ExchangeOptions<'_> {
+        ExchangeOptions {
+            request: self,
+            deadline,
+            idle_max: None,
+            accept_timeout: None,
+            is_accept_deferred: false,
             session: None,
             should_retry: None,
             observer: None,
             throttle: None,
-            deadline: None,
-            is_accept_deferred: false,
-            limits,
         }
     }
 }
@@ -155,7 +165,7 @@ impl Default for RequestLimits {
 }
 
 /// The summary of a response that the client received completely.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Response {
     pub(crate) status: u16,
     pub(crate) grpc_status: Option<u16>,
@@ -165,19 +175,6 @@ pub(crate) struct Response {
     /// Whether request and response were consumed exactly, so that the upstream connection has no
     /// leftover bytes that could reach another client.
     pub(crate) is_reusable: bool,
-}
-
-impl Response {
-    /// The summary of an upgraded connection, after both sides have closed.
-    fn upgraded(head: &ResponseHead, body_bytes: u64) -> Self {
-        Self {
-            status: head.status(),
-            grpc_status: None,
-            body_bytes,
-            keep_alive: false,
-            is_reusable: false,
-        }
-    }
 }
 
 /// Why the client did not get a complete response.
@@ -210,6 +207,35 @@ pub(crate) enum ExchangeError {
     Interrupted { status: u16, truncation: Truncation },
 }
 
+impl ExchangeError {
+    /// The `reason` label in metrics, spans and the access log.
+    pub(crate) fn label(&self) -> &'static str {
+        match self {
+            Self::Refused(refusal) => refusal.code.label(),
+            Self::NotSent => "not_connected",
+            Self::AcceptTimedOut => "silence",
+            Self::NotAccepted => "not_accepted",
+            Self::NoResponse => "unanswered",
+            Self::RetriableStatus(_) => "status",
+            Self::TimedOut => "timed_out",
+            Self::BadResponse(error) | Self::BadRequest(error) => error.label(),
+            Self::SlowRequest => "slow_request",
+            Self::ClientGone => "client_gone",
+            Self::Interrupted { .. } => "interrupted",
+        }
+    }
+}
+
+impl From<AcceptError> for ExchangeError {
+    fn from(error: AcceptError) -> Self {
+        match error {
+            AcceptError::Refused(refusal) => Self::Refused(refusal),
+            AcceptError::Broken => Self::NotAccepted,
+            AcceptError::Reset => Self::NoResponse,
+        }
+    }
+}
+
 /// Whether the client can detect that an interrupted response is incomplete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Truncation {
@@ -231,8 +257,8 @@ pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
     let progress = ExchangeProgress::default();
     progress.can_replay.set(request.can_replay());
     // Only the gateway of an HTTP/1.1 client enforces the body idle timeout.
-    progress.may_pause.set(options.may_pause || request.source.sends_neutral());
-    request.body.limit_trailers(&options.limits.headers);
+    progress.may_pause.set(options.request.may_pause || request.source.sends_neutral());
+    request.body.limit_trailers(&options.request.limits.headers);
     let (source, sink) = upstream;
     let sink = &mut Throttled { sink, throttle: options.throttle, progress: &progress };
     let client = &mut Throttled { sink: client, throttle: options.throttle, progress: &progress };
@@ -337,7 +363,7 @@ async fn upload<C: ChunkSource>(
         if request.body.is_complete() {
             progress.uploaded.set(true);
             options.observer.inspect(|observer| observer.on_request_sent());
-            if !options.may_upgrade {
+            if !options.request.may_upgrade {
                 request.source.aborted().await;
                 return Err(UploadError::Client);
             }
@@ -360,8 +386,7 @@ async fn write_upstream(
     progress: &ExchangeProgress,
 ) -> io::Result<()> {
     let mut write = pin!(sink.write(out));
-    if let Poll::Ready(written) = poll_fn(|context| Poll::Ready(write.as_mut().poll(context))).await
-    {
+    if let Poll::Ready(written) = futures::poll!(&mut write) {
         return written;
     }
     loop {
@@ -406,11 +431,7 @@ async fn download(
     progress: &ExchangeProgress,
     options: &ExchangeOptions<'_>,
 ) -> Result<Response, ExchangeError> {
-    source.accepted().await.map_err(|error| match error {
-        AcceptError::Refused(refusal) => ExchangeError::Refused(refusal),
-        AcceptError::Broken => ExchangeError::NotAccepted,
-        AcceptError::Reset => ExchangeError::NoResponse,
-    })?;
+    source.accepted().await?;
     progress.accept();
     let mut inbox = Chunks::default();
     let head = read_head(source, &mut inbox, client, progress, options).await?;
@@ -426,28 +447,27 @@ async fn download(
         return Err(ExchangeError::RetriableStatus(status));
     }
 
-    let framing = head.framing(options.is_head_request);
-    let client_framing = convert::client_framing(&head, framing, options);
-    let keep_alive =
-        options.keep_alive && progress.uploaded.get() && client_framing != Framing::UntilClose;
+    let framing = head.framing(options.request.is_head_request);
+    let client_framing = convert::client_framing(&head, framing, options.request);
+    let keep_alive = options.request.keep_alive
+        && progress.uploaded.get()
+        && client_framing != Framing::UntilClose;
     let connection = if keep_alive { ClientConnection::KeepAlive } else { ClientConnection::Close };
     let out = convert::response_head(&head, client_framing, connection, options);
 
-    let truncation = if client_framing == Framing::UntilClose {
-        Truncation::NeedsReset
-    } else {
-        Truncation::Detectable
-    };
-    if let Some(shared) = options.shared.filter(|_| head.upgrade() == Some(WEBSOCKET)) {
+    let needs_reset = client_framing == Framing::UntilClose;
+    let truncation = if needs_reset { Truncation::NeedsReset } else { Truncation::Detectable };
+    if let Some(flows) = options.request.flows.filter(|_| head.upgrade() == Some(WEBSOCKET)) {
         progress.started.set(Some((head.status(), truncation)));
         let sides = ((source, inbox), (&mut *client, out));
-        let shutdown = websocket::should_close(progress, shared, options.idle_max);
+        let shutdown = websocket::should_close(progress, flows, options.idle_max);
         let body_bytes = websocket::relay(sides, progress, shutdown).await?;
         client.finish();
-        return Ok(Response::upgraded(&head, body_bytes));
+        let status = head.status();
+        return Ok(Response { status, body_bytes, ..Response::default() });
     }
     let mut transfer = BodyRelay {
-        body: convert::response_body(framing, client_framing, options),
+        body: convert::response_body(framing, client_framing, options.request),
         started: (head.status(), truncation),
         inbox,
         out,
@@ -481,8 +501,8 @@ async fn read_head(
     progress: &ExchangeProgress,
     options: &ExchangeOptions<'_>,
 ) -> Result<ResponseHead, ExchangeError> {
-    for _ in 0..=options.limits.interim_responses {
-        let mut reader = HeadReader::for_response().with_limits(options.limits.headers);
+    for _ in 0..=options.request.limits.interim_responses {
+        let mut reader = HeadReader::for_response().with_limits(options.request.limits.headers);
         if source.sends_neutral() {
             reader = reader.allow_neutral();
         }
@@ -506,13 +526,13 @@ async fn read_head(
                 break ResponseHead::parse(head).map_err(ExchangeError::BadResponse)?;
             }
         };
-        if head.is_upgrade() && !options.may_upgrade {
+        if head.is_upgrade() && !options.request.may_upgrade {
             return Err(ExchangeError::BadResponse(CodecError::UnexpectedUpgrade));
         }
         if !head.is_interim() {
             return Ok(head);
         }
-        if options.client_version != HttpVersion::Http10 {
+        if options.request.client_version != HttpVersion::Http10 {
             let mut out =
                 convert::response_head(&head, Framing::None, ClientConnection::KeepAlive, options);
             client.write(&mut out).await.map_err(|_| ExchangeError::ClientGone)?;

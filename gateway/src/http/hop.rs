@@ -136,7 +136,7 @@ pub(crate) fn write_neutral_response(
     changes: Option<&HeaderModifier>,
     out: &mut BytesMut,
 ) {
-    out.reserve(response.size());
+    out.reserve(response.bytes().len());
     flags.write(out);
     if changes.is_none() {
         return out.put_slice(&response.bytes()[1..]);
@@ -155,7 +155,7 @@ pub(crate) fn write_response(
     out: &mut BytesMut,
 ) {
     const ADDED_BYTES_MAX: usize = 64;
-    out.reserve(response.size() + ADDED_BYTES_MAX);
+    out.reserve(response.bytes().len() + ADDED_BYTES_MAX);
     out.put_slice(b"HTTP/1.1 ");
     out.put_slice(itoa::Buffer::new().format(response.status()).as_bytes());
     out.put_u8(b' ');

@@ -22,7 +22,8 @@ use super::chunks::Chunks;
 use super::client::http_record;
 use super::endpoint::EndpointCall;
 use super::exchange::{
-    self, ExchangeError, ExchangeOptions, ProxyRequest, RequestLimits, Response, Truncation,
+    self, ExchangeError, ExchangeOptions, ProxyRequest, RequestLimits, RequestOptions, Response,
+    Truncation,
 };
 use super::head::{Framing, RequestHead};
 use super::hop::{self, ClientConnection, RequestChanges};
@@ -36,7 +37,7 @@ use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldRe
 use crate::observe::FlowInfo;
 use crate::shared::{FlowGuard, Tables};
 use crate::tunnel::header::{
-    self, NextRequestHeader, OpenHeader, RefusalCode, StreamMode, StreamRefusal,
+    self, NextRequestHeader, OpenHeader, OpenResponse, RefusalCode, StreamMode, StreamRefusal,
 };
 use crate::tunnel::pool::PeerId;
 use crate::tunnel::{RecvStream, ResetCode, SendStream};
@@ -73,16 +74,16 @@ pub(crate) async fn serve(
         drop(guard.take());
         let next = tokio::select! {
             biased;
-            next = header::read_next(stream.source.stream()) => next,
+            next = header::read_next(stream.source.rewind()) => next,
             // Refuse whatever the peer sends next, so that it knows that nothing was delivered.
             () = &mut draining => Ok(Some(NextRequestHeader { flow: 0, deadline_ms: None })),
         };
         match next {
-            Ok(Some(next)) => match stream.admit(peer, next) {
+            Ok(Some(next)) => match stream.admit(next) {
                 Ok(admitted) => guard = Some(admitted),
                 Err(refusal) => {
-                    let send = stream.sink.stream();
-                    let recv = stream.source.stream();
+                    let send = &mut stream.sink.stream;
+                    let recv = stream.source.rewind();
                     return peer::refuse_stream(&http.shared, peer, send, recv, refusal).await;
                 }
             },
@@ -122,15 +123,11 @@ struct InboundHttpStream<'a> {
 }
 
 impl InboundHttpStream<'_> {
-    fn admit(
-        &mut self,
-        peer: &PeerId,
-        next: NextRequestHeader,
-    ) -> Result<FlowGuard, StreamRefusal> {
+    fn admit(&mut self, next: NextRequestHeader) -> Result<FlowGuard, StreamRefusal> {
         let guard = peer::acquire_flow(&self.http.shared)?;
         let tables = self.http.shared.tables.current();
         if !tables.is_same(&self.tables) {
-            self.caller = peer::verify_caller(&tables, peer, &self.open)?;
+            self.caller = peer::verify_caller(&tables, self.peer, &self.open)?;
             self.tables = tables;
         }
         self.open.flow = next.flow;
@@ -168,18 +165,17 @@ impl InboundHttpStream<'_> {
         hop::write_request(head, &default_host(head, open), &RequestChanges::default(), &mut bytes);
         let mut request = ProxyRequest::new(source, bytes.freeze(), head.framing());
         propagation::inject(&flow, &mut request);
-        let mut options = ExchangeOptions::new(head, *limits);
+        let mut options = RequestOptions::new(head, *limits);
         options.keep_alive &= open.mode.is_reusable();
-        options.shared = Some(&http.shared);
-        options.deadline =
+        options.flows = Some(&http.shared.flows);
+        let deadline =
             open.deadline_ms.map(|left| Instant::now() + Duration::from_millis(left.into()));
-        let mode = open.mode;
         let mut serving = InboundRequest {
             http,
             head,
-            mode,
+            mode: open.mode,
             names_endpoint: self.names_endpoint,
-            options,
+            options: options.attempt(deadline),
             request,
             sink,
             alarm,
@@ -226,14 +222,14 @@ impl InboundHttpStream<'_> {
         if !is_accepted && !needs_response {
             return refuse(http, flow, Some(head), source, sink, rejection.into()).await;
         }
-        source.stop(ResetCode::Cancelled);
+        source.stream.stop(ResetCode::Cancelled);
         if flow.timing.response().is_some() {
             flow.fail(rejection.code, rejection.reason);
-            sink.reset(ResetCode::Revoked);
+            sink.stream.reset(ResetCode::Revoked);
             return end_flow(http, flow, Some(head), ResponseStatus::default());
         }
         if !is_accepted {
-            sink.defer(header::OpenResponse::Accepted.encode());
+            sink.defer(OpenResponse::Accepted.encode());
         }
         let status = send_local_response(&mut flow, head, sink, &rejection.into()).await;
         end_flow(http, flow, Some(head), status);
@@ -257,11 +253,10 @@ impl InboundRequest<'_, '_> {
     /// Queues the acceptance for the next write, unless that was done before.
     fn accept(&mut self) {
         if !std::mem::replace(&mut self.is_accepted, true) {
-            let is_reusable = self.mode.is_reusable();
-            let reply = if is_reusable {
-                header::OpenResponse::Reusable
+            let reply = if self.mode.is_reusable() {
+                OpenResponse::Reusable
             } else {
-                header::OpenResponse::Accepted
+                OpenResponse::Accepted
             };
             self.sink.defer(reply.encode());
         }
@@ -277,19 +272,15 @@ impl CallProtocol for InboundRequest<'_, '_> {
     ) -> Result<Self::Done, AttemptError> {
         let not_connected =
             || AttemptError::new(retry::AttemptFailure::NotConnected, "connect_failed");
-        let call = EndpointCall::new(
-            self.http,
-            attempt,
-            self.head,
-            self.mode == StreamMode::Http2Reusable,
-        );
+        let is_http2 = self.mode == StreamMode::Http2Reusable;
+        let call = EndpointCall::new(self.http, attempt, self.head, is_http2);
         let connection =
-            call.connect(self.options.limits.connect).await.ok_or_else(not_connected)?;
+            call.connect(self.options.request.limits.connect).await.ok_or_else(not_connected)?;
         self.accept();
-        let is_accept_deferred = is_small(self.head) && connection.is_reused();
+        let is_accept_deferred = is_small(self.head) && connection.is_reused;
         // Do not forward a cancelled request: the peer may have retried it elsewhere.
         let is_cancelled = if is_accept_deferred {
-            self.request.source().is_reset()
+            self.request.source.is_reset()
         } else {
             self.sink.flush_deferred().await.is_err()
         };
@@ -317,7 +308,7 @@ impl CallProtocol for InboundRequest<'_, '_> {
         tokio::select! {
             biased;
             () = wait_closed(self.sink) => CallAbort::CallerClosed,
-            abort = buffer_queued_body(self.http, self.head, self.request.source()) => abort,
+            abort = buffer_queued_body(self.http, self.head, self.request.source) => abort,
         }
     }
 }
@@ -385,16 +376,13 @@ async fn finish_request(
         }
         Err(failure) => failure,
     };
-    source.stop(ResetCode::Cancelled);
+    source.stream.stop(ResetCode::Cancelled);
     let reply = match failure {
         ExchangeError::TimedOut => {
             let text = "the service did not respond in time; check whether it is overloaded";
             LocalResponse::new(Code::UpstreamTimeout, "timed_out", text)
         }
-        ExchangeError::BadResponse(error) => {
-            let text = format!("the service's response is not valid: {error}");
-            LocalResponse::new(Code::UpstreamFailed, error.label(), text)
-        }
+        ExchangeError::BadResponse(error) => LocalResponse::bad_response(error),
         // The source gateway decides whether to retry.
         ExchangeError::NoResponse
         | ExchangeError::NotSent
@@ -403,7 +391,7 @@ async fn finish_request(
         | ExchangeError::RetriableStatus(_)
         | ExchangeError::Refused(_) => {
             flow.fail(Code::UpstreamFailed, "unanswered");
-            sink.reset(ResetCode::Reset);
+            sink.stream.reset(ResetCode::Reset);
             return ResponseStatus::default();
         }
         ExchangeError::Interrupted { status, truncation } => {
@@ -411,14 +399,14 @@ async fn finish_request(
             match truncation {
                 // A reset would discard data that is still in flight.
                 Truncation::Detectable => sink.finish(),
-                Truncation::NeedsReset => sink.reset(ResetCode::Reset),
+                Truncation::NeedsReset => sink.stream.reset(ResetCode::Reset),
             }
             return status.into();
         }
         ExchangeError::BadRequest(error) => LocalResponse::from_error(error),
         ExchangeError::SlowRequest => {
             flow.fail(Code::RequestMalformed, "slow_request");
-            sink.reset(ResetCode::TimedOut);
+            sink.stream.reset(ResetCode::TimedOut);
             return ResponseStatus::default();
         }
         ExchangeError::ClientGone => {
@@ -429,7 +417,6 @@ async fn finish_request(
     send_local_response(flow, head, sink, &reply).await
 }
 
-/// Sends a local response.
 async fn send_local_response(
     flow: &mut FlowInfo,
     head: &RequestHead,
@@ -437,8 +424,7 @@ async fn send_local_response(
     reply: &LocalResponse,
 ) -> ResponseStatus {
     flow.fail(reply.code, reply.reason);
-    let mut out = Chunks::default();
-    out.push(reply.encode(ClientConnection::Close, Some(head)));
+    let mut out = Chunks::from(reply.encode(ClientConnection::Close, Some(head)));
     if sink.write(&mut out).await.is_err() {
         return ResponseStatus::default();
     }
@@ -456,9 +442,8 @@ async fn refuse(
 ) {
     tracing::debug!(%refusal, "refused a request from a peer gateway");
     flow.fail(refusal.code.code(), refusal.code.label());
-    source.stop(ResetCode::Cancelled);
-    let mut out = Chunks::default();
-    out.push(header::OpenResponse::Refused(refusal).encode());
+    source.stream.stop(ResetCode::Cancelled);
+    let mut out = Chunks::from(OpenResponse::Refused(refusal).encode());
     // A write error means that the peer no longer waits for the reply.
     if sink.write(&mut out).await.is_ok() {
         sink.finish();

@@ -2,7 +2,7 @@
 //! do.
 
 use ::http::StatusCode;
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use rialto_core::refusal::Rejection;
 use rialto_types::error::Code;
 use rialto_types::policy::FixedResponse;
@@ -49,6 +49,12 @@ impl LocalResponse {
         Self { status: error.status(), ..response }
     }
 
+    /// The response that replaces an invalid one from the service.
+    pub(crate) fn bad_response(error: CodecError) -> Self {
+        let text = format!("the service's response is not valid: {error}");
+        Self::new(Code::UpstreamFailed, error.label(), text)
+    }
+
     /// Replaces the error with a fallback's static response.
     pub(crate) fn with_fallback(self, configured: &FixedResponse) -> Self {
         let status = configured.status;
@@ -87,12 +93,8 @@ impl LocalResponse {
             reason_phrase(self.status),
             body.len(),
         );
-        let mut bytes = BytesMut::with_capacity(head.len() + body.len());
-        bytes.put_slice(head.as_bytes());
-        if !request.is_some_and(RequestHead::is_head_request) {
-            bytes.put_slice(body.as_bytes());
-        }
-        bytes.freeze()
+        let is_head = request.is_some_and(RequestHead::is_head_request);
+        Bytes::from(if is_head { head } else { head + &body })
     }
 
     /// Encodes a trailers-only gRPC response.

@@ -1,6 +1,7 @@
 //! Trace context propagation: gives each hop its parent span. It does nothing unless tracing is
 //! enabled.
 
+use super::exchange::ExchangeError::{Interrupted, RetriableStatus};
 use super::exchange::{ExchangeError, ProxyRequest, Response};
 use super::head::RequestHead;
 use crate::observe::FlowInfo;
@@ -38,25 +39,10 @@ pub(super) fn inject_attempt<C>(flow: &FlowInfo, request: &mut ProxyRequest<'_, 
 pub(super) fn end_attempt(flow: &FlowInfo, result: &Result<Response, ExchangeError>) {
     let (status, failure) = match result {
         Ok(response) => (Some(response.status), None),
-        Err(failure) => status_and_reason(failure),
+        Err(failure @ (RetriableStatus(status) | Interrupted { status, .. })) => {
+            (Some(*status), Some(failure.label()))
+        }
+        Err(failure) => (None, Some(failure.label())),
     };
     flow.with_trace(|trace| trace.end_attempt(status, failure));
-}
-
-/// Returns the status and the `reason` label, as in the retry metric.
-fn status_and_reason(failure: &ExchangeError) -> (Option<u16>, Option<&'static str>) {
-    let label = match failure {
-        ExchangeError::RetriableStatus(status) => return (Some(*status), Some("status")),
-        ExchangeError::Interrupted { status, .. } => return (Some(*status), Some("interrupted")),
-        ExchangeError::Refused(refusal) => refusal.code.label(),
-        ExchangeError::NotSent => "not_connected",
-        ExchangeError::AcceptTimedOut => "silence",
-        ExchangeError::NotAccepted => "not_accepted",
-        ExchangeError::NoResponse => "unanswered",
-        ExchangeError::TimedOut => "timed_out",
-        ExchangeError::BadResponse(defect) | ExchangeError::BadRequest(defect) => defect.label(),
-        ExchangeError::SlowRequest => "slow_request",
-        ExchangeError::ClientGone => "client_gone",
-    };
-    (None, Some(label))
 }

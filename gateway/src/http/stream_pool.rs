@@ -29,7 +29,7 @@ pub(super) struct PoolKey {
 /// One worker's idle streams with the same key.
 #[derive(Debug)]
 pub(super) struct StreamPool {
-    key: PoolKey,
+    pub(super) key: PoolKey,
     idle: RefCell<Vec<IdleStream>>,
 }
 
@@ -43,14 +43,9 @@ struct IdleStream {
 #[derive(Debug, Default)]
 pub(crate) struct StreamPools {
     pools: RefCell<HashMap<PoolKey, Rc<StreamPool>>>,
-    count: Cell<usize>,
+    /// The idle streams of all pools.
+    pub(super) count: Cell<usize>,
     is_closed: Cell<bool>,
-}
-
-impl StreamPool {
-    pub(super) fn key(&self) -> &PoolKey {
-        &self.key
-    }
 }
 
 impl StreamPools {
@@ -113,11 +108,6 @@ impl StreamPools {
             !idle.is_empty() || Rc::strong_count(pool) > 1
         });
         self.count.set(count);
-    }
-
-    #[cfg(test)]
-    pub(crate) fn idle_count(&self) -> usize {
-        self.count.get()
     }
 }
 

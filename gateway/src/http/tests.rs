@@ -76,7 +76,7 @@ async fn a_stream_to_another_cluster_serves_one_request_after_another() {
     local(async {
         let origin = Server::start(|request| ok(&request)).await;
         let mut world = World::with(&[("west", &origin)]).await;
-        let waiting = |world: &World| world.gateways["east"].worker.http.streams.idle_count();
+        let waiting = |world: &World| world.gateways["east"].worker.http.streams.count.get();
         for _ in 0..3 {
             let mut client = Client::of(&world).await;
             for request in [GET, POST] {

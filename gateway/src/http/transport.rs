@@ -36,7 +36,9 @@ pub(crate) trait ChunkSource {
     fn unread(&mut self, chunk: Bytes);
 
     /// Whether bytes were put back, so that a read returns immediately.
-    fn has_unread(&self) -> bool;
+    fn has_unread(&self) -> bool {
+        false
+    }
 
     /// Whether EOF follows the message, as on a single-use stream.
     fn ends_with_message(&self) -> bool {
@@ -102,14 +104,6 @@ pub(crate) trait ChunkSink {
     }
 }
 
-/// Resolves when the client cancels a delayed request.
-pub(crate) async fn wait_cancelled(source: &mut impl ChunkSource, sink: &mut impl ChunkSink) {
-    tokio::select! {
-        () = source.aborted() => {}
-        () = wait_closed(sink) => {}
-    }
-}
-
 /// Resolves when the receiver disconnects.
 pub(crate) async fn wait_closed(sink: &mut impl ChunkSink) {
     loop {
@@ -153,9 +147,7 @@ impl<'a> TcpSource<'a> {
     pub(crate) fn may_be_stale(self, may_be_stale: bool) -> Self {
         Self { may_be_stale, ..self }
     }
-}
 
-impl TcpSource<'_> {
     /// Returns all bytes read so far from a connection that began with the HTTP/2 preface.
     pub(crate) fn take_http2_prefix(&mut self) -> Bytes {
         let mut prefix = BytesMut::from(&b"PRI * HTTP/2.0\r\n\r\n"[..]);
@@ -197,13 +189,14 @@ impl ChunkSource for TcpSource<'_> {
 /// The read half of a tunnel stream.
 #[derive(Debug)]
 pub(crate) struct TunnelSource {
-    stream: RecvStream,
+    pub(crate) stream: RecvStream,
     unread: Chunks,
     /// The buffer for one read. It is only allocated for bulk transfers.
     batch: Vec<Bytes>,
-    /// Whether another message may follow.
-    is_reusable: bool,
-    is_revoked: bool,
+    /// Whether the peer accepts another request on this stream.
+    pub(crate) is_reusable: bool,
+    /// Whether a read has failed because the peer revoked the request's permit.
+    pub(crate) is_revoked: bool,
 }
 
 impl TunnelSource {
@@ -217,27 +210,13 @@ impl TunnelSource {
         }
     }
 
-    /// Whether a read has failed because the peer revoked the request's permit.
-    pub(crate) fn is_revoked(&self) -> bool {
-        self.is_revoked
-    }
-
-    /// Whether the peer accepts another request on this stream.
-    pub(crate) fn is_reusable(&self) -> bool {
-        self.is_reusable
-    }
-
     /// Returns the stream, after putting unread bytes back into it.
-    pub(crate) fn stream(&mut self) -> &mut RecvStream {
+    pub(crate) fn rewind(&mut self) -> &mut RecvStream {
         let mut unread = std::mem::take(&mut self.unread);
         while let Some(chunk) = unread.pop_back() {
             self.stream.unread(chunk);
         }
         &mut self.stream
-    }
-
-    pub(crate) fn into_stream(self) -> RecvStream {
-        self.stream
     }
 
     /// Whether the peer has reset the stream. Buffers any data that has arrived.
@@ -268,10 +247,6 @@ impl TunnelSource {
         }
         Ok(true)
     }
-
-    pub(crate) fn stop(&mut self, code: ResetCode) {
-        self.stream.stop(code);
-    }
 }
 
 impl ChunkSource for TunnelSource {
@@ -280,24 +255,13 @@ impl ChunkSource for TunnelSource {
             chunks.push(chunk);
             return Ok(true);
         }
-        if self.batch.is_empty() {
-            let mut inline = [const { Bytes::new() }; INLINE_CHUNKS];
-            let read = self.stream.read_chunks(&mut inline).await;
-            let read = read.inspect_err(|error| self.is_revoked = error.is_revocation());
-            let Some(count) = read? else { return Ok(false) };
-            inline.into_iter().take(count).for_each(|chunk| chunks.push(chunk));
-            if count == INLINE_CHUNKS {
-                self.batch.resize(2 * count, Bytes::new());
-            }
-            return Ok(true);
-        }
-        let read = self.stream.read_chunks(&mut self.batch).await;
+        let mut inline = [const { Bytes::new() }; INLINE_CHUNKS];
+        let batch = if self.batch.is_empty() { &mut inline[..] } else { &mut self.batch[..] };
+        let read = self.stream.read_chunks(batch).await;
         let read = read.inspect_err(|error| self.is_revoked = error.is_revocation());
         let Some(count) = read? else { return Ok(false) };
-        for chunk in &mut self.batch[..count] {
-            chunks.push(std::mem::take(chunk));
-        }
-        if count == self.batch.len() && count < CHUNKS_PER_READ {
+        batch[..count].iter_mut().for_each(|chunk| chunks.push(std::mem::take(chunk)));
+        if count == batch.len() && count < CHUNKS_PER_READ {
             self.batch.resize(2 * count, Bytes::new());
         }
         Ok(true)
@@ -347,10 +311,11 @@ impl ChunkSource for TunnelSource {
 /// The write half of a tunnel stream.
 #[derive(Debug)]
 pub(crate) struct TunnelSink {
-    stream: SendStream,
+    pub(crate) stream: SendStream,
     /// Bytes that are prepended to the next write.
     deferred: Bytes,
-    accepts_neutral: bool,
+    /// Whether the peer supports the neutral form. A gateway of an earlier release does not.
+    pub(crate) accepts_neutral: bool,
 }
 
 impl TunnelSink {
@@ -358,26 +323,9 @@ impl TunnelSink {
         Self { stream, deferred: Bytes::new(), accepts_neutral: false }
     }
 
-    /// Sets whether the peer supports the neutral form. A gateway of an earlier release does not.
-    pub(crate) fn allow_neutral(&mut self, is_supported: bool) {
-        self.accepts_neutral = is_supported;
-    }
-
     /// Defers `chunk` until the next write.
     pub(crate) fn defer(&mut self, chunk: Bytes) {
         self.deferred = chunk;
-    }
-
-    pub(crate) fn stream(&mut self) -> &mut SendStream {
-        &mut self.stream
-    }
-
-    pub(crate) fn into_stream(self) -> SendStream {
-        self.stream
-    }
-
-    pub(crate) fn reset(&mut self, code: ResetCode) {
-        self.stream.reset(code);
     }
 }
 

@@ -23,7 +23,7 @@ use super::http2::upstream as http2;
 use super::replay;
 use super::transport::{ChunkSink, ChunkSource, TcpSource};
 use crate::config;
-use crate::limits::{self, ENDPOINT_ACK_TIME_MAX as UNHEARD_MAX};
+use crate::limits::{self, ENDPOINT_ACK_TIME_MAX};
 use crate::memory::MemoryBudget;
 use crate::scratch::ScratchBuffer;
 use crate::socket::prepare;
@@ -52,19 +52,13 @@ struct IdleConnection {
 pub(crate) struct UpstreamConnection {
     transport: UpstreamTransport,
     endpoint: SocketAddr,
-    is_reused: bool,
+    pub(crate) is_reused: bool,
 }
 
 #[derive(Debug)]
 enum UpstreamTransport {
     Http1(TcpStream),
     Http2(http2::StreamSlot),
-}
-
-impl UpstreamConnection {
-    pub(crate) fn is_reused(&self) -> bool {
-        self.is_reused
-    }
 }
 
 impl UpstreamPool {
@@ -111,11 +105,8 @@ impl UpstreamPool {
         if protocol == AppProtocol::Http2
             && let Some(slot) = self.http2.join_dial(endpoint).await
         {
-            return Ok(UpstreamConnection {
-                transport: UpstreamTransport::Http2(slot),
-                endpoint,
-                is_reused: true,
-            });
+            let transport = UpstreamTransport::Http2(slot);
+            return Ok(UpstreamConnection { transport, endpoint, is_reused: true });
         }
         // The dial that this request waited for may have succeeded for others only.
         let time_left = connect_time_max.saturating_sub(began.elapsed()).max(connect_time_max / 4);
@@ -139,7 +130,7 @@ impl UpstreamPool {
             UpstreamTransport::Http2(self.http2.dial(endpoint, connect).await?)
         } else {
             let stream = connect.await?;
-            SockRef::from(&stream).set_tcp_user_timeout(Some(UNHEARD_MAX))?;
+            SockRef::from(&stream).set_tcp_user_timeout(Some(ENDPOINT_ACK_TIME_MAX))?;
             UpstreamTransport::Http1(stream)
         };
         Ok(UpstreamConnection { transport, endpoint, is_reused: false })
@@ -182,11 +173,6 @@ impl UpstreamPool {
         });
         self.count.set(count);
     }
-
-    #[cfg(test)]
-    pub(crate) fn idle_count(&self) -> usize {
-        self.count.get()
-    }
 }
 
 /// Whether nothing has arrived: neither EOF nor unsolicited bytes.
@@ -225,7 +211,7 @@ pub(crate) async fn serve<C: ChunkSource>(
                     let may_be_stale = is_reused && replay::is_replayable(head);
                     let upstream = (
                         &mut TcpSource::new(reader, scratch).may_be_stale(may_be_stale),
-                        &mut EndpointSink::new(writer, UNHEARD_MAX),
+                        &mut EndpointSink::new(writer, ENDPOINT_ACK_TIME_MAX),
                     );
                     exchange::run(request, upstream, client, options, alarm).await
                 };
@@ -259,7 +245,7 @@ pub(crate) async fn serve<C: ChunkSource>(
         if !is_reused {
             return Err(failure);
         }
-        connection = Box::pin(pool.connect_new(endpoint, protocol, options.limits.connect))
+        connection = Box::pin(pool.connect_new(endpoint, protocol, options.request.limits.connect))
             .await
             .map_err(|_| failure)?;
     }

@@ -7,8 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use rialto_core::choose::StickySession;
 use rialto_core::choose::affinity::AffinityKey;
+use rialto_core::detect;
 use rialto_core::refusal::{RefusalCode, Rejection};
-use rialto_core::{detect, retry};
+use rialto_core::retry::AttemptFailure;
 use rialto_types::error::Code;
 use rialto_types::format::Format;
 use tokio::time::Instant;
@@ -20,7 +21,8 @@ use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldRe
 use crate::http::alarm::LazyAlarm;
 use crate::http::endpoint::EndpointCall;
 use crate::http::exchange::{
-    self, AcceptTimeout, ExchangeError, ExchangeOptions, ProxyRequest, Response, Truncation,
+    self, AcceptTimeout, ExchangeError, ExchangeOptions, ProxyRequest, RequestOptions, Response,
+    Truncation,
 };
 use crate::http::head::RequestHead;
 use crate::http::local_response::LocalResponse;
@@ -86,7 +88,7 @@ pub(super) struct OutboundRequest<'s, 'a, 'r, 't, R, W> {
     pub(super) downstream: ClientInfo<'s>,
     /// The request head after route filters.
     pub(super) head: &'s RequestHead,
-    pub(super) options: ExchangeOptions<'s>,
+    pub(super) options: &'s RequestOptions<'s>,
     pub(super) session: Option<&'s StickySession<'s>>,
     /// The route's per-try timeout.
     pub(super) per_try_timeout: Option<Duration>,
@@ -107,13 +109,12 @@ impl<R: ChunkSource, W: ChunkSink> CallProtocol for OutboundRequest<'_, '_, '_, 
         let options = ExchangeOptions {
             session: session.as_ref(),
             should_retry: Some(&should_retry),
-            deadline: self.deadline(retry),
-            ..self.options
+            ..self.options.attempt(self.deadline(retry))
         };
         let RequestIo { request, client, alarm, .. } = &mut *self.io;
         propagation::inject_attempt(attempt.flow, request);
         let call = EndpointCall::new(self.http, attempt, self.head, self.downstream.is_http2);
-        let result = match call.connect(options.limits.connect).await {
+        let result = match call.connect(self.options.limits.connect).await {
             Some(connection) => call.exchange(connection, request, *client, &options, alarm).await,
             None => Err(ExchangeError::NotSent),
         };
@@ -131,10 +132,8 @@ impl<R: ChunkSource, W: ChunkSink> PeerProtocol for OutboundRequest<'_, '_, '_, 
         let mut is_revoked = false;
         let result = self.exchange_with_peer(attempt, &mut is_revoked).await;
         if is_revoked {
-            return Ok(Err(RequestAbort::from_abort(
-                CallAbort::Revoked(outbound::revoked_by_peer()),
-                attempt.flow,
-            )));
+            let abort = CallAbort::Revoked(outbound::revoked_by_peer());
+            return Ok(Err(RequestAbort::from_abort(abort, attempt.flow)));
         }
         self.classify(attempt.flow, result)
     }
@@ -181,20 +180,18 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
                 retry.retries.retries_status(status, Instant::now().into_std())
             }),
             observer: Some(&flow.observer(None)),
-            deadline,
-            ..self.options
+            ..self.options.attempt(deadline)
         };
         let mut source = TunnelSource::new(recv);
         let mut sink = TunnelSink::new(send);
-        sink.allow_neutral(self.http.shared.pool.supports(attempt.peer, Format::EIGHTH));
+        sink.accepts_neutral = self.http.shared.pool.supports(attempt.peer, Format::EIGHTH);
         sink.defer(next);
         let RequestIo { request, client, alarm, .. } = &mut *self.io;
         let result =
             exchange::run(request, (&mut source, &mut sink), *client, &options, alarm).await;
-        let response = result.inspect_err(|_| *is_revoked = source.is_revoked())?;
-        if response.is_reusable && source.is_reusable() {
-            let opened =
-                OpenedStream { send: sink.into_stream(), recv: source.into_stream(), connection };
+        let response = result.inspect_err(|_| *is_revoked = source.is_revoked)?;
+        if response.is_reusable && source.is_reusable {
+            let opened = OpenedStream { send: sink.stream, recv: source.stream, connection };
             streams.put(&pool, opened, opened_at);
         } else {
             sink.finish();
@@ -237,7 +234,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
                 && (key.port, key.backend_port, key.affinity, key.is_http2)
                     == (port, chosen.port, affinity, is_http2)
         };
-        if let Some(pool) = self.io.pool.as_ref().filter(|pool| is_same(pool.key())) {
+        if let Some(pool) = self.io.pool.as_ref().filter(|pool| is_same(&pool.key)) {
             return Rc::clone(pool);
         }
         let key = PoolKey {
@@ -264,50 +261,42 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
             Ok(response) => return Ok(Ok(response)),
             Err(failure) => failure,
         };
-        let upstream_error = |failure, reason, text: &str| {
-            AttemptError::with_rejection(
-                failure,
-                Rejection::new(Code::UpstreamFailed, reason, text),
-            )
+        let reason = failure.label();
+        let upstream_error = |failure, text: &str| {
+            let rejection = Rejection::new(Code::UpstreamFailed, reason, text);
+            AttemptError::with_rejection(failure, rejection)
         };
+        let respond = |reply| Ok(Err(RequestAbort::Local(reply)));
         let failed = match failure {
             ExchangeError::Refused(refusal) => AttemptError::refused(refusal),
-            ExchangeError::NotSent => {
-                AttemptError::new(retry::AttemptFailure::NotConnected, "not_connected")
-            }
+            ExchangeError::NotSent => AttemptError::new(AttemptFailure::NotConnected, reason),
             ExchangeError::AcceptTimedOut => outbound::peer_timed_out(),
             ExchangeError::NotAccepted => {
                 let text = "the connection to a gateway of the service's cluster failed before the \
                      gateway responded; the request may have been processed";
-                upstream_error(retry::AttemptFailure::NotAccepted, "not_accepted", text)
+                upstream_error(AttemptFailure::NotAccepted, text)
             }
             ExchangeError::NoResponse => {
                 let text = "the connection closed before a response arrived; the request may have \
                      been processed";
-                upstream_error(retry::AttemptFailure::Reset, "unanswered", text)
+                upstream_error(AttemptFailure::Reset, text)
             }
             ExchangeError::RetriableStatus(status) => {
                 let text =
                     format!("the service responded with {status}, and the retry got no response");
-                upstream_error(retry::AttemptFailure::Status, "status", &text)
+                upstream_error(AttemptFailure::Status, &text)
             }
             ExchangeError::TimedOut => {
                 let text = "the service did not respond in time; check whether it is overloaded \
                      or the route's timeout is too short";
-                let rejection = Rejection::new(Code::UpstreamTimeout, "timed_out", text);
-                AttemptError::with_rejection(retry::AttemptFailure::TimedOut, rejection)
+                let rejection = Rejection::new(Code::UpstreamTimeout, reason, text);
+                AttemptError::with_rejection(AttemptFailure::TimedOut, rejection)
             }
             ExchangeError::BadResponse(error) => {
-                let text = format!("the service's response is not valid: {error}");
-                let reply = LocalResponse::new(Code::UpstreamFailed, error.label(), text);
-                return Ok(Err(RequestAbort::Local(reply)));
+                return respond(LocalResponse::bad_response(error));
             }
-            ExchangeError::BadRequest(error) => {
-                return Ok(Err(RequestAbort::Local(LocalResponse::from_error(error))));
-            }
-            ExchangeError::SlowRequest => {
-                return Ok(Err(RequestAbort::Local(LocalResponse::request_timeout())));
-            }
+            ExchangeError::BadRequest(error) => return respond(LocalResponse::from_error(error)),
+            ExchangeError::SlowRequest => return respond(LocalResponse::request_timeout()),
             ExchangeError::ClientGone => return Ok(Err(RequestAbort::ClientGone)),
             ExchangeError::Interrupted { status, truncation } => {
                 return Ok(Err(RequestAbort::Interrupted { status, truncation }));

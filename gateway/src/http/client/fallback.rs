@@ -18,7 +18,7 @@ use super::ClientInfo;
 use super::attempt::{RequestAbort, RequestIo};
 use super::routed::RoutedRequest;
 use crate::call::permit;
-use crate::http::exchange::{ExchangeOptions, Response};
+use crate::http::exchange::{RequestOptions, Response};
 use crate::http::local_response::LocalResponse;
 use crate::http::policy::http_request;
 use crate::http::propagation;
@@ -32,7 +32,7 @@ impl RoutedRequest<'_> {
         &self,
         error: LocalResponse,
         flow: &mut FlowInfo,
-        options: ExchangeOptions<'_>,
+        options: RequestOptions<'_>,
         io: &mut RequestIo<'_, '_, '_, R, W>,
     ) -> Result<Response, RequestAbort> {
         let shared = &self.http.shared;
@@ -75,7 +75,7 @@ impl RoutedRequest<'_> {
         &self,
         service: &ServiceName,
         flow: &mut FlowInfo,
-        options: ExchangeOptions<'_>,
+        options: RequestOptions<'_>,
         io: &mut RequestIo<'_, '_, '_, R, W>,
     ) -> Result<Response, RequestAbort> {
         flow.set_fallback(service.clone());

@@ -10,6 +10,21 @@ use crate::http::hop::{ClientConnection, RequestChanges};
 use crate::http::local_response::format_headers;
 use crate::shared::Tables;
 
+/// Collects the headers only if needed: just routes and load balancing read them, and most services
+/// have neither.
+pub(super) fn headers_for_routes<'a>(
+    tables: &Tables,
+    downstream: ClientInfo<'_>,
+    head: &'a RequestHead,
+) -> Vec<(&'a str, &'a [u8])> {
+    let snapshot = &tables.snapshot;
+    let service = downstream.service;
+    if !snapshot.routes.contains_key(service) && !snapshot.traffic.contains_key(service) {
+        return Vec::new();
+    }
+    head.headers().end_to_end().collect()
+}
+
 /// Returns the filters of the matching rule. Services without a route skip the matching.
 pub(super) fn route_filters<'a>(
     tables: &'a Tables,

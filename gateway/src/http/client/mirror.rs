@@ -15,12 +15,12 @@ use tokio::time::timeout;
 
 use super::ClientInfo;
 use super::attempt::{OutboundRequest, RequestIo};
-use super::routed::headers_for_routes;
+use super::filters::headers_for_routes;
 use crate::call::outbound::Outbound;
 use crate::call::select::TargetQuery;
 use crate::http::alarm::LazyAlarm;
 use crate::http::chunks::Chunks;
-use crate::http::exchange::{ExchangeOptions, ProxyRequest};
+use crate::http::exchange::{ProxyRequest, RequestOptions};
 use crate::http::head::RequestHead;
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::http::{HttpContext, policy};
@@ -106,7 +106,7 @@ impl MirrorRequest {
         let service = self.service.clone();
         let mut flow = FlowInfo::outbound(caller, self.address, service, self.port, rand::random());
         let timer = pin!(LazyAlarm::timer());
-        let mut options = ExchangeOptions::new(&head, http.limits.get());
+        let mut options = RequestOptions::new(&head, http.limits.get());
         options.may_upgrade = false;
         let Self { address, port, is_http2, .. } = self;
         let service = &self.service;
@@ -133,7 +133,7 @@ impl MirrorRequest {
             http,
             downstream,
             head: &head,
-            options,
+            options: &options,
             session: None,
             per_try_timeout: None,
             io,
@@ -155,10 +155,6 @@ impl ChunkSource for BufferedBody {
 
     /// No data follows the body.
     fn unread(&mut self, _: Bytes) {}
-
-    fn has_unread(&self) -> bool {
-        false
-    }
 }
 
 /// Discards the mirror's response.

@@ -9,11 +9,11 @@ use rialto_core::retry::{Retries, RetryKind};
 use rialto_wire::identity;
 
 use super::attempt::{OutboundRequest, RequestAbort, RequestIo};
-use super::filters::{request_changes, route_filters, route_response};
+use super::filters::{headers_for_routes, request_changes, route_filters, route_response};
 use super::{ClientInfo, default_host, mirror};
 use crate::call::outbound::Outbound;
 use crate::call::select::TargetQuery;
-use crate::http::exchange::{ExchangeOptions, Response};
+use crate::http::exchange::{RequestOptions, Response};
 use crate::http::head::RequestHead;
 use crate::http::local_response::LocalResponse;
 use crate::http::policy::{self, http_request};
@@ -74,7 +74,7 @@ impl<'a> RoutedRequest<'a> {
     pub(super) async fn send<R: ChunkSource, W: ChunkSink>(
         &self,
         flow: &mut FlowInfo,
-        options: ExchangeOptions<'_>,
+        options: RequestOptions<'_>,
         io: &mut RequestIo<'_, '_, '_, R, W>,
     ) -> Result<Response, RequestAbort> {
         let Self { http, tables, downstream, changes, .. } = *self;
@@ -86,13 +86,12 @@ impl<'a> RoutedRequest<'a> {
         if let (Some(inner), Some(outer)) = (&mut filters, options.changes) {
             inner.to_mut().append(outer);
         }
-        let options =
-            ExchangeOptions { changes: filters.as_deref().or(options.changes), ..options };
+        let options = RequestOptions { changes: filters.as_deref().or(options.changes), ..options };
         let budget = http.retry_budget.for_service(tables.view(), downstream.service);
         budget.deposit();
         let route = changes.and_then(|it| it.retry());
         let kind = RetryKind::Request { is_idempotent: head.is_idempotent(), route, budget };
-        let ask = TargetQuery {
+        let query = TargetQuery {
             service: downstream.service,
             port: downstream.port,
             flow: choose::FlowKind::Http(request),
@@ -102,7 +101,7 @@ impl<'a> RoutedRequest<'a> {
         let outbound = Outbound {
             shared: &http.shared,
             flow: &mut *flow,
-            query: ask,
+            query,
             request: Some(policy::view(head)),
             routed_by: Some(tables),
             timeout: head.grpc_timeout(),
@@ -113,7 +112,7 @@ impl<'a> RoutedRequest<'a> {
             http,
             downstream,
             head,
-            options,
+            options: &options,
             session: session.as_ref(),
             per_try_timeout,
             io: &mut *io,
@@ -135,19 +134,4 @@ impl<'a> RoutedRequest<'a> {
         }
         result
     }
-}
-
-/// Collects the headers only if needed: just routes and load balancing read them, and most services
-/// have neither.
-pub(super) fn headers_for_routes<'a>(
-    tables: &Tables,
-    downstream: ClientInfo<'_>,
-    head: &'a RequestHead,
-) -> Vec<(&'a str, &'a [u8])> {
-    let snapshot = &tables.snapshot;
-    let service = downstream.service;
-    if !snapshot.routes.contains_key(service) && !snapshot.traffic.contains_key(service) {
-        return Vec::new();
-    }
-    head.headers().end_to_end().collect()
 }

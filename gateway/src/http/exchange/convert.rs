@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 
-use super::ExchangeOptions;
+use super::{ExchangeOptions, RequestOptions};
 use crate::http::body::{BodyDecoder, BodyOutput};
 use crate::http::chunks::Chunks;
 use crate::http::error::CodecError;
@@ -48,7 +48,7 @@ impl Http1Request {
 pub(super) fn client_framing(
     head: &ResponseHead,
     framing: Framing,
-    options: &ExchangeOptions<'_>,
+    options: &RequestOptions<'_>,
 ) -> Framing {
     if options.client_version == HttpVersion::Http2 {
         return framing;
@@ -70,7 +70,7 @@ pub(super) fn client_framing(
 pub(super) fn response_body(
     from: Framing,
     to: Framing,
-    options: &ExchangeOptions<'_>,
+    options: &RequestOptions<'_>,
 ) -> BodyDecoder {
     let output = match (from, to) {
         _ if from == to => BodyOutput::AsReceived,
@@ -91,17 +91,16 @@ pub(super) fn response_head(
     connection: ClientConnection,
     options: &ExchangeOptions<'_>,
 ) -> Chunks {
-    let changes = response_changes(options.changes, options.session, head);
+    let RequestOptions { changes, client_version, .. } = *options.request;
+    let changes = response_changes(changes, options.session, head);
     let changes = changes.as_deref().filter(|_| !head.is_interim());
     let mut bytes = BytesMut::new();
-    if head.version() == HttpVersion::Http2 && options.client_version == HttpVersion::Http2 {
+    if head.version() == HttpVersion::Http2 && client_version == HttpVersion::Http2 {
         let has_body = client_framing != Framing::None;
         let flags = Flags { has_body, is_last: connection == ClientConnection::Close };
         hop::write_neutral_response(head, flags, changes, &mut bytes);
     } else {
         hop::write_response(head, client_framing, connection, changes, &mut bytes);
     }
-    let mut out = Chunks::default();
-    out.push(bytes.freeze());
-    out
+    bytes.freeze().into()
 }

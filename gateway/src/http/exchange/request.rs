@@ -8,13 +8,13 @@ use crate::http::error::CodecError;
 use crate::http::head::{Framing, HeaderLimits, RequestHead};
 use crate::http::head_reader::HeadReader;
 use crate::http::replay::ReplayBuffer;
-use crate::http::transport::{ChunkSink, ChunkSource, wait_cancelled};
+use crate::http::transport::{ChunkSink, ChunkSource, wait_closed};
 use crate::memory::MemoryBudget;
 
 /// A request that is being proxied. It outlives its attempts.
 #[derive(Debug)]
 pub(crate) struct ProxyRequest<'a, C> {
-    pub(super) source: &'a mut C,
+    pub(crate) source: &'a mut C,
     /// The encoded head to forward.
     pub(super) head: Bytes,
     pub(super) is_traced: bool,
@@ -39,11 +39,6 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
             upgraded_bytes: 0,
             is_upgraded: false,
         }
-    }
-
-    /// Gives access to the sender, to detect a disconnect while the request is delayed.
-    pub(crate) fn source(&mut self) -> &mut C {
-        self.source
     }
 
     /// Whether the request can be replayed.
@@ -92,9 +87,12 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
         }
     }
 
-    /// Resolves when the client cancels the request.
+    /// Resolves when the client cancels a delayed request.
     pub(crate) async fn cancelled(&mut self, client: &mut impl ChunkSink) {
-        wait_cancelled(self.source, client).await;
+        tokio::select! {
+            () = self.source.aborted() => {}
+            () = wait_closed(client) => {}
+        }
     }
 
     pub(super) fn decode(
@@ -112,6 +110,28 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
             self.source.unread(chunk);
         }
         Ok(())
+    }
+}
+
+impl<C> ProxyRequest<'_, C> {
+    /// Forwards this head from now on. If it does not parse, for example because the trace headers
+    /// exceed a limit, the old head stays.
+    pub(crate) fn replace_head(&mut self, head: Bytes) {
+        if RequestHead::parse(head.clone()).is_ok() {
+            self.head = head;
+            self.is_traced = true;
+        }
+    }
+
+    /// The encoded head to forward.
+    pub(crate) fn head(&self) -> Bytes {
+        self.head.clone()
+    }
+
+    /// Parses the replacement head, if there is one. HTTP/2 conversion must use it instead of the
+    /// original.
+    pub(crate) fn replaced_head(&self) -> Option<RequestHead> {
+        self.is_traced.then(|| RequestHead::parse(self.head.clone()).ok()).flatten()
     }
 }
 

@@ -272,7 +272,8 @@ async fn another_attempt_sends_everything_again() {
     let mut client_source = Script::new([Step::Bytes("bo"), Step::Bytes("dyGET /next")]);
     let bytes = Bytes::copy_from_slice(POST.as_bytes());
     let mut request = ProxyRequest::new(&mut client_source, bytes, head.framing());
-    let terms = ExchangeOptions::new(&head, RequestLimits::default());
+    let options = RequestOptions::new(&head, RequestLimits::default());
+    let options = options.attempt(None);
     let timer = pin!(LazyAlarm::timer());
     let mut alarm = LazyAlarm::new(timer);
     for steps in [vec![Step::End], vec![Step::Bytes(OK)]] {
@@ -280,7 +281,7 @@ async fn another_attempt_sends_everything_again() {
         let mut sink = Written::default();
         let mut client = Written::default();
         let upstream = (&mut upstream, &mut sink);
-        let _ = run(&mut request, upstream, &mut client, &terms, &mut alarm).await;
+        let _ = run(&mut request, upstream, &mut client, &options, &mut alarm).await;
         assert_eq!(sink.text(), format!("{POST}body"));
     }
     assert!(request.is_consumed() && request.can_replay());
@@ -343,17 +344,16 @@ impl<'a> Case<'a> {
         let mut request = ProxyRequest::new(&mut source, bytes, head.framing());
         let deadline = self.time_max.map(|time| Instant::now() + time);
         let is_acceptance_held = self.client.is_holding;
-        let terms = ExchangeOptions::new(&head, self.limits);
-        let terms = ExchangeOptions {
+        let options = RequestOptions::new(&head, self.limits);
+        let options = ExchangeOptions {
             accept_timeout: silence,
-            deadline,
             is_accept_deferred: is_acceptance_held,
-            ..terms
+            ..options.attempt(deadline)
         };
         let upstream = (&mut self.upstream, &mut self.upstream_sink);
         let timer = pin!(LazyAlarm::timer());
         let mut alarm = LazyAlarm::new(timer);
-        run(&mut request, upstream, &mut self.client, &terms, &mut alarm).await
+        run(&mut request, upstream, &mut self.client, &options, &mut alarm).await
     }
 }
 

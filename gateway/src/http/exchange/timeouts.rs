@@ -44,7 +44,7 @@ impl Watchdog<'_, '_> {
             self.wait(limits::HTTP_ACCEPT_DELAY_MAX).await?;
             self.request_check().await;
         }
-        let period = options.limits.idle.min(limits::HTTP_CLIENT_CHECK_INTERVAL);
+        let period = options.request.limits.idle.min(limits::HTTP_CLIENT_CHECK_INTERVAL);
         let mut idle = Duration::ZERO;
         loop {
             let activity = self.progress.activity.get();
@@ -62,7 +62,7 @@ impl Watchdog<'_, '_> {
                 continue;
             }
             idle += step;
-            if idle >= options.limits.idle && self.progress.is_client_late() {
+            if idle >= options.request.limits.idle && self.progress.is_client_late() {
                 return Ok(ExchangeError::SlowRequest);
             }
             self.progress.is_stalled.set(true);

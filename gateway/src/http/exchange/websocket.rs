@@ -16,7 +16,7 @@ use super::{ExchangeError, ExchangeProgress};
 use crate::http::chunks::Chunks;
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::limits;
-use crate::shared::WorkerState;
+use crate::shared::FlowTracker;
 
 /// A Close frame with status 1001, "going away".
 const CLOSE_FRAME: [u8; 4] = [0x88, 2, 0x03, 0xe9];
@@ -24,7 +24,7 @@ const CLOSE_FRAME: [u8; 4] = [0x88, 2, 0x03, 0xe9];
 /// Resolves when the gateway drains, or after an idle time between `idle_max` and twice that.
 pub(super) async fn should_close(
     progress: &ExchangeProgress,
-    shared: &WorkerState,
+    flows: &FlowTracker,
     idle_max: Option<Duration>,
 ) {
     let idle = async {
@@ -38,7 +38,7 @@ pub(super) async fn should_close(
         }
     };
     tokio::select! {
-        () = shared.flows.draining() => {}
+        () = flows.draining() => {}
         () = idle => {}
     }
 }

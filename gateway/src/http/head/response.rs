@@ -82,11 +82,6 @@ impl ResponseHead {
         self.headers.value(b"grpc-status").and_then(grpc::parse_status)
     }
 
-    /// The size of the head as received.
-    pub(crate) fn size(&self) -> usize {
-        self.head.len()
-    }
-
     pub(crate) fn status(&self) -> u16 {
         self.status
     }

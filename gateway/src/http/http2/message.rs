@@ -25,7 +25,7 @@ use crate::memory::{MemoryBudget, Reservation};
 pub(super) struct RecvBody<'a> {
     stream: RecvStream,
     /// `false` for a WebSocket, whose bytes are not wrapped in neutral frames.
-    is_framed: bool,
+    pub(super) is_framed: bool,
     pub(super) queue: frames::FrameEncoder,
     /// Bytes received whose flow control capacity has not been released yet.
     unreleased: usize,
@@ -136,10 +136,6 @@ impl<'a> RecvBody<'a> {
             None if matches!(self.state, RecvBodyState::Ended) => Poll::Ready(Ok(false)),
             None => Poll::Pending,
         }
-    }
-
-    pub(super) fn is_framed(&self) -> bool {
-        self.is_framed
     }
 }
 

@@ -4,11 +4,12 @@ use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, ready};
 
 use ::http::header::CONTENT_TYPE;
 use ::http::{HeaderMap, HeaderValue, StatusCode};
 use bytes::Bytes;
+use futures::FutureExt;
 use h2::Reason;
 use h2::client::ResponseFuture;
 use tokio::time::Instant;
@@ -90,7 +91,7 @@ impl<'a> ResponseReader<'a> {
         match ready!(Pin::new(response).poll(context)) {
             Ok(response) => {
                 let (head, stream) = response.into_parts();
-                let is_bodiless = self.options.is_head_request
+                let is_bodiless = self.options.request.is_head_request
                     || matches!(head.status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
                 let has_body = !is_bodiless && !stream.is_end_stream();
                 out.push(convert::response_head(head.status, &head.headers, has_body));
@@ -121,7 +122,7 @@ impl<'a> ResponseReader<'a> {
             Ok(trailers) => trailers.map(|trailers| self.limit_trailers(trailers)),
             Err(error) => match (self.grpc_trailers_for(&error), reset_code(&error)) {
                 (Some(trailers), _) => Some(trailers),
-                (None, Some(code)) if self.options.client_version == HttpVersion::Http2 => {
+                (None, Some(code)) if self.options.request.client_version == HttpVersion::Http2 => {
                     queue.reset(code);
                     return Ok(());
                 }
@@ -137,7 +138,7 @@ impl<'a> ResponseReader<'a> {
     fn limit_trailers(&self, trailers: HeaderMap) -> HeaderMap {
         let bytes: usize =
             convert::pairs(&trailers).map(|(name, value)| name.len() + value.len() + 4).sum();
-        if !self.is_grpc || bytes <= self.options.limits.headers.http2.bytes {
+        if !self.is_grpc || bytes <= self.options.request.limits.headers.http2.bytes {
             return trailers;
         }
         let error = CodecError::Http2TrailerTooLarge;
@@ -173,18 +174,11 @@ impl ChunkSource for &ResponseReader<'_> {
     }
 
     fn try_read(&mut self, chunks: &mut Chunks) -> Option<io::Result<bool>> {
-        match self.poll_read(&mut Context::from_waker(Waker::noop()), chunks) {
-            Poll::Ready(arrived) => Some(arrived),
-            Poll::Pending => None,
-        }
+        poll_fn(|context| self.poll_read(context, chunks)).now_or_never()
     }
 
     /// A stream carries one response, so nothing is ever read too far.
     fn unread(&mut self, _: Bytes) {}
-
-    fn has_unread(&self) -> bool {
-        false
-    }
 
     fn sends_neutral(&self) -> bool {
         true

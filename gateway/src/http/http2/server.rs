@@ -66,14 +66,10 @@ async fn accept_streams(
     socket: &Http2Socket,
 ) {
     let shared = &http.shared;
+    let Http2Client { service, port, .. } = &**caller;
     let idle_max = http.limits.get().client_idle;
     let upstream = shared.tables.with(|it| {
-        detect::upstream_protocol(
-            &it.snapshot,
-            &caller.service,
-            caller.port,
-            DownstreamProtocol::Http2,
-        )
+        detect::upstream_protocol(&it.snapshot, service, *port, DownstreamProtocol::Http2)
     });
     let mut draining = pin!(shared.flows.draining().fuse());
     let mut is_ending = false;
@@ -113,11 +109,7 @@ async fn accept_streams(
             }
             // Open streams continue; new requests use another connection.
             () = &mut draining => connection.graceful_shutdown(),
-            () = &mut ping_timeout => return tracing::info!(
-                service = %caller.service,
-                limit = "http.http2.pingTimeMax",
-                "closing the HTTP/2 connection of a client that does not acknowledge pings"
-            ),
+            () = &mut ping_timeout => return log_ping_timeout(service),
             () = &mut idle => {
                 if last_request.elapsed() >= idle_max {
                     if caller.active.get() == 0 {
@@ -134,6 +126,14 @@ async fn accept_streams(
             }
         }
     }
+}
+
+fn log_ping_timeout(service: &ServiceName) {
+    tracing::info!(
+        %service,
+        limit = "http.http2.pingTimeMax",
+        "closing the HTTP/2 connection of a client that does not acknowledge pings"
+    );
 }
 
 fn log_failure(caller: &Http2Client, error: &h2::Error) {
@@ -227,7 +227,7 @@ fn start(
         stream: request.into_body(),
         respond,
         caller: Rc::clone(caller),
-        guard,
+        _guard: guard,
     };
     http.http2_requests
         .submit(accepted, || http.shared.flows.spawn(serve_requests(Rc::clone(http))));
@@ -241,7 +241,7 @@ pub(crate) struct AcceptedRequest {
     stream: RecvStream,
     respond: SendResponse<Bytes>,
     caller: Rc<Http2Client>,
-    guard: FlowGuard,
+    _guard: FlowGuard,
 }
 
 /// A pooled task: serves requests from any connection, one at a time.
@@ -250,16 +250,8 @@ async fn serve_requests(http: Rc<HttpContext>) {
     let timer = pin!(LazyAlarm::timer());
     let mut alarm = LazyAlarm::new(timer);
     while let Some(accepted) = http.http2_requests.next().await {
-        let AcceptedRequest {
-            head,
-            is_websocket,
-            has_body,
-            stream,
-            respond,
-            caller,
-            guard: _guard,
-        } = accepted;
-        let body = RefCell::new(match (is_websocket, has_body) {
+        let AcceptedRequest { head, stream, respond, caller, _guard, .. } = accepted;
+        let body = RefCell::new(match (accepted.is_websocket, accepted.has_body) {
             (true, _) => RecvBody::for_websocket(stream, budget),
             (false, true) => RecvBody::new(stream, Framing::Frames(None), budget),
             (false, false) => RecvBody::new(stream, Framing::None, budget),
@@ -291,7 +283,7 @@ async fn serve_request(
         budget: &http.shared.metrics.memory,
         respond,
         is_head_request: parsed.as_ref().is_ok_and(RequestHead::is_head_request),
-        is_websocket: !body.borrow().is_framed(),
+        is_websocket: !body.borrow().is_framed,
         head: response_head_reader(),
         body: None,
     };
@@ -309,8 +301,7 @@ async fn serve_request(
         let reply = LocalResponse::from_error(error);
         // Encode it here, where the request is known, so that a gRPC client gets the text in its
         // status. The sink ignores the second response.
-        let mut out = Chunks::default();
-        out.push(reply.encode(ClientConnection::KeepAlive, Some(head)));
+        let mut out = Chunks::from(reply.encode(ClientConnection::KeepAlive, Some(head)));
         let _ = client.sink.write(&mut out).await;
         client.reject_head(&reply).await;
         return;
@@ -330,7 +321,7 @@ struct RequestSource<'a, 'b>(&'a RefCell<RecvBody<'b>>);
 impl RequestSource<'_, '_> {
     fn poll_read(&self, context: &mut Context<'_>, out: &mut Chunks) -> Poll<io::Result<bool>> {
         let body = &mut *self.0.borrow_mut();
-        let is_framed = body.is_framed();
+        let is_framed = body.is_framed;
         body.poll_read(context, out, |end, queue| {
             let trailers = end.map_err(io_error)?;
             if is_framed {
@@ -348,19 +339,11 @@ impl ChunkSource for RequestSource<'_, '_> {
     }
 
     fn try_read(&mut self, chunks: &mut Chunks) -> Option<io::Result<bool>> {
-        match self.poll_read(&mut Context::from_waker(Waker::noop()), chunks) {
-            Poll::Ready(arrived) => Some(arrived),
-            Poll::Pending => None,
-        }
+        poll_fn(|context| self.poll_read(context, chunks)).now_or_never()
     }
 
     fn unread(&mut self, chunk: Bytes) {
         self.0.borrow_mut().queue.push_front(chunk);
-    }
-
-    /// A stream carries one request, so a body that stays unread harms no other.
-    fn has_unread(&self) -> bool {
-        false
     }
 
     fn sends_neutral(&self) -> bool {

@@ -338,7 +338,7 @@ async fn what_is_no_request_goes_through_a_port_of_http_as_it_is() {
         let mut client = super::Client::of(&world).await;
         client.send(GET).await;
         assert_eq!(client.answer().await, (200, GET.into()));
-        while world.gateways["east"].worker.http.streams.idle_count() != 1 {
+        while world.gateways["east"].worker.http.streams.count.get() != 1 {
             tokio::task::yield_now().await;
         }
     })

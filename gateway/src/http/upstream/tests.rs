@@ -27,7 +27,7 @@ async fn a_connection_is_used_again() {
         for _ in 0..3 {
             let response = ask(&origins, address(&listener), GET).await.expect("a response");
             assert!(response.is_reusable);
-            assert_eq!(origins.idle_count(), 1);
+            assert_eq!(origins.count.get(), 1);
         }
     };
     tokio::join!(server, client);
@@ -43,7 +43,7 @@ async fn an_idle_connection_is_closed_after_the_configured_time() {
         let stream = TcpStream::connect(address(&listener)).await.expect("a connection");
         origins.put(address(&listener), stream);
         origins.close_expired();
-        assert_eq!(origins.idle_count(), kept, "{idle_time_max:?}");
+        assert_eq!(origins.count.get(), kept, "{idle_time_max:?}");
     }
 }
 
@@ -144,7 +144,7 @@ async fn a_connection_that_closes_or_breaks_the_rules_is_not_kept() {
             stream.write_all(response).await.expect("written");
         };
         let (_, _) = tokio::join!(server, ask(&origins, address(&listener), GET));
-        assert_eq!(origins.idle_count(), 0, "{}", String::from_utf8_lossy(response));
+        assert_eq!(origins.count.get(), 0, "{}", String::from_utf8_lossy(response));
     }
 }
 
@@ -159,7 +159,7 @@ async fn a_connection_on_which_somebody_logged_in_serves_nobody_else() {
         };
         let request = format!("GET / HTTP/1.1\r\nHost: a\r\nAuthorization: {login}\r\n\r\n");
         let (_, _) = tokio::join!(server, ask(&origins, address(&listener), &request));
-        assert_eq!(origins.idle_count(), count, "{login}");
+        assert_eq!(origins.count.get(), count, "{login}");
     }
 }
 
@@ -194,7 +194,7 @@ async fn idle_connections_are_bounded_per_endpoint() {
         origins.put(endpoint, stream_of(connection.expect("connected")));
         drop(accepted);
     }
-    assert_eq!(origins.idle_count(), limits::HTTP_UPSTREAM_IDLE_PER_ENDPOINT_MAX);
+    assert_eq!(origins.count.get(), limits::HTTP_UPSTREAM_IDLE_PER_ENDPOINT_MAX);
 }
 
 async fn start() -> (UpstreamPool, TcpListener) {
@@ -230,18 +230,19 @@ async fn ask(
     request: &str,
 ) -> Result<Response, ExchangeError> {
     let head = parse(request);
-    let terms = ExchangeOptions::new(&head, RequestLimits::default());
+    let options = exchange::RequestOptions::new(&head, RequestLimits::default());
+    let options = options.attempt(None);
     let mut nothing = Nothing;
     let bytes = Bytes::copy_from_slice(request.as_bytes());
     let mut request = ProxyRequest::new(&mut nothing, bytes, head.framing());
-    let connect_time_max = terms.limits.connect;
+    let connect_time_max = options.limits.connect;
     let connection = origins.connect(endpoint, AppProtocol::Http, &head, connect_time_max).await;
     let connection = connection.expect("somebody listens");
     let client = &mut Nowhere;
     let scratch = &ScratchBuffer::default();
     let timer = std::pin::pin!(LazyAlarm::timer());
-    let terms = (&terms, &mut LazyAlarm::new(timer));
-    serve(origins, connection, (&head, &mut request), client, terms, scratch).await
+    let options = (&options, &mut LazyAlarm::new(timer));
+    serve(origins, connection, (&head, &mut request), client, options, scratch).await
 }
 
 /// A client that has sent its head and sends no more.

@@ -4,7 +4,6 @@
 //! must get both, but a reset discards whatever a tunnel stream or a socket still buffers.
 
 use std::cell::Cell;
-use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
 use std::task::Poll;
@@ -91,8 +90,7 @@ pub(super) async fn unless_sender_reset<T, F: Future>(
     mut write: Pin<&mut impl Future<Output = T>>,
     failure: impl FnOnce() -> F,
 ) -> Result<T, F::Output> {
-    if let Poll::Ready(written) = poll_fn(|context| Poll::Ready(write.as_mut().poll(context))).await
-    {
+    if let Poll::Ready(written) = futures::poll!(&mut write) {
         return Ok(written);
     }
     // Boxed, so that the futures of flows that never block stay small.
