@@ -175,13 +175,5 @@ fn write_lines(mut output: Box<dyn Write + Send>, lines: &Receiver<Vec<u8>>) {
     }
 }
 
-/// Serializes a record.
 #[cfg(test)]
-pub(crate) fn line_of(record: &AccessRecord<'_>) -> Vec<u8> {
-    let mut line = Vec::new();
-    line::write(record, &mut line::TimestampCache::default(), &mut line);
-    line
-}
-
-#[cfg(test)]
-mod tests;
+pub(crate) mod tests;

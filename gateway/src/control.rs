@@ -45,8 +45,8 @@ use tokio_util::sync::CancellationToken;
 use crate::config::Config;
 use crate::handover;
 use crate::metrics::Metrics;
+use crate::outbox::Outbox;
 use crate::quota::LocalQuotas;
-use crate::traffic::Outbox;
 use crate::tunnel::quic;
 use crate::worker::{self, WorkerCommand, WorkerGroup, WorkerOptions};
 use crate::workers::{WorkerThreads, Workers};
@@ -206,7 +206,7 @@ struct GatewayControl {
     routing: watch::Sender<Routing>,
     is_stopping: watch::Sender<bool>,
     /// Traffic reports waiting to be sent to the control plane.
-    traffic: Outbox,
+    traffic: Outbox<TrafficReport>,
     quotas: LocalQuotas,
     /// Runtime counters for the current snapshot. The next snapshot's are derived from them.
     runtime: watch::Sender<Runtime>,
@@ -242,7 +242,7 @@ impl ConfigHandler for GatewayControl {
     }
 
     async fn next_demands(&self) -> Demands {
-        self.quotas.next_demands().await
+        self.quotas.demands.take().await
     }
 
     fn apply_shares(&self, shares: &QuotaShares) {
@@ -280,7 +280,7 @@ impl GatewayControl {
             rotated: watch::Sender::default(),
             routing: watch::Sender::default(),
             is_stopping: watch::Sender::default(),
-            traffic: Outbox::default(),
+            traffic: Outbox::new(limits::TRAFFIC_REPORTS_WAITING_MAX),
             quotas: LocalQuotas::new(cluster.clone()),
             runtime: watch::Sender::default(),
         }

@@ -26,6 +26,7 @@ pub mod memory;
 pub mod metrics;
 mod notify;
 mod observe;
+mod outbox;
 mod quota;
 mod scratch;
 mod shared;

@@ -373,8 +373,8 @@ impl FlowInfo {
         };
         telemetry.access_log.write(&record);
         let Some((tracer, trace)) = telemetry.tracer.as_ref().zip(trace) else { return };
-        if let (Some(id), Some((counter, result))) = (tracer.end(trace, &record), counted) {
-            counter.set_exemplar(result, TraceExemplar { id, latency: self.latency() });
+        if let (Some(id), Some(counter)) = (tracer.end(trace, &record), counted) {
+            counter.set_exemplar(outcome, TraceExemplar { id, latency: self.latency() });
         }
     }
 
@@ -428,21 +428,20 @@ impl FlowInfo {
         outcome: Outcome,
         http: Option<&HttpRecord<'_>>,
         traffic: &TrafficCounters,
-    ) -> (Rc<TrafficCounter>, traffic::CallResult) {
-        let result = traffic::CallResult::from_outcome(outcome);
+    ) -> Rc<TrafficCounter> {
         let counter = self.counter(traffic);
         if let Some(http) = http {
             let is_rejected = |status| outcome::is_client_error(status, http.grpc_status);
             if outcome == Outcome::Served && http.status.is_some_and(is_rejected) {
                 counter.client_error();
             }
-            counter.record_request(result, self.latency());
+            counter.record_request(outcome, self.latency());
             counter.add_bytes(self.bytes.from_client, self.bytes.to_client);
         } else {
             // The relay has already counted its bytes.
-            counter.record_flow(result);
+            counter.record_flow(outcome);
         }
-        (counter, result)
+        counter
     }
 
     /// The time until the response started. The duration of a stream says nothing about the

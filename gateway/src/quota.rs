@@ -8,18 +8,17 @@ use rialto_core::runtime::Runtime;
 use rialto_types::id::ClusterName;
 use rialto_types::quota::{Demands, QuotaShares};
 use rialto_types::snapshot::Snapshot;
-use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::limits;
+use crate::outbox::Outbox;
 
 #[derive(Debug)]
 pub(crate) struct LocalQuotas {
     cluster: ClusterName,
     holder: Mutex<QuotaClient>,
     /// The demand to report to the control plane. Only the latest value matters.
-    demands: Mutex<Option<Demands>>,
-    demands_ready: Notify,
+    pub(crate) demands: Outbox<Demands>,
 }
 
 impl LocalQuotas {
@@ -27,8 +26,7 @@ impl LocalQuotas {
         Self {
             cluster,
             holder: Mutex::new(QuotaClient::new(Instant::now())),
-            demands: Mutex::default(),
-            demands_ready: Notify::new(),
+            demands: Outbox::new(1),
         }
     }
 
@@ -49,21 +47,8 @@ impl LocalQuotas {
             ticks.tick().await;
             let mut holder = self.holder.lock();
             if !holder.is_idle() {
-                *self.demands.lock() = Some(holder.tick(Instant::now()));
-                self.demands_ready.notify_one();
+                self.demands.put(holder.tick(Instant::now()));
             }
-        }
-    }
-
-    /// Waits for the latest demands. Cancel safe.
-    pub(crate) async fn next_demands(&self) -> Demands {
-        loop {
-            let notified = self.demands_ready.notified();
-            let newest = self.demands.lock().take();
-            if let Some(demands) = newest {
-                return demands;
-            }
-            notified.await;
         }
     }
 

@@ -9,7 +9,6 @@
 //! nothing. The number of counters is limited; traffic beyond the limit is summed as "other".
 
 mod merge;
-mod outbox;
 mod pending;
 mod totals;
 
@@ -32,7 +31,6 @@ use crate::tunnel::ConnectionId;
 use crate::tunnel::pool::{ConnectionReport, PeerId};
 
 pub(crate) use merge::merge;
-pub(crate) use outbox::Outbox;
 pub(crate) use pending::PendingRequestGuard;
 pub(crate) use totals::Totals;
 
@@ -64,38 +62,8 @@ pub(crate) struct TrafficKeyRef<'a> {
     pub(crate) caller: Option<&'a SpiffeId>,
 }
 
-/// How a request or flow ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CallResult {
-    Served,
-    /// The service or the path to it failed.
-    Failed,
-    /// The call was rejected: denied, not exported, malformed or cancelled.
-    Refused(Code),
-}
-
-impl CallResult {
-    pub(crate) fn from_outcome(outcome: Outcome) -> Self {
-        match outcome {
-            Outcome::Served => Self::Served,
-            Outcome::Failed(_) => Self::Failed,
-            Outcome::Refused(code) => Self::Refused(code),
-        }
-    }
-}
-
-impl CallResult {
-    pub(super) const COUNT: usize = 3;
-
-    /// The index into per-result arrays.
-    fn index(self) -> usize {
-        match self {
-            Self::Served => 0,
-            Self::Failed => 1,
-            Self::Refused(_) => 2,
-        }
-    }
-}
+/// How a call can end: served, failed or refused.
+const RESULTS: usize = 3;
 
 /// A traced request that serves as a metric exemplar.
 #[derive(Debug, Clone, Copy)]
@@ -110,7 +78,7 @@ struct CounterDelta {
     counts: TrafficCounts,
     latency_sum: Duration,
     /// The latest exemplar for each result.
-    exemplars: [Option<TraceExemplar>; CallResult::COUNT],
+    exemplars: [Option<TraceExemplar>; RESULTS],
 }
 
 /// The counters for one traffic key.
@@ -127,7 +95,7 @@ pub(crate) struct TrafficCounter {
     bytes_to_client: Cell<u64>,
     latency: [Cell<u64>; BUCKETS],
     latency_sum: Cell<Duration>,
-    exemplars: [Cell<Option<TraceExemplar>>; CallResult::COUNT],
+    exemplars: [Cell<Option<TraceExemplar>>; RESULTS],
 }
 
 impl TrafficCounters {
@@ -283,7 +251,7 @@ impl TrafficCounter {
     }
 
     /// Counts a request and its latency.
-    pub(crate) fn record_request(&self, result: CallResult, latency: Duration) {
+    pub(crate) fn record_request(&self, result: Outcome, latency: Duration) {
         self.record_flow(result);
         add(&self.latency[Histogram::bucket_of(latency)], 1);
         self.latency_sum.set(self.latency_sum.get().saturating_add(latency));
@@ -295,12 +263,12 @@ impl TrafficCounter {
     }
 
     /// Counts a flow without a latency, because its duration says nothing about the service.
-    pub(crate) fn record_flow(&self, result: CallResult) {
+    pub(crate) fn record_flow(&self, result: Outcome) {
         add(&self.requests, 1);
         match result {
-            CallResult::Served => {}
-            CallResult::Failed => add(&self.errors, 1),
-            CallResult::Refused(code) => {
+            Outcome::Served => {}
+            Outcome::Failed(_) => add(&self.errors, 1),
+            Outcome::Refused(code) => {
                 add(&self.refused, 1);
                 *self.refused_by.borrow_mut().entry(code).or_default() += 1;
             }
@@ -308,13 +276,13 @@ impl TrafficCounter {
     }
 
     /// Stores a request as the exemplar for its result.
-    pub(crate) fn set_exemplar(&self, result: CallResult, exemplar: TraceExemplar) {
-        self.exemplars[result.index()].set(Some(exemplar));
-    }
-
-    /// The live byte counters for a relay: from the client, and to the client.
-    pub(crate) fn bytes(&self) -> (&Cell<u64>, &Cell<u64>) {
-        (&self.bytes_from_client, &self.bytes_to_client)
+    pub(crate) fn set_exemplar(&self, result: Outcome, exemplar: TraceExemplar) {
+        let index = match result {
+            Outcome::Served => 0,
+            Outcome::Failed(_) => 1,
+            Outcome::Refused(_) => 2,
+        };
+        self.exemplars[index].set(Some(exemplar));
     }
 
     pub(crate) fn add_bytes(&self, bytes_from_client: u64, bytes_to_client: u64) {

@@ -39,7 +39,7 @@ impl Default for UdpLimits {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct UdpFlows {
     limits: UdpLimits,
     evictions: Counter,
@@ -72,16 +72,7 @@ pub(crate) struct FlowSlot {
 
 impl UdpFlows {
     pub(crate) fn new(limits: UdpLimits, evictions: Counter) -> Rc<Self> {
-        Rc::new(Self {
-            limits,
-            evictions,
-            outbound: RefCell::default(),
-            inbound: RefCell::default(),
-            count_by_client: RefCell::default(),
-            closing: Cell::new(0),
-            next_id: Cell::new(0),
-            warned_at: Cell::new(None),
-        })
+        Rc::new(Self { limits, evictions, ..Self::default() })
     }
 
     /// Adds a local client's flow, evicting others if needed. Returns `None` if too many evicted

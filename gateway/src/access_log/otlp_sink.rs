@@ -11,13 +11,7 @@ use crate::grpc;
 
 /// An [`super::AccessLog`] output that exports to an OTLP collector.
 #[derive(Debug)]
-pub(crate) struct OtlpSink(OtlpSender);
-
-impl OtlpSink {
-    pub(crate) fn new(sender: OtlpSender) -> Self {
-        Self(sender)
-    }
-}
+pub(crate) struct OtlpSink(pub(crate) OtlpSender);
 
 impl Write for OtlpSink {
     /// Expects whole lines, which is how the access log writes.

@@ -163,3 +163,9 @@ fn record<'a>(
         bytes_to_client: 24,
     }
 }
+
+pub(crate) fn line_of(record: &AccessRecord<'_>) -> Vec<u8> {
+    let mut line = Vec::new();
+    line::write(record, &mut line::TimestampCache::default(), &mut line);
+    line
+}

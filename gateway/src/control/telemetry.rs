@@ -66,7 +66,7 @@ fn output(
         }
         AccessLogTarget::Otlp => {
             let collector = collector.context("`accessLog: otlp` needs a collector")?;
-            Box::new(OtlpSink::new(collector.clone()))
+            Box::new(OtlpSink(collector.clone()))
         }
     }))
 }

@@ -18,74 +18,73 @@ use tokio::time::sleep;
 use crate::scratch::ScratchBuffer;
 use crate::socket::{poll_send, reset};
 use crate::throttle::Throttle;
+use crate::traffic::TrafficCounter;
 use crate::tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
 
 mod resets;
 
 use resets::{RelaySocket, WrapError, socket_error, stream_reset, unless_sender_reset};
 
-/// The byte counters and limits of a relay. `read` and `written` refer to its first socket.
+/// The bytes that a relay has read from and written to its first socket. They are counted as they
+/// pass, because a flow may last for days or be interrupted.
 #[derive(Default)]
+pub(crate) struct RelayBytes {
+    pub(crate) read: Cell<u64>,
+    pub(crate) written: Cell<u64>,
+}
+
+/// The byte counters and limits of a relay.
 pub(crate) struct RelayMeter<'a> {
-    pub(crate) read: ByteCounter<'a>,
-    pub(crate) written: ByteCounter<'a>,
+    pub(crate) bytes: &'a RelayBytes,
+    /// Only set at the source gateway, where the first socket is the client's.
+    pub(crate) traffic: Option<&'a TrafficCounter>,
     /// The idle timeout.
     pub(crate) idle_max: Option<Duration>,
     /// The bandwidth limit. Only set at the endpoint's gateway.
     pub(crate) throttle: Option<Throttle<'a>>,
 }
 
+#[derive(Clone, Copy)]
+enum Direction {
+    Read,
+    Written,
+}
+
 impl RelayMeter<'_> {
+    fn count(&self, direction: Direction, bytes: usize) {
+        let (read, written) = match direction {
+            Direction::Read => (bytes as u64, 0),
+            Direction::Written => (0, bytes as u64),
+        };
+        self.bytes.read.update(|total| total + read);
+        self.bytes.written.update(|total| total + written);
+        self.traffic.inspect(|traffic| traffic.add_bytes(read, written));
+    }
+
     fn throttle(&self) -> Option<&Throttle<'_>> {
         self.throttle.as_ref().filter(|throttle| throttle.is_limited())
     }
 
     /// Splits off as much of `chunk` as the bandwidth limit allows, and counts it for `direction`.
-    async fn next_piece(&self, chunk: &mut Bytes, direction: &ByteCounter<'_>) -> Bytes {
+    async fn next_piece(&self, chunk: &mut Bytes, direction: Direction) -> Bytes {
         let piece = match self.throttle() {
             Some(throttle) => chunk.split_to(throttle.wait(throttle.reserve(chunk.len())).await),
             None => std::mem::take(chunk),
         };
-        direction.add(piece.len());
+        self.count(direction, piece.len());
         piece
     }
 
     /// Resolves after an idle time between `idle_max` and twice that.
     async fn idle_timeout(&self) -> TcpRelayError {
         let Some(idle_max) = self.idle_max else { return std::future::pending().await };
-        let total = || self.read.total() + self.written.total();
+        let total = || self.bytes.read.get() + self.bytes.written.get();
         loop {
             let before = total();
             sleep(idle_max).await;
             if total() == before {
                 return TcpRelayError::Idle;
             }
-        }
-    }
-}
-
-/// Counts the bytes of one direction as they are relayed, because a flow may last for days.
-#[derive(Debug, Default)]
-pub(crate) struct ByteCounter<'a> {
-    total: Cell<u64>,
-    /// An external counter that is incremented too.
-    external: Option<&'a Cell<u64>>,
-}
-
-impl<'a> ByteCounter<'a> {
-    pub(crate) fn reporting_to(external: &'a Cell<u64>) -> Self {
-        Self { total: Cell::new(0), external: Some(external) }
-    }
-
-    pub(crate) fn total(&self) -> u64 {
-        self.total.get()
-    }
-
-    fn add(&self, bytes: usize) {
-        let bytes = bytes as u64;
-        self.total.set(self.total.get() + bytes);
-        if let Some(external) = self.external {
-            external.set(external.get() + bytes);
         }
     }
 }
@@ -184,14 +183,14 @@ pub(crate) async fn relay_sockets(
                 (client_read, client_end),
                 (endpoint_write, endpoint_end),
                 meter,
-                &meter.read
+                Direction::Read
             ),
             copy_socket(
                 scratch,
                 (endpoint_read, endpoint_end),
                 (client_write, client_end),
                 meter,
-                &meter.written
+                Direction::Written
             ),
         )
     };
@@ -219,7 +218,7 @@ async fn to_tunnel(
             return send.finish().map_err(TcpRelayError::Tunnel);
         }
         while !chunk.is_empty() {
-            let piece = meter.next_piece(&mut chunk, &meter.read).await;
+            let piece = meter.next_piece(&mut chunk, Direction::Read).await;
             let written = pin!(send.write_chunk(piece));
             let written = unless_sender_reset(written, || socket_error(socket.as_ref())).await;
             written.map_err(end.wrap_error)?.map_err(TcpRelayError::Tunnel)?;
@@ -240,13 +239,13 @@ async fn to_socket(
             let mut all = Bytes::from(chunks.concat());
             chunks.fill(Bytes::new());
             while !all.is_empty() {
-                let piece = meter.next_piece(&mut all, &meter.written).await;
+                let piece = meter.next_piece(&mut all, Direction::Written).await;
                 let written = pin!(socket.write_all(&piece));
                 let written = unless_sender_reset(written, || stream_reset(recv)).await;
                 end.check_write(written.map_err(TcpRelayError::Tunnel)?).await?;
             }
         } else {
-            meter.written.add(chunks.iter().map(Bytes::len).sum());
+            meter.count(Direction::Written, chunks.iter().map(Bytes::len).sum());
             let written = pin!(write_all(socket.as_ref(), chunks));
             let written = unless_sender_reset(written, || stream_reset(recv)).await;
             end.check_write(written.map_err(TcpRelayError::Tunnel)?).await?;
@@ -282,7 +281,7 @@ async fn copy_socket(
     (mut from, sender): (ReadHalf<'_>, &RelaySocket),
     (mut to, reader): (WriteHalf<'_>, &RelaySocket),
     meter: &RelayMeter<'_>,
-    direction: &ByteCounter<'_>,
+    direction: Direction,
 ) -> Result<(), TcpRelayError> {
     loop {
         let mut chunk = sender.read(scratch, &mut from).await?;

@@ -2,7 +2,7 @@
 
 use tokio::net::TcpStream;
 
-use super::copy::{self, RelayMeter, TcpRelayError};
+use super::copy::{self, RelayBytes, RelayMeter, TcpRelayError};
 use super::{RelayResult, connect};
 use crate::call::inbound::Inbound;
 use crate::call::peer::{self, AdmittedStream};
@@ -23,7 +23,7 @@ pub(crate) async fn serve(
 ) {
     let AdmittedStream { guard: _guard, open, caller } = admitted;
     let mut flow = FlowInfo::inbound(caller, &open);
-    let bytes = EndpointBytes::default();
+    let bytes = RelayBytes::default();
     let mut stream = InboundTcp { shared, send, recv, endpoint: None, bytes: &bytes };
     let inbound = Inbound { shared, flow: &mut flow, open: &open, request: None };
     match inbound.run(&mut stream).await {
@@ -48,20 +48,13 @@ pub(crate) async fn serve(
     flow.end(shared);
 }
 
-/// Bytes read from and written to the endpoint. The counts outlive an interrupted relay.
-#[derive(Default)]
-struct EndpointBytes {
-    read: std::cell::Cell<u64>,
-    written: std::cell::Cell<u64>,
-}
-
 struct InboundTcp<'a> {
     shared: &'a WorkerState,
     send: SendStream,
     recv: RecvStream,
     /// Set once the endpoint has accepted the connection.
     endpoint: Option<TcpStream>,
-    bytes: &'a EndpointBytes,
+    bytes: &'a RelayBytes,
 }
 
 impl CallProtocol for InboundTcp<'_> {
@@ -77,18 +70,13 @@ impl CallProtocol for InboundTcp<'_> {
             return Ok(Err(TcpRelayError::Tunnel(error)));
         }
         let meter = RelayMeter {
-            read: copy::ByteCounter::reporting_to(&bytes.read),
-            written: copy::ByteCounter::reporting_to(&bytes.written),
+            bytes,
+            traffic: None,
             idle_max: attempt.permit.idle_timeout(),
             throttle: Some(Throttle { shared, call: attempt.flow.as_call() }),
         };
-        let relayed = copy::relay_tunnel(
-            &shared.scratch,
-            (endpoint, TcpRelayError::Endpoint),
-            send,
-            recv,
-            &meter,
-        );
+        let endpoint = (endpoint, TcpRelayError::Endpoint as _);
+        let relayed = copy::relay_tunnel(&shared.scratch, endpoint, send, recv, &meter);
         Ok(relayed.await.map_err(|failure| match failure {
             TcpRelayError::Tunnel(
                 error @ (StreamError::Reset(ResetCode::Reset)

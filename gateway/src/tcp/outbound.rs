@@ -1,13 +1,11 @@
 //! Serves a TCP connection at the source gateway.
 
-use std::cell::Cell;
-
 use rialto_core::choose;
 use rialto_core::retry::{Retries, RetryKind};
 use rialto_types::error::Code;
 use tokio::net::TcpStream;
 
-use super::copy::{self, ByteCounter, RelayMeter, TcpRelayError};
+use super::copy::{self, RelayBytes, RelayMeter, TcpRelayError};
 use super::detection::{Detection, ServerStream};
 use super::server_name::TlsPreread;
 use super::{RelayResult, connect};
@@ -20,7 +18,6 @@ use crate::observe::{ByteCounts, FlowInfo};
 use crate::shared::WorkerState;
 use crate::socket::reset;
 use crate::throttle::Throttle;
-use crate::traffic::TrafficCounter;
 use crate::tunnel::header::StreamMode;
 use crate::tunnel::pool::OpenedStream;
 
@@ -51,7 +48,7 @@ pub(crate) async fn serve(
         timeout: Some(limits::FLOW_OPEN_TIME_MAX),
         retries: Retries::new(RetryKind::Flow, draw),
     };
-    let bytes = Cell::default();
+    let bytes = &RelayBytes::default();
     let mut client =
         OutboundTcp { shared, stream, hello: &hello, detection, endpoint: None, bytes: &bytes };
     let may_be_http = match outbound.run(&mut client).await {
@@ -77,7 +74,7 @@ pub(crate) async fn serve(
             may_be_http
         }
     };
-    flow.bytes = bytes.get();
+    flow.bytes = ByteCounts { from_client: bytes.read.get(), to_client: bytes.written.get() };
     flow.end(shared);
     let stream = client.stream;
     may_be_http.then_some(Downstream { stream, source, service, port })
@@ -90,29 +87,7 @@ struct OutboundTcp<'a> {
     detection: Option<&'a Detection>,
     /// Set once a local endpoint has accepted the connection.
     endpoint: Option<TcpStream>,
-    bytes: &'a Cell<ByteCounts>,
-}
-
-/// Stores a relay's byte counts on drop, so that they survive an interruption.
-struct MeterGuard<'a> {
-    meter: RelayMeter<'a>,
-    total: &'a Cell<ByteCounts>,
-}
-
-impl Drop for MeterGuard<'_> {
-    fn drop(&mut self) {
-        let RelayMeter { read, written, .. } = &self.meter;
-        self.total.set(ByteCounts { from_client: read.total(), to_client: written.total() });
-    }
-}
-
-fn meter_for(counter: &TrafficCounter) -> RelayMeter<'_> {
-    let (read, written) = counter.bytes();
-    RelayMeter {
-        read: ByteCounter::reporting_to(read),
-        written: ByteCounter::reporting_to(written),
-        ..RelayMeter::default()
-    }
+    bytes: &'a RelayBytes,
 }
 
 impl OutboundTcp<'_> {
@@ -139,16 +114,14 @@ impl CallProtocol for OutboundTcp<'_> {
         let meter = RelayMeter {
             idle_max: attempt.permit.idle_timeout(),
             throttle: Some(Throttle { shared, call: attempt.flow.as_call() }),
-            ..meter_for(&counter)
+            bytes: self.bytes,
+            traffic: Some(&counter),
         };
-        let guard = MeterGuard { meter, total: self.bytes };
         let endpoint = self.endpoint.insert(endpoint);
         if let Err(error) = self.hello.replay(endpoint).await {
             return Ok(Some(Err(TcpRelayError::Endpoint(error))));
         }
-        Ok(Some(
-            copy::relay_sockets(&shared.scratch, &mut self.stream, endpoint, &guard.meter).await,
-        ))
+        Ok(Some(copy::relay_sockets(&shared.scratch, &mut self.stream, endpoint, &meter).await))
     }
 
     /// Reads and discards only for an injected loss. The bytes of a delayed connection wait in the
@@ -174,10 +147,15 @@ impl PeerProtocol for OutboundTcp<'_> {
             return Ok(Some(Err(TcpRelayError::Endpoint(error))));
         }
         let counter = attempt.flow.counter(&self.shared.telemetry.traffic);
-        let guard = MeterGuard { meter: meter_for(&counter), total: self.bytes };
+        let meter = RelayMeter {
+            bytes: self.bytes,
+            traffic: Some(&counter),
+            idle_max: None,
+            throttle: None,
+        };
         let scratch = &self.shared.scratch;
         let client = (&mut self.stream, TcpRelayError::Client as _);
-        let relayed = copy::relay_tunnel(scratch, client, &mut send, &mut recv, &guard.meter);
+        let relayed = copy::relay_tunnel(scratch, client, &mut send, &mut recv, &meter);
         Ok(Some(relayed.await))
     }
 }

@@ -6,7 +6,8 @@ use rialto_types::service::Transport;
 use rialto_wire::otlp::Value;
 
 use super::*;
-use crate::access_log::{HttpRecord, line_of, otlp_sink};
+use crate::access_log::tests::line_of;
+use crate::access_log::{HttpRecord, otlp_sink};
 use crate::metrics::Side;
 
 /// Who searches traces and logs by a name finds the same in both.

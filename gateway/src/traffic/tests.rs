@@ -1,10 +1,12 @@
 use crate::limits;
+use rialto_core::outcome::Cause;
 use rialto_types::id::InstanceId;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::{TransportChoice, TransportReason, TunnelTransport};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::*;
+use crate::outbox::Outbox;
 use crate::tunnel::{ConnectionStats, TransportKind};
 
 fn service(name: &str) -> ServiceName {
@@ -18,7 +20,7 @@ fn west() -> ClusterName {
 fn count(
     traffic: &TrafficCounters,
     name: &str,
-    ended: CallResult,
+    ended: Outcome,
     latency_ms: u64,
 ) -> Rc<TrafficCounter> {
     let caller = "spiffe://east.rialto/ns/books/sa/console".parse().expect("an identity");
@@ -57,9 +59,9 @@ fn rows(report: &TrafficReport) -> Vec<(String, u64, u64, u64, u64)> {
 #[test]
 fn a_report_has_what_came_since_the_last_one() {
     let traffic = TrafficCounters::new();
-    count(&traffic, "reviews", CallResult::Served, 3);
-    count(&traffic, "reviews", CallResult::Failed, 3);
-    count(&traffic, "details", CallResult::Refused(Code::AccessDenied), 3);
+    count(&traffic, "reviews", Outcome::Served, 3);
+    count(&traffic, "reviews", Outcome::Failed(Cause::BrokenResponse), 3);
+    count(&traffic, "details", Outcome::Refused(Code::AccessDenied), 3);
     let first = report(&traffic, Duration::from_secs(2));
     let expect = [("details".to_owned(), 1, 0, 1, 10), ("reviews".to_owned(), 2, 1, 0, 20)];
     assert_eq!(rows(&first), expect);
@@ -70,7 +72,7 @@ fn a_report_has_what_came_since_the_last_one() {
     assert_eq!(details.counts.refused_by, BTreeMap::from([(Code::AccessDenied, 1)]));
     assert_eq!(TrafficReport::parse(&first.to_json()).expect("valid"), first);
 
-    count(&traffic, "reviews", CallResult::Served, 3);
+    count(&traffic, "reviews", Outcome::Served, 3);
     let second = report(&traffic, Duration::from_millis(4_700));
     assert_eq!(rows(&second), [("reviews".to_owned(), 1, 0, 0, 10)]);
     assert_eq!((second.end_ms, second.span_ms), (4_700, 2_700));
@@ -97,7 +99,7 @@ fn the_same_traffic_has_the_same_counter() {
 fn beyond_the_bound_traffic_is_summed_up() {
     let traffic = TrafficCounters::new();
     for number in 0..limits::TRAFFIC_ENTRIES_MAX + 3 {
-        count(&traffic, &format!("s{number}"), CallResult::Served, 3);
+        count(&traffic, &format!("s{number}"), Outcome::Served, 3);
     }
     let report = report(&traffic, Duration::from_secs(2));
     assert_eq!(report.entries.len(), limits::TRAFFIC_ENTRIES_MAX);
@@ -108,18 +110,10 @@ fn beyond_the_bound_traffic_is_summed_up() {
 #[test]
 fn codes_of_the_callers_side_are_no_errors() {
     for code in [Code::AccessDenied, Code::NotExported, Code::RequestMalformed] {
-        assert_eq!(
-            CallResult::from_outcome(Outcome::from_error(code)),
-            CallResult::Refused(code),
-            "{code}"
-        );
+        assert_eq!(Outcome::from_error(code), Outcome::Refused(code), "{code}");
     }
     for code in [Code::NoHealthyEndpoint, Code::UpstreamFailed, Code::UpstreamTimeout] {
-        assert_eq!(
-            CallResult::from_outcome(Outcome::from_error(code)),
-            CallResult::Failed,
-            "{code}"
-        );
+        assert!(matches!(Outcome::from_error(code), Outcome::Failed(_)), "{code}");
     }
 }
 
@@ -175,11 +169,11 @@ fn totals_show_counters_and_a_histogram() {
     let owners = serde_json::from_value(owners).expect("an entry");
     let snapshot = Snapshot::from_entries(Default::default(), [owners]);
     totals.set_callers(&"east".parse().expect("a name"), &snapshot);
-    count(&traffic, "reviews", CallResult::Served, 3);
-    count(&traffic, "ledger", CallResult::Refused(Code::AccessDenied), 1);
-    let failed = count(&traffic, "reviews", CallResult::Failed, 90);
+    count(&traffic, "reviews", Outcome::Served, 3);
+    count(&traffic, "ledger", Outcome::Refused(Code::AccessDenied), 1);
+    let failed = count(&traffic, "reviews", Outcome::Failed(Cause::BrokenResponse), 90);
     failed.set_exemplar(
-        CallResult::Failed,
+        Outcome::Failed(Cause::BrokenResponse),
         TraceExemplar { id: 0xabc, latency: Duration::from_millis(90) },
     );
     for seconds in [2, 4] {
@@ -216,15 +210,19 @@ fn metrics_have_a_bounded_number_of_series() {
     let traffic = TrafficCounters::new();
     let totals = Totals::default();
     for number in 0..limits::TRAFFIC_METRICS_MAX + 5 {
-        count(&traffic, &format!("s{number}"), CallResult::Served, 3);
+        count(&traffic, &format!("s{number}"), Outcome::Served, 3);
     }
     traffic.report(&[], &totals, traffic.began + Duration::from_secs(2));
-    assert_eq!(totals.series(), limits::TRAFFIC_METRICS_MAX + 1, "the rest is one more");
+    assert_eq!(
+        totals.by_labels.lock().len(),
+        limits::TRAFFIC_METRICS_MAX + 1,
+        "the rest is one more"
+    );
 }
 
 #[tokio::test]
 async fn reports_wait_for_the_bridge_and_the_oldest_gives_way() {
-    let outbox = Rc::new(Outbox::default());
+    let outbox = Rc::new(Outbox::new(limits::TRAFFIC_REPORTS_WAITING_MAX));
     let numbered = |end_ms| TrafficReport { end_ms, ..TrafficReport::default() };
     for number in 0..limits::TRAFFIC_REPORTS_WAITING_MAX as u64 + 2 {
         outbox.put(numbered(number));
@@ -248,7 +246,7 @@ async fn reports_wait_for_the_bridge_and_the_oldest_gives_way() {
 #[test]
 fn requests_without_a_response_are_reported_with_their_age_until_they_get_one() {
     let traffic = TrafficCounters::new();
-    let counter = count(&traffic, "reviews", CallResult::Served, 1);
+    let counter = count(&traffic, "reviews", Outcome::Served, 1);
     let waiting_for = |at_s: u64, age_s: u64| {
         let entries = report(&traffic, Duration::from_secs(at_s)).entries;
         let age = Duration::from_secs(age_s);

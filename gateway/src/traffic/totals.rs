@@ -17,14 +17,14 @@ use rialto_types::id::{ClusterName, Namespace, ResourceName};
 use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::{Histogram, LinkReport, TrafficCounts, TrafficKey};
 
-use super::{CallResult, CounterDelta, TraceExemplar};
+use super::{CounterDelta, RESULTS, TraceExemplar};
 
 /// Totals by service, backend, destination and the caller's workspace. The caller is not a label,
 /// because callers come and go and each would add a permanent series.
 #[derive(Debug, Default)]
 pub struct Totals {
     callers: Mutex<CallerWorkspaces>,
-    by_labels: Mutex<BTreeMap<TrafficLabels, Total>>,
+    pub(super) by_labels: Mutex<BTreeMap<TrafficLabels, Total>>,
     transports: Mutex<Vec<PeerTransportLabels>>,
 }
 
@@ -44,8 +44,8 @@ struct PeerTransportLabels {
     reason: &'static str,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, EncodeLabelSet)]
-struct TrafficLabels {
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, EncodeLabelSet)]
+pub(super) struct TrafficLabels {
     service: String,
     backend: String,
     cluster: String,
@@ -81,12 +81,12 @@ struct TrafficDirectionLabels {
 }
 
 #[derive(Debug, Default)]
-struct Total {
+pub(super) struct Total {
     counts: TrafficCounts,
     latency_sum: Duration,
     /// One exemplar for each result, with its latency in seconds. It is stored as a counter only
     /// because the library has no other way to build an exemplar.
-    exemplars: [ExemplarSlot; CallResult::COUNT],
+    exemplars: [ExemplarSlot; RESULTS],
 }
 
 type ExemplarSlot = CounterWithExemplar<ExemplarLabels, f64, AtomicU64>;
@@ -107,13 +107,8 @@ impl TrafficLabels {
 
     /// The labels for traffic beyond the series limit.
     fn other(callers: &CallerWorkspaces) -> Self {
-        Self {
-            service: "other".into(),
-            backend: String::new(),
-            cluster: String::new(),
-            caller_cluster: callers.cluster.clone(),
-            caller_workspace: String::new(),
-        }
+        let caller_cluster = callers.cluster.clone();
+        Self { service: "other".into(), caller_cluster, ..Self::default() }
     }
 }
 
@@ -170,11 +165,6 @@ impl Totals {
             metric.encode_family(labels)?.encode_gauge(&1u32)?;
         }
         Ok(())
-    }
-
-    #[cfg(test)]
-    pub(super) fn series(&self) -> usize {
-        self.by_labels.lock().len()
     }
 }
 
@@ -246,13 +236,9 @@ impl Collector for Totals {
             }
         }
         let help = "time from a local caller's request to the start of its response";
-        let unit = Unit::Seconds;
-        let mut durations = encoder.encode_descriptor(
-            "request_duration",
-            help,
-            Some(&unit),
-            MetricType::Histogram,
-        )?;
+        let unit = Some(&Unit::Seconds);
+        let mut durations =
+            encoder.encode_descriptor("request_duration", help, unit, MetricType::Histogram)?;
         for (labels, Total { counts, latency_sum, .. }) in by_labels.iter() {
             let count = counts.latency.count();
             if count == 0 {

@@ -70,27 +70,15 @@ pub(super) async fn relay(
     let mut batch = Vec::new();
     let mut idle = pin!(sleep_until(state.expires_at()));
     poll_fn(|context| {
-        let mut turns = 0;
-        loop {
-            let turn = match relay_once(
-                client,
-                service,
-                state,
-                filter,
-                &is_current,
-                &mut batch,
-                context,
-            ) {
-                Ok(turn) => turn,
+        for turn in 1.. {
+            match relay_once(client, service, state, filter, &is_current, &mut batch, context) {
                 Err(ended) => return Poll::Ready(ended),
-            };
-            if turn.is_pending() {
-                break;
-            }
-            turns += 1;
-            if turns == limits::UDP_TURNS_MAX {
-                context.waker().wake_by_ref();
-                return Poll::Pending;
+                Ok(Poll::Pending) => break,
+                Ok(Poll::Ready(())) if turn < limits::UDP_TURNS_MAX => {}
+                Ok(Poll::Ready(())) => {
+                    context.waker().wake_by_ref();
+                    return Poll::Pending;
+                }
             }
         }
         if let Err(error) = service.flush(context) {
