@@ -51,3 +51,6 @@ pub mod fuzz {
 
 pub use config::Config;
 pub use control::{Gateway, run};
+
+#[cfg(test)]
+mod tests;

@@ -1,4 +1,4 @@
-//! A whole gateway beside a bridge and an agent that are only as real as the wire.
+//! A whole gateway, with a mock control plane and a mock agent behind real gRPC.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
@@ -28,6 +28,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::*;
 use crate::config::{AccessLogTarget, CaptureMode, TunnelConfig};
+use crate::tests::until_async;
 
 const PORT: u16 = 9080;
 
@@ -50,7 +51,7 @@ async fn a_gateway_joins_serves_and_comes_back_from_disk_with_nobody_there() {
 
     // The table is in service before it is kept.
     let kept = folder.path().join("gateway/local.good");
-    until("the table is kept", || std::future::ready(kept.exists())).await;
+    until_async("the table is kept", async || kept.exists()).await;
 
     // Everybody else is gone, then the gateway too; it comes back alone.
     world.stop().await;
@@ -116,16 +117,7 @@ async fn start(folder: &Path) -> (Running, CancellationToken) {
 
 async fn ready(admin: SocketAddr) {
     let is_ready = async || get(admin, "/readyz").await.starts_with("HTTP/1.1 200");
-    until("ready", is_ready).await;
-}
-
-async fn until<F: Future<Output = bool>>(what: &str, holds: impl Fn() -> F) {
-    let wait = async {
-        while !holds().await {
-            tokio::task::yield_now().await;
-        }
-    };
-    timeout(Duration::from_secs(30), wait).await.unwrap_or_else(|_| panic!("not {what} in time"));
+    until_async("ready", is_ready).await;
 }
 
 async fn get(address: SocketAddr, path: &str) -> String {

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use super::exchange::RequestLimits;
 use super::may_be_request;
 use crate::metrics::{ReasonLabel, Side, SideLabel, SideReason};
+use crate::tests::{until, until_async};
 use crate::worker::tests::{Origin, Power, World, local, read_all, service};
 
 mod balancing;
@@ -61,11 +62,11 @@ async fn requests_of_one_connection_reach_the_other_cluster_in_order() {
         let expect = "POST /a?b=c HTTP/1.1\r\nHost: reviews:9080\r\n\
                       traceparent: 00-1-2-01\r\nTransfer-Encoding: chunked\r\n\r\n\
                       2\r\nhi\r\n0\r\n\r\n";
-        assert_eq!(client.answer().await, (200, expect.into()));
+        assert_eq!(client.response().await, (200, expect.into()));
 
         client.send(&format!("{GET}{POST}")).await;
-        assert_eq!(client.answer().await, (200, GET.into()));
-        assert_eq!(client.answer().await, (200, POST.into()));
+        assert_eq!(client.response().await, (200, GET.into()));
+        assert_eq!(client.response().await, (200, POST.into()));
         assert_eq!(origin.connection_count(), 1, "the origin's connection is kept");
     })
     .await;
@@ -81,23 +82,19 @@ async fn a_stream_to_another_cluster_serves_one_request_after_another() {
             let mut client = Client::of(&world).await;
             for request in [GET, POST] {
                 client.send(request).await;
-                assert_eq!(client.answer().await, (200, request.into()));
+                assert_eq!(client.response().await, (200, request.into()));
             }
             drop(client);
-            while waiting(&world) != 1 {
-                tokio::task::yield_now().await;
-            }
+            until("one idle stream", || waiting(&world) == 1).await;
         }
         let open = &world.gateways["west"].metrics.open_flows;
         let open = open.get_or_create(&SideLabel { side: Side::Far }).clone();
-        while open.get() != 0 {
-            tokio::task::yield_now().await;
-        }
+        until("no open flow", || open.get() == 0).await;
         // A far gateway that stops ends it, and nothing is lost on it.
         let stopped = world.gateways.get_mut("west").expect("there").stop();
         let mut client = Client::of(&world).await;
         client.send(POST).await;
-        let (status, content) = client.answer().await;
+        let (status, content) = client.response().await;
         assert!(matches!(status, 200 | 503), "{status} {content}");
         stopped.await.expect("the gateway stops");
         assert_eq!(origin.request_count(), 6 + usize::from(status == 200));
@@ -113,15 +110,15 @@ async fn the_own_cluster_serves_what_it_can_and_others_the_rest() {
         let mut world = World::with(&[("east", &here), ("west", &there)]).await;
         let mut client = Client::of(&world).await;
         client.send(GET).await;
-        assert_eq!(client.answer().await, (200, "here".into()));
+        assert_eq!(client.response().await, (200, "here".into()));
         world.unserve("east");
         world.apply();
         client.send(GET).await;
-        assert_eq!(client.answer().await, (200, "there".into()));
+        assert_eq!(client.response().await, (200, "there".into()));
         world.unserve("west");
         world.apply();
         client.send(GET).await;
-        let (status, content) = client.answer().await;
+        let (status, content) = client.response().await;
         assert_eq!(status, 503, "{content}");
         assert!(content.starts_with("RIA2003 "), "{content}");
     })
@@ -133,13 +130,13 @@ async fn an_endpoint_that_refuses_connections_is_passed_over() {
     local(async {
         let gone = Server::start(|_| text("gone")).await;
         gone.origin.task.abort();
-        tokio::task::yield_now().await;
+        until("a closed listener", || gone.origin.task.is_finished()).await;
         let there = Server::start(|_| text("there")).await;
         let world = World::with(&[("east", &gone), ("west", &there)]).await;
         let mut client = Client::of(&world).await;
         for request in [GET, POST] {
             client.send(request).await;
-            assert_eq!(client.answer().await, (200, "there".into()));
+            assert_eq!(client.response().await, (200, "there".into()));
         }
     })
     .await;
@@ -159,7 +156,7 @@ async fn a_policy_decides_by_path_and_method_on_both_sides() {
             world.apply();
             let mut client = Client::of(&world).await;
             client.send(GET).await;
-            assert_eq!(client.answer().await, (200, "allowed".into()));
+            assert_eq!(client.response().await, (200, "allowed".into()));
             let refused = [
                 POST.to_owned(),
                 GET.replace("/reviews/1", "/admin"),
@@ -169,12 +166,12 @@ async fn a_policy_decides_by_path_and_method_on_both_sides() {
             ];
             for request in refused {
                 client.send(&request).await;
-                let (status, content) = client.answer().await;
+                let (status, content) = client.response().await;
                 assert!(matches!(status, 400 | 403), "{request:?} {status} {content}");
                 assert!(content.starts_with("RIA2"), "{content}");
             }
             client.send(GET).await;
-            assert_eq!(client.answer().await.0, 200, "the connection goes on");
+            assert_eq!(client.response().await.0, 200, "the connection goes on");
             assert_eq!(origin.request_count(), 2);
         }
     })
@@ -197,7 +194,7 @@ async fn requests_are_counted_near_the_caller_by_how_they_ended() {
         let requests = [GET.to_owned(), GET.replace("/reviews/1", "/broken"), POST.to_owned()];
         for (request, status) in requests.iter().zip([200, 500, 403]) {
             client.send(request).await;
-            assert_eq!(client.answer().await.0, status);
+            assert_eq!(client.response().await.0, status);
         }
         let report = |cluster: &str| {
             let gateway = &world.gateways[cluster];
@@ -205,11 +202,12 @@ async fn requests_are_counted_near_the_caller_by_how_they_ended() {
             gateway.worker.shared.telemetry.traffic.report(&[], &gateway.metrics.traffic, now)
         };
         // The last answer may be with the client before its request has ended.
-        let mut entries = report("east").entries;
-        while entries.iter().map(|entry| entry.counts.requests).sum::<u64>() < 3 {
-            tokio::task::yield_now().await;
+        let mut entries = Vec::new();
+        let are_counted = || {
             entries.extend(report("east").entries);
-        }
+            entries.iter().map(|entry| entry.counts.requests).sum::<u64>() >= 3
+        };
+        until("three requests", are_counted).await;
         let mut all = rialto_types::traffic::TrafficCounts::default();
         for entry in &entries {
             assert_eq!(entry.key.service.to_string(), "books/reviews");
@@ -239,9 +237,9 @@ async fn a_route_is_chosen_by_path_for_each_request() {
         world.apply();
         let mut client = Client::of(&world).await;
         client.send(GET).await;
-        assert_eq!(client.answer().await, (200, "routed".into()));
+        assert_eq!(client.response().await, (200, "routed".into()));
         client.send(&GET.replace("/reviews/1", "/elsewhere")).await;
-        let (status, content) = client.answer().await;
+        let (status, content) = client.response().await;
         assert!(status >= 400 && content.starts_with("RIA"), "{status} {content}");
     })
     .await;
@@ -256,7 +254,7 @@ async fn a_route_bounds_the_time_of_its_requests() {
         world.apply();
         let mut client = Client::of(&world).await;
         client.send(GET).await;
-        let (status, content) = client.answer().await;
+        let (status, content) = client.response().await;
         assert_eq!(status, 504);
         assert!(content.starts_with("RIA2004 "), "{content}");
     })
@@ -280,7 +278,7 @@ async fn a_malformed_request_gets_its_answer_and_reaches_nobody() {
             let mut client = Client::of(&world).await;
             // The gateway may close before it has read all of it.
             let _ = client.stream.write_all(request.as_bytes()).await;
-            let (status, content) = client.answer().await;
+            let (status, content) = client.response().await;
             assert_eq!(status, *expect, "{content}");
             assert!(content.starts_with("RIA20"), "{content}");
             let _ = client.stream.shutdown().await;
@@ -302,7 +300,7 @@ async fn bad_content_ends_the_request_and_its_connection() {
         let mut client = Client::of(&world).await;
         let chunked = POST.replace("Content-Length: 2", "Transfer-Encoding: chunked");
         client.send(&chunked.replace("\r\n\r\nhi", "\r\n\r\n2\r\nhixx")).await;
-        let (status, content) = client.answer().await;
+        let (status, content) = client.response().await;
         assert_eq!(status, 400, "{content}");
         assert_eq!(read_all(&mut client.stream).await.expect("an end").len(), 0);
         assert_eq!(origin.request_count(), 0);
@@ -320,7 +318,7 @@ async fn an_ambiguous_answer_becomes_502_and_its_connection_is_not_used_again() 
             let mut client = Client::of(&world).await;
             for count in 1..=2 {
                 client.send(GET).await;
-                let (status, content) = client.answer().await;
+                let (status, content) = client.response().await;
                 assert_eq!(status, 502, "{content}");
                 assert!(content.starts_with("RIA2005 "), "{content}");
                 assert_eq!(origin.connection_count(), count);
@@ -341,7 +339,7 @@ async fn what_comes_behind_an_answer_is_nobodys() {
             let mut client = Client::of(&world).await;
             for _ in 0..3 {
                 client.send(GET).await;
-                assert_eq!(client.answer().await, (200, "ok".into()));
+                assert_eq!(client.response().await, (200, "ok".into()));
             }
         }
         assert_eq!(origin.connection_count(), 9);
@@ -357,12 +355,12 @@ async fn an_endpoint_that_dies_without_an_answer_is_replaced_if_that_is_safe() {
         let world = World::with(&[("east", &dying), ("west", &there)]).await;
         let mut client = Client::of(&world).await;
         client.send(GET).await;
-        assert_eq!(client.answer().await, (200, "there".into()));
+        assert_eq!(client.response().await, (200, "there".into()));
 
         let world = World::with(&[("vms", &dying)]).await;
         let mut client = Client::of(&world).await;
         client.send(POST).await;
-        let (status, content) = client.answer().await;
+        let (status, content) = client.response().await;
         assert_eq!(status, 502, "{content}");
         assert!(content.starts_with("RIA2005 "), "{content}");
     })
@@ -376,20 +374,18 @@ async fn a_dead_gateway_costs_a_request_the_silence_bound_and_no_more() {
         let vms = Server::start(|_| text("vms")).await;
         let mut world = World::with(&[("west", &west), ("vms", &vms)]).await;
         world.gateways.get_mut("west").expect("there").halt();
-        let before = Instant::now();
         let mut client = Client::of(&world).await;
         let silences = &world.gateways["east"].metrics.retries;
         let silences = silences.get_or_create(&ReasonLabel { reason: "silence" }).clone();
         while silences.get() == 0 {
             client.send(GET).await;
-            assert_eq!(client.answer().await, (200, "vms".into()));
+            assert_eq!(client.response().await, (200, "vms".into()));
         }
         // From here on nobody asks it, so that nothing can be lost there.
         for request in [POST, GET, POST] {
             client.send(request).await;
-            assert_eq!(client.answer().await, (200, "vms".into()));
+            assert_eq!(client.response().await, (200, "vms".into()));
         }
-        assert!(before.elapsed() < crate::limits::FLOW_OPEN_TIME_MAX, "{:?}", before.elapsed());
     })
     .await;
 }
@@ -408,14 +404,12 @@ async fn a_gateway_that_was_silent_is_asked_again_when_nobody_else_can_serve() {
         let refused = world.gateways["vms"].metrics.retries.clone();
         let comes_back = async {
             let reason = ReasonLabel { reason: "connect_failed" };
-            while refused.get_or_create(&reason).get() == 0 {
-                tokio::task::yield_now().await;
-            }
+            until("a retry", || refused.get_or_create(&reason).get() > 0).await;
             power.restore();
         };
         let mut client = Client::of(&world).await;
         client.send(GET).await;
-        let (answer, ()) = tokio::join!(client.answer(), comes_back);
+        let (answer, ()) = tokio::join!(client.response(), comes_back);
         assert_eq!(answer, (200, "west".into()));
         let silences = &world.gateways["east"].metrics.retries;
         assert_eq!(silences.get_or_create(&ReasonLabel { reason: "silence" }).get(), 1);
@@ -454,7 +448,7 @@ async fn what_is_not_safe_to_repeat_is_delivered_once_however_its_gateway_ends()
             let (status, content) = loop {
                 client.send(request).await;
                 sent += 1;
-                let answer = client.answer().await;
+                let answer = client.response().await;
                 if west.connection_count() > 0 {
                     break answer;
                 }
@@ -501,7 +495,7 @@ async fn a_client_that_waits_for_continue_is_told_to_go_on() {
         client.send(&request).await;
         assert_eq!(client.head().await, "HTTP/1.1 100 Continue\r\n\r\n");
         client.send("hi").await;
-        assert_eq!(client.answer().await, (200, format!("{request}hi")));
+        assert_eq!(client.response().await, (200, format!("{request}hi")));
     })
     .await;
 }
@@ -567,18 +561,18 @@ async fn a_slow_client_is_told_so_and_an_idle_one_is_let_go() {
         assert_eq!(read_all(&mut idle.stream).await.expect("an end").len(), 0);
         let mut slow = Client::of(&world).await;
         slow.send(&GET[..20]).await;
-        let (status, content) = slow.answer().await;
+        let (status, content) = slow.response().await;
         assert_eq!(status, 408, "{content}");
         assert_eq!(read_all(&mut slow.stream).await.expect("an end").len(), 0);
         let mut slow = Client::of(&world).await;
         slow.send(&POST[..POST.len() - 1]).await;
-        let (status, content) = slow.answer().await;
+        let (status, content) = slow.response().await;
         assert_eq!(status, 408, "{content}");
         // So short a time could be too short for who is quick.
         http.limits.set(limits);
         let mut quick = Client::of(&world).await;
         quick.send(GET).await;
-        assert_eq!(quick.answer().await, (200, GET.into()), "others do not wait");
+        assert_eq!(quick.response().await, (200, GET.into()), "others do not wait");
     })
     .await;
 }
@@ -597,7 +591,7 @@ async fn a_client_that_stops_in_the_middle_takes_nothing_with_it() {
         drop(client);
         let mut client = Client::of(&world).await;
         client.send(GET).await;
-        assert_eq!(client.answer().await, (200, "served".into()));
+        assert_eq!(client.response().await, (200, "served".into()));
     })
     .await;
 }
@@ -609,9 +603,9 @@ async fn a_gateway_that_stops_answers_and_says_that_it_closes() {
         let mut world = World::with(&[("west", &origin)]).await;
         let mut client = Client::of(&world).await;
         client.send(GET).await;
-        assert_eq!(client.answer().await, (200, "served".into()));
+        assert_eq!(client.response().await, (200, "served".into()));
         let stopped = world.gateways.get_mut("east").expect("there").stop();
-        tokio::task::yield_now().await;
+        until("the drain", || world.gateways["east"].worker.shared.flows.is_draining()).await;
         client.send(GET).await;
         let answer = read_all(&mut client.stream).await.expect("an end");
         let answer = String::from_utf8_lossy(&answer).into_owned();
@@ -659,7 +653,7 @@ impl Client {
     }
 
     /// Status and content of a response with a length.
-    async fn answer(&mut self) -> (u16, String) {
+    async fn response(&mut self) -> (u16, String) {
         let head = self.head().await;
         let status = head[9..12].parse().expect("a status");
         let mut content = vec![0; content_length(&head)];

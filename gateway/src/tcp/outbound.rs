@@ -50,7 +50,7 @@ pub(crate) async fn serve(
     };
     let bytes = &RelayBytes::default();
     let mut client =
-        OutboundTcp { shared, stream, hello: &hello, detection, endpoint: None, bytes: &bytes };
+        OutboundTcp { shared, stream, hello: &hello, detection, endpoint: None, bytes };
     let may_be_http = match outbound.run(&mut client).await {
         Ok(None) => true,
         Ok(Some(relayed)) => {

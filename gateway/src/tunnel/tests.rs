@@ -2,6 +2,7 @@ use std::hash::{DefaultHasher, Hasher};
 use std::net::{Ipv4Addr, UdpSocket};
 
 use bytes::Bytes;
+use futures::FutureExt;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
@@ -12,13 +13,14 @@ use super::header::{
 };
 use super::quic::{DialError, TunnelTls};
 use super::*;
+use crate::tests::{until, until_async};
 
 mod memory;
 
 #[tokio::test]
 async fn an_end_in_one_direction_leaves_the_other_open() {
-    on_each_carrier(async |carrier| {
-        let (near, far) = connected(carrier).await;
+    on_each_transport(async |transport| {
+        let (near, far) = connected(transport).await;
         let (mut send, mut recv) = near.open().await.expect("opens");
         send.write_chunk("question".into()).await.expect("writes");
         send.finish().expect("finishes");
@@ -45,8 +47,8 @@ async fn an_end_in_one_direction_leaves_the_other_open() {
 
 #[tokio::test]
 async fn a_reset_arrives_as_a_reset_with_its_code() {
-    on_each_carrier(async |carrier| {
-        let (near, far) = connected(carrier).await;
+    on_each_transport(async |transport| {
+        let (near, far) = connected(transport).await;
         let (mut send, mut recv) = near.open().await.expect("opens");
         send.write_chunk("x".into()).await.expect("writes");
         let (mut far_send, mut far_recv) = far.accept().await.expect("accepts");
@@ -62,19 +64,20 @@ async fn a_reset_arrives_as_a_reset_with_its_code() {
 
 #[tokio::test]
 async fn a_stream_dropped_unfinished_is_a_reset_and_never_an_end() {
-    on_each_carrier(async |carrier| {
-        let (near, far) = connected(carrier).await;
+    on_each_transport(async |transport| {
+        let (near, far) = connected(transport).await;
         let (mut send, recv) = near.open().await.expect("opens");
         send.write_chunk("half of it".into()).await.expect("writes");
         let (mut far_send, mut far_recv) = far.accept().await.expect("accepts");
         drop((send, recv));
         assert!(is_reset(read_all(&mut far_recv).await, ResetCode::Cancelled));
-        let stopped = loop {
-            if let Err(error) = far_send.write_chunk("more".into()).await {
-                break error;
-            }
-            tokio::task::yield_now().await;
+        let mut stopped = None;
+        let is_stopped = async || {
+            stopped = far_send.write_chunk("more".into()).await.err();
+            stopped.is_some()
         };
+        until_async("a failed write", is_stopped).await;
+        let stopped = stopped.expect("an error");
         assert!(matches!(stopped, StreamError::Stopped(ResetCode::Cancelled)), "{stopped:?}");
     })
     .await;
@@ -82,8 +85,8 @@ async fn a_stream_dropped_unfinished_is_a_reset_and_never_an_end() {
 
 #[tokio::test]
 async fn a_thousand_streams_side_by_side() {
-    on_each_carrier(async |carrier| {
-        let (near, far) = connected(carrier).await;
+    on_each_transport(async |transport| {
+        let (near, far) = connected(transport).await;
         let echo = tokio::spawn(async move {
             while let Ok((mut send, mut recv)) = far.accept().await {
                 tokio::spawn(async move {
@@ -115,10 +118,10 @@ async fn a_thousand_streams_side_by_side() {
 
 #[tokio::test]
 async fn bulk_arrives_whole_and_in_order() {
-    on_each_carrier(async |carrier| {
+    on_each_transport(async |transport| {
         const CHUNK: usize = 61_441;
         const COUNT: usize = 300;
-        let (near, far) = connected(carrier).await;
+        let (near, far) = connected(transport).await;
         let (mut send, recv) = near.open().await.expect("opens");
         let sender = tokio::spawn(async move {
             let mut hasher = DefaultHasher::new();
@@ -149,8 +152,8 @@ async fn bulk_arrives_whole_and_in_order() {
 
 #[tokio::test]
 async fn refused_before_any_payload_and_read_too_far_is_put_back() {
-    on_each_carrier(async |carrier| {
-        let (near, far) = connected(carrier).await;
+    on_each_transport(async |transport| {
+        let (near, far) = connected(transport).await;
         let open = OpenHeader {
             mode: StreamMode::Tcp,
             service: "books/ratings".parse().expect("valid"),
@@ -183,17 +186,15 @@ async fn refused_before_any_payload_and_read_too_far_is_put_back() {
 
 #[tokio::test]
 async fn a_header_in_pieces_survives_a_reader_that_gives_up_and_comes_back() {
-    on_each_carrier(async |carrier| {
-        let (near, far) = connected(carrier).await;
+    on_each_transport(async |transport| {
+        let (near, far) = connected(transport).await;
         let (mut send, _recv) = near.open().await.expect("opens");
         let answer =
             OpenResponse::Refused(StreamRefusal::new(RefusalCode::Denied, "rule 3")).encode();
         send.write_chunk(answer.slice(..5)).await.expect("writes");
         let (_far_send, mut far_recv) = far.accept().await.expect("accepts");
-        let given_up = tokio::select! {
-            answer = header::read_response(&mut far_recv) => Some(answer),
-            () = far_recv_has(&far) => None,
-        };
+        // The first bytes arrived with the stream, so one poll reads them.
+        let given_up = header::read_response(&mut far_recv).now_or_never();
         assert!(given_up.is_none());
         send.write_all_chunks(&mut [answer.slice(5..), "rest".into()]).await.expect("writes");
         let read = header::read_response(&mut far_recv).await.expect("whole");
@@ -205,8 +206,8 @@ async fn a_header_in_pieces_survives_a_reader_that_gives_up_and_comes_back() {
 
 #[tokio::test]
 async fn a_stream_that_does_not_start_with_a_header_is_an_error() {
-    on_each_carrier(async |carrier| {
-        let (near, far) = connected(carrier).await;
+    on_each_transport(async |transport| {
+        let (near, far) = connected(transport).await;
         for (bytes, expect) in [
             (&b"GET / HTTP/1.1\r\n\r\n"[..], header::Error::TooLong(0x4554)),
             (&[1, 0][..], header::Error::Truncated),
@@ -255,10 +256,10 @@ async fn garbage_datagrams_hurt_nobody() {
 
 #[tokio::test]
 async fn a_peer_without_a_certificate_of_ours_is_refused() {
-    on_each_carrier(async |carrier| {
+    on_each_transport(async |transport| {
         let authority = Authority::new();
         let stranger = Authority::new();
-        let far = endpoint(carrier, &authority.tls("west.rialto"));
+        let far = endpoint(transport, &authority.tls("west.rialto"));
         let without = TunnelTls {
             client: Arc::new(authority.client_builder().with_no_client_auth()),
             server: authority.tls("east.rialto").server,
@@ -268,10 +269,10 @@ async fn a_peer_without_a_certificate_of_ours_is_refused() {
             server: authority.tls("east.rialto").server,
         };
         for tls in [without, foreign] {
-            let near = endpoint(carrier, &tls);
+            let near = endpoint(transport, &tls);
             let address = far.local_address().expect("bound");
             let (dialled, incoming) =
-                tokio::join!(near.dial(carrier, address, "west.rialto"), async {
+                tokio::join!(near.dial(transport, address, "west.rialto"), async {
                     far.accept().await.expect("somebody knocks").handshake().await
                 });
             assert!(matches!(incoming, Err(ConnectionLost::Transport(_))), "{incoming:?}");
@@ -281,10 +282,10 @@ async fn a_peer_without_a_certificate_of_ours_is_refused() {
             }
         }
         // And the other way round: a server that is not of ours.
-        let impostor = endpoint(carrier, &stranger.tls("west.rialto"));
-        let near = endpoint(carrier, &authority.tls("east.rialto"));
+        let impostor = endpoint(transport, &stranger.tls("west.rialto"));
+        let near = endpoint(transport, &authority.tls("east.rialto"));
         let address = impostor.local_address().expect("bound");
-        let (dialled, _) = tokio::join!(near.dial(carrier, address, "west.rialto"), async {
+        let (dialled, _) = tokio::join!(near.dial(transport, address, "west.rialto"), async {
             impostor.accept().await.expect("somebody knocks").handshake().await
         });
         assert!(matches!(dialled, Err(DialError::Handshake { .. })), "{dialled:?}");
@@ -294,8 +295,8 @@ async fn a_peer_without_a_certificate_of_ours_is_refused() {
 
 #[tokio::test]
 async fn both_sides_see_the_others_certificate() {
-    on_each_carrier(async |carrier| {
-        let (near, far) = connected(carrier).await;
+    on_each_transport(async |transport| {
+        let (near, far) = connected(transport).await;
         assert_eq!(near.peer_certificates().len(), 2);
         assert_eq!(far.peer_certificates().len(), 2);
         assert_ne!(near.peer_certificates()[0], far.peer_certificates()[0]);
@@ -305,19 +306,17 @@ async fn both_sides_see_the_others_certificate() {
 
 #[tokio::test]
 async fn a_silent_peer_is_dead_after_its_bound() {
-    on_each_carrier(async |carrier| {
+    on_each_transport(async |transport| {
         let authority = Authority::new();
-        let far = endpoint(carrier, &authority.tls("west.rialto"));
-        let near = endpoint(carrier, &authority.tls("east.rialto"));
+        let far = endpoint(transport, &authority.tls("west.rialto"));
+        let near = endpoint(transport, &authority.tls("east.rialto"));
         let (dialled, _accepted) = connect(&near, &far).await;
         let (send, recv) = dialled.open().await.expect("opens");
         far.freeze();
-        let before = std::time::Instant::now();
         // Not QUIC's own timer, which is later.
         let lost = dialled.closed().await;
-        assert!(matches!(lost, ConnectionLost::IdleTimeout(_)), "{lost:?}");
-        let passed = before.elapsed();
-        assert!(passed >= Duration::from_millis(700), "{passed:?}");
+        let ConnectionLost::IdleTimeout(idle_time) = lost else { panic!("{lost:?}") };
+        assert!(idle_time >= limits::PEER_SILENCE_MIN, "{idle_time:?}");
         assert_eq!(dialled.open().await.expect_err("it is closed"), lost);
         drop((send, recv));
     })
@@ -345,13 +344,13 @@ async fn a_restarted_gateway_tells_its_old_peers_at_once() {
     let dialled = near.dial(TransportKind::Quic, settings.listen, "west.rialto").await;
     let dialled = dialled.expect("dials");
     process.shutdown_background();
-    let _restarted = loop {
-        match quic::QuicEndpoint::bind(&settings, &tls) {
-            Ok(endpoint) => break endpoint,
-            // The old process still has the port.
-            Err(_) => tokio::task::yield_now().await,
-        }
+    // The old process keeps the port for a moment.
+    let mut restarted = None;
+    let is_bound = || {
+        restarted = quic::QuicEndpoint::bind(&settings, &tls).ok();
+        restarted.is_some()
     };
+    until("a free port", is_bound).await;
     let lost = dialled.closed().await;
     assert_eq!(lost, ConnectionLost::Transport("reset by peer".into()));
 }
@@ -379,8 +378,8 @@ async fn whoever_waits_for_the_end_waits_until_the_peer_has_everything() {
 
 #[tokio::test]
 async fn a_stream_that_the_peer_has_left_keeps_nobody_from_the_end() {
-    on_each_carrier(async |carrier| {
-        let (near, far) = connected(carrier).await;
+    on_each_transport(async |transport| {
+        let (near, far) = connected(transport).await;
         let (mut send, recv) = near.open().await.expect("opens");
         send.write_chunk(Bytes::from_static(b"a request")).await.expect("fits the window");
         let (mut answer, mut request) = far.accept().await.expect("accepts");
@@ -388,9 +387,8 @@ async fn a_stream_that_the_peer_has_left_keeps_nobody_from_the_end() {
         send.finish().expect("finishes");
         drop((send, recv));
         read_all(&mut request).await.expect("all of it");
-        while answer.write_chunks(&mut [Bytes::new()]).await.is_ok() {
-            tokio::task::yield_now().await;
-        }
+        let is_stopped = async || answer.write_chunks(&mut [Bytes::new()]).await.is_err();
+        until_async("a failed write", is_stopped).await;
         // It may be told that nobody listens.
         let _ = answer.finish();
         drop((answer, request));
@@ -402,8 +400,8 @@ async fn a_stream_that_the_peer_has_left_keeps_nobody_from_the_end() {
 
 #[tokio::test]
 async fn a_stream_that_arrives_while_a_connection_drains_is_waited_for() {
-    on_each_carrier(async |carrier| {
-        let (near, far) = connected(carrier).await;
+    on_each_transport(async |transport| {
+        let (near, far) = connected(transport).await;
         let mut drained = std::pin::pin!(near.drained());
         assert!(futures::poll!(&mut drained).is_pending());
         let (mut send, mut recv) = far.open().await.expect("opens");
@@ -425,16 +423,6 @@ async fn a_stream_that_arrives_while_a_connection_drains_is_waited_for() {
         drained.await;
     })
     .await;
-}
-
-/// Resolves some turns after the connection was idle, so that all that came was read.
-async fn far_recv_has(connection: &TunnelConnection) {
-    while connection.stats().bytes_received == 0 {
-        tokio::task::yield_now().await;
-    }
-    for _ in 0..100 {
-        tokio::task::yield_now().await;
-    }
 }
 
 /// A certificate authority for one test.
@@ -508,24 +496,24 @@ pub(crate) fn provider() -> Arc<rustls::crypto::CryptoProvider> {
 }
 
 /// What holds for a stream holds by whatever it is carried.
-async fn on_each_carrier(test: impl AsyncFn(TransportKind)) {
+async fn on_each_transport(test: impl AsyncFn(TransportKind)) {
     test(TransportKind::Quic).await;
     test(TransportKind::Tcp).await;
 }
 
 /// That one alone.
 impl From<TransportKind> for TransportMode {
-    fn from(carrier: TransportKind) -> Self {
-        match carrier {
+    fn from(transport: TransportKind) -> Self {
+        match transport {
             TransportKind::Quic => Self::Quic,
             TransportKind::Tcp => Self::Tcp,
         }
     }
 }
 
-pub(super) fn endpoint(carriers: impl Into<TransportMode>, tls: &TunnelTls) -> TunnelEndpoint {
+pub(super) fn endpoint(transports: impl Into<TransportMode>, tls: &TunnelTls) -> TunnelEndpoint {
     let listen = (Ipv4Addr::LOCALHOST, 0).into();
-    let settings = TunnelOptions { transports: carriers.into(), ..TunnelOptions::new(listen) };
+    let settings = TunnelOptions { transports: transports.into(), ..TunnelOptions::new(listen) };
     TunnelEndpoint::bind(&settings, tls).expect("binds")
 }
 
@@ -535,18 +523,18 @@ async fn connect(
 ) -> (TunnelConnection, TunnelConnection) {
     let address = far.local_address().expect("bound");
     let quic = near.supports(TransportKind::Quic);
-    let carrier = if quic { TransportKind::Quic } else { TransportKind::Tcp };
-    let (dialled, accepted) = tokio::join!(near.dial(carrier, address, "west.rialto"), async {
+    let transport = if quic { TransportKind::Quic } else { TransportKind::Tcp };
+    let (dialled, accepted) = tokio::join!(near.dial(transport, address, "west.rialto"), async {
         far.accept().await.expect("somebody knocks").handshake().await
     });
     (dialled.expect("dials"), accepted.expect("accepts"))
 }
 
 /// Two ends of one connection. Their endpoints live as long as they do.
-async fn connected(carrier: TransportKind) -> (TunnelConnection, TunnelConnection) {
+async fn connected(transport: TransportKind) -> (TunnelConnection, TunnelConnection) {
     let authority = Authority::new();
-    let far = endpoint(carrier, &authority.tls("west.rialto"));
-    let near = endpoint(carrier, &authority.tls("east.rialto"));
+    let far = endpoint(transport, &authority.tls("west.rialto"));
+    let near = endpoint(transport, &authority.tls("east.rialto"));
     connect(&near, &far).await
 }
 

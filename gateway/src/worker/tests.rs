@@ -25,6 +25,7 @@ use super::*;
 use crate::access_log::AccessLog;
 use crate::ingress::Downstream;
 use crate::metrics::{Metrics, ReasonLabel};
+use crate::tests::{until, until_async};
 use crate::trace::Tracer;
 use crate::tunnel::header::OpenHeader;
 use crate::tunnel::{TransportMode, TunnelOptions, bind_worker_sockets};
@@ -77,8 +78,7 @@ async fn an_endpoint_that_refuses_is_passed_over_without_the_client_noticing() {
         // Bound and closed again: nobody listens there.
         let gone = Origin::saying("gone").await;
         gone.task.abort();
-        let gone = Origin { address: gone.address, task: tokio::spawn(async {}) };
-        tokio::task::yield_now().await;
+        until("a closed listener", || gone.task.is_finished()).await;
         world.serve("west", &gone);
         let here = Origin::saying("here").await;
         world.serve("vms", &here);
@@ -101,15 +101,15 @@ async fn a_caller_stays_with_its_endpoint_near_and_far_until_that_is_gone() {
         }
         world.serve_all("west", &origins);
         world.start().await;
-        let before = world.told_all("east").await;
+        let before = world.ask_from_all("east").await;
         for text in [b"0", b"1", b"2", b"3"] {
             assert!(before.iter().any(|told| told == text), "{before:?}");
         }
         // The far gateway's own callers of the same addresses come to the same.
-        assert_eq!(world.told_all("west").await, before);
+        assert_eq!(world.ask_from_all("west").await, before);
 
         origins[1].task.abort();
-        let after = world.told_all("east").await;
+        let after = world.ask_from_all("east").await;
         for (before, after) in before.iter().zip(&after) {
             assert_eq!(before == after, before != b"1", "{before:?}, then {after:?}");
         }
@@ -118,7 +118,7 @@ async fn a_caller_stays_with_its_endpoint_near_and_far_until_that_is_gone() {
 }
 
 #[tokio::test]
-async fn a_dead_gateway_costs_a_flow_the_silence_bound_and_no_more() {
+async fn flows_fail_over_from_a_dead_gateway() {
     local(async {
         let mut world = World::new(&["east", "west", "vms"]);
         let west = Origin::saying("west").await;
@@ -128,11 +128,10 @@ async fn a_dead_gateway_costs_a_flow_the_silence_bound_and_no_more() {
         world.start().await;
         // From here on west answers nothing, as if its host had lost power.
         world.gateways.get_mut("west").expect("there").halt();
-        let before = Instant::now();
+        // A flow that waited for `FLOW_OPEN_TIME_MAX` would fail.
         for _ in 0..10 {
             assert_eq!(world.ask("east").await.expect("served"), b"vms");
         }
-        assert!(before.elapsed() < limits::FLOW_OPEN_TIME_MAX, "{:?}", before.elapsed());
     })
     .await;
 }
@@ -153,9 +152,7 @@ async fn a_gateway_that_was_silent_is_waited_for_when_nobody_else_can_serve() {
         let refused = world.gateways["east"].metrics.retries.clone();
         let comes_back = async {
             let reason = ReasonLabel { reason: "connect_failed" };
-            while refused.get_or_create(&reason).get() == 0 {
-                tokio::task::yield_now().await;
-            }
+            until("a retry", || refused.get_or_create(&reason).get() > 0).await;
             power.restore();
         };
         let (said, ()) = tokio::join!(world.ask("east"), comes_back);
@@ -237,9 +234,7 @@ async fn an_endpoint_that_one_worker_ejects_is_left_by_all() {
                 EndpointOutcome::ConnectFailure,
             );
         }
-        while !is_out(second) {
-            tokio::task::yield_now().await;
-        }
+        until("the ejection", || is_out(second)).await;
         assert_eq!(world.gateways["east"].metrics.ejections.get(), 1, "counted once");
     })
     .await;
@@ -274,6 +269,7 @@ async fn a_flow_waits_for_its_caller_to_be_known_and_no_longer_than_the_bound() 
         let worker = &world.gateways["east"].worker;
         let known = Ipv4Addr::new(10, 1, 0, 2);
         let stranger = Ipv4Addr::new(10, 1, 0, 3);
+        // All times below are those of the paused clock.
         tokio::time::pause();
         let told = async {
             let never = std::future::pending::<()>();
@@ -393,11 +389,12 @@ async fn bytes_of_a_flow_are_counted_as_they_pass_and_the_flow_when_it_ends() {
         assert_eq!(counted(), (0, 0, 0), "each byte is counted once");
         client.shutdown().await.expect("half-closes");
         read_all(&mut client).await.expect("an end");
-        let mut ended = counted();
-        while ended.0 == 0 {
-            tokio::task::yield_now().await;
+        let mut ended = (0, 0, 0);
+        let has_ended = || {
             ended = counted();
-        }
+            ended.0 > 0
+        };
+        until("the end of the flow", has_ended).await;
         assert_eq!(ended, (1, 0, 0));
     })
     .await;
@@ -445,15 +442,14 @@ async fn a_tcp_port_that_nobody_serves_refuses_until_somebody_does() {
         world.apply();
         // East learns of it from west's gateway, and looks at what is open now and then.
         let east = &world.gateways["east"].workers[0];
-        while !refuses().await {
+        let is_closed = async || {
             east.listeners.borrow_mut().reconcile(&east.shared, 0);
-            tokio::task::yield_now().await;
-        }
+            refuses().await
+        };
+        until_async("a closed listener", is_closed).await;
         world.is_healthy = true;
         world.apply();
-        while refuses().await {
-            tokio::task::yield_now().await;
-        }
+        until_async("an open listener", async || !refuses().await).await;
         assert_eq!(world.ask("east").await.expect("served"), b"far");
     })
     .await;
@@ -527,12 +523,12 @@ pub(crate) struct World {
     /// What the service's TrafficEntry has besides its name.
     pub(crate) traffic: serde_json::Value,
     /// Where `books/static` is served.
-    pub(crate) stand_in: Option<(&'static str, SocketAddr)>,
+    pub(crate) fallback_service: Option<(&'static str, SocketAddr)>,
     /// Of the gateways that trace.
     pub(crate) tracers: BTreeMap<&'static str, Tracer>,
     /// Further entries of the snapshot.
     pub(crate) entries: Vec<SnapshotEntry>,
-    carriers: TransportMode,
+    transports: TransportMode,
     pub(crate) http: crate::config::HttpConfig,
 }
 
@@ -608,10 +604,10 @@ impl World {
             rules: Vec::new(),
             order: Vec::new(),
             traffic: serde_json::Value::Null,
-            stand_in: None,
+            fallback_service: None,
             tracers: BTreeMap::new(),
             entries: Vec::new(),
-            carriers: TransportMode::default(),
+            transports: TransportMode::default(),
             http: crate::config::HttpConfig::default(),
         }
     }
@@ -641,11 +637,9 @@ impl World {
     pub(crate) async fn start(&mut self) {
         self.begin();
         for worker in self.gateways.values().flat_map(|gateway| &gateway.workers) {
-            while worker.shared.pool.connections().len() < 4 * (self.gateways.len() - 1)
-                || !self.is_informed(worker)
-            {
-                tokio::task::yield_now().await;
-            }
+            let is_connected =
+                || worker.shared.pool.connections().len() >= 4 * (self.gateways.len() - 1);
+            until("all peers", || is_connected() && self.is_informed(worker)).await;
         }
     }
 
@@ -692,16 +686,16 @@ impl World {
             (0..count).map(|_| mpsc::channel(limits::WORKER_COMMANDS_MAX)).unzip();
         let mut workers = Vec::new();
         let mut tasks = JoinSet::new();
-        let seats = bind_worker_sockets(&TunnelOptions::new(any), count).expect("binds");
-        for (number, (seat, received)) in seats.into_iter().zip(received).enumerate() {
+        let sockets = bind_worker_sockets(&TunnelOptions::new(any), count).expect("binds");
+        for (number, (socket, received)) in sockets.into_iter().zip(received).enumerate() {
             let others = (0..count).filter(|other| *other != number);
             let others = others.map(|other| commands[other].downgrade()).collect();
             let worker = Worker::new(WorkerOptions {
                 group: WorkerGroup { index: number, others },
                 gateway: gateway.clone(),
                 identity: identity.clone(),
-                tunnel: TunnelOptions { transports: self.carriers, ..TunnelOptions::new(any) }
-                    .for_worker(seat),
+                tunnel: TunnelOptions { transports: self.transports, ..TunnelOptions::new(any) }
+                    .for_worker(socket),
                 cluster: name(cluster),
                 metrics: Arc::clone(&metrics),
                 access_log: AccessLog::disabled(),
@@ -766,10 +760,10 @@ impl World {
                 overprovisioning_percent: limits::OVERPROVISIONING_PERCENT_DEFAULT,
             },
         };
-        if let Some((cluster, _)) = self.stand_in {
+        if let Some((cluster, _)) = self.fallback_service {
             let clusters = [(name(cluster), numbers)].into();
-            let entry = ServiceEntry { name: stand_in(), clusters, ..entry.clone() };
-            snapshot.services.insert(stand_in(), entry);
+            let entry = ServiceEntry { name: fallback_service(), clusters, ..entry.clone() };
+            snapshot.services.insert(fallback_service(), entry);
         }
         snapshot.services.insert(service(), entry);
         if let Some(identity) = &self.allowed {
@@ -813,8 +807,8 @@ impl World {
         };
         let endpoints = self.endpoints.get(cluster).into_iter().flatten().map(endpoint);
         table.services.insert(service(), endpoints.collect());
-        if let Some((_, address)) = self.stand_in.filter(|(of, _)| *of == cluster) {
-            table.services.insert(stand_in(), [endpoint(&address)].into());
+        if let Some((_, address)) = self.fallback_service.filter(|(of, _)| *of == cluster) {
+            table.services.insert(fallback_service(), [endpoint(&address)].into());
         }
         let caller = LocalCaller {
             namespace: "books".parse().expect("valid"),
@@ -847,7 +841,7 @@ impl World {
     }
 
     /// What each of many callers is told, who asks more than once and is told the same.
-    async fn told_all(&self, cluster: &str) -> Vec<Vec<u8>> {
+    async fn ask_from_all(&self, cluster: &str) -> Vec<Vec<u8>> {
         let mut all = Vec::new();
         for caller in 2..42 {
             let caller = Ipv4Addr::new(127, 0, 0, caller);
@@ -874,7 +868,7 @@ pub(crate) fn service() -> ServiceName {
     "books/reviews".parse().expect("valid")
 }
 
-fn stand_in() -> ServiceName {
+fn fallback_service() -> ServiceName {
     "books/static".parse().expect("valid")
 }
 

@@ -16,12 +16,10 @@ pub(super) const BOUNDS: &[(&str, &str)] = &[
     ("demo/src/link.rs", "the size of an Ethernet frame"),
     ("core/src/traffic/ring.rs", "computed from two bounds"),
     ("dns/src/server.rs", "the size of a message by TCP, which has two bytes for its length"),
-    ("gateway/src/control.rs", "how long a page for people who debug waits"),
     ("gateway/src/http/body.rs", "digits of a chunk's size that fit a number"),
     ("gateway/src/http/head/headers.rs", "digits of a length that fit a number"),
-    ("gateway/src/http/hop.rs", "what the fields that are added need"),
+    ("gateway/src/http/hop.rs", "room for the headers that are added"),
     ("gateway/src/tunnel/quic.rs", "quinn's own settings, which mean nothing outside of it"),
-    ("gateway/src/worker/run.rs", "how often the loop looks around, read beside it"),
 ];
 
 /// Where gRPC's own types are at home: a service's two ends, and the loop that opens a stream.

@@ -102,7 +102,7 @@ pub(super) async fn relay(
 /// Tracks frame boundaries in a WebSocket stream.
 #[derive(Debug, Default)]
 struct FrameTracker {
-    head: [u8; Self::HEADER_BYTES_MAX],
+    head: [u8; Self::LONGEST_HEADER],
     /// How many bytes of the frame header have arrived.
     seen: usize,
     /// Remaining payload bytes of the current frame.
@@ -110,7 +110,7 @@ struct FrameTracker {
 }
 
 impl FrameTracker {
-    const HEADER_BYTES_MAX: usize = 14;
+    const LONGEST_HEADER: usize = 14;
 
     fn advance(&mut self, mut bytes: &[u8]) {
         while let Some((first, rest)) = bytes.split_first() {

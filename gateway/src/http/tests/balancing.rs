@@ -1,4 +1,4 @@
-//! How a TrafficPolicy has calls spread over endpoints and clusters.
+//! TrafficPolicy: load balancing across endpoints and clusters.
 
 use serde_json::json;
 
@@ -7,9 +7,8 @@ use super::*;
 
 /// Waits until so many requests have come in all.
 async fn arrived(servers: &[&Server], count: usize) {
-    while servers.iter().map(|server| server.request_count()).sum::<usize>() < count {
-        tokio::task::yield_now().await;
-    }
+    let total = || servers.iter().map(|server| server.request_count()).sum::<usize>();
+    until("the requests", || total() >= count).await;
 }
 
 #[tokio::test]
@@ -35,7 +34,7 @@ async fn least_request_leaves_a_slow_endpoint_alone() {
             // One of those that were answered may still be counted when the next one comes.
             for _ in 0..50 {
                 client.send(GET).await;
-                assert_eq!(client.answer().await, (200, "served".into()), "{cluster}");
+                assert_eq!(client.response().await, (200, "served".into()), "{cluster}");
             }
             assert_eq!((slow.request_count(), quick.request_count()), (3, 53), "{cluster}");
         }
@@ -58,7 +57,7 @@ async fn a_new_endpoint_starts_slowly() {
             let mut client = Client::of(&world).await;
             for _ in 0..400 {
                 client.send(GET).await;
-                assert_eq!(client.answer().await.0, 200);
+                assert_eq!(client.response().await.0, 200);
             }
             // Half of them would be its share; a tenth of that it has at first.
             let count = new.request_count();
@@ -83,7 +82,7 @@ async fn of_two_clusters_one_dies_and_the_other_gets_no_more_than_it_said() {
         let mut client = Client::of(&world).await;
         for _ in 0..200 {
             client.send(GET).await;
-            assert_eq!(client.answer().await, (200, "served".into()));
+            assert_eq!(client.response().await, (200, "served".into()));
         }
         assert_eq!((lost.request_count(), left.request_count()), (200, 0));
 
@@ -129,10 +128,10 @@ async fn what_the_own_cluster_has_no_room_for_goes_to_another_one() {
         let mut client = Client::of(&world).await;
         for request in [GET, POST] {
             client.send(request).await;
-            assert_eq!(client.answer().await, (200, "there".into()));
+            assert_eq!(client.response().await, (200, "there".into()));
         }
         gate.notify_one();
-        assert_eq!(slow.answer().await, (200, "served".into()));
+        assert_eq!(slow.response().await, (200, "served".into()));
     })
     .await;
 }

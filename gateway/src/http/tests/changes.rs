@@ -1,4 +1,4 @@
-//! What routes make of requests and answers.
+//! Route filters on requests and responses.
 
 use serde_json::json;
 

@@ -278,9 +278,7 @@ async fn a_stopping_gateway_finishes_calls_and_takes_no_other() {
         let (response, mut stream) = caller.begin(grpc("/slow")).await;
         stream.send_data(Bytes::new(), true).expect("open");
         let stopped = world.gateways.get_mut("east").expect("there").stop();
-        while caller.0.clone().ready().await.is_ok() {
-            tokio::task::yield_now().await;
-        }
+        until_async("GOAWAY", async || caller.0.clone().ready().await.is_err()).await;
         answer.send(true).expect("the endpoint waits");
         assert_eq!(response.await.expect("a response").status(), 200);
         stopped.await.expect("the gateway stops");
@@ -296,9 +294,7 @@ async fn a_websocket_over_http2_reaches_a_service_of_http1() {
         {
             let world = world(protocol, cluster, &[websocket::echo().await]).await;
             let caller = Caller::of(&world).await;
-            while !caller.0.is_extended_connect_protocol_enabled() {
-                tokio::task::yield_now().await;
-            }
+            until("SETTINGS", || caller.0.is_extended_connect_protocol_enabled()).await;
             let request = Request::builder().method(Method::CONNECT).uri("http://reviews/chat");
             let request = request.extension(h2::ext::Protocol::from_static("websocket")).body(());
             let (response, mut stream) = caller.begin(request.expect("valid")).await;
@@ -337,10 +333,9 @@ async fn what_is_no_request_goes_through_a_port_of_http_as_it_is() {
         world.start().await;
         let mut client = super::Client::of(&world).await;
         client.send(GET).await;
-        assert_eq!(client.answer().await, (200, GET.into()));
-        while world.gateways["east"].worker.http.streams.count.get() != 1 {
-            tokio::task::yield_now().await;
-        }
+        assert_eq!(client.response().await, (200, GET.into()));
+        let streams = &world.gateways["east"].worker.http.streams;
+        until("one idle stream", || streams.count.get() == 1).await;
     })
     .await;
 }

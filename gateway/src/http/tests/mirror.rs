@@ -1,4 +1,4 @@
-//! Copies of requests that a route sends to another service.
+//! Request mirroring.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,9 +53,7 @@ impl World {
     /// Waits until so many copies had this end.
     async fn until_mirrored(&self, reason: &'static str, count: u64) {
         let counter = self.gateways["east"].metrics.mirrored.clone();
-        while counter.get_or_create(&ReasonLabel { reason }).get() < count {
-            tokio::task::yield_now().await;
-        }
+        until(reason, || counter.get_or_create(&ReasonLabel { reason }).get() >= count).await;
     }
 }
 
@@ -74,7 +72,7 @@ async fn a_mirror_gets_what_the_service_got_and_its_answer_reaches_nobody() {
             let chunked = chunked.replace("\r\n\r\nhi", "\r\n\r\n2\r\nhi\r\n0\r\n\r\n");
             for (count, request) in (1..).zip([GET, POST, &chunked]) {
                 client.send(request).await;
-                assert_eq!(client.answer().await, (200, "served".into()));
+                assert_eq!(client.response().await, (200, "served".into()));
                 world.until_mirrored("answered", count).await;
             }
             assert_eq!(*shadow.requests.borrow(), *server.requests.borrow());
@@ -93,7 +91,7 @@ async fn a_mirror_that_is_dead_or_silent_harms_nobody() {
         let mut client = Client::of(&world).await;
         // Nobody serves it.
         client.send(GET).await;
-        assert_eq!(client.answer().await, (200, "served".into()));
+        assert_eq!(client.response().await, (200, "served".into()));
         world.until_mirrored("failed", 1).await;
 
         let silent = Server::start(|_| String::new()).await;
@@ -101,7 +99,7 @@ async fn a_mirror_that_is_dead_or_silent_harms_nobody() {
         let count = limits::MIRRORED_REQUESTS_MAX + 10;
         for _ in 0..count {
             client.send(GET).await;
-            assert_eq!(client.answer().await, (200, "served".into()));
+            assert_eq!(client.response().await, (200, "served".into()));
         }
         world.until_mirrored("too_many", 10).await;
     })
@@ -121,7 +119,7 @@ async fn what_is_not_kept_is_not_copied() {
         let content = "x".repeat(limits::REPLAY_BYTES_MAX + 1);
         let head = POST.replace("h: 2\r\n\r\nhi", &format!("h: {}\r\n\r\n", content.len()));
         client.send(&format!("{head}{content}")).await;
-        assert_eq!(client.answer().await, (200, "served".into()));
+        assert_eq!(client.response().await, (200, "served".into()));
         world.until_mirrored("not_kept", 1).await;
         assert_eq!(shadow.request_count(), 0);
     })

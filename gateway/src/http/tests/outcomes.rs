@@ -1,4 +1,4 @@
-//! Requests are counted as their callers experienced them.
+//! Traffic metrics count each request by its outcome for the caller.
 
 use rialto_types::traffic::TrafficCounts;
 
@@ -68,7 +68,7 @@ async fn a_request_over_a_rate_limit_is_refused_whichever_gateway_keeps_the_limi
             world.start().await;
             let mut client = Client::of(&world).await;
             client.send(GET).await;
-            assert_eq!(client.answer().await.0, 200);
+            assert_eq!(client.response().await.0, 200);
             client.send(&GET.replace("Host", "Connection: close\r\nHost")).await;
             let response = read_all(&mut client.stream).await.expect("an end");
             let response = String::from_utf8_lossy(&response);

@@ -1,4 +1,4 @@
-//! No way to an endpoint passes by its service's policies.
+//! Every path to an endpoint enforces its service's policies.
 
 use rialto_types::snapshot::{AccessEntry, SnapshotEntry};
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ fn entry(entry: Value) -> SnapshotEntry {
 /// `books/static` in `cluster`.
 async fn falling_back(cluster: &'static str, server: &Server) -> World {
     let mut world = World::of(&[]);
-    world.stand_in = Some((cluster, server.origin.address));
+    world.fallback_service = Some((cluster, server.origin.address));
     world.traffic = json!({ "fallback": { "policy": "p", "says": { "service": "books/front" } } });
     world.start().await;
     let mut front = world.gateways["east"]
@@ -62,13 +62,13 @@ async fn a_fallback_is_a_call_of_its_service_with_that_services_route_and_polici
             assert!(head.contains(" 200 ") && head.contains("x-answered: front"), "{head}");
             assert!(server.requests.borrow()[0].contains("x-asked: front"));
             client.send(GET).await;
-            assert_eq!(client.answer().await.0, 429, "{cluster}");
+            assert_eq!(client.response().await.0, 429, "{cluster}");
 
             let front = "books/front".parse().expect("a service");
             world.entries.push(SnapshotEntry::Access(AccessEntry::deny_all(front)));
             world.apply();
             client.send(GET).await;
-            assert_eq!(client.answer().await.0, 403, "{cluster}");
+            assert_eq!(client.response().await.0, 403, "{cluster}");
             assert_eq!(server.request_count(), 1);
         }
     })
@@ -119,7 +119,7 @@ async fn a_deny_ends_open_requests_streams_and_websockets_on_both_ends() {
                 world.apply();
                 progress.notified().await;
                 if response.is_empty() {
-                    assert_eq!(client.answer().await.0, 403, "{cluster}");
+                    assert_eq!(client.response().await.0, 403, "{cluster}");
                 } else {
                     let rest = read_all(&mut client.stream).await.unwrap_or_default();
                     assert!(!rest.ends_with(b"0\r\n\r\n"), "it must not look complete");
@@ -161,7 +161,7 @@ async fn the_rate_limit_of_the_service_dialled_holds_while_its_fallback_serves()
         let mut client = Client::of(&world).await;
         for status in [200, 429] {
             client.send(GET).await;
-            assert_eq!(client.answer().await.0, status);
+            assert_eq!(client.response().await.0, status);
         }
     })
     .await;

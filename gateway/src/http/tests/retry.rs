@@ -1,4 +1,4 @@
-//! Attempts at a service, as its route bounds and repeats them.
+//! Route timeouts and retries.
 
 use serde_json::json;
 
@@ -38,11 +38,11 @@ async fn a_request_is_sent_again_after_the_statuses_that_its_route_names() {
             let mut client = Client::of(&world).await;
             // The answer to the last attempt is the client's.
             client.send(POST).await;
-            assert_eq!(client.answer().await, (503, "busy".into()));
+            assert_eq!(client.response().await, (503, "busy".into()));
             assert_eq!(server.request_count(), 3);
             assert!(server.requests.borrow().iter().all(|request| request.ends_with("hi")));
             client.send(POST).await;
-            assert_eq!(client.answer().await, (200, "served".into()));
+            assert_eq!(client.response().await, (200, "served".into()));
             let reason = ReasonLabel { reason: "status" };
             assert_eq!(world.gateways["east"].metrics.retries.get_or_create(&reason).get(), 2);
         }
@@ -60,13 +60,13 @@ async fn repeats_end_with_the_budget_and_with_what_is_kept() {
         let content = "x".repeat(crate::limits::REPLAY_BYTES_MAX + 1);
         let head = POST.replace("h: 2\r\n\r\nhi", &format!("h: {}\r\n\r\n", content.len()));
         client.send(&format!("{head}{content}")).await;
-        assert_eq!(client.answer().await, (503, "busy".into()));
+        assert_eq!(client.response().await, (503, "busy".into()));
         assert_eq!(server.request_count(), 1, "more than is kept is sent once");
 
         let count = 100;
         for _ in 0..count {
             client.send(GET).await;
-            assert_eq!(client.answer().await, (503, "busy".into()));
+            assert_eq!(client.response().await, (503, "busy".into()));
         }
         let repeated = server.request_count() - 1 - count;
         let burst = rialto_types::limits::RETRY_BURST_DEFAULT as usize;
@@ -89,7 +89,7 @@ async fn an_attempt_that_takes_too_long_is_made_anew_if_that_is_safe() {
                 let world = world(cluster, &server, rule).await;
                 let mut client = Client::of(&world).await;
                 client.send(request).await;
-                let (status, content) = client.answer().await;
+                let (status, content) = client.response().await;
                 assert_eq!(status, expect, "{cluster} {content}");
             }
         }
@@ -107,7 +107,7 @@ async fn a_route_may_forbid_repeats() {
         world.apply();
         let mut client = Client::of(&world).await;
         client.send(GET).await;
-        let (status, content) = client.answer().await;
+        let (status, content) = client.response().await;
         assert_eq!(status, 502, "{content}");
         assert_eq!(there.request_count(), 0);
     })
@@ -130,7 +130,7 @@ async fn a_retry_avoids_the_endpoint_that_failed_and_grpc_statuses_count_as_thei
             let mut client = Client::of(&world).await;
             for _ in 0..40 {
                 client.send(POST).await;
-                assert_eq!(client.answer().await, (200, "served".into()), "{cluster}");
+                assert_eq!(client.response().await, (200, "served".into()), "{cluster}");
             }
             assert!(bad.request_count() > 0);
         }

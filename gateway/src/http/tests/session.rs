@@ -1,4 +1,4 @@
-//! Clients that stay with their endpoint by a cookie.
+//! Session persistence with a cookie.
 
 use rialto_types::route::SessionPersistence;
 use rialto_types::snapshot::SessionSecret;

@@ -1,4 +1,4 @@
-//! What requests leave in traces, told to a real receiver of OTLP.
+//! Tracing, with spans exported to a real OTLP receiver.
 
 use rialto_core::trace::SampleRate;
 use rialto_wire::otlp::receiver::{ReceivedRecord, TestCollector};
@@ -66,7 +66,7 @@ async fn a_request_is_one_trace_from_its_client_to_the_service_of_another_cluste
         let mut client = Client::of(&traced.world).await;
         let context = format!("traceparent: 00-{TRACE}-{PARENT}-01\r\ntracestate: shop=1");
         client.send(&with_field(GET, &context)).await;
-        let (status, received) = client.answer().await;
+        let (status, received) = client.response().await;
         assert_eq!(status, 200);
 
         let told = traced.collector.records(3).await;
@@ -103,18 +103,18 @@ async fn a_trace_begins_here_or_stays_in_b3_and_what_goes_well_is_not_told() {
         let traced = Traced::start(&[("east", &origin)], 0.0).await;
         let mut client = Client::of(&traced.world).await;
         client.send(GET).await;
-        let (_, received) = client.answer().await;
+        let (_, received) = client.response().await;
         assert!(
             received.contains("traceparent: 00-") && received.contains("-00\r\n"),
             "{received}"
         );
         client.send(&with_field(GET, &format!("b3: {TRACE}-{PARENT}-0"))).await;
-        let (_, received) = client.answer().await;
+        let (_, received) = client.response().await;
         assert!(received.contains(&format!("b3: {TRACE}-")), "{received}");
         assert!(!received.contains("traceparent") && !received.contains(&format!("{PARENT}-0")));
 
         client.send(&with_field(GET, &format!("b3: {TRACE}-{PARENT}-1"))).await;
-        assert_eq!(client.answer().await.0, 200);
+        assert_eq!(client.response().await.0, 200);
         let told = traced.collector.records(2).await;
         assert_eq!(told.len(), 2, "only the last was to be followed: {told:#?}");
         assert_eq!(child(&told, PARENT).trace, TRACE);
@@ -136,9 +136,9 @@ async fn what_fails_is_told_whatever_the_share_with_each_attempt_and_its_reason(
         traced.world.apply();
         let mut client = Client::of(&traced.world).await;
         client.send(GET).await;
-        assert_eq!(client.answer().await.0, 200);
+        assert_eq!(client.response().await.0, 200);
         client.send(&GET.replace("/reviews/1", "/reviews/broken")).await;
-        assert_eq!(client.answer().await.0, 503);
+        assert_eq!(client.response().await.0, 503);
 
         let told = traced.collector.records(3).await;
         let request = child(&told, "");
@@ -155,7 +155,7 @@ async fn what_fails_is_told_whatever_the_share_with_each_attempt_and_its_reason(
         traced.world.unserve("east");
         traced.world.apply();
         client.send(GET).await;
-        assert_eq!(client.answer().await.0, 503);
+        assert_eq!(client.response().await.0, 503);
         let told = traced.collector.records(4).await;
         let refused = told.last().expect("four");
         assert_eq!(refused.failure.as_deref(), Some("RIA2003 no_choice"));
@@ -181,7 +181,7 @@ async fn a_service_that_speaks_http2_is_told_its_trace_as_well() {
         let traced = Traced::of(world, 1.0).await;
         let mut client = Client::of(&traced.world).await;
         client.send(GET).await;
-        let (_, context) = client.answer().await;
+        let (_, context) = client.response().await;
         let told = traced.collector.records(2).await;
         let attempt = child(&told, &child(&told, "").span);
         assert_eq!(context, format!("00-{}-{}-01", attempt.trace, attempt.span));

@@ -1,4 +1,4 @@
-//! How a TrafficPolicy has the calls of a service treated.
+//! TrafficPolicy: circuit breakers, rate limits, fault injection and fallbacks.
 
 use serde_json::{Value, json};
 use tokio::sync::Notify;
@@ -50,9 +50,7 @@ async fn requests_beyond_the_breakers_bound_are_refused_at_once() {
             let world = world(cluster, &server, breaker).await;
             let mut slow = Client::of(&world).await;
             slow.send(&GET.replace("/reviews/1", "/slow")).await;
-            while server.request_count() == 0 {
-                tokio::task::yield_now().await;
-            }
+            until("a request", || server.request_count() > 0).await;
             let mut client = Client::of(&world).await;
             client.send(GET).await;
             let head = client.head().await;
@@ -65,10 +63,10 @@ async fn requests_beyond_the_breakers_bound_are_refused_at_once() {
 
             // What ends makes room, and the connection of who was refused goes on.
             gate.notify_one();
-            assert_eq!(slow.answer().await, (200, "served".into()));
+            assert_eq!(slow.response().await, (200, "served".into()));
             loop {
                 client.send(GET).await;
-                let (status, content) = client.answer().await;
+                let (status, content) = client.response().await;
                 if status == 200 {
                     break;
                 }
@@ -87,9 +85,7 @@ async fn calls_of_grpc_beyond_the_bound_are_refused_as_unavailable() {
         let world = world("east", &server, breaker).await;
         let mut slow = Client::of(&world).await;
         slow.send(&GET.replace("/reviews/1", "/slow")).await;
-        while server.request_count() == 0 {
-            tokio::task::yield_now().await;
-        }
+        until("a request", || server.request_count() > 0).await;
         let mut client = Client::of(&world).await;
         client.send(&POST.replace("Host", "Content-Type: application/grpc\r\nHost")).await;
         let head = client.head().await;
@@ -109,7 +105,7 @@ async fn requests_beyond_a_limit_get_429_with_the_time_to_wait() {
             let mut client = Client::of(&world).await;
             for _ in 0..2 {
                 client.send(GET).await;
-                assert_eq!(client.answer().await, (200, "served".into()));
+                assert_eq!(client.response().await, (200, "served".into()));
             }
             // Content that is still on its way harms nobody.
             for request in [GET, POST, GET] {
@@ -151,7 +147,7 @@ async fn a_fault_on_demand_meets_calls_until_its_end() {
             let mut client = Client::of(&world).await;
             for request in [GET, POST] {
                 client.send(request).await;
-                let (status, content) = client.answer().await;
+                let (status, content) = client.response().await;
                 assert_eq!(status, 418, "{cluster} {content}");
                 assert!(content.starts_with("RIA2016 "), "{content}");
             }
@@ -165,7 +161,7 @@ async fn a_fault_on_demand_meets_calls_until_its_end() {
             world.traffic = fault(json!({ "abort": 503 }), Duration::ZERO);
             world.apply();
             client.send(GET).await;
-            assert_eq!(client.answer().await, (200, "served".into()), "the time is over");
+            assert_eq!(client.response().await, (200, "served".into()), "the time is over");
         }
     })
     .await;
@@ -181,12 +177,12 @@ async fn a_call_that_waits_on_demand_is_served_behind_its_delay_or_out_of_time()
         let mut client = Client::of(&world).await;
         let began = Instant::now();
         client.send(GET).await;
-        assert_eq!(client.answer().await, (200, "served".into()));
+        assert_eq!(client.response().await, (200, "served".into()));
         assert!(began.elapsed() >= delay);
         world.rules = vec![RouteRule { timeout: Some(delay / 5), ..route() }];
         world.apply();
         client.send(GET).await;
-        assert_eq!(client.answer().await.0, 504);
+        assert_eq!(client.response().await.0, 504);
         assert_eq!(server.request_count(), 1);
     })
     .await;
@@ -201,7 +197,7 @@ async fn a_stated_answer_stands_in_for_a_service_that_nobody_can_serve() {
         let mut world = world("west", &server, fallback).await;
         let mut client = Client::of(&world).await;
         client.send(GET).await;
-        assert_eq!(client.answer().await, (200, "served".into()));
+        assert_eq!(client.response().await, (200, "served".into()));
         world.unserve("west");
         world.apply();
         for request in [GET, POST] {
@@ -219,7 +215,7 @@ async fn a_stated_answer_stands_in_for_a_service_that_nobody_can_serve() {
         world.allow("spiffe://east.rialto/ns/books/sa/somebody-else");
         world.apply();
         client.send(GET).await;
-        assert_eq!(client.answer().await.0, 403, "a denied caller is told so, not served");
+        assert_eq!(client.response().await.0, 403, "a denied caller is told so, not served");
     })
     .await;
 }
@@ -232,17 +228,17 @@ async fn another_service_stands_in_for_one_that_nobody_can_serve() {
             let fallback = json!({ "fallback": stated(json!({ "service": "books/static" })) });
             let mut world = world(cluster, &server, fallback).await;
             world.unserve(cluster);
-            world.stand_in = Some((cluster, server.origin.address));
+            world.fallback_service = Some((cluster, server.origin.address));
             world.apply();
             let mut client = Client::of(&world).await;
             for request in [GET, POST] {
                 client.send(request).await;
-                assert_eq!(client.answer().await, (200, "served".into()), "{cluster}");
+                assert_eq!(client.response().await, (200, "served".into()), "{cluster}");
             }
-            world.stand_in = None;
+            world.fallback_service = None;
             world.apply();
             client.send(GET).await;
-            let (status, content) = client.answer().await;
+            let (status, content) = client.response().await;
             assert_eq!(status, 503, "{content}");
             assert!(content.contains("books/reviews"), "it tells of what was dialled: {content}");
         }
@@ -264,15 +260,13 @@ async fn a_request_waits_for_room_until_it_is_served_or_its_time_is_up() {
                 let before = server.request_count();
                 let mut slow = Client::of(&world).await;
                 slow.send(&GET.replace("/reviews/1", "/slow")).await;
-                while server.request_count() == before {
-                    tokio::task::yield_now().await;
-                }
+                until("a request", || server.request_count() > before).await;
                 let mut one = Client::of(&world).await;
                 let mut other = Client::of(&world).await;
                 one.send(POST).await;
                 other.send(POST).await;
                 let both =
-                    futures::future::select(Box::pin(one.answer()), Box::pin(other.answer()));
+                    futures::future::select(Box::pin(one.response()), Box::pin(other.response()));
                 let (refused, waiting) = both.await.factor_first();
                 assert_eq!(refused.0, 503, "{cluster}: the line has one place");
                 if status == 200 {
@@ -293,9 +287,7 @@ async fn occupy(world: &mut World, server: &Server, pending_max: u32) -> Client 
     world.apply();
     let mut slow = Client::of(world).await;
     slow.send(&GET.replace("/reviews/1", "/slow")).await;
-    while server.request_count() == 0 {
-        tokio::task::yield_now().await;
-    }
+    until("a request", || server.request_count() > 0).await;
     slow
 }
 
@@ -310,7 +302,7 @@ async fn uploads_in_line_are_refused_before_they_could_fill_the_tunnels_window()
             Box::pin(async {
                 let mut client = Client::of(&world).await;
                 client.send(&upload).await;
-                client.answer().await
+                client.response().await
             })
         });
         let (status, content) = futures::future::select_all(answers).await.0;
@@ -341,7 +333,7 @@ async fn wait_while(change: impl FnOnce(&mut World), answer: &str) {
         let mut two = Client::of(&world).await;
         one.send(POST).await;
         two.send(POST).await;
-        let both = futures::future::select(Box::pin(one.answer()), Box::pin(two.answer()));
+        let both = futures::future::select(Box::pin(one.response()), Box::pin(two.response()));
         let (refused, waiting) = both.await.factor_first();
         assert_eq!(refused.0, 503, "the other one is in line");
         change(&mut world);
@@ -362,7 +354,7 @@ async fn an_answer_comes_whole_and_no_faster_than_a_limit_of_bytes_allows() {
             let mut client = Client::of(&world).await;
             let began = Instant::now();
             client.send(POST).await;
-            assert_eq!(client.answer().await, (200, "0123456789".repeat(3_000)), "{cluster}");
+            assert_eq!(client.response().await, (200, "0123456789".repeat(3_000)), "{cluster}");
             assert!(began.elapsed() >= Duration::from_millis(300), "{cluster}");
         }
     })
@@ -401,10 +393,8 @@ async fn an_endpoint_that_lets_its_callers_wait_is_ejected() {
         world.apply();
         let mut client = Client::of(&world).await;
         client.send(&GET.replace("/reviews/1", "/slow")).await;
-        assert_eq!(client.answer().await.0, 504);
-        while world.gateways["east"].metrics.ejections.get() == 0 {
-            tokio::task::yield_now().await;
-        }
+        assert_eq!(client.response().await.0, 504);
+        until("an ejection", || world.gateways["east"].metrics.ejections.get() > 0).await;
     })
     .await;
 }

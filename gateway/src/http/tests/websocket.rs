@@ -70,8 +70,8 @@ async fn what_stands_behind_a_refused_offer_is_a_request_of_its_own() {
             world.apply();
             let mut client = Client::of(&world).await;
             client.send(&format!("{OFFER}{GET}")).await;
-            assert_eq!(client.answer().await, (403, "ok".into()));
-            let (status, content) = client.answer().await;
+            assert_eq!(client.response().await, (403, "ok".into()));
+            let (status, content) = client.response().await;
             assert_eq!(status, 403);
             assert!(content.starts_with("RIA"), "judged by the policy, not passed on: {content}");
             assert_eq!(origin.request_count(), 1);

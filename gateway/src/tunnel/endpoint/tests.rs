@@ -1,4 +1,4 @@
-//! Endpoints with the faults that tests need.
+//! Fault injection for tunnel endpoints.
 
 use super::*;
 

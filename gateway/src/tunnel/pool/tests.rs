@@ -3,6 +3,7 @@ use tokio::sync::mpsc::{Receiver, channel};
 use tokio::task::LocalSet;
 
 use super::*;
+use crate::tests::{until, until_async};
 use crate::tunnel::TransportMode;
 use crate::tunnel::header::{self, FirstHeader, OpenHeader, OpenResponse, StreamMode};
 use crate::tunnel::tests::{Authority, endpoint};
@@ -16,17 +17,17 @@ struct Gateway {
 
 impl Gateway {
     fn start(
-        carriers: impl Into<TransportMode>,
+        transports: impl Into<TransportMode>,
         authority: &Authority,
         cluster: &str,
         gateway: &str,
     ) -> Self {
-        Self::start_with(carriers, authority, cluster, gateway, |_| true)
+        Self::start_with(transports, authority, cluster, gateway, |_| true)
     }
 
     /// `admits` decides on the cluster that a certificate names.
     fn start_with(
-        carriers: impl Into<TransportMode>,
+        transports: impl Into<TransportMode>,
         authority: &Authority,
         cluster: &str,
         gateway: &str,
@@ -35,7 +36,7 @@ impl Gateway {
         let id = peer(cluster, gateway);
         let (sender, events) = channel(1_024);
         let pool = TunnelPool::start(
-            endpoint(carriers, &authority.tls(&format!("{gateway}.{cluster}.rialto"))),
+            endpoint(transports, &authority.tls(&format!("{gateway}.{cluster}.rialto"))),
             id.gateway.clone(),
             Box::new(move |certificates| {
                 let peer = peer_of(certificates);
@@ -131,20 +132,20 @@ fn open_header() -> OpenHeader {
     }
 }
 
-/// Runs the test over each carrier.
+/// Runs the test over each transport.
 async fn local(test: impl AsyncFn(TransportKind)) {
-    for carrier in TRANSPORTS {
-        let bounded = timeout(Duration::from_secs(60), test(carrier));
+    for transport in TRANSPORTS {
+        let bounded = timeout(Duration::from_secs(60), test(transport));
         LocalSet::new().run_until(bounded).await.expect("the test ends in its time");
     }
 }
 
 #[tokio::test]
 async fn two_connections_per_peer_and_a_flow_over_them() {
-    local(async |carrier| {
+    local(async |transport| {
         let authority = Authority::new();
-        let mut west = Gateway::start(carrier, &authority, "west", "w1");
-        let mut east = Gateway::start(carrier, &authority, "east", "e1");
+        let mut west = Gateway::start(transport, &authority, "west", "w1");
+        let mut east = Gateway::start(transport, &authority, "east", "e1");
         east.dial(&west);
         east.up(limits::PEER_CONNECTIONS).await;
         west.up(limits::PEER_CONNECTIONS).await;
@@ -175,9 +176,9 @@ async fn two_connections_per_peer_and_a_flow_over_them() {
 
 #[tokio::test]
 async fn summaries_reach_those_that_are_there_and_those_that_come_later() {
-    local(async |carrier| {
+    local(async |transport| {
         let authority = Authority::new();
-        let west = Gateway::start(carrier, &authority, "west", "w1");
+        let west = Gateway::start(transport, &authority, "west", "w1");
         let services = |healthy| {
             vec![HealthSummary {
                 service: "books/reviews".parse().expect("valid"),
@@ -187,7 +188,7 @@ async fn summaries_reach_those_that_are_there_and_those_that_come_later() {
             }]
         };
         west.pool.publish_summary(services(2), Vec::new());
-        let mut east = Gateway::start(carrier, &authority, "east", "e1");
+        let mut east = Gateway::start(transport, &authority, "east", "e1");
         east.dial(&west);
 
         assert_eq!(east.until(summary).await, (west.id.clone(), services(2)));
@@ -204,11 +205,11 @@ async fn summaries_reach_those_that_are_there_and_those_that_come_later() {
 
 #[tokio::test]
 async fn a_peer_whose_identity_is_refused_gets_nowhere() {
-    local(async |carrier| {
+    local(async |transport| {
         let authority = Authority::new();
         let mut west =
-            Gateway::start_with(carrier, &authority, "west", "w1", |cluster| cluster != "evil");
-        let mut evil = Gateway::start(carrier, &authority, "evil", "x1");
+            Gateway::start_with(transport, &authority, "west", "w1", |cluster| cluster != "evil");
+        let mut evil = Gateway::start(transport, &authority, "evil", "x1");
         evil.dial(&west);
         let reason = west.until(refused).await;
         assert!(matches!(reason, Error::Identity(_)), "{reason:?}");
@@ -221,10 +222,10 @@ async fn a_peer_whose_identity_is_refused_gets_nowhere() {
 
 #[tokio::test]
 async fn another_gateway_at_the_address_is_not_taken_for_the_dialled_one() {
-    local(async |carrier| {
+    local(async |transport| {
         let authority = Authority::new();
-        let west = Gateway::start(carrier, &authority, "west", "w2");
-        let mut east = Gateway::start(carrier, &authority, "east", "e1");
+        let west = Gateway::start(transport, &authority, "west", "w2");
+        let mut east = Gateway::start(transport, &authority, "east", "e1");
         let wanted = peer("west", "w1");
         east.pool.set_peers(&BTreeMap::from([(wanted.clone(), west.address())]));
         let reason = east.until(dial_failed).await;
@@ -238,10 +239,10 @@ async fn another_gateway_at_the_address_is_not_taken_for_the_dialled_one() {
 
 #[tokio::test]
 async fn renewal_opens_new_connections_and_the_old_end_with_their_flows() {
-    local(async |carrier| {
+    local(async |transport| {
         let authority = Authority::new();
-        let mut west = Gateway::start(carrier, &authority, "west", "w1");
-        let mut east = Gateway::start(carrier, &authority, "east", "e1");
+        let mut west = Gateway::start(transport, &authority, "west", "w1");
+        let mut east = Gateway::start(transport, &authority, "east", "e1");
         east.dial(&west);
         east.up(2).await;
         west.up(2).await;
@@ -276,10 +277,10 @@ async fn renewal_opens_new_connections_and_the_old_end_with_their_flows() {
 
 #[tokio::test]
 async fn drain_tells_the_peer_and_waits_for_the_flows() {
-    local(async |carrier| {
+    local(async |transport| {
         let authority = Authority::new();
-        let mut west = Gateway::start(carrier, &authority, "west", "w1");
-        let mut east = Gateway::start(carrier, &authority, "east", "e1");
+        let mut west = Gateway::start(transport, &authority, "west", "w1");
+        let mut east = Gateway::start(transport, &authority, "east", "e1");
         east.dial(&west);
         east.up(2).await;
         west.up(2).await;
@@ -306,10 +307,10 @@ async fn drain_tells_the_peer_and_waits_for_the_flows() {
 
 #[tokio::test]
 async fn a_gateway_that_comes_back_is_dialled_again() {
-    local(async |carrier| {
+    local(async |transport| {
         let authority = Authority::new();
-        let mut west = Gateway::start(carrier, &authority, "west", "w1");
-        let mut east = Gateway::start(carrier, &authority, "east", "e1");
+        let mut west = Gateway::start(transport, &authority, "west", "w1");
+        let mut east = Gateway::start(transport, &authority, "east", "e1");
         east.dial(&west);
         east.up(2).await;
         west.up(2).await;
@@ -333,10 +334,10 @@ async fn a_gateway_that_comes_back_is_dialled_again() {
 
 #[tokio::test]
 async fn a_peer_is_suspect_until_it_is_heard() {
-    local(async |carrier| {
+    local(async |transport| {
         let authority = Authority::new();
-        let mut east = Gateway::start(carrier, &authority, "east", "e1");
-        let mut west = Gateway::start(carrier, &authority, "west", "w1");
+        let mut east = Gateway::start(transport, &authority, "east", "e1");
+        let mut west = Gateway::start(transport, &authority, "west", "w1");
         east.dial(&west);
         east.up(2).await;
         west.up(2).await;
@@ -345,19 +346,17 @@ async fn a_peer_is_suspect_until_it_is_heard() {
         assert_eq!(east.pool.suspects(), [west.id.clone()]);
         // Any packet from it clears the suspicion: its summary, or an acknowledgement.
         east.pool.publish_summary(Vec::new(), Vec::new());
-        while !east.pool.suspects().is_empty() {
-            tokio::task::yield_now().await;
-        }
+        until("no suspect", || east.pool.suspects().is_empty()).await;
     })
     .await;
 }
 
 #[tokio::test]
 async fn bulk_leaves_the_connection_of_small_flows_without_a_byte_lost_or_doubled() {
-    local(async |carrier| {
+    local(async |transport| {
         let authority = Authority::new();
-        let mut west = Gateway::start(carrier, &authority, "west", "w1");
-        let mut east = Gateway::start(carrier, &authority, "east", "e1");
+        let mut west = Gateway::start(transport, &authority, "west", "w1");
+        let mut east = Gateway::start(transport, &authority, "east", "e1");
         east.dial(&west);
         east.up(2).await;
         west.up(2).await;
@@ -387,10 +386,10 @@ async fn bulk_leaves_the_connection_of_small_flows_without_a_byte_lost_or_double
 
 #[tokio::test]
 async fn bulk_stays_where_it_is_alone_and_new_flows_keep_away() {
-    local(async |carrier| {
+    local(async |transport| {
         let authority = Authority::new();
-        let mut west = Gateway::start(carrier, &authority, "west", "w1");
-        let mut east = Gateway::start(carrier, &authority, "east", "e1");
+        let mut west = Gateway::start(transport, &authority, "west", "w1");
+        let mut east = Gateway::start(transport, &authority, "east", "e1");
         east.dial(&west);
         east.up(2).await;
         west.up(2).await;
@@ -418,10 +417,10 @@ async fn bulk_stays_where_it_is_alone_and_new_flows_keep_away() {
 
 #[tokio::test]
 async fn a_dial_that_is_given_up_keeps_the_flows_that_the_peer_has_opened() {
-    local(async |carrier| {
+    local(async |transport| {
         let authority = Authority::new();
-        let mut west = Gateway::start(carrier, &authority, "west", "w1");
-        let mut east = Gateway::start(carrier, &authority, "east", "e1");
+        let mut west = Gateway::start(transport, &authority, "west", "w1");
+        let mut east = Gateway::start(transport, &authority, "east", "e1");
         east.dial(&west);
         // The accepting side has the greeting first, and uses the connection at once.
         west.up(1).await;
@@ -440,10 +439,10 @@ async fn a_dial_that_is_given_up_keeps_the_flows_that_the_peer_has_opened() {
 
 #[tokio::test]
 async fn all_connections_of_a_peer_end_together_unless_one_has_a_valid_certificate() {
-    local(async |carrier| {
+    local(async |transport| {
         let authority = Authority::new();
-        let west = Gateway::start(carrier, &authority, "west", "w1");
-        let mut east = Gateway::start(carrier, &authority, "east", "e1");
+        let west = Gateway::start(transport, &authority, "west", "w1");
+        let mut east = Gateway::start(transport, &authority, "east", "e1");
         east.dial(&west);
         east.up(2).await;
         let open = || {
@@ -531,7 +530,7 @@ async fn read_numbers(recv: &mut RecvStream) -> u64 {
     count
 }
 
-/// Runs a test in which the carriers are not the same for all.
+/// Runs a test in which the transports are not the same for all.
 async fn once(test: impl Future<Output = ()>) {
     let bounded = timeout(Duration::from_secs(60), test);
     LocalSet::new().run_until(bounded).await.expect("the test ends in its time");
@@ -594,9 +593,7 @@ async fn on_a_short_path_new_flows_take_tcp_and_the_old_go_on() {
         send.write_chunk("before".into()).await.expect("writes");
         let (_, far_send, mut far_recv) = west.until(stream).await;
         be_near(&east);
-        while ask(&east, &mut west).await != TransportKind::Tcp {
-            tokio::task::yield_now().await;
-        }
+        until_async("TCP", async || ask(&east, &mut west).await == TransportKind::Tcp).await;
         send.write_chunk(" and after".into()).await.expect("the old flow goes on");
         send.finish().expect("finishes");
         let mut all = Vec::new();
@@ -611,7 +608,7 @@ async fn on_a_short_path_new_flows_take_tcp_and_the_old_go_on() {
         drop((send, recv, far_send, far_recv));
         // Nothing is kept up that nobody needs.
         connection.closed().await;
-        while carried(&east).iter().any(|(carrier, _)| *carrier == TransportKind::Quic) {
+        while carried(&east).iter().any(|(transport, _)| *transport == TransportKind::Quic) {
             east.until(down).await;
         }
     })

@@ -10,9 +10,9 @@ const MIB: usize = 1024 * KIB;
 
 #[tokio::test]
 async fn stalled_readers_stay_within_the_budget_and_hold_up_nobody() {
-    on_each_carrier(async |carrier| {
+    on_each_transport(async |transport| {
         let budget = MemoryBudget::new(16 * MIB);
-        let (near, far) = connected_as(carrier, [TunnelVersion::V2; 2], &budget).await;
+        let (near, far) = connected_as(transport, [TunnelVersion::V2; 2], &budget).await;
         let mut stalled = Vec::new();
         let mut unread = 0;
         for _ in 0..200 {
@@ -23,21 +23,24 @@ async fn stalled_readers_stay_within_the_budget_and_hold_up_nobody() {
         }
         Flow::open(&near, &far).await.download(MIB).await;
         unread += stalled.iter_mut().map(Flow::fill).sum::<usize>();
-        assert!(unread < 16 * MIB, "{carrier}: {unread}");
-        assert!(unread <= budget.usage().used + 201 * 16 * KIB, "{carrier}: {unread}, {budget:?}");
+        assert!(unread < 16 * MIB, "{transport}: {unread}");
+        assert!(
+            unread <= budget.usage().used + 201 * 16 * KIB,
+            "{transport}: {unread}, {budget:?}"
+        );
         drop(stalled);
         near.close("done");
-        assert_eq!(budget.usage().used, 0, "{carrier}");
+        assert_eq!(budget.usage().used, 0, "{transport}");
     })
     .await;
 }
 
 #[tokio::test]
 async fn flows_make_progress_when_the_budget_is_used_up() {
-    on_each_carrier(async |carrier| {
+    on_each_transport(async |transport| {
         let budget = MemoryBudget::new(16 * MIB);
         let _all = budget.reserve(16 * MIB);
-        let (near, far) = connected_as(carrier, [TunnelVersion::V2; 2], &budget).await;
+        let (near, far) = connected_as(transport, [TunnelVersion::V2; 2], &budget).await;
         Flow::open(&near, &far).await.download(MIB).await;
     })
     .await;
@@ -45,8 +48,8 @@ async fn flows_make_progress_when_the_budget_is_used_up() {
 
 #[tokio::test]
 async fn a_writer_without_credit_learns_that_its_reader_left() {
-    on_each_carrier(async |carrier| {
-        let (near, far) = connected(carrier).await;
+    on_each_transport(async |transport| {
+        let (near, far) = connected(transport).await;
         let Flow { near, far: (mut send, _recv) } = Flow::open(&near, &far).await;
         let write = send.write_chunk(vec![0; 64 * MIB].into());
         let (written, ()) = tokio::join!(biased; write, async { drop(near) });
@@ -57,25 +60,25 @@ async fn a_writer_without_credit_learns_that_its_reader_left() {
 
 #[tokio::test]
 async fn a_stalled_reader_learns_that_its_writer_reset() {
-    on_each_carrier(async |carrier| {
-        let (near, far) = connected(carrier).await;
+    on_each_transport(async |transport| {
+        let (near, far) = connected(transport).await;
         let mut flow = Flow::open(&near, &far).await;
         flow.download(KIB).await;
         flow.fill();
         let reset = async { flow.far.0.reset(ResetCode::Reset) };
         let (error, ()) = tokio::join!(biased; flow.near.1.reset_by_peer(), reset);
-        assert!(matches!(error, StreamError::Reset(ResetCode::Reset)), "{carrier}: {error:?}");
+        assert!(matches!(error, StreamError::Reset(ResetCode::Reset)), "{transport}: {error:?}");
     })
     .await;
 }
 
 #[tokio::test]
 async fn version_1_is_spoken_with_an_older_peer_whoever_dials() {
-    on_each_carrier(async |carrier| {
+    on_each_transport(async |transport| {
         for versions in
             [[TunnelVersion::V1, TunnelVersion::V2], [TunnelVersion::V2, TunnelVersion::V1]]
         {
-            let (near, far) = connected_as(carrier, versions, &MemoryBudget::default()).await;
+            let (near, far) = connected_as(transport, versions, &MemoryBudget::default()).await;
             let mut flow = Flow::open(&near, &far).await;
             // More than version 2 allows without a reader.
             flow.far.0.write_chunk(vec![0; MIB].into()).await.expect("fits the fixed window");
@@ -173,7 +176,7 @@ impl Flow {
 
 /// A connection whose dialling side has this budget.
 async fn connected_as(
-    carrier: TransportKind,
+    transport: TransportKind,
     [near, far]: [TunnelVersion; 2],
     budget: &MemoryBudget,
 ) -> (TunnelConnection, TunnelConnection) {
@@ -181,7 +184,7 @@ async fn connected_as(
     let bind = |name, version_max, budget| {
         let any = (Ipv4Addr::LOCALHOST, 0).into();
         let quic = quic::QuicOptions { version_max, budget, ..quic::QuicOptions::new(any) };
-        let settings = TunnelOptions { transports: carrier.into(), quic };
+        let settings = TunnelOptions { transports: transport.into(), quic };
         TunnelEndpoint::bind(&settings, &authority.tls(name)).expect("binds")
     };
     let near = bind("east.rialto", near, budget.clone());

@@ -1,4 +1,4 @@
-//! Connections beyond the bound of a service.
+//! Circuit breakers and rate limits for TCP connections.
 
 use serde_json::json;
 

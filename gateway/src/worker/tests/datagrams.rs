@@ -64,9 +64,9 @@ async fn ask(client: &UdpSocket, question: &[u8]) -> io::Result<String> {
     Ok(String::from_utf8_lossy(name).into_owned())
 }
 
-async fn datagrams_pass(carriers: TransportMode) -> io::Result<()> {
+async fn datagrams_pass(transports: TransportMode) -> io::Result<()> {
     let mut world = World::new(&["east", "west"]);
-    (world.protocol, world.carriers) = (AppProtocol::Udp, carriers);
+    (world.protocol, world.transports) = (AppProtocol::Udp, transports);
     let servers = [Server::start("one").await, Server::start("two").await];
     world.serve_all("west", &servers.map(|server| server.origin));
     // The kernel spreads connections over TCP as it likes; a flow waits for the first.
@@ -159,9 +159,7 @@ async fn callers_that_no_policy_allows_get_no_answer_and_are_counted() {
         client.send(b"who").await.expect("sends");
         let refusals = world.gateways["west"].metrics.refusals.clone();
         let reason = SideReason { side: Side::Far, reason: "denied" };
-        while refusals.get_or_create(&reason).get() == 0 {
-            tokio::task::yield_now().await;
-        }
+        until("a refusal", || refusals.get_or_create(&reason).get() > 0).await;
     })
     .await;
 }
@@ -187,9 +185,7 @@ async fn datagrams_are_dropped_on_demand_and_beyond_a_limit_until_the_policy_goe
                 // Whenever it comes, there is no room for its answer.
                 client.send(&[0; 1_000]).await.expect("sends");
                 let throttled = &world.gateways[cluster].metrics.throttled_bytes;
-                while refused(&world, "fault") + throttled.get() == 0 {
-                    tokio::task::yield_now().await;
-                }
+                until("a drop", || refused(&world, "fault") + throttled.get() > 0).await;
                 world.traffic = json!({});
                 world.apply();
                 assert_eq!(ask(&client, b"who").await.expect("answered"), "one");

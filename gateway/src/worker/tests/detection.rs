@@ -1,4 +1,4 @@
-//! Ports of which nobody has said what they speak.
+//! Protocol detection on ports that declare no protocol.
 
 use rialto_types::snapshot::WeightedBackend;
 

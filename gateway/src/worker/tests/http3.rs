@@ -1,4 +1,4 @@
-//! HTTP/3 of workloads: TLS ends at them, and gateways see datagrams only.
+//! HTTP/3 between workloads: they terminate TLS, and gateways only see datagrams.
 
 use bytes::{Buf, Bytes};
 use http::{Request, Response};

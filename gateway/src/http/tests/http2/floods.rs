@@ -1,4 +1,4 @@
-//! Clients that send frames only to make work are sent away, and others go on being served.
+//! A client that floods its connection is disconnected, and other clients are unaffected.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What two HTTP/2 ends can say to each other arrives, and HTTP/1.1's rules apply only at its end.
+//! HTTP/2 messages cross the gateway unchanged; HTTP/1.1 rules apply only to an HTTP/1.1 receiver.
 
 use std::future::poll_fn;
 
@@ -85,7 +85,7 @@ async fn an_http1_client_gets_the_stated_length_and_keeps_its_connection() {
             let mut client = Client::of(&world).await;
             for request in [POST, GET, POST] {
                 client.send(request).await;
-                assert_eq!(client.answer().await, (200, "hi".into()), "{cluster}");
+                assert_eq!(client.response().await, (200, "hi".into()), "{cluster}");
             }
         }
     })

@@ -1,4 +1,4 @@
-//! A host that lost power, for tests of what its peers do.
+//! Simulates a host that has lost power.
 
 use std::sync::atomic::Ordering;
 

@@ -34,7 +34,7 @@ async fn a_connection_stays_with_its_worker_when_the_clients_address_changes() {
     let workers: Vec<QuicEndpoint> = bind_worker_sockets(any, 2)
         .expect("binds")
         .into_iter()
-        .map(|seat| QuicOptions { socket: Some(seat), ..QuicOptions::new(any) })
+        .map(|socket| QuicOptions { socket: Some(socket), ..QuicOptions::new(any) })
         .map(|settings| QuicEndpoint::bind(&settings, &far).expect("binds"))
         .collect();
     let client = QuicEndpoint::bind(&QuicOptions::new(any), &near).expect("binds");
@@ -72,9 +72,9 @@ async fn two_workers_dial_both_workers_of_a_peer() {
     let any = (Ipv4Addr::LOCALHOST, 0).into();
     let gateway = |name: &str| -> Vec<QuicEndpoint> {
         let tls = authority.tls(name);
-        let seats = bind_worker_sockets(any, 2).expect("binds").into_iter();
+        let sockets = bind_worker_sockets(any, 2).expect("binds").into_iter();
         let settings =
-            seats.map(|seat| QuicOptions { socket: Some(seat), ..QuicOptions::new(any) });
+            sockets.map(|socket| QuicOptions { socket: Some(socket), ..QuicOptions::new(any) });
         settings.map(|settings| QuicEndpoint::bind(&settings, &tls).expect("binds")).collect()
     };
     let near = gateway("near");
@@ -101,10 +101,10 @@ async fn two_workers_dial_both_workers_of_a_peer() {
 async fn the_dialling_port_sends_no_reset_for_a_connection_of_the_listener() {
     use quinn_proto::ConnectionIdGenerator as _;
     let any = (Ipv4Addr::LOCALHOST, 0).into();
-    let seat = bind_worker_sockets(any, 2).expect("binds").remove(0);
-    let settings = QuicOptions { socket: Some(seat.clone()), ..QuicOptions::new(any) };
+    let socket = bind_worker_sockets(any, 2).expect("binds").remove(0);
+    let settings = QuicOptions { socket: Some(socket.clone()), ..QuicOptions::new(any) };
     let worker = QuicEndpoint::bind(&settings, &Authority::new().tls("far")).expect("binds");
-    let id = settings.secret.ids().for_worker(seat.steering).generator().generate_cid();
+    let id = settings.secret.ids().for_worker(socket.steering).generator().generate_cid();
     let packet = [&[0x40][..], &id, &[0; 100]].concat();
     let client = UdpSocket::bind(any).await.expect("binds");
     let own = worker.dialer.as_ref().expect("two workers").local_address().expect("bound");

@@ -64,37 +64,37 @@ fn ids_carry_their_workers_number_and_are_known_again() {
 
 #[test]
 fn workers_dial_different_workers_and_keep_to_a_bound_together() {
-    let seats = bind_worker_sockets((Ipv4Addr::LOCALHOST, 0).into(), 2).expect("binds");
-    let [first, second] = &seats[..] else { panic!("two") };
+    let sockets = bind_worker_sockets((Ipv4Addr::LOCALHOST, 0).into(), 2).expect("binds");
+    let [first, second] = &sockets[..] else { panic!("two") };
     assert_eq!(first.steering.dial_prefix.wrapping_add(1), second.steering.dial_prefix);
     let own = first.bind_dialer().expect("binds").expect("the address is shared");
     assert_eq!(own.steering, Steering::single(first.steering.dial_prefix));
     assert!(own.bind_dialer().expect("binds").is_none(), "one port is enough");
 
     for (count, each) in [(1, 2), (2, 2), (4, 2), (5, 1), (12, 1)] {
-        let seat = WorkerSocket {
+        let socket = WorkerSocket {
             steering: Steering { index: 0, count, dial_prefix: 0 },
             ..first.clone()
         };
-        assert_eq!(seat.peer_connections(), each, "{count}");
+        assert_eq!(socket.peer_connections(), each, "{count}");
     }
 }
 
 /// Sockets that nobody reads but the test.
 struct Group {
-    seats: Vec<WorkerSocket>,
+    sockets: Vec<WorkerSocket>,
     client: UdpSocket,
 }
 
 impl Group {
     fn bind() -> Self {
         let any = (Ipv4Addr::LOCALHOST, 0).into();
-        let seats = bind_worker_sockets(any, WORKERS.into()).expect("binds");
-        Self { seats, client: client() }
+        let sockets = bind_worker_sockets(any, WORKERS.into()).expect("binds");
+        Self { sockets, client: client() }
     }
 
     fn address(&self) -> SocketAddr {
-        self.seats[0].socket.local_addr().expect("bound")
+        self.sockets[0].socket.local_addr().expect("bound")
     }
 
     /// Which worker gets a datagram of the one client.
@@ -106,7 +106,7 @@ impl Group {
     fn from(&self, client: &UdpSocket, datagram: &[u8]) -> Option<usize> {
         client.send_to(datagram, self.address()).expect("sends");
         let mut buffer = [0; 100];
-        self.seats.iter().position(|seat| seat.socket.recv_from(&mut buffer).is_ok())
+        self.sockets.iter().position(|socket| socket.socket.recv_from(&mut buffer).is_ok())
     }
 }
 
