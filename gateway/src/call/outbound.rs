@@ -106,10 +106,8 @@ impl Outbound<'_> {
                     }
                     // Another cluster may have capacity.
                     Err(CallAbort::Rejected(full)) if full.refusal == RefusalCode::AtCapacity => {
-                        Err(AttemptError::with_rejection(
-                            AttemptFailure::Refused(full.refusal),
-                            full,
-                        ))
+                        let failure = AttemptFailure::Refused(full.refusal);
+                        Err(AttemptError::with_rejection(failure, full))
                     }
                     Err(abort) => return Err(abort),
                 },

@@ -75,7 +75,7 @@ fn an_anchor_that_is_not_base64_refuses_the_snapshot() {
     let anchors = vec!["not base64!".to_owned()];
     snapshot.clusters.insert(name.clone(), cluster_entry(&name, anchors));
     let error = read_anchors(&snapshot, &trust_domain(&"east".parse().expect("valid")));
-    assert!(error.expect_err("it is no anchor").contains("west"));
+    assert!(error.expect_err("it is no anchor").to_string().contains("west"));
 }
 
 type Running = (SocketAddr, tokio::task::JoinHandle<anyhow::Result<()>>);

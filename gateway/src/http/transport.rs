@@ -15,7 +15,7 @@ use super::chunks::{Chunks, INLINE_CHUNKS};
 use crate::scratch::ScratchBuffer;
 use crate::socket::{TcpStats, poll_send};
 use crate::tunnel::header::{self, HeaderReadError, OpenResponse, StreamRefusal};
-use crate::tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
+use crate::tunnel::{CHUNKS_PER_READ, RecvStream, SendStream, StreamError};
 
 /// The read half of one side of an exchange.
 pub(crate) trait ChunkSource {

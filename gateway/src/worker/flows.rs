@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use super::Worker;
 use super::detect::DetectedProtocol;
-use crate::call::peer::{self};
+use crate::call::peer;
 use crate::config::CaptureMode;
 use crate::http;
 use crate::ingress::{Downstream, UdpListener};

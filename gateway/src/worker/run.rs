@@ -26,12 +26,11 @@ impl Worker {
         self.apply_tables(self.shared.tables.with(Tables::clone));
         let mut ticks = interval(limits::WORKER_TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let flows = &self.shared.flows;
         let shared = Rc::clone(&self.shared);
-        self.shared
-            .flows
-            .spawn(async move { shared.telemetry.access_log.flush_periodically().await });
+        flows.spawn(async move { shared.telemetry.access_log.flush_periodically().await });
         let http = Rc::clone(&self.http);
-        self.shared.flows.spawn(async move { http.reap_idle().await });
+        flows.spawn(async move { http.reap_idle().await });
         let now = Instant::now();
         let mut timers = PeriodicTimers { summary: now, listen: now, certificates: now };
         let within = loop {

@@ -82,8 +82,8 @@ async fn accept_streams(
         pin!(keep_alive::timed_out(pings, &http.http2, &caller.active, activity));
     loop {
         let accept = poll_fn(|context| {
-            window
-                .update(shared.metrics.memory.usage(), |it| connection.set_initial_window_size(it));
+            let usage = shared.metrics.memory.usage();
+            window.update(usage, |it| connection.set_initial_window_size(it));
             pin!(connection.accept()).poll(context)
         });
         tokio::select! {

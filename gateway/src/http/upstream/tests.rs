@@ -123,7 +123,8 @@ async fn a_get_on_a_pooled_connection_to_a_vanished_host_is_retried() {
     };
     let client = async {
         ask(&origins, address(&listener), GET).await.expect("a response");
-        let retried = timeout(UNHEARD_MAX / 2, ask(&origins, address(&listener), GET)).await;
+        let retried =
+            timeout(ENDPOINT_ACK_TIME_MAX / 2, ask(&origins, address(&listener), GET)).await;
         assert_eq!(retried.expect("before the kernel gives up").expect("served").status, 200);
     };
     tokio::join!(server, client);
@@ -235,7 +236,7 @@ async fn ask(
     let mut nothing = Nothing;
     let bytes = Bytes::copy_from_slice(request.as_bytes());
     let mut request = ProxyRequest::new(&mut nothing, bytes, head.framing());
-    let connect_time_max = options.limits.connect;
+    let connect_time_max = options.request.limits.connect;
     let connection = origins.connect(endpoint, AppProtocol::Http, &head, connect_time_max).await;
     let connection = connection.expect("somebody listens");
     let client = &mut Nowhere;

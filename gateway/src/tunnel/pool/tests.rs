@@ -2,6 +2,7 @@ use bytes::Bytes;
 use tokio::sync::mpsc::{Receiver, channel};
 use tokio::task::LocalSet;
 
+use super::preference::PathSample;
 use super::*;
 use crate::tests::{until, until_async};
 use crate::tunnel::TransportMode;

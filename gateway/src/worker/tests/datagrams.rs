@@ -45,7 +45,7 @@ pub(super) fn open(world: &World, cluster: &str) -> SocketAddr {
     let address = socket.local_addr().expect("bound");
     let port =
         Port { socket, service: service(), port: PORT, host_address: HostAddress::default() };
-    tokio::task::spawn_local(world.gateways[cluster].worker.serve_udp(port));
+    flows::spawn_udp(&world.gateways[cluster].worker.shared, CaptureMode::Bind, port);
     address
 }
 
@@ -167,8 +167,8 @@ async fn callers_that_no_policy_allows_get_no_answer_and_are_counted() {
 #[tokio::test]
 async fn datagrams_are_dropped_on_demand_and_beyond_a_limit_until_the_policy_goes() {
     local(async {
-        let until = rialto_wire::identity::now().plus(Duration::from_secs(3_600));
-        let loss = json!({ "until": until, "percent": 100, "loss": true });
+        let end = rialto_wire::identity::now().plus(Duration::from_secs(3_600));
+        let loss = json!({ "until": end, "percent": 100, "loss": true });
         // One question and its answer overdraw it.
         let limit = json!({ "requests": 10, "unit": "bytes", "per": "1s", "burst": 1 });
         for cluster in ["east", "west"] {

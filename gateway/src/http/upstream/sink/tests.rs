@@ -7,7 +7,7 @@ use tokio::net::TcpListener;
 
 use super::*;
 
-const UNHEARD_MAX: Duration = Duration::from_millis(400);
+const ACK_TIMEOUT: Duration = Duration::from_millis(400);
 /// More than the kernels hold of a connection whose reader is slow.
 const UPLOAD_BYTES: usize = 16 << 20;
 
@@ -16,7 +16,7 @@ async fn a_service_may_take_nothing_for_as_long_as_its_host_answers() {
     let (mut near, mut far) = connect().await;
     let mut sink = sink(&mut near);
     let mut chunks = upload();
-    let taken = timeout(4 * UNHEARD_MAX, sink.write(&mut chunks)).await;
+    let taken = timeout(4 * ACK_TIMEOUT, sink.write(&mut chunks)).await;
     assert!(taken.is_err(), "who reads nothing has not taken it: {taken:?}");
     let mut content = vec![0; UPLOAD_BYTES];
     let (written, read) = tokio::join!(sink.write(&mut chunks), far.read_exact(&mut content));
@@ -30,14 +30,14 @@ async fn an_upload_to_a_host_that_is_gone_ends() {
     // From here on its kernel sees no segment of this connection, and answers none.
     let take_nothing = SockFilter::new(0x06, 0, 0, 0);
     SockRef::from(&far).attach_filter(&[take_nothing]).expect("a filter");
-    let ended = timeout(50 * UNHEARD_MAX, sink(&mut near).write(&mut upload())).await;
+    let ended = timeout(50 * ACK_TIMEOUT, sink(&mut near).write(&mut upload())).await;
     let error = ended.expect("it ends").expect_err("nobody took it");
     assert_eq!(error.kind(), io::ErrorKind::TimedOut);
 }
 
 fn sink(stream: &mut TcpStream) -> EndpointSink<'_> {
-    SockRef::from(&*stream).set_tcp_user_timeout(Some(UNHEARD_MAX)).expect("an option");
-    EndpointSink::new(stream.split().1, UNHEARD_MAX)
+    SockRef::from(&*stream).set_tcp_user_timeout(Some(ACK_TIMEOUT)).expect("an option");
+    EndpointSink::new(stream.split().1, ACK_TIMEOUT)
 }
 
 fn upload() -> Chunks {
