@@ -6,7 +6,7 @@
 //!                          choose, admit, retry (core)                admit, choose (core)
 //!
 //!   control ─> workers ─> worker: starts the flows of one thread
-//!                           └──> shared: per-worker state (tables, health, pool, counters)
+//!                           └──> shared: per-worker state (tables, health, flows, telemetry)
 //! ```
 //!
 //! Modules depend only on lower layers. From the top: `worker`; `tcp`, `udp` and `http`; `call`,
@@ -24,7 +24,9 @@ mod ingress;
 mod limits;
 pub mod memory;
 pub mod metrics;
+mod notify;
 mod observe;
+mod outbox;
 mod quota;
 mod scratch;
 mod shared;
@@ -37,7 +39,7 @@ mod traffic;
 pub mod tunnel;
 mod udp;
 mod udp_flows;
-pub mod worker;
+mod worker;
 mod workers;
 
 /// Fuzzing entry points for the parsers of untrusted input.
@@ -49,3 +51,6 @@ pub mod fuzz {
 
 pub use config::Config;
 pub use control::{Gateway, run};
+
+#[cfg(test)]
+mod tests;

@@ -1,25 +1,24 @@
 //! This gateway's shares of the rate limits. All workers use the same shares.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use rialto_core::quota::QuotaClient;
 use rialto_core::runtime::Runtime;
 use rialto_types::id::ClusterName;
 use rialto_types::quota::{Demands, QuotaShares};
 use rialto_types::snapshot::Snapshot;
-use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::limits;
+use crate::outbox::Outbox;
 
 #[derive(Debug)]
 pub(crate) struct LocalQuotas {
     cluster: ClusterName,
     holder: Mutex<QuotaClient>,
     /// The demand to report to the control plane. Only the latest value matters.
-    demands: Mutex<Option<Demands>>,
-    demands_ready: Notify,
+    pub(crate) demands: Outbox<Demands>,
 }
 
 impl LocalQuotas {
@@ -27,18 +26,17 @@ impl LocalQuotas {
         Self {
             cluster,
             holder: Mutex::new(QuotaClient::new(Instant::now())),
-            demands: Mutex::default(),
-            demands_ready: Notify::new(),
+            demands: Outbox::new(1),
         }
     }
 
     /// Applies the rate limits of a snapshot. Call it before any worker uses the snapshot.
     pub(crate) fn apply_snapshot(&self, snapshot: &Snapshot, runtime: &Runtime) {
-        lock(&self.holder).handle_snapshot(snapshot, runtime, &self.cluster, Instant::now());
+        self.holder.lock().handle_snapshot(snapshot, runtime, &self.cluster, Instant::now());
     }
 
     pub(crate) fn apply_shares(&self, shares: &QuotaShares) {
-        lock(&self.holder).handle_shares(shares, Instant::now());
+        self.holder.lock().handle_shares(shares, Instant::now());
     }
 
     /// Periodically measures demand and checks how old the shares are. Never returns.
@@ -47,29 +45,16 @@ impl LocalQuotas {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let mut holder = lock(&self.holder);
+            let mut holder = self.holder.lock();
             if !holder.is_idle() {
-                *lock(&self.demands) = Some(holder.tick(Instant::now()));
-                self.demands_ready.notify_one();
+                self.demands.put(holder.tick(Instant::now()));
             }
-        }
-    }
-
-    /// Waits for the latest demands. Cancel safe.
-    pub(crate) async fn next_demands(&self) -> Demands {
-        loop {
-            let notified = self.demands_ready.notified();
-            let newest = lock(&self.demands).take();
-            if let Some(demands) = newest {
-                return demands;
-            }
-            notified.await;
         }
     }
 
     /// The current shares, for debugging.
     pub(crate) fn to_json(&self) -> serde_json::Value {
-        let holder = lock(&self.holder);
+        let holder = self.holder.lock();
         let shares = holder.shares().map(|(quota, share)| {
             let percent = f64::from(share) * 100.0 / f64::from(rialto_types::quota::WHOLE);
             let limit = format!("{} limits[{}]", quota.service, quota.place);
@@ -77,8 +62,4 @@ impl LocalQuotas {
         });
         shares.collect()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,7 +1,8 @@
 //! Responses that the gateway generates itself: an error code and a short text that says what to
 //! do.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use ::http::StatusCode;
+use bytes::Bytes;
 use rialto_core::refusal::Rejection;
 use rialto_types::error::Code;
 use rialto_types::policy::FixedResponse;
@@ -48,6 +49,12 @@ impl LocalResponse {
         Self { status: error.status(), ..response }
     }
 
+    /// The response that replaces an invalid one from the service.
+    pub(crate) fn bad_response(error: CodecError) -> Self {
+        let text = format!("the service's response is not valid: {error}");
+        Self::new(Code::UpstreamFailed, error.label(), text)
+    }
+
     /// Replaces the error with a fallback's static response.
     pub(crate) fn with_fallback(self, configured: &FixedResponse) -> Self {
         let status = configured.status;
@@ -86,12 +93,8 @@ impl LocalResponse {
             reason_phrase(self.status),
             body.len(),
         );
-        let mut bytes = BytesMut::with_capacity(head.len() + body.len());
-        bytes.put_slice(head.as_bytes());
-        if !request.is_some_and(RequestHead::is_head_request) {
-            bytes.put_slice(body.as_bytes());
-        }
-        bytes.freeze()
+        let is_head = request.is_some_and(RequestHead::is_head_request);
+        Bytes::from(if is_head { head } else { head + &body })
     }
 
     /// Encodes a trailers-only gRPC response.
@@ -136,23 +139,7 @@ pub(super) fn format_headers<'a>(headers: impl IntoIterator<Item = &'a HeaderFie
 }
 
 fn reason_phrase(status: u16) -> &'static str {
-    match status {
-        200..=299 => "OK",
-        400 => "Bad Request",
-        403 => "Forbidden",
-        404 => "Not Found",
-        408 => "Request Timeout",
-        417 => "Expectation Failed",
-        429 => "Too Many Requests",
-        431 => "Request Header Fields Too Large",
-        500 => "Internal Server Error",
-        501 => "Not Implemented",
-        502 => "Bad Gateway",
-        503 => "Service Unavailable",
-        504 => "Gateway Timeout",
-        505 => "HTTP Version Not Supported",
-        _ => "Error",
-    }
+    StatusCode::from_u16(status).ok().and_then(|status| status.canonical_reason()).unwrap_or("")
 }
 
 #[cfg(test)]

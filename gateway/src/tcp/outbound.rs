@@ -1,38 +1,36 @@
 //! Serves a TCP connection at the source gateway.
 
-use std::cell::Cell;
-
+use rialto_core::choose;
 use rialto_core::retry::{Retries, RetryKind};
-use rialto_core::{authorize, choose};
 use rialto_types::error::Code;
 use tokio::net::TcpStream;
 
-use super::copy::{self, ByteCounter, RelayMeter, TcpRelayError};
+use super::copy::{self, RelayBytes, RelayMeter, TcpRelayError};
 use super::detection::{Detection, ServerStream};
 use super::server_name::TlsPreread;
 use super::{RelayResult, connect};
 use crate::call::outbound::{Outbound, PeerAttempt, PeerProtocol};
+use crate::call::select::TargetQuery;
 use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason};
 use crate::ingress::Downstream;
 use crate::limits;
 use crate::observe::{ByteCounts, FlowInfo};
-use crate::shared::{TargetQuery, WorkerState};
+use crate::shared::WorkerState;
 use crate::socket::reset;
 use crate::throttle::Throttle;
-use crate::traffic::TrafficCounter;
 use crate::tunnel::header::StreamMode;
 use crate::tunnel::pool::OpenedStream;
 
 /// Serves a local workload's connection until it ends. With `detection`, the client has sent
 /// nothing so far, and the connection is returned unread if it may still carry HTTP.
 pub(crate) async fn serve(
-    shared: WorkerState,
+    shared: &WorkerState,
     incoming: Downstream,
     detection: Option<&Detection>,
 ) -> Option<Downstream> {
     let Downstream { mut stream, source, service, port } = incoming;
-    let tables = shared.tables();
-    let caller = authorize::local_caller(&tables.snapshot, &tables.local, source.ip());
+    let tables = shared.tables.current();
+    let caller = tables.caller(source.ip());
     let mut flow = FlowInfo::outbound(caller, source.ip(), service.clone(), port, rand::random());
     let hello = match choose::reads_server_name(&tables.snapshot, &service, port) {
         true => TlsPreread::read(&mut stream).await,
@@ -42,7 +40,7 @@ pub(crate) async fn serve(
     let draw = rand::random();
     let kind = choose::FlowKind::Tcp { server_name: hello.name.as_deref() };
     let outbound = Outbound {
-        shared: &shared,
+        shared,
         flow: &mut flow,
         query: TargetQuery { service: &service, port, flow: kind, caller: source.ip(), draw },
         request: None,
@@ -50,15 +48,9 @@ pub(crate) async fn serve(
         timeout: Some(limits::FLOW_OPEN_TIME_MAX),
         retries: Retries::new(RetryKind::Flow, draw),
     };
-    let bytes = Cell::default();
-    let mut client = OutboundTcp {
-        shared: &shared,
-        stream,
-        hello: &hello,
-        detection,
-        endpoint: None,
-        bytes: &bytes,
-    };
+    let bytes = &RelayBytes::default();
+    let mut client =
+        OutboundTcp { shared, stream, hello: &hello, detection, endpoint: None, bytes };
     let may_be_http = match outbound.run(&mut client).await {
         Ok(None) => true,
         Ok(Some(relayed)) => {
@@ -82,8 +74,8 @@ pub(crate) async fn serve(
             may_be_http
         }
     };
-    flow.bytes = bytes.get();
-    flow.end(&shared);
+    flow.bytes = ByteCounts { from_client: bytes.read.get(), to_client: bytes.written.get() };
+    flow.end(shared);
     let stream = client.stream;
     may_be_http.then_some(Downstream { stream, source, service, port })
 }
@@ -95,29 +87,7 @@ struct OutboundTcp<'a> {
     detection: Option<&'a Detection>,
     /// Set once a local endpoint has accepted the connection.
     endpoint: Option<TcpStream>,
-    bytes: &'a Cell<ByteCounts>,
-}
-
-/// Stores a relay's byte counts on drop, so that they survive an interruption.
-struct MeterGuard<'a> {
-    meter: RelayMeter<'a>,
-    total: &'a Cell<ByteCounts>,
-}
-
-impl Drop for MeterGuard<'_> {
-    fn drop(&mut self) {
-        let RelayMeter { read, written, .. } = &self.meter;
-        self.total.set(ByteCounts { from_client: read.total(), to_client: written.total() });
-    }
-}
-
-fn meter_for(counter: &TrafficCounter) -> RelayMeter<'_> {
-    let (read, written) = counter.bytes();
-    RelayMeter {
-        read: ByteCounter::reporting_to(read),
-        written: ByteCounter::reporting_to(written),
-        ..RelayMeter::default()
-    }
+    bytes: &'a RelayBytes,
 }
 
 impl OutboundTcp<'_> {
@@ -140,20 +110,18 @@ impl CallProtocol for OutboundTcp<'_> {
         if self.may_be_http(Some(ServerStream::Endpoint(&endpoint))).await {
             return Ok(None);
         }
-        let counter = attempt.flow.counter(shared.traffic());
+        let counter = attempt.flow.counter(&shared.telemetry.traffic);
         let meter = RelayMeter {
             idle_max: attempt.permit.idle_timeout(),
             throttle: Some(Throttle { shared, call: attempt.flow.as_call() }),
-            ..meter_for(&counter)
+            bytes: self.bytes,
+            traffic: Some(&counter),
         };
-        let guard = MeterGuard { meter, total: self.bytes };
         let endpoint = self.endpoint.insert(endpoint);
         if let Err(error) = self.hello.replay(endpoint).await {
             return Ok(Some(Err(TcpRelayError::Endpoint(error))));
         }
-        Ok(Some(
-            copy::relay_sockets(shared.scratch(), &mut self.stream, endpoint, &guard.meter).await,
-        ))
+        Ok(Some(copy::relay_sockets(&shared.scratch, &mut self.stream, endpoint, &meter).await))
     }
 
     /// Reads and discards only for an injected loss. The bytes of a delayed connection wait in the
@@ -169,7 +137,7 @@ impl CallProtocol for OutboundTcp<'_> {
 
 impl PeerProtocol for OutboundTcp<'_> {
     async fn to_peer(&mut self, attempt: &PeerAttempt<'_>) -> Result<Self::Done, AttemptError> {
-        let opened = attempt.open(&attempt.flow.header(StreamMode::Tcp, attempt.chosen)).await?;
+        let opened = attempt.open(StreamMode::Tcp, None).await?;
         let OpenedStream { mut send, mut recv, connection } = opened;
         attempt.accepted(&mut recv, &connection).await?;
         if self.may_be_http(Some(ServerStream::Peer(&mut recv))).await {
@@ -178,11 +146,16 @@ impl PeerProtocol for OutboundTcp<'_> {
         if let Err(error) = self.hello.replay_to_peer(&mut send, &mut recv).await {
             return Ok(Some(Err(TcpRelayError::Endpoint(error))));
         }
-        let counter = attempt.flow.counter(self.shared.traffic());
-        let guard = MeterGuard { meter: meter_for(&counter), total: self.bytes };
-        let scratch = self.shared.scratch();
+        let counter = attempt.flow.counter(&self.shared.telemetry.traffic);
+        let meter = RelayMeter {
+            bytes: self.bytes,
+            traffic: Some(&counter),
+            idle_max: None,
+            throttle: None,
+        };
+        let scratch = &self.shared.scratch;
         let client = (&mut self.stream, TcpRelayError::Client as _);
-        let relayed = copy::relay_tunnel(scratch, client, &mut send, &mut recv, &guard.meter);
+        let relayed = copy::relay_tunnel(scratch, client, &mut send, &mut recv, &meter);
         Ok(Some(relayed.await))
     }
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use crate::limits;
+use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, NoLabelSet};
 use prometheus_client::metrics::MetricType;
@@ -17,14 +17,14 @@ use rialto_types::id::{ClusterName, Namespace, ResourceName};
 use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::{Histogram, LinkReport, TrafficCounts, TrafficKey};
 
-use super::{CallResult, CounterDelta, TraceExemplar};
+use super::{CounterDelta, RESULTS, TraceExemplar};
 
 /// Totals by service, backend, destination and the caller's workspace. The caller is not a label,
 /// because callers come and go and each would add a permanent series.
 #[derive(Debug, Default)]
 pub struct Totals {
     callers: Mutex<CallerWorkspaces>,
-    by_labels: Mutex<BTreeMap<TrafficLabels, Total>>,
+    pub(super) by_labels: Mutex<BTreeMap<TrafficLabels, Total>>,
     transports: Mutex<Vec<PeerTransportLabels>>,
 }
 
@@ -44,8 +44,8 @@ struct PeerTransportLabels {
     reason: &'static str,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, EncodeLabelSet)]
-struct TrafficLabels {
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, EncodeLabelSet)]
+pub(super) struct TrafficLabels {
     service: String,
     backend: String,
     cluster: String,
@@ -81,12 +81,12 @@ struct TrafficDirectionLabels {
 }
 
 #[derive(Debug, Default)]
-struct Total {
+pub(super) struct Total {
     counts: TrafficCounts,
     latency_sum: Duration,
     /// One exemplar for each result, with its latency in seconds. It is stored as a counter only
     /// because the library has no other way to build an exemplar.
-    exemplars: [ExemplarSlot; CallResult::COUNT],
+    exemplars: [ExemplarSlot; RESULTS],
 }
 
 type ExemplarSlot = CounterWithExemplar<ExemplarLabels, f64, AtomicU64>;
@@ -107,13 +107,8 @@ impl TrafficLabels {
 
     /// The labels for traffic beyond the series limit.
     fn other(callers: &CallerWorkspaces) -> Self {
-        Self {
-            service: "other".into(),
-            backend: String::new(),
-            cluster: String::new(),
-            caller_cluster: callers.cluster.clone(),
-            caller_workspace: String::new(),
-        }
+        let caller_cluster = callers.cluster.clone();
+        Self { service: "other".into(), caller_cluster, ..Self::default() }
     }
 }
 
@@ -123,7 +118,7 @@ impl Totals {
         let owners = snapshot.owners.as_ref().map(|entry| entry.workspaces.clone());
         let callers =
             CallerWorkspaces { cluster: cluster.to_string(), owners: owners.unwrap_or_default() };
-        *self.callers.lock().unwrap_or_else(PoisonError::into_inner) = callers;
+        *self.callers.lock() = callers;
     }
 
     pub(super) fn add(&self, key: Option<&TrafficKey>, delta: &CounterDelta) {
@@ -131,8 +126,8 @@ impl Totals {
         if counts.is_empty() {
             return;
         }
-        let callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut by_labels = self.by_labels.lock().unwrap_or_else(PoisonError::into_inner);
+        let callers = self.callers.lock();
+        let mut by_labels = self.by_labels.lock();
         let mut labels = key
             .map_or_else(|| TrafficLabels::other(&callers), |key| TrafficLabels::of(key, &callers));
         if by_labels.len() >= limits::TRAFFIC_METRICS_MAX && !by_labels.contains_key(&labels) {
@@ -159,22 +154,17 @@ impl Totals {
                 reason: carried.because.as_str(),
             })
         });
-        *self.transports.lock().unwrap_or_else(PoisonError::into_inner) = labels.collect();
+        *self.transports.lock() = labels.collect();
     }
 
     fn encode_transports(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let help = "1 for the transport that new flows to a peer gateway use, with the reason";
         let mut metric =
             encoder.encode_descriptor("peer_carrier", help, None, MetricType::Gauge)?;
-        for labels in self.transports.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+        for labels in self.transports.lock().iter() {
             metric.encode_family(labels)?.encode_gauge(&1u32)?;
         }
         Ok(())
-    }
-
-    #[cfg(test)]
-    pub(super) fn series(&self) -> usize {
-        self.by_labels.lock().unwrap_or_else(PoisonError::into_inner).len()
     }
 }
 
@@ -230,7 +220,7 @@ fn encode_bytes(
 impl Collector for Totals {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         self.encode_transports(&mut encoder)?;
-        let by_labels = self.by_labels.lock().unwrap_or_else(PoisonError::into_inner);
+        let by_labels = self.by_labels.lock();
         encode_refused(&by_labels, &mut encoder)?;
         encode_bytes(&by_labels, &mut encoder)?;
         let help = "completed requests and flows from local callers";
@@ -246,13 +236,9 @@ impl Collector for Totals {
             }
         }
         let help = "time from a local caller's request to the start of its response";
-        let unit = Unit::Seconds;
-        let mut durations = encoder.encode_descriptor(
-            "request_duration",
-            help,
-            Some(&unit),
-            MetricType::Histogram,
-        )?;
+        let unit = Some(&Unit::Seconds);
+        let mut durations =
+            encoder.encode_descriptor("request_duration", help, unit, MetricType::Histogram)?;
         for (labels, Total { counts, latency_sum, .. }) in by_labels.iter() {
             let count = counts.latency.count();
             if count == 0 {

@@ -7,26 +7,27 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use rialto_core::choose;
 use rialto_core::retry::{Retries, RetryKind};
-use rialto_core::{authorize, choose};
 use rialto_types::id::ServiceName;
 use rialto_types::snapshot::MirrorEntry;
 use tokio::time::timeout;
 
 use super::ClientInfo;
 use super::attempt::{OutboundRequest, RequestIo};
-use super::routed::headers_for_routes;
+use super::filters::headers_for_routes;
 use crate::call::outbound::Outbound;
+use crate::call::select::TargetQuery;
 use crate::http::alarm::LazyAlarm;
 use crate::http::chunks::Chunks;
-use crate::http::exchange::{ExchangeOptions, ProxyRequest};
+use crate::http::exchange::{ProxyRequest, RequestOptions};
 use crate::http::head::RequestHead;
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::http::{HttpContext, policy};
 use crate::limits;
 use crate::metrics::ReasonLabel;
 use crate::observe::FlowInfo;
-use crate::shared::{Tables, TargetQuery};
+use crate::shared::Tables;
 
 /// Sends a copy of the request to each mirror, each in its own task.
 pub(super) fn send<'a>(
@@ -56,7 +57,7 @@ pub(super) fn send<'a>(
             body: BufferedBody(body.into_iter()),
         };
         let guard = MirrorGuard::new(http);
-        http.shared.spawn(async move {
+        http.shared.flows.spawn(async move {
             let http = &guard.0;
             let responded = timeout(limits::MIRROR_TIME_MAX, copy.send(http)).await;
             count(http, if responded == Ok(true) { "answered" } else { "failed" });
@@ -65,7 +66,7 @@ pub(super) fn send<'a>(
 }
 
 fn count(http: &HttpContext, reason: &'static str) {
-    http.shared.metrics().mirrored.get_or_create(&ReasonLabel { reason }).inc();
+    http.shared.metrics.mirrored.get_or_create(&ReasonLabel { reason }).inc();
 }
 
 /// Counts a mirrored request as active until it is dropped.
@@ -101,11 +102,11 @@ impl MirrorRequest {
     async fn send(mut self, http: &HttpContext) -> bool {
         let Ok(head) = RequestHead::parse(self.head.clone()) else { return false };
         let tables = &self.tables;
-        let caller = authorize::local_caller(&tables.snapshot, &tables.local, self.address);
+        let caller = tables.caller(self.address);
         let service = self.service.clone();
         let mut flow = FlowInfo::outbound(caller, self.address, service, self.port, rand::random());
         let timer = pin!(LazyAlarm::timer());
-        let mut options = ExchangeOptions::new(&head, http.limits.get());
+        let mut options = RequestOptions::new(&head, http.limits.get());
         options.may_upgrade = false;
         let Self { address, port, is_http2, .. } = self;
         let service = &self.service;
@@ -132,7 +133,7 @@ impl MirrorRequest {
             http,
             downstream,
             head: &head,
-            options,
+            options: &options,
             session: None,
             per_try_timeout: None,
             io,
@@ -154,10 +155,6 @@ impl ChunkSource for BufferedBody {
 
     /// No data follows the body.
     fn unread(&mut self, _: Bytes) {}
-
-    fn has_unread(&self) -> bool {
-        false
-    }
 }
 
 /// Discards the mirror's response.

@@ -2,34 +2,44 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::Poll;
 
 use crate::limits;
+use parking_lot::Mutex;
 use quinn_proto::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn_proto::{TransportConfig, VarInt};
 
 use super::driver::{ConnectionTable, EndpointShared, QuicDriver};
 use super::options::QuicOptions;
 use super::socket::QuicSocket;
-use super::state::{ConnectionGuard, TransmitQueue, lock};
+use super::state::{ConnectionGuard, TransmitQueue};
 use super::steer::WorkerSocket;
 use super::stray::{self, ConnectionIdKey};
-use super::{CLOSE_NORMAL, QuicConnection, congestion, convert_lost};
-use crate::tunnel::credit::AlpnProtocols;
-use crate::tunnel::{ConnectionLost, TunnelVersion};
+use super::{CLOSE_NORMAL, PROTOCOLS, QuicConnection, congestion, convert_lost};
+use crate::tunnel::ConnectionLost;
 
-/// A change to flow control or to the stream header's meaning needs a new version.
-pub(super) const PROTOCOLS: AlpnProtocols =
-    AlpnProtocols([(TunnelVersion::V2, b"rialto/2"), (TunnelVersion::V1, b"rialto/1")]);
-
-/// Client and server TLS configuration. The caller provides verifiers and certificates. The
-/// endpoint sets ALPN and disables resumption, because a resumed handshake would skip the
-/// verifiers.
+/// Client and server TLS configuration. The caller provides verifiers and certificates.
 #[derive(Debug, Clone)]
 pub struct TunnelTls {
     pub client: Arc<rustls::ClientConfig>,
     pub server: Arc<rustls::ServerConfig>,
+}
+
+impl TunnelTls {
+    /// Sets ALPN and disables resumption, because a resumed handshake would skip the verifiers.
+    pub(crate) fn with_protocols(&self, protocols: Vec<Vec<u8>>) -> Self {
+        let mut client = rustls::ClientConfig::clone(&self.client);
+        client.alpn_protocols.clone_from(&protocols);
+        client.resumption = rustls::client::Resumption::disabled();
+        client.enable_early_data = false;
+        let mut server = rustls::ServerConfig::clone(&self.server);
+        server.alpn_protocols = protocols;
+        server.send_tls13_tickets = 0;
+        server.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
+        server.max_early_data_size = 0;
+        Self { client: Arc::new(client), server: Arc::new(server) }
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -76,13 +86,20 @@ impl SocketEndpoint {
         let socket = worker.socket().and_then(QuicSocket::new).map_err(socket_error)?;
         let transport = Arc::new(transport(options));
         let ids = options.secret.ids().for_worker(worker.steering);
+        let tls = tls.with_protocols(PROTOCOLS.up_to(options.version_max));
+        let crypto = QuicServerConfig::try_from(tls.server).map_err(|_| BindError::Tls)?;
+        let mut server = quinn_proto::ServerConfig::with_crypto(Arc::new(crypto));
+        server.transport_config(Arc::clone(&transport));
+        server.max_incoming(limits::TUNNEL_HANDSHAKES_MAX);
         let endpoint = quinn_proto::Endpoint::new(
             Arc::new(endpoint_config(options, ids)),
-            Some(Arc::new(server_config(&tls.server, &transport, options.version_max)?)),
+            Some(Arc::new(server)),
             !socket.may_fragment(),
             None,
         );
-        let mut client = client_config(&tls.client, &transport, options.version_max)?;
+        let crypto = QuicClientConfig::try_from(tls.client).map_err(|_| BindError::Tls)?;
+        let mut client = quinn_proto::ClientConfig::new(Arc::new(crypto));
+        client.transport_config(transport);
         let steering = worker.steering;
         client.initial_dst_cid_provider(Arc::new(move || steering.initial_id()));
         let queue = Arc::new(TransmitQueue::default());
@@ -108,7 +125,7 @@ impl SocketEndpoint {
             .ok_or_else(|| start_error("the tunnel listens on IPv4 only".into()))?;
         let shared = {
             let now = super::now();
-            let mut table = lock(&self.handle.0.table);
+            let mut table = self.handle.0.table.lock();
             let (connection, state) = table
                 .endpoint
                 .connect(now, self.client.clone(), remote, server_name)
@@ -124,14 +141,11 @@ impl SocketEndpoint {
     /// Waits for the next incoming connection. Returns `None` once the endpoint is closed.
     pub(super) async fn accept(&self) -> Option<QuicIncoming> {
         std::future::poll_fn(|context| {
-            let mut table = lock(&self.handle.0.table);
+            let mut table = self.handle.0.table.lock();
             match table.incoming.pop_front() {
                 Some(incoming) => Poll::Ready(Some(incoming)),
                 None if table.is_closed => Poll::Ready(None),
-                None => {
-                    table.accepting.add(context.waker());
-                    Poll::Pending
-                }
+                None => table.accepting.wait(context),
             }
         })
         .await
@@ -140,14 +154,14 @@ impl SocketEndpoint {
 
     /// Stops accepting connections. Existing ones are unaffected.
     pub(super) fn stop_accepting(&self) {
-        lock(&self.handle.0.table).endpoint.set_server_config(None);
+        self.handle.0.table.lock().endpoint.set_server_config(None);
     }
 
     /// Closes all connections and waits until the peers have been notified.
     pub(super) async fn close(&self, reason: &str) {
         let now = super::now();
         {
-            let mut table = lock(&self.handle.0.table);
+            let mut table = self.handle.0.table.lock();
             table.is_closed = true;
             table.accepting.wake();
             for shared in table.connections() {
@@ -155,12 +169,8 @@ impl SocketEndpoint {
             }
         }
         std::future::poll_fn(|context| {
-            let mut table = lock(&self.handle.0.table);
-            if table.is_empty() {
-                return Poll::Ready(());
-            }
-            table.emptying.add(context.waker());
-            Poll::Pending
+            let mut table = self.handle.0.table.lock();
+            if table.is_empty() { Poll::Ready(()) } else { table.emptying.wait(context) }
         })
         .await;
     }
@@ -174,9 +184,7 @@ fn to_socket_family(local: SocketAddr, remote: SocketAddr) -> Option<SocketAddr>
         (SocketAddr::V6(_), SocketAddr::V4(remote)) => {
             Some((remote.ip().to_ipv6_mapped(), remote.port()).into())
         }
-        (SocketAddr::V4(_), SocketAddr::V4(_)) | (SocketAddr::V6(_), SocketAddr::V6(_)) => {
-            Some(remote)
-        }
+        _ => Some(remote),
     }
 }
 
@@ -186,7 +194,7 @@ struct EndpointHandle(Arc<EndpointShared>);
 
 impl EndpointHandle {
     fn new(shared: Arc<EndpointShared>) -> Self {
-        lock(&shared.table).handles += 1;
+        shared.table.lock().handles += 1;
         Self(shared)
     }
 }
@@ -199,12 +207,12 @@ impl Clone for EndpointHandle {
 
 impl Drop for EndpointHandle {
     fn drop(&mut self) {
-        lock(&self.0.table).handles -= 1;
+        self.0.table.lock().handles -= 1;
         self.0.queue.wake();
     }
 }
 
-/// An incoming connection of which only the first packet has arrived.
+/// An incoming connection of which only the first packet has arrived. Dropping it refuses it.
 #[derive(Debug)]
 pub struct QuicIncoming {
     /// `None` once it is accepted, refused or asked to retry.
@@ -230,7 +238,7 @@ impl QuicIncoming {
     pub fn request_validation(mut self) {
         let Some(incoming) = self.incoming.take() else { return };
         let mut response = Vec::new();
-        let retried = lock(&self.handle.0.table).endpoint.retry(incoming, &mut response);
+        let retried = self.handle.0.table.lock().endpoint.retry(incoming, &mut response);
         match retried {
             Ok(transmit) => {
                 self.handle.0.socket.send(&transmit, &response);
@@ -239,9 +247,6 @@ impl QuicIncoming {
             Err(error) => self.incoming = Some(error.into_incoming()),
         }
     }
-
-    /// Refuses the connection. Dropping it has the same effect.
-    pub fn refuse(self) {}
 
     pub async fn handshake(mut self) -> Result<crate::tunnel::TunnelConnection, ConnectionLost> {
         let shared = self.accept()?;
@@ -254,7 +259,7 @@ impl QuicIncoming {
         let EndpointShared { socket, queue, table } = &*self.handle.0;
         let now = super::now();
         let mut response = Vec::new();
-        let mut table = lock(table);
+        let mut table = table.lock();
         match table.endpoint.accept(incoming, now, &mut response, None) {
             Ok((connection, state)) => {
                 Ok(ConnectionGuard(table.insert(connection, state, queue, now)))
@@ -273,7 +278,7 @@ impl Drop for QuicIncoming {
     fn drop(&mut self) {
         if let Some(incoming) = self.incoming.take() {
             let mut response = Vec::new();
-            let transmit = lock(&self.handle.0.table).endpoint.refuse(incoming, &mut response);
+            let transmit = self.handle.0.table.lock().endpoint.refuse(incoming, &mut response);
             self.handle.0.socket.send(&transmit, &response);
         }
     }
@@ -289,38 +294,6 @@ fn endpoint_config(options: &QuicOptions, ids: ConnectionIdKey) -> quinn_proto::
         .grease_quic_bit(false)
         .supported_versions(vec![stray::VERSION]);
     config
-}
-
-fn server_config(
-    tls: &rustls::ServerConfig,
-    transport: &Arc<TransportConfig>,
-    version_max: TunnelVersion,
-) -> Result<quinn_proto::ServerConfig, BindError> {
-    let mut tls = tls.clone();
-    tls.alpn_protocols = PROTOCOLS.up_to(version_max);
-    tls.send_tls13_tickets = 0;
-    tls.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
-    tls.max_early_data_size = 0;
-    let crypto = QuicServerConfig::try_from(tls).map_err(|_| BindError::Tls)?;
-    let mut config = quinn_proto::ServerConfig::with_crypto(Arc::new(crypto));
-    config.transport_config(Arc::clone(transport));
-    config.max_incoming(limits::TUNNEL_HANDSHAKES_MAX);
-    Ok(config)
-}
-
-fn client_config(
-    tls: &rustls::ClientConfig,
-    transport: &Arc<TransportConfig>,
-    version_max: TunnelVersion,
-) -> Result<quinn_proto::ClientConfig, BindError> {
-    let mut tls = tls.clone();
-    tls.alpn_protocols = PROTOCOLS.up_to(version_max);
-    tls.resumption = rustls::client::Resumption::disabled();
-    tls.enable_early_data = false;
-    let crypto = QuicClientConfig::try_from(tls).map_err(|_| BindError::Tls)?;
-    let mut config = quinn_proto::ClientConfig::new(Arc::new(crypto));
-    config.transport_config(Arc::clone(transport));
-    Ok(config)
 }
 
 fn transport(options: &QuicOptions) -> TransportConfig {
