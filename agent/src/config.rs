@@ -9,6 +9,7 @@ use rialto_types::duration;
 use rialto_types::id::InstanceId;
 use serde::{Deserialize, Serialize};
 
+pub use crate::kubernetes::AgentMode;
 use crate::kubernetes::api::ApiServerConfig;
 use crate::kubernetes::review::ServiceAccounts;
 use crate::limits;
@@ -88,16 +89,6 @@ pub struct KubernetesConfig {
     pub gateway_probe: Option<String>,
     #[serde(default)]
     pub server: ApiServerConfig,
-}
-
-/// Whether the agent writes to its cluster.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum AgentMode {
-    /// Reports everything and writes nothing.
-    #[default]
-    Observe,
-    /// Creates the objects that workloads need to reach services of other clusters.
-    Control,
 }
 
 impl KubernetesConfig {

@@ -12,6 +12,8 @@
 //! - [`review`]: authenticates service account tokens
 //! - `usage`: pod CPU and memory load
 
+use serde::{Deserialize, Serialize};
+
 pub mod api;
 pub mod diagnose;
 pub mod identity;
@@ -23,3 +25,13 @@ mod owner;
 pub mod review;
 pub(crate) mod tunnel_ports;
 pub(crate) mod usage;
+
+/// Whether the agent writes to its cluster.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AgentMode {
+    /// Reports everything and writes nothing.
+    #[default]
+    Observe,
+    /// Creates the objects that workloads need to reach services of other clusters.
+    Control,
+}

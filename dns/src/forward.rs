@@ -18,6 +18,7 @@ use crate::limits;
 use arc_swap::ArcSwap;
 use rialto_types::error::Chain;
 use tokio::sync::{Semaphore, watch};
+use tokio::time::timeout;
 
 use crate::config::Upstream;
 use crate::convert::DnsQuery;
@@ -185,7 +186,7 @@ impl Forwarder {
         for offset in 0..count {
             let index = (first + offset) % count;
             let upstream = &upstreams[index];
-            match upstream::exchange(upstream, &self.tls, query, &self.metrics).await {
+            match self.exchange(upstream, query).await {
                 // This resolver is up but returned an error, so try the next one.
                 Ok(answer) if is_failure(&answer) => failed_answer = Some(Arc::new(answer)),
                 Ok(answer) => {
@@ -206,6 +207,16 @@ impl Forwarder {
             self.unanswered.fetch_add(1, Ordering::Relaxed);
         }
         failed_answer.ok_or(ForwardError::Upstream)
+    }
+
+    async fn exchange(&self, to: &Upstream, query: &DnsQuery) -> Result<Vec<u8>, upstream::Error> {
+        let answer = async {
+            match &to.name {
+                Some(name) => self.tls.query(to, name, query).await,
+                None => upstream::exchange(to.address, query, &self.metrics).await,
+            }
+        };
+        timeout(limits::DNS_FORWARD_TIMEOUT, answer).await.map_err(|_| upstream::Error::Timeout)?
     }
 }
 

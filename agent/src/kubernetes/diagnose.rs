@@ -23,7 +23,7 @@ use tokio::sync::watch;
 
 use super::api::{BodyKind, Error, KubeClient};
 use super::mcs::ImportHealth;
-use crate::config::AgentMode;
+use crate::kubernetes::AgentMode;
 
 mod evaluate;
 mod event;

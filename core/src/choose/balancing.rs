@@ -13,11 +13,10 @@ use rialto_types::policy::{Algorithm, LoadBalancing};
 use rialto_types::snapshot::{FromPolicy, Snapshot, TrafficEntry};
 
 use super::affinity::AffinityKey;
-use super::cluster::PickContext;
 use super::{FlowKind, RouteRequest, mix, pick_index};
 use crate::health::EndpointOutcome;
 use crate::limits;
-use crate::runtime::{CountedCall, EndpointLoad, EndpointStats, GatewayView};
+use crate::runtime::{CountedCall, EndpointLoad, EndpointStats, GatewayView, Runtime};
 
 /// A service's load balancing policy.
 #[derive(Debug, Clone, Copy)]
@@ -98,40 +97,42 @@ impl<'a> BalancingPolicy<'a> {
     }
 
     /// Describes an endpoint's calls in flight, for `explain`; empty if the algorithm ignores them.
-    pub(super) fn describe_load(&self, ctx: &PickContext<'_, '_>, endpoint: SocketAddr) -> String {
+    pub(super) fn describe_load(&self, runtime: &Runtime, endpoint: SocketAddr) -> String {
         if !matches!(self.config().algorithm, Algorithm::LeastRequest | Algorithm::PeakEwma) {
             return String::new();
         }
-        let load = self.stats(ctx).and_then(|stats| stats.load(key_of(endpoint)));
+        let load = self.stats(runtime).and_then(|stats| stats.load(key_of(endpoint)));
         format!(", {} in flight", load.map_or(0, EndpointLoad::in_flight))
     }
 
-    fn stats<'r>(&self, ctx: &PickContext<'_, 'r>) -> Option<&'r EndpointStats> {
-        Some(&ctx.health.runtime().service(&self.entry.service)?.endpoints)
+    fn stats<'r>(&self, runtime: &'r Runtime) -> Option<&'r EndpointStats> {
+        Some(&runtime.service(&self.entry.service)?.endpoints)
     }
 
     /// Picks one of `count` endpoints. `pass` is the number of earlier picks that were skipped.
     pub(super) fn pick(
         &self,
-        ctx: &PickContext<'_, '_>,
+        runtime: &Runtime,
+        port: u16,
         count: usize,
         (pass, draw): (u64, u64),
         nth: impl Fn(usize) -> SocketAddr,
+        now: Instant,
     ) -> SocketAddr {
         let first = || nth(pick_index(draw, count));
-        let Some(stats) = self.stats(ctx) else { return first() };
+        let Some(stats) = self.stats(runtime) else { return first() };
         match self.config().algorithm {
             Algorithm::Random | Algorithm::ConsistentHash => first(),
             Algorithm::RoundRobin => {
-                let turn = stats.load(ctx.port.into()).map_or(0, EndpointLoad::total);
+                let turn = stats.load(port.into()).map_or(0, EndpointLoad::total);
                 nth(pick_index(u64::from(turn) + pass, count))
             }
             Algorithm::LeastRequest => {
                 power_of_two_choices(stats, count, draw, nth, |it| it.in_flight().into())
             }
-            Algorithm::PeakEwma => power_of_two_choices(stats, count, draw, nth, |it| {
-                peak_ewma_cost(stats, it, ctx.now)
-            }),
+            Algorithm::PeakEwma => {
+                power_of_two_choices(stats, count, draw, nth, |it| peak_ewma_cost(stats, it, now))
+            }
         }
     }
 }

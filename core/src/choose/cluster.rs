@@ -13,7 +13,7 @@ use rialto_types::snapshot::{FromPolicy, ServiceEntry, Snapshot};
 use super::affinity::AffinityKey;
 use super::balancing::BalancingPolicy;
 use super::trace::{DecisionTrace, Stage};
-use super::{CallError, Excluded, SEE_EXPLAIN, endpoint, is_exported_by};
+use super::{CallError, Excluded, SEE_EXPLAIN, is_exported_by};
 use crate::health::{GatewayState, Health, HealthCounts, Outliers, PeerRef};
 
 /// All load, in basis points: Envoy counts whole percents and loses the remainder.
@@ -269,9 +269,20 @@ impl<'a> PickContext<'a, '_> {
             own.map_or(0, |Candidate { counts: HealthCounts { usable, total }, .. }| {
                 (FULL * u64::from(*usable)).checked_div(u64::from(*total)).unwrap_or(0)
             });
-        let is_kept = own.is_some() && (served >= FULL || endpoint::is_preferred_usable(self, key));
+        let is_kept = own.is_some() && (served >= FULL || self.is_preferred_usable(key));
         let position = if is_kept { 0 } else { served + key.draw(1) % (FULL - served) };
         Pick::Affinity { key, position }
+    }
+
+    /// Whether the endpoint that the key ranks highest among all endpoints is usable.
+    fn is_preferred_usable(&self, key: AffinityKey) -> bool {
+        let all = self.endpoints.iter().filter_map(|it| Some((self.target(it)?, it.health)));
+        let highest = all.max_by_key(|(address, _)| (key.rank_endpoint(*address), *address));
+        highest.is_some_and(|(address, health)| {
+            health != EndpointHealth::Unhealthy
+                && !self.is_tried(address)
+                && self.outliers().ejected_until(address, self.now).is_none()
+        })
     }
 
     /// The endpoint's address for the requested port.

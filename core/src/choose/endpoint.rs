@@ -56,8 +56,11 @@ pub(super) fn choose<T: DecisionTrace>(
             {
                 trace.step(Stage::Endpoint, format_args!("{how} ({})", balancer.source()));
             }
+            let runtime = ctx.health.runtime();
             pick_with_slow_start(ctx, draw, |pass, draw| match balancer {
-                Some(balancer) => balancer.pick(ctx, count, (pass, draw), nth),
+                Some(balancer) => {
+                    balancer.pick(runtime, ctx.port, count, (pass, draw), nth, ctx.now)
+                }
                 None => nth(pick_index(draw, count)),
             })
         }
@@ -82,18 +85,6 @@ fn class(
         (EndpointHealth::Unknown, true) => 3,
     };
     Some((class, address))
-}
-
-/// Whether the endpoint that the key ranks highest among all endpoints is usable.
-pub(super) fn is_preferred_usable(ctx: &PickContext<'_, '_>, key: AffinityKey) -> bool {
-    let all = ctx.endpoints.iter();
-    let all = all.filter_map(|endpoint| Some((ctx.target(endpoint)?, endpoint.health)));
-    let highest = all.max_by_key(|(address, _)| (key.rank_endpoint(*address), *address));
-    highest.is_some_and(|(address, health)| {
-        health != EndpointHealth::Unhealthy
-            && !ctx.is_tried(address)
-            && ctx.outliers().ejected_until(address, ctx.now).is_none()
-    })
 }
 
 /// The eligible endpoint that the key ranks highest. Callers return gradually to an endpoint that
@@ -214,8 +205,8 @@ fn trace_endpoints<T: DecisionTrace>(
             share @ 1..100 => format!(", in slow start at {share} % of its calls"),
             _ => String::new(),
         };
-        let busy =
-            ctx.balancing.map(|balancer| balancer.describe_load(ctx, address)).unwrap_or_default();
+        let load = ctx.balancing.map(|it| it.describe_load(ctx.health.runtime(), address));
+        let busy = load.unwrap_or_default();
         let tried = if ctx.is_tried(address) { ", already tried" } else { "" };
         let text = format_args!("{address}: {health}{ejected}{new}{busy}{tried}");
         trace.step(Stage::Endpoint, text);

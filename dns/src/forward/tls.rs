@@ -19,7 +19,7 @@ use rustls::{ClientConfig, RootCertStore};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use super::upstream::{Error, is_response_to};
+use super::upstream::{Error, verify};
 use crate::config::Upstream;
 use crate::convert::{DnsQuery, upstream_query};
 use crate::packet;
@@ -38,7 +38,7 @@ pub(super) struct DotClient {
 
 impl fmt::Debug for DotClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Secure").finish_non_exhaustive()
+        f.debug_struct("DotClient").finish_non_exhaustive()
     }
 }
 
@@ -127,12 +127,7 @@ fn connection_error(error: NetError) -> Error {
 
 fn check(answer: Vec<u8>, query: &DnsQuery) -> Result<Vec<u8>, Error> {
     let id = packet::header(&answer).ok_or(Error::Malformed)?.id;
-    let is_complete = packet::layout(&answer).is_some();
-    if is_complete && is_response_to(&answer, id, query) {
-        Ok(answer)
-    } else {
-        Err(Error::Malformed)
-    }
+    verify(answer, id, query)
 }
 
 fn config(roots: RootCertStore) -> ClientConfig {

@@ -1,5 +1,4 @@
-//! Sends one query to one upstream resolver: over UDP from a fresh port with fallback to TCP, or
-//! over TLS.
+//! Sends one query to one upstream resolver, over UDP from a fresh port with fallback to TCP.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -7,10 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use crate::limits;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
-use tokio::time::{Instant, timeout_at};
 
-use super::tls::DotClient;
-use crate::config::Upstream;
 use crate::convert::{DnsQuery, upstream_query};
 use crate::metrics::Metrics;
 use crate::packet;
@@ -20,7 +16,7 @@ pub(crate) enum Error {
     #[error("no answer in time")]
     Timeout,
     #[error("the connection failed")]
-    Connection(#[source] io::Error),
+    Connection(#[from] io::Error),
     #[error("the response does not match the query")]
     Malformed,
 }
@@ -36,23 +32,15 @@ impl Error {
 }
 
 /// Returns the upstream's complete response, verified to match the query.
-pub(crate) async fn exchange(
-    upstream: &Upstream,
-    tls: &DotClient,
+pub(super) async fn exchange(
+    upstream: SocketAddr,
     query: &DnsQuery,
     metrics: &Metrics,
 ) -> Result<Vec<u8>, Error> {
-    let deadline = Instant::now() + limits::DNS_FORWARD_TIMEOUT;
-    let answer = async {
-        if let Some(name) = &upstream.name {
-            return tls.query(upstream, name, query).await;
-        }
-        match exchange_udp(upstream.address, query, metrics).await? {
-            Some(answer) => Ok(answer),
-            None => exchange_tcp(upstream.address, query).await,
-        }
-    };
-    timeout_at(deadline, answer).await.map_err(|_| Error::Timeout)?
+    match exchange_udp(upstream, query, metrics).await? {
+        Some(answer) => Ok(answer),
+        None => exchange_tcp(upstream, query).await,
+    }
 }
 
 /// Returns `None` if the query must be retried over TCP.
@@ -67,14 +55,14 @@ async fn exchange_udp(
     };
     // A fresh socket adds an unpredictable port to the random id (RFC 5452, 9.2). Connecting it
     // filters out packets from other addresses.
-    let socket = UdpSocket::bind((any, 0)).await.map_err(Error::Connection)?;
-    socket.connect(upstream).await.map_err(Error::Connection)?;
+    let socket = UdpSocket::bind((any, 0)).await?;
+    socket.connect(upstream).await?;
     let id = rand::random();
-    socket.send(&upstream_query(id, query)).await.map_err(Error::Connection)?;
+    socket.send(&upstream_query(id, query)).await?;
     let mut buffer = vec![0; usize::from(u16::MAX)];
     let mut forgeries = 0;
     loop {
-        let length = socket.recv(&mut buffer).await.map_err(Error::Connection)?;
+        let length = socket.recv(&mut buffer).await?;
         let bytes = &buffer[..length];
         if !is_response_to(bytes, id, query) {
             metrics.forgeries.inc();
@@ -94,21 +82,26 @@ async fn exchange_udp(
 }
 
 async fn exchange_tcp(upstream: SocketAddr, query: &DnsQuery) -> Result<Vec<u8>, Error> {
-    let mut stream = TcpStream::connect(upstream).await.map_err(Error::Connection)?;
+    let mut stream = TcpStream::connect(upstream).await?;
     let id = rand::random();
     let message = upstream_query(id, query);
     let length = u16::try_from(message.len()).expect("a question is shorter than 64 KiB");
     let framed = [&length.to_be_bytes()[..], &message].concat();
-    stream.write_all(&framed).await.map_err(Error::Connection)?;
-    let length = stream.read_u16().await.map_err(Error::Connection)?;
+    stream.write_all(&framed).await?;
+    let length = stream.read_u16().await?;
     let mut bytes = vec![0; length.into()];
-    stream.read_exact(&mut bytes).await.map_err(Error::Connection)?;
+    stream.read_exact(&mut bytes).await?;
+    verify(bytes, id, query)
+}
+
+/// Accepts only a complete response to this query.
+pub(super) fn verify(bytes: Vec<u8>, id: u16, query: &DnsQuery) -> Result<Vec<u8>, Error> {
     let is_complete = packet::layout(&bytes).is_some();
     if is_complete && is_response_to(&bytes, id, query) { Ok(bytes) } else { Err(Error::Malformed) }
 }
 
 /// Whether a message's header and question match this query.
-pub(super) fn is_response_to(bytes: &[u8], id: u16, query: &DnsQuery) -> bool {
+fn is_response_to(bytes: &[u8], id: u16, query: &DnsQuery) -> bool {
     let Some(header) = packet::header(bytes) else { return false };
     if header.id != id || !header.is_response || header.opcode != 0 || header.counts[0] != 1 {
         return false;

@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::SourceAddresses;
 use super::names::ForwardingStatus;
-use crate::config::AgentMode;
+use crate::kubernetes::AgentMode;
 use crate::kubernetes::mcs::ImportHealth;
 
 /// The results of one diagnostics run. An `Err` says why a fact could not be collected.

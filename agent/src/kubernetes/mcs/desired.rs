@@ -7,18 +7,13 @@ use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::import::{ImportPort, IpFamily};
 use rialto_types::report::VirtualIps;
 use rialto_types::snapshot::{ImportEntry, ServiceEntry, Snapshot};
-use rialto_wire::digest::{hex, sha256};
 use serde_json::{Value, json};
 
 use super::super::owner::OwnerRef;
 use super::condition::{self, ConditionSpec};
+use super::live::{MANAGED_BY, with_digest};
 use super::slice::{self, Slice};
 use super::{Exports, MANAGER};
-
-/// The annotation with a hash of the applied manifest, used to detect changes.
-pub(super) const DIGEST: &str = "rialto.dev/digest";
-/// The label of what a tool made.
-pub(super) const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
 const FIELDS_SINCE_0_4_0: [&str; 3] =
     ["ipFamilies", "internalTrafficPolicy", "trafficDistribution"];
@@ -206,16 +201,6 @@ pub(super) fn downgrade(import: &mut Value, form: CrdVersion) {
     {
         spec.retain(|field, _| !FIELDS_SINCE_0_4_0.contains(&field.as_str()));
     }
-}
-
-/// Adds the owner reference and the digest annotation.
-pub(super) fn with_digest(mut object: Value, owner: Option<&OwnerRef>) -> Value {
-    if let Some(owner) = owner {
-        object["metadata"]["ownerReferences"] = owner.references();
-    }
-    let bytes = serde_json::to_vec(&object).expect("objects have text keys");
-    object["metadata"]["annotations"][DIGEST] = json!(&hex(&sha256(&bytes))[..16]);
-    object
 }
 
 /// Validates a label from another cluster. An invalid one would make the API server reject the

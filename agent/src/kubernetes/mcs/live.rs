@@ -1,13 +1,19 @@
-//! The live MCS objects, reduced to the fields that decide what to write. Pure.
+//! The live MCS objects, and the marks by which the agent recognizes its own and detects changes.
 
 use std::collections::BTreeMap;
 
+use rialto_wire::digest::{hex, sha256};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::MANAGER;
-use super::desired::{DIGEST, MANAGED_BY};
 use crate::kubernetes::object::Condition;
+use crate::kubernetes::owner::OwnerRef;
+
+/// The annotation with a hash of the applied manifest, used to detect changes.
+const DIGEST: &str = "rialto.dev/digest";
+/// The label that names the tool which manages an object.
+pub(super) const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
 /// A ServiceImport.
 #[derive(Debug, Clone, Deserialize)]
@@ -105,4 +111,14 @@ impl LiveSlice {
             && self.endpoints == manifest["endpoints"]
             && self.ports == manifest["ports"]
     }
+}
+
+/// Adds the owner reference and the digest annotation.
+pub(super) fn with_digest(mut object: Value, owner: Option<&OwnerRef>) -> Value {
+    if let Some(owner) = owner {
+        object["metadata"]["ownerReferences"] = owner.references();
+    }
+    let bytes = serde_json::to_vec(&object).expect("objects have text keys");
+    object["metadata"]["annotations"][DIGEST] = json!(&hex(&sha256(&bytes))[..16]);
+    object
 }

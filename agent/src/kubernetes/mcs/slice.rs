@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::super::owner::OwnerRef;
 use super::MANAGER;
-use super::desired::{MANAGED_BY, with_digest};
+use super::live::{MANAGED_BY, with_digest};
 
 /// The label that names a slice's controller.
 pub(super) const SLICE_MANAGED_BY: &str = "endpointslice.kubernetes.io/managed-by";

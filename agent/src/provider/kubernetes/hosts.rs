@@ -1,7 +1,7 @@
 //! Periodically resolves load balancers that have a host name instead of an address. Gateways are
 //! reported by address, so no other component has to resolve names.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use crate::limits;
@@ -9,10 +9,8 @@ use tokio::net::lookup_host;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
+use super::registry::Hosts;
 use super::store::CacheUpdate;
-
-/// Resolved addresses by host name.
-pub(super) type Hosts = HashMap<Box<str>, IpAddr>;
 
 /// Resolves the `wanted` names until the cache is dropped.
 pub(super) async fn resolve(

@@ -12,7 +12,6 @@ use rialto_types::local::LocalCaller;
 use rialto_types::report::{ReportedExport, VirtualIps};
 use rialto_types::service::AppProtocol;
 
-use super::hosts::Hosts;
 use crate::config::AgentMode;
 use crate::kubernetes::import::IMPORT;
 use crate::kubernetes::mcs::{ExportState, ExportValidity, Exports};
@@ -25,6 +24,10 @@ use crate::provider::{Registry, RegistryEndpoint, RegistryError, RegistryPort, R
 
 /// The label by which the chart marks the Service of one gateway; its value is the gateway's id.
 pub(super) const GATEWAY: &str = "rialto.dev/gateway";
+
+/// Resolved addresses by host name.
+pub(super) type Hosts = HashMap<Box<str>, IpAddr>;
+
 /// The inputs from which the registry is built.
 #[derive(Debug)]
 pub(super) struct RegistryInputs<'a> {

@@ -6,11 +6,9 @@ use std::net::IpAddr;
 use tokio::time::Instant;
 
 use super::callers::CallerIndex;
-use super::hosts::Hosts;
 use super::node_grace::NodeGrace;
-use super::registry::{self, AgentContext, Dirty, RegistryInputs, ServiceCache};
+use super::registry::{self, AgentContext, Dirty, Hosts, RegistryInputs, ServiceCache};
 use super::routing;
-use super::watch::Delta;
 use crate::kubernetes::mcs::Exports;
 use crate::kubernetes::object::{EndpointSlice, Namespace, ObjectKey, Pod, Service, ServiceExport};
 use crate::provider::{Registry, RegistryError};
@@ -36,6 +34,15 @@ pub(super) enum CacheUpdate {
         kind: &'static str,
         what: String,
     },
+}
+
+/// A change to the objects of one kind.
+#[derive(Debug)]
+pub(super) enum Delta<T> {
+    /// The full list, which replaces the previous one.
+    All(HashMap<ObjectKey, T>),
+    Put(ObjectKey, T),
+    Deleted(ObjectKey),
 }
 
 /// The objects of one kind; `None` before they were listed once.

@@ -23,18 +23,9 @@ use serde_json::value::RawValue;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use super::store::CacheUpdate;
+use super::store::{CacheUpdate, Delta};
 use crate::kubernetes::api::{Error, KubeClient, ObjectEvent};
 use crate::kubernetes::object::{ObjectKey, ObjectList, PartialObject, Watched};
-
-/// A change to the objects of one kind.
-#[derive(Debug)]
-pub(super) enum Delta<T> {
-    /// The full list, which replaces the previous one.
-    All(HashMap<ObjectKey, T>),
-    Put(ObjectKey, T),
-    Deleted(ObjectKey),
-}
 
 /// Watches one kind until the cache is dropped.
 pub(super) async fn run<T: Watched>(
