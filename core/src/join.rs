@@ -1,11 +1,13 @@
-//! Keeps one agent per cluster: decides whether a new agent may join and an old one may reconnect.
+//! Keeps one agent per cluster: decides whether a new agent may join, whether an old one may
+//! reconnect, and when a running one joins again with a new token.
 
 use std::time::Duration;
 
-use rialto_types::cluster::{ComponentContact, ContactState};
+use rialto_types::cluster::{ComponentContact, ContactState, trust_domain};
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
-use rialto_types::id::ClusterName;
+use rialto_types::id::{ClusterName, SpiffeId};
+use rialto_types::token::JoinToken;
 
 use crate::state::ClusterView;
 
@@ -69,6 +71,37 @@ pub fn check_can_report(
 pub fn duplicate_agent_error(cluster: &ClusterName) -> Problem {
     Problem::new(Code::InUse, format!("another process is connected as the agent of `{cluster}`"))
         .with_hint("stop one of the two; was this data directory copied from another machine?")
+}
+
+/// A running agent that has no session with the control plane.
+#[derive(Debug, Clone, Copy)]
+pub struct DisconnectedAgent<'a> {
+    pub id: &'a SpiffeId,
+    /// `false` until its first attempt to connect has ended.
+    pub has_failed: bool,
+    /// The name of the token with which it joined.
+    pub joined_by: &'a str,
+    /// The last token that it redeemed or rejected since it started.
+    pub tried: Option<&'a JoinToken>,
+}
+
+/// What a disconnected agent does with the join token in its file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TokenAction {
+    Ignore,
+    /// The token is for another cluster. Redeeming it would only use it up.
+    Reject,
+    Redeem,
+}
+
+/// Decides whether an agent joins again. The control plane may have been restored at another
+/// address, or from a backup that does not know this cluster.
+pub fn rejoin(agent: &DisconnectedAgent<'_>, token: &JoinToken) -> TokenAction {
+    if !agent.has_failed || agent.tried == Some(token) || token.name.as_str() == agent.joined_by {
+        return TokenAction::Ignore;
+    }
+    let is_own_cluster = token.cluster.as_ref().map(trust_domain) == Some(agent.id.trust_domain());
+    if is_own_cluster { TokenAction::Redeem } else { TokenAction::Reject }
 }
 
 #[cfg(test)]

@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use rialto_types::cluster::{JoinRole, bridge_trust_domain, trust_domain};
+use rialto_core::join::{DisconnectedAgent, TokenAction, rejoin};
+use rialto_types::cluster::{JoinRole, bridge_trust_domain};
 use rialto_types::error::Chain;
 use rialto_types::id::Role;
 use rialto_types::text;
@@ -61,8 +62,7 @@ fn read_token(path: &Path) -> anyhow::Result<JoinToken> {
     token::decode(&text).context("the join token cannot be used")
 }
 
-/// Rejoins with a new token while the control plane is unreachable. The control plane may have been
-/// restored at another address, or from a backup that does not know this cluster.
+/// Watches the token file while the control plane is unreachable, and redeems a new token.
 pub(super) struct Rejoin {
     pub(super) token_file: Option<PathBuf>,
     pub(super) identity: Identity,
@@ -79,15 +79,22 @@ impl Rejoin {
         loop {
             sleep(limits::TOKEN_FILE_POLL).await;
             let state = self.link.borrow().clone();
-            // An agent that has not tried to connect yet has no problem.
-            if state.connected || state.problem.is_none() {
+            if state.connected {
                 continue;
             }
             let Ok(token) = read_token(&path) else { continue };
-            if tried.as_ref() == Some(&token) || token.name.as_str() == self.dir.joined_by() {
-                continue;
-            }
-            match self.redeem(&token).await {
+            let agent = DisconnectedAgent {
+                id: &self.identity.id(),
+                has_failed: state.problem.is_some(),
+                joined_by: &self.dir.joined_by(),
+                tried: tried.as_ref(),
+            };
+            let redeemed = match rejoin(&agent, &token) {
+                TokenAction::Ignore => continue,
+                TokenAction::Reject => Err(anyhow::Error::msg(self.foreign_token_message())),
+                TokenAction::Redeem => self.redeem(&token).await,
+            };
+            match redeemed {
                 Ok(false) => continue,
                 Ok(true) => tracing::info!(bridges = ?token.bridges, "rejoined with a new token"),
                 Err(error) => {
@@ -103,12 +110,6 @@ impl Rejoin {
     async fn redeem(&self, token: &JoinToken) -> anyhow::Result<bool> {
         let id = self.identity.id();
         let trusted = self.identity.bundle();
-        let is_ours = token.cluster.as_ref().map(trust_domain) == Some(id.trust_domain());
-        let elsewhere = format!(
-            "it is for another cluster or federation than `{id}`, or all CAs were replaced; empty \
-             the data directories of this cluster's components to move there"
-        );
-        anyhow::ensure!(is_ours, "{elsewhere}");
         let (_, instance) = id.as_component().context("the identity is not an agent's")?;
         let redeemed = timeout(limits::REJOIN_TIME_MAX, enroll::redeem(token, &instance, ""));
         // Do not cancel if the session reconnects: the control plane may have accepted this token
@@ -122,7 +123,8 @@ impl Rejoin {
         anyhow::ensure!(
             known.iter().any(|known| known.to_string() == token.fingerprint)
                 || peer::verify(chain, &trusted, &ExpectedPeer::Anyone, identity::now()).is_ok(),
-            "{elsewhere}; this token is used up"
+            "{}; this token is used up",
+            self.foreign_token_message()
         );
         if let Err(error) = self.dir.store_joined(&enrolled, token) {
             tracing::error!(error = %Chain(&error), "cannot store the new identity");
@@ -131,5 +133,13 @@ impl Rejoin {
         enroll::install(&self.identity, enrolled);
         self.bridges.set_addresses(&addresses);
         Ok(true)
+    }
+
+    fn foreign_token_message(&self) -> String {
+        format!(
+            "it is for another cluster or federation than `{}`, or all CAs were replaced; empty \
+             the data directories of this cluster's components to move there",
+            self.identity.id()
+        )
     }
 }

@@ -1,3 +1,5 @@
+use rialto_types::cluster::JoinRole;
+
 use super::*;
 
 #[test]
@@ -18,4 +20,37 @@ fn only_an_earlier_release_is_refused_for_an_epoch_that_is_behind() {
     assert!(check_can_report(&east, 5, 9, Format::FIRST).is_err());
     assert!(check_can_report(&east, 10, 9, Format::FIRST).is_ok());
     assert!(check_can_report(&east, 5, 9, Format::EIGHTH).is_ok());
+}
+
+#[test]
+fn an_agent_rejoins_only_after_a_failure_and_with_a_new_token_for_its_cluster() {
+    let id = "spiffe://east.rialto/rialto/agent/agent".parse().expect("an id");
+    let tried = token("tried", Some("east"));
+    let reissued = JoinToken { secret: "another".into(), ..tried.clone() };
+    let cases = [
+        (true, token("new", Some("east")), TokenAction::Redeem),
+        (false, token("new", Some("east")), TokenAction::Ignore),
+        (true, token("first", Some("east")), TokenAction::Ignore),
+        (true, tried.clone(), TokenAction::Ignore),
+        (true, reissued, TokenAction::Redeem),
+        (true, token("new", Some("west")), TokenAction::Reject),
+        (false, token("new", Some("west")), TokenAction::Ignore),
+        (true, token("new", None), TokenAction::Reject),
+    ];
+    for (row, (has_failed, token, expected)) in cases.into_iter().enumerate() {
+        let agent =
+            DisconnectedAgent { id: &id, has_failed, joined_by: "first", tried: Some(&tried) };
+        assert_eq!(rejoin(&agent, &token), expected, "row {row}");
+    }
+}
+
+fn token(name: &str, cluster: Option<&str>) -> JoinToken {
+    JoinToken {
+        name: name.parse().expect("a name"),
+        secret: "secret".into(),
+        role: JoinRole::Agent,
+        cluster: cluster.map(|cluster| cluster.parse().expect("a cluster")),
+        bridges: Vec::new(),
+        fingerprint: String::new(),
+    }
 }
