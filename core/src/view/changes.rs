@@ -134,15 +134,17 @@ fn add_service_refs(document: &Document, kind: Kind, subjects: &mut BTreeSet<Ref
         return;
     }
     let spec = &document.spec;
-    let items = |value: &Value, field: &str| value[field].as_array().cloned().unwrap_or_default();
-    let rules = items(spec, "rules");
-    let backends = rules.iter().flat_map(|rule| items(rule, "backendRefs"));
-    let named = items(spec, "parentRefs").into_iter().chain(items(spec, "targetRefs"));
-    for reference in named.chain(backends) {
-        if let Some(name) = reference["name"].as_str() {
-            add(name);
-        }
-    }
+    let rules = items(&spec["rules"]);
+    let backends = rules.iter().flat_map(|rule| items(&rule["backendRefs"]));
+    let filters = rules.iter().flat_map(|rule| items(&rule["filters"]));
+    let mirrors = filters.map(|filter| &filter["requestMirror"]["backendRef"]);
+    let named = items(&spec["parentRefs"]).iter().chain(items(&spec["targetRefs"]));
+    let references = named.chain(backends).chain(mirrors).chain([&spec["fallback"]["backendRef"]]);
+    references.filter_map(|reference| reference["name"].as_str()).for_each(add);
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
 }
 
 fn parse_subject(text: &str) -> Result<Ref, Problem> {
@@ -176,3 +178,6 @@ fn truncate_diff(mut diff: String) -> String {
     diff.push_str("... the rest is too long to show: `rialto history REVISION` prints it\n");
     diff
 }
+
+#[cfg(test)]
+mod tests;
