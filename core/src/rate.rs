@@ -48,7 +48,7 @@ pub(crate) fn acquire<R, E: From<RateLimited>>(
     let rates = || rates(view, call, unit, now);
     if let Some(rate) = rates().find(|rate| !rate.wait(1).is_zero()) {
         rates().for_each(|rate| rate.record_demand(1));
-        return Err(rate.exceeded(rate.wait(1)).into());
+        return Err(rate.exceeded(call, rate.wait(1)).into());
     }
     let entered = enter()?;
     for rate in rates() {
@@ -160,8 +160,8 @@ impl EffectiveRate<'_> {
         }
     }
 
-    fn exceeded(&self, wait: Duration) -> RateLimited {
-        RateLimited { refusal: refusal(self.entry, self.limit), wait }
+    fn exceeded(&self, call: &Call<'_>, wait: Duration) -> RateLimited {
+        RateLimited { refusal: refusal(self.entry, self.limit, call), wait }
     }
 }
 
@@ -235,7 +235,7 @@ fn key(limit: &LimitEntry, Call { caller, headers, .. }: &Call<'_>) -> u64 {
     hasher.finish()
 }
 
-fn refusal(entry: &TrafficEntry, limit: &LimitEntry) -> CallError {
+fn refusal(entry: &TrafficEntry, limit: &LimitEntry, call: &Call<'_>) -> CallError {
     let service = &entry.service;
     let amount = limit.amount;
     let per = duration::format(limit.per);
@@ -253,9 +253,12 @@ fn refusal(entry: &TrafficEntry, limit: &LimitEntry) -> CallError {
     let policy = entry.limits.as_ref().map(|limits| &limits.policy);
     let policy = policy.map(|name| format!(" (TrafficPolicy `{}/{name}`)", service.namespace));
     let policy = policy.unwrap_or_default();
+    // Only an HTTP response has headers.
+    let is_http = call.operation.http.is_some();
+    let when = if is_http { "after the time in `Retry-After`" } else { "later" };
     let text = format!(
         "rate limit exceeded: `{service}` allows {amount} {unit} in {per} {who}{busy}{policy}; \
-         try again after the time in `Retry-After`"
+         try again {when}"
     );
     CallError::new(Code::LimitReached, text)
 }

@@ -96,5 +96,5 @@ pub(super) fn check_backlog(
 ) -> Result<(), RateLimited> {
     let mut rates = rates(view, call, Unit::Bytes, now);
     let full = rates.find(|rate| rate.wait(0) > limits::BYTES_WAIT_MAX);
-    full.map_or(Ok(()), |rate| Err(rate.exceeded(rate.wait(0))))
+    full.map_or(Ok(()), |rate| Err(rate.exceeded(call, rate.wait(0))))
 }

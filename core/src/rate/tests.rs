@@ -245,3 +245,22 @@ fn owed_answers_overdraw_a_limit_by_a_second_at_most() {
     let answered = (0..200).filter(|_| passes(bytes::Towards::Caller, 1_200, 200));
     assert_eq!(answered.count(), 9);
 }
+
+#[test]
+fn only_http_callers_are_referred_to_retry_after() {
+    let request = HttpRequest::new("GET", "/", None, &[]);
+    let cases =
+        [("requests", Some(request), "in `Retry-After`"), ("connections", None, "try again later")];
+    for (unit, http, advice) in cases {
+        let limit = json!({"requests": 1, "unit": unit, "per": "1s", "burst": 1});
+        let world = limited("g1@10.0.0.1:1", json!([limit]));
+        let caller = CallerInfo { identity: None, cluster: parse("east"), address: None };
+        let service = parse("b/reviews");
+        let operation = Operation { service: &service, backend: &service, http };
+        let call = Call { caller: &caller, operation, headers: None };
+        let admit = || acquire(world.view(), &call, world.now, || Ok::<_, RateLimited>(()));
+        assert_eq!(admit(), Ok(()));
+        let text = admit().expect_err("the burst is used up").refusal.text;
+        assert!(text.ends_with(advice), "{text}");
+    }
+}
