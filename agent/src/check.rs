@@ -83,7 +83,7 @@ enum CheckerEvent {
 struct ProbeResult {
     target: CheckTarget,
     number: u64,
-    result: Result<EndpointUsage, String>,
+    result: Result<EndpointUsage, probe::Error>,
 }
 
 #[derive(Default)]
@@ -188,7 +188,7 @@ impl Checker {
         match result {
             Ok(_) => entry.check.handle_passed(now),
             Err(why) => {
-                entry.last_error = why;
+                entry.last_error = why.to_string();
                 entry.check.handle_failed(now);
             }
         }

@@ -369,7 +369,7 @@ impl TableSubscriber {
         }
         let refusal = match (self.role, parse_advertised(&hello)) {
             (Role::Gateway, Ok(stated)) => return self.register(stated).await,
-            (Role::Gateway, Err(refusal)) => refusal,
+            (Role::Gateway, Err(error)) => error.to_string(),
             (Role::Dns | Role::Agent | Role::Member, _) => {
                 format!("{} `{}` is not a gateway and has no tunnel", self.role, self.id)
             }
@@ -408,19 +408,19 @@ impl TableSubscriber {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("`{text}` is not an address that others can dial; set the gateway's `{setting}`")]
+struct Undialable {
+    text: String,
+    setting: &'static str,
+}
+
 /// Parses a gateway's advertised addresses and checks that they can be dialled.
-fn parse_advertised(hello: &LocalHello) -> Result<Advertised, String> {
-    let is_dialable = |address: &SocketAddr| !address.ip().is_unspecified() && address.port() > 0;
-    let address = |text: &str, setting: &str| {
-        if text.is_empty() {
-            return Ok(None);
-        }
-        let address = text.parse().ok().filter(is_dialable);
-        address.map(Some).ok_or_else(|| {
-            format!(
-                "`{text}` is not an address that others can dial; set the gateway's `{setting}`"
-            )
-        })
+fn parse_advertised(hello: &LocalHello) -> Result<Advertised, Undialable> {
+    let address = |text: &str, setting| match text.parse::<SocketAddr>() {
+        Ok(address) if !address.ip().is_unspecified() && address.port() > 0 => Ok(Some(address)),
+        Err(_) if text.is_empty() => Ok(None),
+        Ok(_) | Err(_) => Err(Undialable { text: text.into(), setting }),
     };
     Ok(Advertised {
         address: address(&hello.advertise, "tunnel.advertise")?,

@@ -10,6 +10,7 @@
 //!
 //! One report is in flight at a time. Changes in the meantime go into the next.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use crate::limits;
@@ -29,7 +30,6 @@ use rialto_wire::subscribe::Backoff;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::Channel;
 
 use crate::aggregate::VersionedReport;
 use crate::feed::ComponentFindings;
@@ -104,110 +104,83 @@ pub async fn run(
     mut sources: LinkInputs,
     state: watch::Sender<LinkStatus>,
 ) {
-    let mut uplink = Uplink::new(sources.epoch);
-    let mut backoff = Backoff::default();
+    let uplink = Uplink::new(sources.epoch);
+    let mut link = Link { uplink, state, bridges, backoff: Backoff::default() };
     loop {
-        let mut session = LinkSession {
-            uplink: &mut uplink,
-            state: &state,
-            bridges: &bridges,
-            backoff: &mut backoff,
-        };
-        let ended = session.run(bridges.channel(), &mut sources).await;
-        uplink.handle_disconnected();
+        let Err(ended) = link.run_session(&mut sources).await;
+        link.uplink.handle_disconnected();
         tracing::info!(reason = %ended, "session with the control plane is down; local traffic \
              continues");
-        state.send_modify(|state| {
+        link.state.send_modify(|state| {
             state.connected = false;
-            state.problem = Some(ended);
+            state.problem = Some(ended.to_string());
         });
-        tokio::time::sleep(backoff.next(rand::random())).await;
+        tokio::time::sleep(link.backoff.next(rand::random())).await;
     }
 }
 
-struct LinkSession<'a> {
-    uplink: &'a mut Uplink,
-    state: &'a watch::Sender<LinkStatus>,
-    bridges: &'a ControlPlaneNodes,
-    backoff: &'a mut Backoff,
+/// The state that outlasts a session.
+struct Link {
+    uplink: Uplink,
+    state: watch::Sender<LinkStatus>,
+    bridges: ControlPlaneNodes,
+    backoff: Backoff,
 }
 
-enum LinkEvent {
-    Reply(Option<FromBridge>),
-    Ended(String),
-    Report,
-    Summaries,
-    Findings,
-    Heartbeat,
+/// Why a session ended.
+#[derive(Debug, thiserror::Error)]
+enum SessionEnd {
+    #[error("{}", status_problem(.0).message_with_hint())]
+    Status(Box<tonic::Status>),
+    #[error("the control plane ended the session")]
+    EndedByPeer,
+    #[error("the stream was closed")]
+    StreamClosed,
+    #[error("the control plane sent nothing for {} s", limits::STREAM_IDLE_TIMEOUT.as_secs())]
+    Idle,
+    #[error("the control plane did not commit or reject the report in time")]
+    ReportTimedOut,
+    #[error("{0}")]
+    StaleEpoch(String),
 }
 
-fn timeout_message() -> String {
-    format!("the control plane sent nothing for {} s", limits::STREAM_IDLE_TIMEOUT.as_secs())
-}
-
-impl LinkSession<'_> {
-    /// Runs one session to its end; returns why it ended.
-    async fn run(&mut self, channel: Channel, sources: &mut LinkInputs) -> String {
+impl Link {
+    async fn run_session(&mut self, sources: &mut LinkInputs) -> Result<Infallible, SessionEnd> {
+        let failed = |status| SessionEnd::Status(Box::new(status));
         let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
-        let sender = MessageSender { sender };
-        if let Err(reason) = sender.send(ToBridge::Hello(hello(sources, self.uplink.epoch()))).await
-        {
-            return reason;
-        }
-        let mut client = ControlClient::new(channel)
+        send(&sender, ToBridge::Hello(hello(sources, self.uplink.epoch()))).await?;
+        let mut client = ControlClient::new(self.bridges.channel())
             .max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
-        let mut incoming = match client.agent(ReceiverStream::new(outgoing)).await {
-            Ok(response) => response.into_inner(),
-            Err(status) => return status_problem(&status).message_with_hint(),
-        };
+        let response = client.agent(ReceiverStream::new(outgoing)).await;
+        let mut incoming = response.map_err(failed)?.into_inner();
         let mut beat = HeartbeatTimer::default();
-        let mut sent_at = None;
+        let mut sent: Option<Instant> = None;
         loop {
-            let event = tokio::select! {
-                reply = incoming.message() => match reply {
-                    Ok(Some(reply)) => LinkEvent::Reply(reply.message),
-                    Ok(None) => LinkEvent::Ended("the control plane ended the session".into()),
-                    Err(status) => LinkEvent::Ended(status_problem(&status).message_with_hint()),
-                },
-                Ok(()) = sources.report.changed() => LinkEvent::Report,
-                Ok(()) = sources.summaries.changed() => LinkEvent::Summaries,
-                () = sources.findings.changed() => LinkEvent::Findings,
-                due = beat.next() => match due {
-                    HeartbeatTick::Send => LinkEvent::Heartbeat,
-                    HeartbeatTick::TimedOut => LinkEvent::Ended(timeout_message()),
-                },
-            };
-            let handled = match event {
-                LinkEvent::Ended(reason) => Err(reason),
-                LinkEvent::Reply(reply) => {
+            tokio::select! {
+                reply = incoming.message() => {
+                    let reply = reply.map_err(failed)?.ok_or(SessionEnd::EndedByPeer)?;
                     beat.record_activity();
-                    self.handle_reply(reply, &sources.identity)
+                    self.handle_reply(reply.message, &sources.identity)?;
                 }
-                LinkEvent::Report => Ok(()),
-                LinkEvent::Summaries => {
-                    sent_at = Some(Instant::now());
-                    send_health(&sender, sources).await
+                Ok(()) = sources.report.changed() => {}
+                Ok(()) = sources.summaries.changed() => {
+                    sent = Some(Instant::now());
+                    send_health(&sender, sources).await?;
                 }
-                LinkEvent::Findings => self.send_findings(&sender, sources).await,
-                // Resend periodically, because the control plane shows the age of this data.
-                LinkEvent::Heartbeat
-                    if sent_at.is_none_or(|sent_at: Instant| sent_at.elapsed() > limits::LEASE) =>
-                {
-                    sent_at = Some(Instant::now());
-                    self.send_findings(&sender, sources)
-                        .await
-                        .and(send_health(&sender, sources).await)
-                }
-                LinkEvent::Heartbeat => sender.send(heartbeat(&sources.identity)).await,
-            };
-            let sent = match handled {
-                Ok(()) => self.advance(&sender, sources).await,
-                Err(reason) => Err(reason),
-            };
-            if let Err(reason) = sent {
-                return reason;
+                () = sources.findings.changed() => self.send_findings(&sender, sources).await?,
+                due = beat.next() => match due {
+                    HeartbeatTick::TimedOut => return Err(SessionEnd::Idle),
+                    // Resend periodically, because the control plane shows the age of this data.
+                    HeartbeatTick::Send if sent.is_none_or(|at| at.elapsed() > limits::LEASE) => {
+                        sent = Some(Instant::now());
+                        self.send_findings(&sender, sources).await?;
+                        send_health(&sender, sources).await?;
+                    }
+                    HeartbeatTick::Send => send(&sender, heartbeat(&sources.identity)).await?,
+                },
             }
+            self.advance(&sender, sources).await?;
         }
     }
 
@@ -216,17 +189,15 @@ impl LinkSession<'_> {
         &mut self,
         sender: &MessageSender,
         sources: &mut LinkInputs,
-    ) -> Result<(), String> {
+    ) -> Result<(), SessionEnd> {
         let report = sources.report.borrow_and_update().clone();
         match self.uplink.poll(report.as_ref(), std::time::Instant::now()) {
             UplinkAction::Nothing => Ok(()),
             UplinkAction::Send(change) => {
                 let bytes = serde_json::to_vec(&change).expect("a report has text keys only");
-                sender.send(ToBridge::Report(bytes.into())).await
+                send(sender, ToBridge::Report(bytes.into())).await
             }
-            UplinkAction::TimedOut => {
-                Err("the control plane did not commit or reject the report in time".into())
-            }
+            UplinkAction::TimedOut => Err(SessionEnd::ReportTimedOut),
         }
     }
 
@@ -234,7 +205,7 @@ impl LinkSession<'_> {
         &mut self,
         reply: Option<FromBridge>,
         identity: &Identity,
-    ) -> Result<(), String> {
+    ) -> Result<(), SessionEnd> {
         match reply {
             Some(FromBridge::Position(position)) => {
                 self.state.send_modify(|state| state.connected = true);
@@ -254,20 +225,15 @@ impl LinkSession<'_> {
                 let problem = serde_json::from_slice::<Problem>(&bytes);
                 let is_retryable = problem.as_ref().is_ok_and(|p| p.code.is_retryable());
                 let is_stale = problem.as_ref().is_ok_and(|p| p.field.as_deref() == Some("epoch"));
-                let text = match problem {
-                    Ok(problem) => problem.to_string(),
-                    Err(_) => {
-                        "the control plane refused the report for a reason that this release \
-                         cannot read"
-                            .into()
-                    }
-                };
+                let unreadable = "the control plane refused the report for a reason that this \
+                     release cannot read";
+                let text = problem.map_or(unreadable.into(), |problem| problem.to_string());
                 tracing::warn!(reason = %text, is_retryable, "the report was rejected");
                 self.uplink.handle_refused(is_retryable, std::time::Instant::now());
                 // The node that sent the position was behind. The next one gives the epoch to
                 // exceed.
                 if is_stale && self.state.borrow().committed.is_none() {
-                    return Err(text);
+                    return Err(SessionEnd::StaleEpoch(text));
                 }
                 let refusal = (!is_retryable).then(|| text.clone());
                 self.state
@@ -287,7 +253,7 @@ impl LinkSession<'_> {
         &self,
         sender: &MessageSender,
         sources: &mut LinkInputs,
-    ) -> Result<(), String> {
+    ) -> Result<(), SessionEnd> {
         let mut findings = sources.findings.all();
         let at = identity::now();
         findings.extend(sources.identity.findings(at));
@@ -299,7 +265,7 @@ impl LinkSession<'_> {
         let version = env!("CARGO_PKG_VERSION").to_owned();
         let diagnostics = DiagnosticsReport { version, at, pod: sources.pod.clone(), findings };
         let bytes = serde_json::to_vec(&diagnostics).expect("findings are JSON");
-        sender.send(ToBridge::Examination(bytes.into())).await
+        send(sender, ToBridge::Examination(bytes.into())).await
     }
 }
 
@@ -320,19 +286,14 @@ fn heartbeat(identity: &Identity) -> ToBridge {
     ToBridge::Heartbeat(Heartbeat { trust: identity.trust(), ..Heartbeat::default() })
 }
 
-async fn send_health(sender: &MessageSender, sources: &mut LinkInputs) -> Result<(), String> {
+async fn send_health(sender: &MessageSender, sources: &mut LinkInputs) -> Result<(), SessionEnd> {
     let summaries = sources.summaries.borrow_and_update().clone();
     let bytes = serde_json::to_vec(&*summaries).expect("summaries are JSON");
-    sender.send(ToBridge::Health(bytes.into())).await
+    send(sender, ToBridge::Health(bytes.into())).await
 }
 
-struct MessageSender {
-    sender: mpsc::Sender<AgentMessage>,
-}
+type MessageSender = mpsc::Sender<AgentMessage>;
 
-impl MessageSender {
-    async fn send(&self, message: ToBridge) -> Result<(), String> {
-        let message = AgentMessage { message: Some(message) };
-        self.sender.send(message).await.map_err(|_| "the stream was closed".to_owned())
-    }
+async fn send(sender: &MessageSender, message: ToBridge) -> Result<(), SessionEnd> {
+    sender.send(AgentMessage { message: Some(message) }).await.map_err(|_| SessionEnd::StreamClosed)
 }

@@ -119,7 +119,8 @@ fn probe_names() -> Result<(), CliError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| failed(format!("cannot start the runtime: {error}")))?;
     for _ in 0..limits::PROBE_NAMES {
-        match runtime.block_on(names::query(Path::new(names::RESOLVER_FILE))).map_err(failed)? {
+        let status = runtime.block_on(names::query(Path::new(names::RESOLVER_FILE)));
+        match status.map_err(|error| failed(error.to_string()))? {
             names::ForwardingStatus::Forwarded => {}
             names::ForwardingStatus::NxDomain => {
                 return Err(failed(

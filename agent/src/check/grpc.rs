@@ -28,11 +28,29 @@ struct HealthCheckResponse {
     status: i32,
 }
 
-/// Returns the load that the endpoint reports, or why it is unhealthy. The caller sets the timeout.
-pub(super) async fn check(address: SocketAddr, service: &str) -> Result<EndpointUsage, String> {
-    let failed = |what: String| format!("the gRPC health check at {address} {what}");
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Error {
+    #[error("connecting to {0}: {1}")]
+    Connect(SocketAddr, String),
+    #[error(
+        "the gRPC health check at {0} is not implemented; add `grpc.health.v1.Health` to the \
+         server, or use `type: tcp`"
+    )]
+    Unimplemented(SocketAddr),
+    #[error(
+        "the gRPC health check at {0} does not know the service `{1}`; correct `check.service`"
+    )]
+    UnknownService(SocketAddr, String),
+    #[error("the gRPC health check at {0} failed with status {1:?}")]
+    Status(SocketAddr, Code),
+    #[error("the gRPC health check at {0} returned {1}")]
+    NotServing(SocketAddr, &'static str),
+}
+
+/// Returns the load that the endpoint reports. The caller sets the timeout.
+pub(super) async fn check(address: SocketAddr, service: &str) -> Result<EndpointUsage, Error> {
     let not_connected = |error: tonic::transport::Error| {
-        format!("connecting to {address}: {}", anyhow::Error::new(error).root_cause())
+        Error::Connect(address, anyhow::Error::new(error).root_cause().to_string())
     };
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(not_connected)?;
     let endpoint = endpoint.user_agent("rialto-check").map_err(not_connected)?;
@@ -43,24 +61,20 @@ pub(super) async fn check(address: SocketAddr, service: &str) -> Result<Endpoint
     let request = tonic::Request::new(HealthCheckRequest { service: service.into() });
     let codec = ProstCodec::<HealthCheckRequest, HealthCheckResponse>::default();
     let response = client.unary(request, PathAndQuery::from_static(METHOD), codec).await;
-    let response = response.map_err(|status| {
-        failed(if status.code() == Code::Unimplemented {
-            "is not implemented; add `grpc.health.v1.Health` to the server, or use `type: tcp`"
-                .into()
-        } else if status.code() == Code::NotFound {
-            format!("does not know the service `{service}`; correct `check.service`")
-        } else {
-            format!("failed with status {:?}", status.code())
-        })
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only two codes have advice")]
+    let response = response.map_err(|status| match status.code() {
+        Code::Unimplemented => Error::Unimplemented(address),
+        Code::NotFound => Error::UnknownService(address, service.into()),
+        code => Error::Status(address, code),
     })?;
     match response.get_ref().status {
         SERVING => {
             let header = response.metadata().get(load::HEADER);
             Ok(header.map(|header| load::usage(header.as_encoded_bytes())).unwrap_or_default())
         }
-        2 => Err(failed("returned NOT_SERVING".into())),
-        3 => Err(failed("returned SERVICE_UNKNOWN".into())),
-        _ => Err(failed("returned UNKNOWN".into())),
+        2 => Err(Error::NotServing(address, "NOT_SERVING")),
+        3 => Err(Error::NotServing(address, "SERVICE_UNKNOWN")),
+        _ => Err(Error::NotServing(address, "UNKNOWN")),
     }
 }
 

@@ -13,21 +13,33 @@ use super::{grpc, load};
 use crate::limits;
 use crate::provider::ProbeKind;
 
-/// Returns the load that the endpoint reports, or a description of the failure.
-pub(super) async fn run(probe: &ProbeKind, address: SocketAddr) -> Result<EndpointUsage, String> {
-    let not_connected = |error: io::Error| format!("connecting to {address}: {error}");
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Error {
+    #[error("connecting to {0}: {1}")]
+    Connect(SocketAddr, io::Error),
+    #[error("`GET {path}` at {address} returned {status}")]
+    Status { path: String, address: SocketAddr, status: u16 },
+    #[error("`GET {path}` at {address} got no HTTP/1.1 response")]
+    NoResponse { path: String, address: SocketAddr },
+    #[error(transparent)]
+    Grpc(#[from] grpc::Error),
+}
+
+/// Returns the load that the endpoint reports.
+pub(super) async fn run(probe: &ProbeKind, address: SocketAddr) -> Result<EndpointUsage, Error> {
+    let not_connected = |error| Error::Connect(address, error);
     match probe {
         ProbeKind::Tcp => {
             is_open(address).await.map_err(not_connected)?;
             Ok(EndpointUsage::default())
         }
-        ProbeKind::Grpc { service } => grpc::check(address, service).await,
+        ProbeKind::Grpc { service } => Ok(grpc::check(address, service).await?),
         ProbeKind::Http { path } => {
             let stream = TcpStream::connect(address).await.map_err(not_connected)?;
             match get(stream, address, path).await {
                 Some((200..400, usage)) => Ok(usage),
-                Some((status, _)) => Err(format!("`GET {path}` at {address} returned {status}")),
-                None => Err(format!("`GET {path}` at {address} got no HTTP/1.1 response")),
+                Some((status, _)) => Err(Error::Status { path: path.clone(), address, status }),
+                None => Err(Error::NoResponse { path: path.clone(), address }),
             }
         }
     }
@@ -65,9 +77,6 @@ async fn get(stream: TcpStream, address: SocketAddr, path: &str) -> Option<(u16,
         _ = &mut connection => response.await,
     };
     let response = response.ok()?;
-    let orca = response.headers().get(load::HEADER);
-    Some((
-        response.status().as_u16(),
-        orca.map(|it| load::usage(it.as_bytes())).unwrap_or_default(),
-    ))
+    let usage = response.headers().get(load::HEADER).map(|orca| load::usage(orca.as_bytes()));
+    Some((response.status().as_u16(), usage.unwrap_or_default()))
 }

@@ -46,7 +46,7 @@ async fn a_look_at_a_port_does_not_reach_the_application() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let address = listener.local_addr().expect("an address");
     for _ in 0..3 {
-        assert_eq!(probe::run(&ProbeKind::Tcp, address).await, Ok(EndpointUsage::default()));
+        assert_eq!(probe::run(&ProbeKind::Tcp, address).await.ok(), Some(EndpointUsage::default()));
     }
     let caller = TcpStream::connect(address).await.expect("the listener is there");
     let (_, accepted) = listener.accept().await.expect("a connection");

@@ -30,7 +30,8 @@ mod event;
 pub mod names;
 mod source;
 
-use evaluate::{ClusterFacts, RbacRule};
+use evaluate::{ClusterFacts, RbacRule, Unchecked};
+use names::ForwardingStatus;
 
 /// The diagnostics task and its inputs.
 #[derive(Debug)]
@@ -71,7 +72,7 @@ impl ClusterDiagnostics {
                 differs
             });
             let names_fail =
-                facts.names.is_some_and(|it| it != Ok(names::ForwardingStatus::Forwarded));
+                facts.names.is_some_and(|it| !matches!(it, Ok(ForwardingStatus::Forwarded)));
             tokio::select! {
                 () = tokio::time::sleep(limits::DIAGNOSE_INTERVAL) => {}
                 () = names_resolve(), if names_fail => {}
@@ -83,9 +84,6 @@ impl ClusterDiagnostics {
     }
 
     async fn emit_events(&self, news: Vec<&Finding>) -> Result<(), Error> {
-        if news.is_empty() {
-            return Ok(());
-        }
         let path = format!("/api/v1/namespaces/{}/events", self.namespace);
         for finding in news {
             let event = event::manifest(finding, &self.namespace, &self.lease, identity::now());
@@ -99,21 +97,23 @@ impl ClusterDiagnostics {
             let rules = rules(&self.api, &self.namespace).await?;
             Ok((rules, exports(&self.api).await?))
         };
-        let result = result.await.map_err(|error: Error| Chain(&error).to_string());
+        let result = result.await.map_err(|error: Error| Unchecked::new(error));
         let controls = self.mode == AgentMode::Control;
         let names = match controls {
-            true => Some(names::query(Path::new(names::RESOLVER_FILE)).await),
+            true => {
+                Some(names::query(Path::new(names::RESOLVER_FILE)).await.map_err(Unchecked::new))
+            }
             false => None,
         };
         let seen = match self.probe.as_deref().filter(|_| controls) {
-            Some(probe) => Some(source::probe(probe).await),
+            Some(probe) => Some(source::probe(probe).await.map_err(Unchecked::new)),
             None => None,
         };
         let imports = self.imports.borrow_and_update().clone();
         let unreached = unreached(&imports.pods).await;
         let (rules, exports) = match result {
             Ok((rules, exports)) => (Ok(rules), Ok(exports)),
-            Err(text) => (Err(text.clone()), Err(text)),
+            Err(why) => (Err(why.clone()), Err(why)),
         };
         ClusterFacts {
             mode: self.mode,
@@ -133,8 +133,7 @@ impl ClusterDiagnostics {
 async fn names_resolve() {
     loop {
         tokio::time::sleep(limits::DIAGNOSE_DNS_RETRY).await;
-        if names::query(Path::new(names::RESOLVER_FILE)).await
-            == Ok(names::ForwardingStatus::Forwarded)
+        if let Ok(ForwardingStatus::Forwarded) = names::query(Path::new(names::RESOLVER_FILE)).await
         {
             return;
         }

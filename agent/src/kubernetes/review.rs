@@ -74,8 +74,7 @@ impl TokenReviewer {
         });
         let reviewed = self.api.send(Method::POST, PATH, BodyKind::Object, &request).await;
         let TokenReview { status } = reviewed.map_err(unavailable)?;
-        let result = self.accounts.authorize(&self.namespace, &status, role, id);
-        result.map_err(|why| Problem::new(Code::IdentityRefused, why))
+        self.accounts.authorize(&self.namespace, &status, role, id)
     }
 }
 
@@ -86,27 +85,32 @@ impl ServiceAccounts {
         status: &TokenStatus,
         role: Role,
         id: &InstanceId,
-    ) -> Result<(), String> {
+    ) -> Result<(), Problem> {
+        let refuse = |why: String| Err(Problem::new(Code::IdentityRefused, why));
         if !status.authenticated {
-            return Err(format!("the token is not valid: {}", status.error));
+            return refuse(format!("the token is not valid: {}", status.error));
         }
         if !status.audiences.iter().any(|audience| audience == AUDIENCE) {
-            return Err(format!("the token is not for the audience `{AUDIENCE}`"));
+            return refuse(format!("the token is not for the audience `{AUDIENCE}`"));
         }
         let account = match role {
             Role::Gateway => &self.gateway,
             Role::Dns => &self.dns,
-            Role::Agent | Role::Member => return Err(format!("a pod does not become an {role}")),
+            Role::Agent | Role::Member => {
+                return refuse(format!("a pod does not become an {role}"));
+            }
         };
         let expected = format!("system:serviceaccount:{namespace}:{account}");
         let UserInfo { username, extra } = &status.user;
         if *username != expected {
-            return Err(format!("`{username}` may not become a {role}; expected `{expected}`"));
+            return refuse(format!("`{username}` may not become a {role}; expected `{expected}`"));
         }
         match extra.get(POD_NAME).map(Vec::as_slice) {
             Some([pod]) if pod == id.as_str() => Ok(()),
-            Some(pods) => Err(format!("the token is of pod `{}`, not of `{id}`", pods.join(" "))),
-            None => Err("the token is bound to no pod; project it into the pod".into()),
+            Some(pods) => {
+                refuse(format!("the token is of pod `{}`, not of `{id}`", pods.join(" ")))
+            }
+            None => refuse("the token is bound to no pod; project it into the pod".into()),
         }
     }
 }

@@ -15,8 +15,19 @@ const METADATA: [IpAddr; 2] = [
     IpAddr::V4(Ipv4Addr::new(100, 100, 100, 200)),
 ];
 
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("`{0}` is {1}; use the workload's own address")]
+    Forbidden(IpAddr, &'static str),
+    #[error(
+        "`{0}` is a loopback address; use the machine's own address, or set `allowLoopback: true` \
+         if gateway and workload share this machine"
+    )]
+    Loopback(IpAddr),
+}
+
 /// Rejects addresses that remote callers must not reach through a gateway.
-pub fn check(address: IpAddr, loopback: Loopback) -> Result<(), String> {
+pub fn check(address: IpAddr, loopback: Loopback) -> Result<(), Error> {
     let (link_local, reserved) = match address {
         IpAddr::V4(v4) => (v4.is_link_local(), v4.octets()[0] >= 240 || v4.octets()[0] == 0),
         IpAddr::V6(v6) => (v6.is_unicast_link_local(), false),
@@ -28,12 +39,9 @@ pub fn check(address: IpAddr, loopback: Loopback) -> Result<(), String> {
     } else if link_local || METADATA.contains(&address) {
         "a link-local or metadata address, which no other cluster may reach"
     } else if address.is_loopback() && loopback == Loopback::Refused {
-        return Err(format!(
-            "`{address}` is a loopback address; use the machine's own address, or set \
-             `allowLoopback: true` if gateway and workload share this machine"
-        ));
+        return Err(Error::Loopback(address));
     } else {
         return Ok(());
     };
-    Err(format!("`{address}` is {what}; use the workload's own address"))
+    Err(Error::Forbidden(address, what))
 }

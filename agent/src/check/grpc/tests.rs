@@ -55,7 +55,7 @@ async fn only_serving_is_healthy_and_everything_else_says_why() {
         ("old", "is not implemented"),
     ];
     for (service, expected) in failures {
-        let why = check(address, service).await.expect_err(service);
+        let why = check(address, service).await.expect_err(service).to_string();
         assert!(why.contains(expected), "{why}");
     }
 }
@@ -65,6 +65,6 @@ async fn a_server_that_closes_without_speaking_http2_is_not_healthy() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let address = listener.local_addr().expect("an address");
     tokio::spawn(async move { while listener.accept().await.is_ok() {} });
-    let why = check(address, "").await.expect_err("it is no gRPC server");
+    let why = check(address, "").await.expect_err("it is no gRPC server").to_string();
     assert!(why.contains(&address.to_string()), "{why}");
 }

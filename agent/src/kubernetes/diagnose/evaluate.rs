@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::limits;
+use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::{ClusterName, InstanceId};
 use serde::Deserialize;
@@ -12,18 +13,29 @@ use super::names::ForwardingStatus;
 use crate::kubernetes::AgentMode;
 use crate::kubernetes::mcs::ImportHealth;
 
-/// The results of one diagnostics run. An `Err` says why a fact could not be collected.
+/// Why a fact could not be collected.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("could not be checked: {0}")]
+pub(super) struct Unchecked(String);
+
+impl Unchecked {
+    pub(super) fn new(error: impl std::error::Error + 'static) -> Self {
+        Self(Chain(&error).to_string())
+    }
+}
+
+/// The results of one diagnostics run.
 #[derive(Debug, Clone)]
 pub(super) struct ClusterFacts {
     pub(super) mode: AgentMode,
     pub(super) secret: String,
     pub(super) lease: String,
-    pub(super) rules: Result<Vec<RbacRule>, String>,
-    pub(super) exports: Result<Vec<String>, String>,
+    pub(super) rules: Result<Vec<RbacRule>, Unchecked>,
+    pub(super) exports: Result<Vec<String>, Unchecked>,
     /// `None` if pods are not meant to reach other clusters by name.
-    pub(super) names: Option<Result<ForwardingStatus, String>>,
+    pub(super) names: Option<Result<ForwardingStatus, Unchecked>>,
     /// `None` if this cluster's traffic is not captured.
-    pub(super) sources: Option<Result<Vec<SourceAddresses>, String>>,
+    pub(super) sources: Option<Result<Vec<SourceAddresses>, Unchecked>>,
     pub(super) unaddressed: Vec<InstanceId>,
     /// `None` if the agent writes no imports.
     pub(super) imports: Option<ImportHealth>,
@@ -117,7 +129,7 @@ fn allows(rules: &[RbacRule], group: &str, resource: &str, name: &str, verb: &st
     })
 }
 
-fn exports(versions: &Result<Vec<String>, String>) -> Finding {
+fn exports(versions: &Result<Vec<String>, Unchecked>) -> Finding {
     const ABOUT: &str = "ServiceExports";
     let versions = match versions {
         Ok(versions) => versions,
@@ -208,7 +220,7 @@ fn gateways(facts: &ClusterFacts) -> Finding {
     )
 }
 
-fn names(result: &Result<ForwardingStatus, String>) -> Finding {
+fn names(result: &Result<ForwardingStatus, Unchecked>) -> Finding {
     const ABOUT: &str = "names";
     let fix = "`rialto install dns` configures the cluster's DNS to forward them";
     match result {
@@ -232,7 +244,7 @@ fn names(result: &Result<ForwardingStatus, String>) -> Finding {
     }
 }
 
-fn sources(seen: &Result<Vec<SourceAddresses>, String>) -> Finding {
+fn sources(seen: &Result<Vec<SourceAddresses>, Unchecked>) -> Finding {
     const ABOUT: &str = "source addresses";
     let seen = match seen {
         Ok(seen) => seen,
@@ -243,7 +255,7 @@ fn sources(seen: &Result<Vec<SourceAddresses>, String>) -> Finding {
             Some(seen) => {
                 good(ABOUT, &format!("gateways see the pods' own addresses, such as {}", seen.own))
             }
-            None => unknown(ABOUT, "no gateway responded"),
+            None => unknown(ABOUT, &Unchecked("no gateway responded".into())),
         };
     };
     let SourceAddresses { own, observed: shown } = changed;
@@ -261,8 +273,8 @@ fn good(about: &str, text: &str) -> Finding {
     Finding::new(about, FindingLevel::Good, text)
 }
 
-fn unknown(about: &str, why: &str) -> Finding {
-    Finding::new(about, FindingLevel::Unknown, format!("could not be checked: {why}"))
+fn unknown(about: &str, why: &Unchecked) -> Finding {
+    Finding::new(about, FindingLevel::Unknown, why.to_string())
 }
 
 #[cfg(test)]

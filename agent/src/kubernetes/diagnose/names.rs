@@ -1,7 +1,8 @@
 //! Checks that the pod's resolver forwards federated names, with one query like any pod's.
 
+use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::dns_query::{self, LookupType};
 use crate::limits;
@@ -13,7 +14,6 @@ pub const RESOLVER_FILE: &str = "/etc/resolv.conf";
 /// The name that every MCS-compliant resolver answers.
 const VERSION_NAME: &str = "dns-version.clusterset.local";
 
-/// The result of the query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ForwardingStatus {
     Forwarded,
@@ -22,25 +22,36 @@ pub enum ForwardingStatus {
     Refused(u8),
 }
 
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("`{0}`: {1}")]
+    File(PathBuf, io::Error),
+    #[error("`{0}` names no server")]
+    NoServer(PathBuf),
+    #[error("{0}: {1}")]
+    Exchange(SocketAddr, io::Error),
+    #[error("{0} did not answer in time")]
+    Timeout(SocketAddr),
+}
+
 /// Queries the first name server in the file, over UDP from a new port.
-pub async fn query(resolver_file: &Path) -> Result<ForwardingStatus, String> {
+pub async fn query(resolver_file: &Path) -> Result<ForwardingStatus, Error> {
     let text = tokio::fs::read_to_string(resolver_file).await;
-    let text = text.map_err(|error| format!("`{}`: {error}", resolver_file.display()))?;
-    let server = first_server(&text)
-        .ok_or_else(|| format!("`{}` names no server", resolver_file.display()))?;
-    let mut failed = String::new();
+    let text = text.map_err(|error| Error::File(resolver_file.into(), error))?;
+    let server = first_server(&text).ok_or_else(|| Error::NoServer(resolver_file.into()))?;
+    let mut failed = Error::Timeout(server);
     for _ in 0..limits::DIAGNOSE_ATTEMPTS {
-        match timeout(limits::DIAGNOSE_TIMEOUT, exchange(server)).await {
+        failed = match timeout(limits::DIAGNOSE_TIMEOUT, exchange(server)).await {
             Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(error)) => failed = format!("{server}: {error}"),
-            Err(_) => failed = format!("{server} did not answer in time"),
-        }
+            Ok(Err(error)) => Error::Exchange(server, error),
+            Err(_) => Error::Timeout(server),
+        };
     }
     Err(failed)
 }
 
 /// An empty answer comes from a server that uses the name for something else, not from Rialto.
-async fn exchange(server: SocketAddr) -> std::io::Result<ForwardingStatus> {
+async fn exchange(server: SocketAddr) -> io::Result<ForwardingStatus> {
     let answer = dns_query::query(server, VERSION_NAME, LookupType::Txt).await?;
     Ok(match answer.code {
         0 if answer.records > 0 => ForwardingStatus::Forwarded,

@@ -12,7 +12,7 @@ fn status(username: &str, audience: &str, pod: Option<&str>) -> TokenStatus {
     }
 }
 
-fn judge(status: &TokenStatus, role: Role) -> Result<(), String> {
+fn authorize(status: &TokenStatus, role: Role) -> Result<(), Problem> {
     let id = "rialto-gateway-0".parse().expect("an id");
     ServiceAccounts::default().authorize("rialto", status, role, &id)
 }
@@ -20,7 +20,7 @@ fn judge(status: &TokenStatus, role: Role) -> Result<(), String> {
 #[test]
 fn a_pod_of_the_role_s_own_account_is_believed_for_its_own_name() {
     let good = status(GATEWAY, AUDIENCE, Some("rialto-gateway-0"));
-    assert_eq!(judge(&good, Role::Gateway), Ok(()));
+    authorize(&good, Role::Gateway).expect("authorized");
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn every_other_token_is_refused_with_its_reason() {
         ),
     ];
     for (status, role, reason) in cases {
-        let refused = judge(&status, role).expect_err(reason);
+        let refused = authorize(&status, role).expect_err(reason).detail;
         assert!(refused.contains(reason), "{refused}");
     }
 }

@@ -409,8 +409,8 @@ impl RegistryValidator<'_> {
         ports: &[RegistryPort],
     ) -> RegistryEndpoint {
         let address = item.address.value.to_canonical();
-        if let Err(message) = address::check(address, self.loopback) {
-            self.error_at(item.address.referenced, format!("{field}.address"), message);
+        if let Err(error) = address::check(address, self.loopback) {
+            self.error_at(item.address.referenced, format!("{field}.address"), error.to_string());
         }
         let targets = |transport| -> BTreeMap<u16, u16> {
             let of_transport = ports.iter().filter(|it| it.protocol.transport() == transport);
@@ -512,8 +512,8 @@ impl RegistryValidator<'_> {
         for (at, item) in items.into_iter().enumerate() {
             let address = item.address.value.to_canonical();
             let field = format!("callers[{at}].address");
-            if let Err(message) = address::check(address, self.loopback) {
-                self.error_at(item.address.referenced, field.clone(), message);
+            if let Err(error) = address::check(address, self.loopback) {
+                self.error_at(item.address.referenced, field.clone(), error.to_string());
             }
             let caller = LocalCaller { namespace: item.namespace, account: item.account };
             if Arc::make_mut(&mut registry.callers).insert(address, caller).is_some() {

@@ -80,10 +80,10 @@ fn missing_permissions_are_named() {
 #[test]
 fn what_could_not_be_looked_at_is_not_called_good() {
     let facts = ClusterFacts {
-        rules: Err("it is silent".into()),
-        exports: Err("it is silent".into()),
-        names: Some(Err("10.0.0.10:53 did not answer in time".into())),
-        sources: Some(Err("no answer in time".into())),
+        rules: Err(Unchecked("it is silent".into())),
+        exports: Err(Unchecked("it is silent".into())),
+        names: Some(Err(Unchecked("10.0.0.10:53 did not answer in time".into()))),
+        sources: Some(Err(Unchecked("no answer in time".into()))),
         ..facts()
     };
     check(

@@ -49,6 +49,6 @@ async fn a_file_without_a_server_is_told() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("resolv.conf");
     std::fs::write(&file, "search shop\n").expect("written");
-    let told = query(&file).await.expect_err("nobody to ask");
+    let told = query(&file).await.expect_err("no server").to_string();
     assert!(told.contains("names no server"), "{told}");
 }
