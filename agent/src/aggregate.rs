@@ -80,10 +80,7 @@ pub struct ChangedDocuments {
 impl Aggregator {
     /// `epoch` distinguishes this run of the agent from others; see [`Self::handle_table_ahead`].
     pub fn new(cluster: ClusterName, epoch: u64) -> Self {
-        let report = VersionedReport {
-            revision: 0,
-            report: Arc::new(ClusterReport::empty(cluster.clone())),
-        };
+        let report = Arc::new(ClusterReport::empty(cluster.clone()));
         let services = BTreeMap::new();
         let callers = Arc::default();
         let usage = BTreeMap::new();
@@ -96,7 +93,7 @@ impl Aggregator {
             gateways: BTreeMap::new(),
             compiled: BTreeMap::new(),
             table,
-            report,
+            report: VersionedReport { revision: 0, report },
             summaries: Vec::new(),
         }
     }
@@ -226,12 +223,8 @@ impl Aggregator {
         };
         let refused = check_reported(&self.table.cluster, name, &reported).err();
         let refused = refused.map(|refused| refused.to_string());
-        CompiledLocalService {
-            source: service.clone(),
-            endpoints,
-            reported: Arc::new(reported),
-            refused,
-        }
+        let reported = Arc::new(reported);
+        CompiledLocalService { source: service.clone(), endpoints, reported, refused }
     }
 
     fn next_table(
@@ -321,11 +314,8 @@ fn checks(registry: &Registry) -> BTreeMap<CheckTarget, HealthCheckSpec> {
     let mut checks = BTreeMap::new();
     for (name, service) in &registry.services {
         let Some(check) = &service.check else { continue };
-        for endpoint in &service.endpoints {
-            if let Some(target) = target(name, check, endpoint) {
-                checks.insert(target, check.clone());
-            }
-        }
+        let targets = service.endpoints.iter().filter_map(|endpoint| target(name, check, endpoint));
+        checks.extend(targets.map(|target| (target, check.clone())));
     }
     checks
 }

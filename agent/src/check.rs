@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::aggregate::CheckTarget;
+use crate::events::sleep_until;
 use crate::provider::HealthCheckSpec;
 
 mod grpc;
@@ -50,34 +51,21 @@ pub async fn run(mut targets: watch::Receiver<CheckTargets>, results: mpsc::Send
             }
         }
         let due = checker.poll_timeout();
-        let event = tokio::select! {
+        tokio::select! {
             // After a stall, handle finished probes before their timeouts.
             biased;
-            changed = targets.changed() => match changed {
-                Ok(()) => CheckerEvent::TargetsChanged,
-                Err(_) => CheckerEvent::Stop,
-            },
-            Some(probed) = checker.probes.join_next() => CheckerEvent::Probed(probed.ok()),
-            () = sleep_until(due) => CheckerEvent::Due,
-        };
-        match event {
-            CheckerEvent::TargetsChanged => {
+            changed = targets.changed() => {
+                let Ok(()) = changed else { return };
                 let next = targets.borrow_and_update().clone();
                 checker.set_targets(&next, Instant::now());
             }
-            CheckerEvent::Probed(probed) => checker.handle_probed(probed, Instant::now()),
-            CheckerEvent::Due => {}
-            CheckerEvent::Stop => return,
+            // A cancelled probe has no result.
+            Some(probed) = checker.probes.join_next() => if let Ok(probed) = probed {
+                checker.handle_probed(probed, Instant::now());
+            },
+            () = sleep_until(due) => {}
         }
     }
-}
-
-enum CheckerEvent {
-    TargetsChanged,
-    /// `None` if the probe was cancelled.
-    Probed(Option<ProbeResult>),
-    Due,
-    Stop,
 }
 
 struct ProbeResult {
@@ -125,10 +113,8 @@ impl Checker {
             if self.entries.contains_key(target) {
                 continue;
             }
-            let first = now
-                + Duration::from_nanos(
-                    (offset.as_nanos() % spec.interval.as_nanos().max(1)) as u64,
-                );
+            let delay_ns = offset.as_nanos() % spec.interval.as_nanos().max(1);
+            let first = now + Duration::from_nanos(delay_ns as u64);
             offset += limits::CHECK_SPACING;
             let config = check::Config {
                 interval: spec.interval,
@@ -136,10 +122,9 @@ impl Checker {
                 rise: spec.healthy_after,
                 fall: spec.unhealthy_after,
             };
-            let check = ActiveHealthCheck::new(config, first);
             let entry = CheckEntry {
                 spec: spec.clone(),
-                check,
+                check: ActiveHealthCheck::new(config, first),
                 due: first,
                 running: None,
                 last_error: String::new(),
@@ -174,8 +159,8 @@ impl Checker {
         }
     }
 
-    fn handle_probed(&mut self, probed: Option<ProbeResult>, now: Instant) {
-        let Some(ProbeResult { target, number, result }) = probed else { return };
+    fn handle_probed(&mut self, probed: ProbeResult, now: Instant) {
+        let ProbeResult { target, number, result } = probed;
         let Some(entry) = self.entries.get_mut(&target) else { return };
         // Ignore the result of a probe that has been replaced.
         if entry.running.as_ref().map(|(number, _)| *number) != Some(number) {
@@ -254,13 +239,6 @@ impl CheckEntry {
         if let Some((_, handle)) = self.running.take() {
             handle.abort();
         }
-    }
-}
-
-async fn sleep_until(at: Option<Instant>) {
-    match at {
-        Some(at) => tokio::time::sleep_until(at.into()).await,
-        None => std::future::pending().await,
     }
 }
 

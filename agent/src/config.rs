@@ -31,10 +31,8 @@ pub struct Config {
     #[serde(default = "listen_default")]
     pub listen: SocketAddr,
     /// The `HOST:PORT` at which they reach `listen`. Defaults to `listen`.
-    #[serde(default)]
     pub advertise: Option<String>,
     /// A file with the join token, needed until the agent has joined.
-    #[serde(default)]
     pub token_file: Option<PathBuf>,
     /// The health and metrics address. Defaults to loopback because it is unauthenticated.
     #[serde(default = "admin_default")]
@@ -68,7 +66,6 @@ pub struct KubernetesConfig {
     #[serde(default)]
     pub gateway_selector: BTreeMap<String, String>,
     /// The pod name, used as the Lease holder. Defaults to `HOSTNAME`.
-    #[serde(default)]
     pub pod: Option<String>,
     /// The Secret that stores the identity.
     #[serde(default = "agent_object")]
@@ -78,14 +75,12 @@ pub struct KubernetesConfig {
     pub lease: String,
     /// The ClusterRole that owns objects written outside `namespace`, so that they are deleted with
     /// the release.
-    #[serde(default)]
     pub cluster_role: Option<String>,
     /// The service accounts whose pods may become a gateway or a DNS proxy.
     #[serde(default)]
     pub accounts: ServiceAccounts,
     /// `HOST:PORT` of a Service in front of the gateways' admin listeners. The agent uses it to
     /// test whether pod source addresses are preserved, and skips the test if it is unset.
-    #[serde(default)]
     pub gateway_probe: Option<String>,
     #[serde(default)]
     pub server: ApiServerConfig,

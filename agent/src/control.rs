@@ -7,7 +7,6 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -15,11 +14,14 @@ use crate::limits;
 use anyhow::Context;
 use prometheus_client::registry::Registry;
 use rialto_types::cluster::trust_domain;
+use rialto_types::error::Problem;
+use rialto_types::id::ClusterName;
+use rialto_types::local::LocalTable;
 use rialto_wire::admin::{self, Admin, StartupAdmin};
 use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::{self, IdentityDir, PeerAddresses};
 use rialto_wire::grpc::control_client::ControlClient;
-use rialto_wire::grpc::{IssueRequest, status_problem};
+use rialto_wire::grpc::{Credentials, IssueRequest, status_problem};
 use rialto_wire::identity::{self, ClientAuth, ExpectedPeer, Identity};
 use rialto_wire::transport;
 use tokio::net::{TcpListener, TcpSocket, UnixListener};
@@ -32,7 +34,7 @@ use tonic::transport::Channel;
 use crate::aggregate::Aggregator;
 use crate::check;
 use crate::config::{Config, RegistrySource};
-use crate::documents::{EventLoop, Inputs, LoopState, OutputReceivers, Outputs};
+use crate::documents::{EventLoop, Inputs, Outputs};
 use crate::feed::Feed;
 use crate::link;
 use crate::metrics::Metrics;
@@ -49,13 +51,13 @@ use join::Rejoin;
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     config.check()?;
     let listeners = AgentListeners::bind(&config)?;
-    let admin = TcpListener::bind(config.admin)
+    let admin_listener = TcpListener::bind(config.admin)
         .await
         .with_context(|| format!("cannot listen on the admin address `{}`", config.admin))?;
-    let listeners = AgentListeners { admin: admin.local_addr()?, ..listeners };
+    let admin = admin_listener.local_addr()?;
     let starting = Arc::new(StartupAdmin::new("an identity"));
     let mut tasks = JoinSet::new();
-    spawn(&mut tasks, "the admin listener", serve_admin(admin, starting.clone()));
+    spawn(&mut tasks, "the admin listener", serve_admin(admin_listener, starting.clone()));
     let dir = IdentityDir::new(config.data_folder.join("identity"));
     let in_cluster = match &config.registry {
         RegistrySource::Static(_) => None,
@@ -71,10 +73,11 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     if let (Some(kube), Some(election)) = (&in_cluster, election) {
         kube.start(&mut tasks, election, &dir, &identity);
     }
-    let contacts = enrolled.contacts;
-    let dir = dir.clone();
+    let cluster = enrolled.contacts.cluster.clone().context("the identity is of no cluster")?;
+    let id = identity.id();
+    tracing::info!(%cluster, %id, listen = %listeners.address, %admin, "agent is up");
     let in_cluster = in_cluster.as_ref();
-    let joined = Joined { identity, contacts, dir, in_cluster };
+    let joined = Joined { identity, cluster, contacts: enrolled.contacts, dir, in_cluster };
     let agent = RunningAgent::start(&config, listeners, joined, tasks, &stop)?;
     starting.run(agent.control.clone());
     agent.run_until(&stop, in_cluster.map(|kube| kube.leave(&config))).await
@@ -83,6 +86,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
 /// The agent's state after joining.
 struct Joined<'a> {
     identity: Identity,
+    cluster: ClusterName,
     contacts: PeerAddresses,
     dir: IdentityDir,
     in_cluster: Option<&'a InCluster>,
@@ -103,15 +107,10 @@ impl RunningAgent {
         config: &Config,
         listeners: AgentListeners,
         joined: Joined<'_>,
-        tasks: JoinSet<&'static str>,
+        mut tasks: JoinSet<&'static str>,
         stop: &CancellationToken,
     ) -> anyhow::Result<Self> {
-        let Joined { identity, contacts, dir, in_cluster } = joined;
-        let cluster = contacts.cluster.clone().context("the identity is of no cluster")?;
-        let id = identity.id();
-        let listen = listeners.address;
-        let admin = listeners.admin;
-        tracing::info!(%cluster, %id, %listen, %admin, "agent is up");
+        let Joined { identity, cluster, contacts, dir, in_cluster } = joined;
         // Spread agents over the control plane nodes.
         let first = rand::random_range(0..limits::MEMBERS_MAX);
         let bridges =
@@ -119,80 +118,69 @@ impl RunningAgent {
         // An initial guess; it is raised above the epochs of earlier agents.
         let epoch = identity::now().unix_ms;
         let metrics = Arc::new(Metrics::default());
-        let (outputs, published) = Outputs::new();
+        let outputs = Outputs::default();
         let (check_sender, check_results) = mpsc::channel(limits::AGENT_EVENTS_MAX);
         let (gateway_sender, gateway_events) = mpsc::channel(limits::AGENT_EVENTS_MAX);
         let (measured, usage) = watch::channel(BTreeMap::new());
-        let inputs = Inputs { check_results, gateway_events, usage };
-        let fold = Aggregator::new(cluster.clone(), epoch);
-        let core = LoopState::new(config, fold, inputs, metrics.clone(), outputs);
-        let control =
-            Arc::new(AgentAdmin::new(identity.clone(), metrics.clone(), published.clone()));
+        let control = Arc::new(AgentAdmin::new(identity.clone(), metrics.clone(), &outputs));
 
-        let serving = JoinSet::new();
-        let streams = TaskTracker::new();
-        let mut agent = Self { tasks, serving, streams, control: control.clone() };
-        let tasks = &mut agent.tasks;
-        start_loop(tasks, &config.registry, in_cluster, core);
-        let (found, findings) = watch::channel(Vec::new());
-        if let Some(kube) = in_cluster {
-            kube.start_diagnostics(tasks, published.unaddressed.clone(), found);
-            kube.start_imports(tasks, &bridges, config, published.virtual_ips.clone(), measured);
-        }
-        spawn(
-            tasks,
-            "the health checks",
-            check::run(published.check_targets.clone(), check_sender),
-        );
+        let cluster_findings = watch::Sender::default();
         let component_findings = watch::Sender::default();
-        let components = component_findings.subscribe();
-        let run = (epoch, in_cluster.map(|kube| kube.home().pod));
-        let sources = published.sources((identity.clone(), dir), run, findings, components);
-        start_link(tasks, config, sources, (&bridges, contacts), &control.link);
-
-        let link = control.link.subscribe();
-        let known = bridges.clone();
-        let control_plane = move || match link.borrow().connected {
-            true => (known.addresses(), known.identity().trust()),
-            false => Default::default(),
+        let findings = link::FindingSources {
+            registry: outputs.findings.subscribe(),
+            cluster: cluster_findings.subscribe(),
+            components: component_findings.subscribe(),
         };
+        let pod = in_cluster.map(|kube| kube.home().pod);
+        let report = outputs.report.subscribe();
+        let summaries = outputs.summaries.subscribe();
+        let sources = link::LinkInputs {
+            identity: identity.clone(),
+            dir,
+            epoch,
+            pod,
+            report,
+            summaries,
+            findings,
+        };
+        start_link(&mut tasks, config, sources, (&bridges, contacts), &control.link);
+        if let Some(kube) = in_cluster {
+            kube.start_diagnostics(&mut tasks, outputs.unaddressed.subscribe(), cluster_findings);
+            kube.start_imports(
+                &mut tasks,
+                &bridges,
+                config,
+                outputs.virtual_ips.subscribe(),
+                measured,
+            );
+        }
+        let checks = check::run(outputs.check_targets.subscribe(), check_sender);
+        spawn(&mut tasks, "the health checks", checks);
+
+        let control_plane = control_plane_contacts(bridges.clone(), control.link.subscribe());
         let feed = Feed {
             domain: trust_domain(&cluster),
-            cluster,
+            cluster: cluster.clone(),
             user: listeners.user,
             reviewer: in_cluster.map(|kube| kube.reviewer.clone()),
             address: config.advertise.clone().unwrap_or_else(|| listeners.address.to_string()),
             bridge: Arc::new(move || bridges.channel()),
             control_plane: Arc::new(control_plane),
-            routing: published.routing,
-            table: published.table,
+            routing: outputs.routing.subscribe(),
+            table: outputs.table.subscribe(),
             events: gateway_sender,
             findings: component_findings,
-            streams: agent.streams.clone(),
-            metrics,
+            streams: TaskTracker::new(),
+            metrics: metrics.clone(),
         };
-        agent.serve(feed, listeners, identity, stop)?;
-        Ok(agent)
-    }
+        // Start the loop last, so that every subscriber sees its first update as a change.
+        let inputs = Inputs { check_results, gateway_events, usage };
+        let main =
+            EventLoop::new(config, Aggregator::new(cluster, epoch), inputs, metrics, outputs);
+        start_loop(&mut tasks, &config.registry, in_cluster, main);
 
-    /// Serves the cluster's gateways and DNS proxies, on the local socket and over TLS.
-    fn serve(
-        &mut self,
-        feed: Feed,
-        listeners: AgentListeners,
-        identity: Identity,
-        stop: &CancellationToken,
-    ) -> anyhow::Result<()> {
-        // A pod without a certificate presents its service account's token.
-        let clients = match feed.reviewer {
-            Some(_) => ClientAuth::Optional(ExpectedPeer::Anyone),
-            None => ClientAuth::Required(ExpectedPeer::Anyone),
-        };
-        let local_routes = feed.local_routes();
-        self.serving.spawn(transport::serve_local(listeners.local, local_routes, stop.clone()));
-        let tls = listeners.tls.listen(limits::LISTEN_BACKLOG)?;
-        self.serving.spawn(transport::serve(tls, identity, clients, feed.routes(), stop.clone()));
-        Ok(())
+        let serving = listeners.serve(&feed, identity, stop)?;
+        Ok(Self { tasks, serving, streams: feed.streams, control })
     }
 
     /// Runs `leave` once the agent has stopped reading and writing.
@@ -252,20 +240,29 @@ fn start_link(
     spawn(tasks, "certificate renewal", renewal);
 }
 
+/// See [`Feed::control_plane`].
+fn control_plane_contacts(
+    bridges: ControlPlaneNodes,
+    link: watch::Receiver<link::LinkStatus>,
+) -> impl Fn() -> (Vec<String>, String) {
+    move || match link.borrow().connected {
+        true => (bridges.addresses(), bridges.identity().trust()),
+        false => Default::default(),
+    }
+}
+
 fn start_loop(
     tasks: &mut JoinSet<&'static str>,
     source: &RegistrySource,
     kube: Option<&InCluster>,
-    core: LoopState,
+    main: EventLoop,
 ) {
     const NAME: &str = "the agent's loop";
     match (source, kube) {
-        (RegistrySource::Static(path), _) => {
-            spawn(tasks, NAME, EventLoop { provider: StaticFile::new(path), core }.run());
-        }
+        (RegistrySource::Static(path), _) => spawn(tasks, NAME, main.run(StaticFile::new(path))),
         (RegistrySource::Kubernetes(_), Some(kube)) => {
             let provider = KubernetesProvider::new(&kube.api, kube.home(), kube.exports.clone());
-            spawn(tasks, NAME, EventLoop { provider, core }.run());
+            spawn(tasks, NAME, main.run(provider));
         }
         (RegistrySource::Kubernetes(_), None) => unreachable!("made from the same setting"),
     }
@@ -293,7 +290,6 @@ struct AgentListeners {
     /// Bound but not listening: an agent that waits for the Lease must refuse gateways immediately.
     tls: TcpSocket,
     address: SocketAddr,
-    admin: SocketAddr,
     /// The uid that owns the socket file, which is the agent's own.
     user: u32,
 }
@@ -315,14 +311,30 @@ impl AgentListeners {
         let tls = transport::bind(config.listen)
             .with_context(|| format!("cannot listen on `{}`", config.listen))?;
         let address = tls.local_addr()?;
-        Ok(Self { local, tls, address, admin: config.admin, user })
+        Ok(Self { local, tls, address, user })
+    }
+
+    /// Serves the cluster's gateways and DNS proxies, on the local socket and over TLS.
+    fn serve(
+        self,
+        feed: &Feed,
+        identity: Identity,
+        stop: &CancellationToken,
+    ) -> std::io::Result<JoinSet<()>> {
+        // A pod without a certificate presents its service account's token.
+        let clients = match feed.reviewer {
+            Some(_) => ClientAuth::Optional(ExpectedPeer::Anyone),
+            None => ClientAuth::Required(ExpectedPeer::Anyone),
+        };
+        let mut serving = JoinSet::new();
+        serving.spawn(transport::serve_local(self.local, feed.local_routes(), stop.clone()));
+        let tls = self.tls.listen(limits::LISTEN_BACKLOG)?;
+        serving.spawn(transport::serve(tls, identity, clients, feed.routes(), stop.clone()));
+        Ok(serving)
     }
 }
 
-async fn issue_own(
-    bridge: Channel,
-    csr: Vec<u8>,
-) -> Result<rialto_wire::grpc::Credentials, rialto_types::error::Problem> {
+async fn issue_own(bridge: Channel, csr: Vec<u8>) -> Result<Credentials, Problem> {
     let request = IssueRequest { certificate_request: csr.into(), ..IssueRequest::default() };
     let issued = ControlClient::new(bridge).issue(request).await;
     issued.map(tonic::Response::into_inner).map_err(|status| status_problem(&status))
@@ -333,22 +345,25 @@ struct AgentAdmin {
     identity: Identity,
     metrics: Arc<Metrics>,
     registry: Registry,
-    published: OutputReceivers,
+    errors: watch::Receiver<Vec<String>>,
+    table: watch::Receiver<Option<Arc<LocalTable>>>,
     link: watch::Sender<link::LinkStatus>,
 }
 
 impl AgentAdmin {
-    fn new(identity: Identity, metrics: Arc<Metrics>, published: OutputReceivers) -> Self {
+    fn new(identity: Identity, metrics: Arc<Metrics>, outputs: &Outputs) -> Self {
         let mut registry = Registry::default();
         metrics.register(&identity, &mut registry);
-        Self { identity, metrics, registry, published, link: watch::Sender::default() }
+        let errors = outputs.errors.subscribe();
+        let table = outputs.table.subscribe();
+        Self { identity, metrics, registry, errors, table, link: watch::Sender::default() }
     }
 }
 
 impl Admin for AgentAdmin {
     fn pending(&self) -> Vec<String> {
-        let mut pending = self.published.errors.borrow().clone();
-        if self.published.table.borrow().is_none() {
+        let mut pending = self.errors.borrow().clone();
+        if self.table.borrow().is_none() {
             pending.push("a first successful read of the registry".into());
         }
         let link = self.link.borrow();
@@ -380,8 +395,8 @@ impl Admin for AgentAdmin {
                 "committed": link.committed,
                 "problem": link.problem,
             },
-            "faults": *self.published.errors.borrow(),
-            "table": self.published.table.borrow().as_deref(),
+            "faults": *self.errors.borrow(),
+            "table": self.table.borrow().as_deref(),
         })
     }
 }

@@ -19,107 +19,40 @@ use rialto_types::id::{InstanceId, ServiceName};
 use rialto_types::local::LocalTable;
 use rialto_types::report::{HealthSummary, VirtualIps};
 use rialto_types::usage::EndpointUsage;
-use rialto_wire::enroll::IdentityDir;
 use rialto_wire::grpc::Routing;
-use rialto_wire::identity::{Identity, file};
+use rialto_wire::identity::file;
 use tokio::sync::{mpsc, watch};
 
 use crate::aggregate::{Aggregator, CheckTarget, VersionedReport};
 use crate::check::{CheckResult, CheckTargets};
 use crate::config::Config;
-use crate::feed::{self, ComponentFindings};
+use crate::events::{send_if_changed, sleep_until};
+use crate::feed;
 use crate::gateways::{Advertised, GatewayTracker};
-use crate::link;
 use crate::metrics::Metrics;
 use crate::provider::{self, Provider};
 
 mod findings;
 
-/// The senders on which the loop publishes.
+/// What the loop publishes. Only the loop may keep these senders: dropping them ends the streams
+/// of gateways and DNS proxies.
+#[derive(Default)]
 pub(crate) struct Outputs {
-    table: watch::Sender<Option<Arc<LocalTable>>>,
-    report: watch::Sender<Option<VersionedReport>>,
-    summaries: watch::Sender<Arc<Vec<HealthSummary>>>,
-    check_targets: watch::Sender<CheckTargets>,
-    errors: watch::Sender<Vec<String>>,
-    findings: watch::Sender<Vec<Finding>>,
-    virtual_ips: watch::Sender<Option<VirtualIps>>,
-    unaddressed: watch::Sender<Vec<InstanceId>>,
-    routing: watch::Sender<BTreeMap<InstanceId, Routing>>,
-}
-
-/// The receiving ends of [`Outputs`].
-#[derive(Clone)]
-pub(crate) struct OutputReceivers {
-    pub(crate) table: watch::Receiver<Option<Arc<LocalTable>>>,
-    pub(crate) report: watch::Receiver<Option<VersionedReport>>,
-    pub(crate) summaries: watch::Receiver<Arc<Vec<HealthSummary>>>,
-    pub(crate) check_targets: watch::Receiver<CheckTargets>,
+    pub(crate) table: watch::Sender<Option<Arc<LocalTable>>>,
+    pub(crate) report: watch::Sender<Option<VersionedReport>>,
+    pub(crate) summaries: watch::Sender<Arc<Vec<HealthSummary>>>,
+    pub(crate) check_targets: watch::Sender<CheckTargets>,
     /// Current registry errors.
-    pub(crate) errors: watch::Receiver<Vec<String>>,
+    pub(crate) errors: watch::Sender<Vec<String>>,
     /// Findings about registry errors and failing endpoints.
-    pub(crate) findings: watch::Receiver<Vec<Finding>>,
+    pub(crate) findings: watch::Sender<Vec<Finding>>,
     /// The virtual IPs that the platform assigned to imported services; `None` until the registry
     /// is read.
-    pub(crate) virtual_ips: watch::Receiver<Option<VirtualIps>>,
+    pub(crate) virtual_ips: watch::Sender<Option<VirtualIps>>,
     /// Running gateways whose address is unknown.
-    pub(crate) unaddressed: watch::Receiver<Vec<InstanceId>>,
+    pub(crate) unaddressed: watch::Sender<Vec<InstanceId>>,
     /// Whether the platform still sends connections to gateways that are being stopped.
-    pub(crate) routing: watch::Receiver<BTreeMap<InstanceId, Routing>>,
-}
-
-impl Outputs {
-    pub(crate) fn new() -> (Self, OutputReceivers) {
-        let (table, table_read) = watch::channel(None);
-        let (report, report_read) = watch::channel(None);
-        let (summaries, summaries_read) = watch::channel(Arc::default());
-        let (check_targets, targets_read) = watch::channel(Arc::default());
-        let (errors, errors_read) = watch::channel(Vec::new());
-        let (findings, findings_read) = watch::channel(Vec::new());
-        let (virtual_ips, virtual_ips_read) = watch::channel(None);
-        let (unaddressed, unaddressed_read) = watch::channel(Vec::new());
-        let (routing, routing_read) = watch::channel(BTreeMap::new());
-        let published = OutputReceivers {
-            routing: routing_read,
-            table: table_read,
-            report: report_read,
-            summaries: summaries_read,
-            check_targets: targets_read,
-            errors: errors_read,
-            findings: findings_read,
-            virtual_ips: virtual_ips_read,
-            unaddressed: unaddressed_read,
-        };
-        let outputs = Self {
-            table,
-            report,
-            summaries,
-            check_targets,
-            errors,
-            findings,
-            virtual_ips,
-            unaddressed,
-            routing,
-        };
-        (outputs, published)
-    }
-}
-
-impl OutputReceivers {
-    /// The inputs of the control plane session.
-    pub(crate) fn sources(
-        &self,
-        (identity, dir): (Identity, IdentityDir),
-        (epoch, pod): (u64, Option<String>),
-        cluster: watch::Receiver<Vec<Finding>>,
-        components: watch::Receiver<ComponentFindings>,
-    ) -> link::LinkInputs {
-        let report = self.report.clone();
-        let summaries = self.summaries.clone();
-        let findings =
-            link::FindingSources { registry: self.findings.clone(), cluster, components };
-        link::LinkInputs { identity, dir, epoch, pod, report, summaries, findings }
-    }
+    pub(crate) routing: watch::Sender<BTreeMap<InstanceId, Routing>>,
 }
 
 /// The loop's inputs other than the registry.
@@ -131,13 +64,7 @@ pub(crate) struct Inputs {
 }
 
 /// The task that owns the documents.
-pub(crate) struct EventLoop<P> {
-    pub(crate) provider: P,
-    pub(crate) core: LoopState,
-}
-
-/// The loop's provider-independent state.
-pub(crate) struct LoopState {
+pub(crate) struct EventLoop {
     inputs: Inputs,
     aggregator: Aggregator,
     gateways: GatewayTracker,
@@ -150,19 +77,10 @@ pub(crate) struct LoopState {
     skipped: Vec<String>,
 }
 
-enum LoopEvent {
-    Registry(provider::RegistryEvent),
-    Checked(CheckResult),
-    Gateway(feed::FeedEvent),
-    Usage,
-    Due,
-    Stop,
-}
-
-impl LoopState {
+impl EventLoop {
     pub(crate) fn new(
         config: &Config,
-        fold: Aggregator,
+        aggregator: Aggregator,
         inputs: Inputs,
         metrics: Arc<Metrics>,
         outputs: Outputs,
@@ -171,63 +89,41 @@ impl LoopState {
         let persisted = load_gateways(&gateways_file);
         let gateways = GatewayTracker::restore(persisted, Instant::now());
         let failing = BTreeMap::new();
-        Self {
-            inputs,
-            aggregator: fold,
-            gateways,
-            gateways_file,
-            metrics,
-            outputs,
-            failing,
-            skipped: Vec::new(),
-        }
+        let skipped = Vec::new();
+        Self { inputs, aggregator, gateways, gateways_file, metrics, outputs, failing, skipped }
     }
-}
 
-impl<P: Provider> EventLoop<P> {
-    pub(crate) async fn run(self) {
-        let Self { mut provider, mut core } = self;
-        core.aggregator.handle_gateways(core.gateways.advertised());
+    /// Runs until an input channel closes.
+    pub(crate) async fn run(mut self, mut provider: impl Provider) {
+        self.aggregator.handle_gateways(self.gateways.advertised());
         loop {
-            let due = core.gateways.poll_timeout();
-            let event = tokio::select! {
-                event = provider.next() => LoopEvent::Registry(event),
-                checked = core.inputs.check_results.recv() => match checked {
-                    Some(checked) => LoopEvent::Checked(checked),
-                    None => LoopEvent::Stop,
+            tokio::select! {
+                event = provider.next() => self.handle_registry(event),
+                checked = self.inputs.check_results.recv() => match checked {
+                    Some(checked) => self.handle_check(checked),
+                    None => return,
                 },
-                event = core.inputs.gateway_events.recv() => match event {
-                    Some(event) => LoopEvent::Gateway(event),
-                    None => LoopEvent::Stop,
+                event = self.inputs.gateway_events.recv() => match event {
+                    Some(event) => self.handle_gateway(event).await,
+                    None => return,
                 },
                 // The sender is dropped if the platform reports no load.
-                Ok(()) = core.inputs.usage.changed() => LoopEvent::Usage,
-                () = sleep_until(due) => LoopEvent::Due,
-            };
-            match event {
-                LoopEvent::Registry(event) => core.handle_registry(event),
-                LoopEvent::Checked(checked) => core.handle_check(checked),
-                LoopEvent::Gateway(event) => core.handle_gateway(event).await,
-                LoopEvent::Usage => {
-                    let usage = core.inputs.usage.borrow_and_update().clone();
-                    core.aggregator.handle_usage(usage);
+                Ok(()) = self.inputs.usage.changed() => {
+                    self.aggregator.handle_usage(self.inputs.usage.borrow_and_update().clone());
                 }
-                LoopEvent::Due => {
-                    core.gateways.handle_timeout(Instant::now());
-                    core.sync_gateways().await;
+                () = sleep_until(self.gateways.poll_timeout()) => {
+                    self.gateways.handle_timeout(Instant::now());
+                    self.sync_gateways().await;
                 }
-                LoopEvent::Stop => return,
             }
             // Batch pending results into the same update.
-            while let Ok(checked) = core.inputs.check_results.try_recv() {
-                core.handle_check(checked);
+            while let Ok(checked) = self.inputs.check_results.try_recv() {
+                self.handle_check(checked);
             }
-            core.publish();
+            self.publish();
         }
     }
-}
 
-impl LoopState {
     fn handle_registry(&mut self, event: provider::RegistryEvent) {
         match event {
             provider::RegistryEvent::Replaced(registry) => {
@@ -235,11 +131,7 @@ impl LoopState {
                 tracing::info!(services, callers = registry.callers.len(), "registry read");
                 self.metrics.count_registry_read("good");
                 let virtual_ips = Some(registry.virtual_ips.clone().unwrap_or_default());
-                self.outputs.virtual_ips.send_if_modified(|current| {
-                    let differs = *current != virtual_ips;
-                    *current = virtual_ips;
-                    differs
-                });
+                send_if_changed(&self.outputs.virtual_ips, virtual_ips);
                 if self.aggregator.report().is_none() {
                     let named = registry.gateways.keys().cloned();
                     self.gateways.handle_discovered(named, Instant::now());
@@ -317,14 +209,9 @@ impl LoopState {
         let mut findings = findings::collect(&self.outputs.errors.borrow(), &self.failing);
         findings.extend(self.gateways.duplicate_ids().map(findings::duplicate_id));
         let unreported = self.aggregator.unreported().map(str::to_owned);
-        findings.extend(findings::skipped(
-            &self.skipped.iter().cloned().chain(unreported).collect::<Vec<_>>(),
-        ));
-        self.outputs.findings.send_if_modified(|current| {
-            let differs = *current != findings;
-            *current = findings;
-            differs
-        });
+        let skipped: Vec<String> = self.skipped.iter().cloned().chain(unreported).collect();
+        findings.extend(findings::skipped(&skipped));
+        send_if_changed(&self.outputs.findings, findings);
         if changed.table
             && let Some(table) = self.aggregator.table()
         {
@@ -337,22 +224,10 @@ impl LoopState {
             self.metrics.report_revision.set(report.revision);
             self.outputs.report.send_replace(Some(report.clone()));
         }
-        let unaddressed = self.aggregator.unaddressed();
-        self.outputs.unaddressed.send_if_modified(|current| {
-            let differs = *current != unaddressed;
-            *current = unaddressed;
-            differs
-        });
+        send_if_changed(&self.outputs.unaddressed, self.aggregator.unaddressed());
         if changed.summaries {
             self.outputs.summaries.send_replace(Arc::new(self.aggregator.summaries().to_vec()));
         }
-    }
-}
-
-async fn sleep_until(at: Option<Instant>) {
-    match at {
-        Some(at) => tokio::time::sleep_until(at.into()).await,
-        None => std::future::pending().await,
     }
 }
 

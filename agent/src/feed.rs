@@ -109,9 +109,8 @@ impl Feed {
         id: &InstanceId,
         certificate_request: bytes::Bytes,
     ) -> Result<Credentials, Status> {
-        let role = role.to_string();
-        let id = id.to_string();
-        let request = IssueRequest { certificate_request, role, id };
+        let request =
+            IssueRequest { certificate_request, role: role.to_string(), id: id.to_string() };
         // Pass the control plane's status on unchanged, including its problem details.
         let issued = ControlClient::new((self.bridge)()).issue(request).await;
         self.metrics.count_certificate(if issued.is_ok() { "issued" } else { "failed" });
@@ -290,15 +289,12 @@ impl Drop for GatewayRegistration {
 
 impl TableSubscriber {
     async fn run(mut self) {
-        let role = self.role;
-        let id = self.id.clone();
-        tracing::info!(%role, %id, "a local component connected");
+        tracing::info!(role = %self.role, id = %self.id, "a local component connected");
         self.feed.metrics.subscribers.inc();
         let reason = self.serve().await;
-        let number = self.stream_id;
-        self.feed.findings.send_if_modified(|current| current.remove(&number).is_some());
+        self.feed.findings.send_if_modified(|current| current.remove(&self.stream_id).is_some());
         self.feed.metrics.subscribers.dec();
-        tracing::info!(%role, %id, reason, "a local component disconnected");
+        tracing::info!(role = %self.role, id = %self.id, reason, "a local component disconnected");
     }
 
     /// Serves the table until the stream ends; returns why.
@@ -395,11 +391,8 @@ impl TableSubscriber {
     }
 
     async fn register(&mut self, stated: Advertised) -> Result<(), &'static str> {
-        let id = self.id.clone();
-        let event = FeedEvent::GatewayConnected { id, stated };
-        if self.feed.events.send(event).await.is_err() {
-            return Err("the agent is stopping");
-        }
+        let event = FeedEvent::GatewayConnected { id: self.id.clone(), stated };
+        self.feed.events.send(event).await.map_err(|_| "the agent is stopping")?;
         let id = self.id.clone();
         let events = self.feed.events.clone();
         let streams = self.feed.streams.clone();

@@ -49,7 +49,7 @@ pub struct GatewayTracker {
     known: BTreeMap<InstanceId, TrackedGateway>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct TrackedGateway {
     advertised: Advertised,
     /// What each open subscription advertised, oldest first. A reconnecting gateway briefly has
@@ -72,12 +72,7 @@ impl GatewayTracker {
     pub fn handle_discovered(&mut self, ids: impl Iterator<Item = InstanceId>, now: Instant) {
         let forget_at = Some(now + limits::GATEWAY_RETENTION);
         for id in ids.take(limits::GATEWAYS_PER_CLUSTER_MAX) {
-            let advertised = Advertised::default();
-            self.known.entry(id).or_insert(TrackedGateway {
-                advertised,
-                streams: Vec::new(),
-                forget_at,
-            });
+            self.known.entry(id).or_insert(TrackedGateway { forget_at, ..Default::default() });
         }
     }
 
@@ -86,8 +81,7 @@ impl GatewayTracker {
         if !self.known.contains_key(&id) && self.known.len() >= limits::GATEWAYS_PER_CLUSTER_MAX {
             return false;
         }
-        let entry = TrackedGateway { advertised, streams: Vec::new(), forget_at: None };
-        let known = self.known.entry(id).or_insert(entry);
+        let known = self.known.entry(id).or_default();
         known.advertised = advertised;
         known.streams.push(advertised);
         known.forget_at = None;

@@ -17,6 +17,7 @@ pub mod config;
 mod control;
 pub mod dns_query;
 mod documents;
+mod events;
 pub mod feed;
 pub mod gateways;
 pub mod kubernetes;

@@ -2,7 +2,6 @@
 
 use std::sync::atomic::AtomicU64;
 
-use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -11,35 +10,23 @@ use rialto_types::local::{EndpointHealth, LocalTable};
 use rialto_wire::admin::IdentityMetrics;
 use rialto_wire::identity::Identity;
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct RefusalReasonLabel {
-    reason: &'static str,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct AgentResultLabel {
-    result: &'static str,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct HealthLabel {
-    health: &'static str,
-}
+/// One label's name and value.
+type Label = [(&'static str, &'static str); 1];
 
 /// Counters of one agent.
 #[derive(Debug, Default)]
 pub struct Metrics {
-    registry_reads: Family<AgentResultLabel, Counter>,
+    registry_reads: Family<Label, Counter>,
     /// Whether the registry can be read, as 0 or 1.
     pub registry_readable: Gauge,
-    endpoints: Family<HealthLabel, Gauge>,
+    endpoints: Family<Label, Gauge>,
     pub gateways: Gauge,
     pub subscribers: Gauge,
     pub connected: Gauge,
     pub report_revision: Gauge<u64, AtomicU64>,
     pub committed_revision: Gauge<u64, AtomicU64>,
-    certificates: Family<AgentResultLabel, Counter>,
-    refused: Family<RefusalReasonLabel, Counter>,
+    certificates: Family<Label, Counter>,
+    refused: Family<Label, Counter>,
 }
 
 impl Metrics {
@@ -67,16 +54,16 @@ impl Metrics {
     }
 
     pub fn count_registry_read(&self, result: &'static str) {
-        self.registry_reads.get_or_create(&AgentResultLabel { result }).inc();
+        self.registry_reads.get_or_create(&[("result", result)]).inc();
         self.registry_readable.set(i64::from(result == "good"));
     }
 
     pub fn count_certificate(&self, result: &'static str) {
-        self.certificates.get_or_create(&AgentResultLabel { result }).inc();
+        self.certificates.get_or_create(&[("result", result)]).inc();
     }
 
     pub fn count_refused(&self, reason: &'static str) {
-        self.refused.get_or_create(&RefusalReasonLabel { reason }).inc();
+        self.refused.get_or_create(&[("reason", reason)]).inc();
     }
 
     pub fn set_endpoints(&self, table: &LocalTable) {
@@ -89,7 +76,7 @@ impl Metrics {
             }] += 1;
         }
         for (health, count) in ["healthy", "unhealthy", "unknown"].into_iter().zip(counts) {
-            self.endpoints.get_or_create(&HealthLabel { health }).set(count);
+            self.endpoints.get_or_create(&[("health", health)]).set(count);
         }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -145,6 +144,13 @@ pub struct RegistryError {
     pub field: String,
     /// What is wrong, what was expected, and what to do.
     pub message: String,
+}
+
+impl RegistryError {
+    /// An error about a whole file or kind.
+    fn new(place: String, message: String) -> Self {
+        Self { place, position: None, field: String::new(), message }
+    }
 }
 
 impl fmt::Display for RegistryError {

@@ -21,15 +21,12 @@ mod upstream;
 pub struct Config {
     /// This proxy's name, unique among the DNS proxies of its cluster. Can also be set by `--id` or
     /// `RIALTO_ID`.
-    #[serde(default)]
     pub id: Option<InstanceId>,
     /// The directory for the certificate, the last good snapshot and the last good local table.
     pub data_folder: PathBuf,
     /// The agent's Unix socket, from which the proxy gets its first certificate.
-    #[serde(default)]
     pub agent_socket: Option<PathBuf>,
     /// The agent's network address, used instead of the socket in Kubernetes.
-    #[serde(default)]
     pub agent: Option<AgentService>,
     /// UDP and TCP addresses to listen on. Loopback by default, so that exposing the proxy is an
     /// explicit choice.
@@ -40,11 +37,9 @@ pub struct Config {
     pub listen_tls: Vec<SocketAddr>,
     /// The certificate for DNS over TLS. Defaults to the proxy's own certificate, which has no DNS
     /// name.
-    #[serde(default)]
     pub tls: Option<CertificateFiles>,
     /// Resolvers for names outside the zone, in order. Defaults to the host's resolvers, without
     /// this proxy's own addresses (see `resolvers`).
-    #[serde(default)]
     pub upstreams: Option<Vec<Upstream>>,
     /// The client ranges to serve; others get REFUSED. Defaults to loopback, the private ranges
     /// (RFC 1918, RFC 4193) and the shared range (RFC 6598), which EKS and overlay networks use.

@@ -1,32 +1,19 @@
 //! The DNS proxy's Prometheus metrics.
 
-use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct DnsReasonLabel {
-    reason: &'static str,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct DnsTransportLabel {
-    transport: &'static str,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct DnsSourceLabel {
-    source: &'static str,
-}
+/// One label's name and value.
+type Label = [(&'static str, &'static str); 1];
 
 /// Counters of one proxy.
 #[derive(Debug)]
 pub(crate) struct Metrics {
-    queries: Family<DnsTransportLabel, Counter>,
-    answers: Family<DnsSourceLabel, Counter>,
-    refused: Family<DnsReasonLabel, Counter>,
-    upstream_errors: Family<DnsReasonLabel, Counter>,
+    queries: Family<Label, Counter>,
+    answers: Family<Label, Counter>,
+    refused: Family<Label, Counter>,
+    upstream_errors: Family<Label, Counter>,
     pub(crate) forgeries: Counter,
     // Handles for the hot path, to avoid a label lookup per query.
     pub(crate) udp_queries: Counter,
@@ -37,11 +24,10 @@ pub(crate) struct Metrics {
 
 impl Default for Metrics {
     fn default() -> Self {
-        let queries: Family<DnsTransportLabel, Counter> = Family::default();
-        let answers: Family<DnsSourceLabel, Counter> = Family::default();
-        let of =
-            |transport| Counter::clone(&queries.get_or_create(&DnsTransportLabel { transport }));
-        let from = |source| Counter::clone(&answers.get_or_create(&DnsSourceLabel { source }));
+        let queries: Family<Label, Counter> = Family::default();
+        let answers: Family<Label, Counter> = Family::default();
+        let of = |transport| Counter::clone(&queries.get_or_create(&[("transport", transport)]));
+        let from = |source| Counter::clone(&answers.get_or_create(&[("source", source)]));
         Self {
             udp_queries: of("udp"),
             tcp_queries: of("tcp"),
@@ -69,19 +55,19 @@ impl Metrics {
     }
 
     pub(crate) fn count_answer(&self, source: &'static str) {
-        self.answers.get_or_create(&DnsSourceLabel { source }).inc();
+        self.answers.get_or_create(&[("source", source)]).inc();
     }
 
     pub(crate) fn count_refused(&self, reason: &'static str) {
-        self.refused.get_or_create(&DnsReasonLabel { reason }).inc();
+        self.refused.get_or_create(&[("reason", reason)]).inc();
     }
 
     pub(crate) fn count_upstream_error(&self, reason: &'static str) {
-        self.upstream_errors.get_or_create(&DnsReasonLabel { reason }).inc();
+        self.upstream_errors.get_or_create(&[("reason", reason)]).inc();
     }
 
     #[cfg(test)]
     pub(crate) fn refused(&self, reason: &'static str) -> u64 {
-        self.refused.get_or_create(&DnsReasonLabel { reason }).get()
+        self.refused.get_or_create(&[("reason", reason)]).get()
     }
 }

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::join::join;
-use crate::config::{self, AgentMode, Config};
+use crate::config::{AgentMode, Config, KubernetesConfig};
 use crate::kubernetes::api::KubeClient;
 use crate::kubernetes::diagnose::ClusterDiagnostics;
 use crate::kubernetes::identity::IdentitySecret;
@@ -33,15 +33,9 @@ use crate::provider::kubernetes::AgentContext;
 /// The agent's Kubernetes client, configuration and shared state.
 pub(super) struct InCluster {
     pub(super) api: KubeClient,
-    pub(super) namespace: String,
-    pub(super) mode: AgentMode,
-    selector: BTreeMap<String, String>,
+    config: KubernetesConfig,
     holder: String,
-    lease: String,
-    secret: String,
-    probe: Option<String>,
     identity_secret: IdentitySecret,
-    cluster_role: Option<String>,
     /// The cluster's ServiceExports, as the provider sees them.
     pub(super) exports: watch::Sender<Arc<Exports>>,
     import_status: watch::Sender<mcs::ImportHealth>,
@@ -49,36 +43,27 @@ pub(super) struct InCluster {
 }
 
 impl InCluster {
-    pub(super) fn new(config: &config::KubernetesConfig) -> anyhow::Result<Self> {
+    pub(super) fn new(config: &KubernetesConfig) -> anyhow::Result<Self> {
         let api = KubeClient::new(&config.server).context("the cluster's API cannot be used")?;
         let namespace = config.namespace.clone();
         Ok(Self {
-            mode: config.mode,
-            selector: config.gateway_selector.clone(),
+            config: config.clone(),
             holder: config.holder()?,
-            lease: config.lease.clone(),
-            secret: config.identity_secret.clone(),
-            probe: config.gateway_probe.clone(),
-            cluster_role: config.cluster_role.clone(),
             exports: watch::Sender::default(),
             import_status: watch::Sender::default(),
             identity_secret: IdentitySecret::new(api.clone(), &namespace, &config.identity_secret),
             reviewer: TokenReviewer {
                 api: api.clone(),
-                namespace: namespace.clone(),
+                namespace,
                 accounts: config.accounts.clone(),
             },
             api,
-            namespace,
         })
     }
 
     pub(super) fn home(&self) -> AgentContext {
-        AgentContext {
-            namespace: self.namespace.clone(),
-            pod: self.holder.clone(),
-            mode: self.mode,
-        }
+        let namespace = self.config.namespace.clone();
+        AgentContext { namespace, pod: self.holder.clone(), mode: self.config.mode }
     }
 
     /// Starts Lease renewal and identity backup. If either task exits, the agent stops.
@@ -115,7 +100,8 @@ impl InCluster {
     }
 
     fn election(&self) -> Election {
-        Election::new(self.api.clone(), &self.namespace, &self.lease, self.holder.clone())
+        let KubernetesConfig { namespace, lease, .. } = &self.config;
+        Election::new(self.api.clone(), namespace, lease, self.holder.clone())
     }
 
     /// Starts the periodic cluster diagnostics.
@@ -127,16 +113,16 @@ impl InCluster {
     ) {
         let diagnostics = ClusterDiagnostics {
             api: self.api.clone(),
-            namespace: self.namespace.clone(),
-            mode: self.mode,
-            probe: self.probe.clone(),
-            secret: self.secret.clone(),
-            lease: self.lease.clone(),
+            namespace: self.config.namespace.clone(),
+            mode: self.config.mode,
+            probe: self.config.gateway_probe.clone(),
+            secret: self.config.identity_secret.clone(),
+            lease: self.config.lease.clone(),
             unaddressed,
             imports: self.import_status.subscribe(),
             findings,
         };
-        let ports = tunnel_ports::run(self.api.clone(), self.namespace.clone());
+        let ports = tunnel_ports::run(self.api.clone(), self.config.namespace.clone());
         tasks.spawn(ports.map(|()| "the gateway TCP port reconciler"));
         tasks.spawn(diagnostics.run().map(|()| "the cluster diagnostics"));
     }
@@ -151,16 +137,16 @@ impl InCluster {
         virtual_ips: watch::Receiver<Option<VirtualIps>>,
         measures: watch::Sender<BTreeMap<ServiceName, EndpointUsage>>,
     ) {
-        if self.mode == AgentMode::Observe {
+        if self.config.mode == AgentMode::Observe {
             return;
         }
         let (snapshot, updates) = watch::channel(None);
         let writer = ServiceController {
             api: self.api.clone(),
-            namespace: self.namespace.clone(),
-            selector: self.selector.clone(),
-            cluster_role: self.cluster_role.clone(),
-            lease: self.lease.clone(),
+            namespace: self.config.namespace.clone(),
+            selector: self.config.gateway_selector.clone(),
+            cluster_role: self.config.cluster_role.clone(),
+            lease: self.config.lease.clone(),
             snapshot: updates.clone(),
             virtual_ips: virtual_ips.clone(),
         };
@@ -170,7 +156,7 @@ impl InCluster {
         tasks.spawn(meter.run().map(|()| "the pod metrics poller"));
         let writer = mcs::McsController {
             api: self.api.clone(),
-            owner: self.cluster_role.clone(),
+            owner: self.config.cluster_role.clone(),
             snapshot: updates,
             virtual_ips,
             exports: self.exports.subscribe(),

@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::cluster::JoinRole;
-use rialto_types::error::{Code, Problem};
+use rialto_types::error::Code;
 use rialto_types::format::Format;
 use rialto_types::id::{InstanceId, Role, SpiffeId};
-use rialto_types::local::LocalTable;
 use rialto_types::report::ReportChange;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::token::JoinToken;
@@ -19,8 +18,8 @@ use rialto_wire::grpc::agent_reply::Message as ToAgent;
 use rialto_wire::grpc::control_server::{self, ControlServer};
 use rialto_wire::grpc::join_server::{self, JoinServer};
 use rialto_wire::grpc::{
-    AgentMessage, AgentReply, Anchor, BridgeMessage, Credentials, Heartbeat, RedeemRequest,
-    ReportPosition, SubscriberMessage, problem_status,
+    AgentMessage, AgentReply, Anchor, BridgeMessage, Heartbeat, RedeemRequest, ReportPosition,
+    SubscriberMessage, problem_status,
 };
 use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle, token};
 use rialto_wire::subscribe::{self, ConfigHandler, TableConfig};

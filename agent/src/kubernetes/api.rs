@@ -21,6 +21,7 @@ use kube::core::WatchEvent;
 use kube::{Client, Config};
 use rialto_types::error::Chain;
 use rialto_wire::identity::crypto;
+use rialto_wire::subscribe::Backoff;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
@@ -33,32 +34,20 @@ use tower::{BoxError, ServiceBuilder};
 /// The API server's address, its CA and the agent's token. Kubernetes mounts the last two into
 /// every pod.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ApiServerConfig {
     /// `HOST:PORT`. Defaults to the address in the pod's environment.
-    #[serde(default)]
     pub address: Option<String>,
-    #[serde(default = "ca_default")]
     pub ca_file: PathBuf,
     /// The service account token. It is read for each request because it rotates.
-    #[serde(default = "token_default")]
     pub token_file: PathBuf,
 }
 
 impl Default for ApiServerConfig {
     fn default() -> Self {
-        Self { address: None, ca_file: ca_default(), token_file: token_default() }
+        let dir = Path::new("/var/run/secrets/kubernetes.io/serviceaccount");
+        Self { address: None, ca_file: dir.join("ca.crt"), token_file: dir.join("token") }
     }
-}
-
-const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-
-fn ca_default() -> PathBuf {
-    format!("{SERVICE_ACCOUNT_DIR}/ca.crt").into()
-}
-
-fn token_default() -> PathBuf {
-    format!("{SERVICE_ACCOUNT_DIR}/token").into()
 }
 
 /// Why a request to the API server failed.
@@ -90,23 +79,23 @@ pub enum Error {
 }
 
 impl Error {
-    fn status(&self) -> Option<u16> {
-        if let Self::Refused { status, .. } = self { Some(*status) } else { None }
+    fn has_status(&self, wanted: StatusCode) -> bool {
+        matches!(self, Self::Refused { status, .. } if *status == wanted.as_u16())
     }
 
     /// 404: the object or its kind does not exist.
     pub fn is_not_found(&self) -> bool {
-        self.status() == Some(StatusCode::NOT_FOUND.as_u16())
+        self.has_status(StatusCode::NOT_FOUND)
     }
 
     /// 410: the resource version has expired, and the caller must list again.
     pub fn is_gone(&self) -> bool {
-        self.status() == Some(StatusCode::GONE.as_u16())
+        self.has_status(StatusCode::GONE)
     }
 
     /// 422: the object failed validation.
     pub fn is_invalid(&self) -> bool {
-        self.status() == Some(StatusCode::UNPROCESSABLE_ENTITY.as_u16())
+        self.has_status(StatusCode::UNPROCESSABLE_ENTITY)
     }
 
     /// The installed CRD does not declare a field that was sent.
@@ -117,14 +106,12 @@ impl Error {
 
     /// 409: another writer changed the object.
     pub fn is_conflict(&self) -> bool {
-        self.status() == Some(StatusCode::CONFLICT.as_u16())
+        self.has_status(StatusCode::CONFLICT)
     }
 
     /// 401 or 403: the agent's RBAC rules need fixing.
     pub fn is_forbidden(&self) -> bool {
-        let status = self.status();
-        status == Some(StatusCode::FORBIDDEN.as_u16())
-            || status == Some(StatusCode::UNAUTHORIZED.as_u16())
+        self.has_status(StatusCode::FORBIDDEN) || self.has_status(StatusCode::UNAUTHORIZED)
     }
 
     /// Whether the error concerns only the requested object, so that other requests may succeed.
@@ -137,9 +124,10 @@ impl Error {
         self.is_undeclared() || self.is_invalid() || self.is_forbidden()
     }
 
-    /// The delay that the server asked for before a retry.
-    pub fn retry_after(&self) -> Option<Duration> {
-        if let Self::Refused { retry_after, .. } = self { *retry_after } else { None }
+    /// The time until the next attempt: the backoff, or longer if the server asked for it.
+    pub(crate) fn retry_delay(&self, backoff: &mut Backoff) -> Duration {
+        let asked = if let Self::Refused { retry_after, .. } = self { *retry_after } else { None };
+        backoff.next(rand::random()).max(asked.unwrap_or_default()).min(limits::KUBERNETES_WAIT_MAX)
     }
 }
 
@@ -311,12 +299,8 @@ impl KubeClient {
             kube::Error::Api(status) => {
                 let seconds = status.details.as_ref().map_or(0, |it| it.retry_after_seconds);
                 let retry_after = (seconds > 0).then(|| Duration::from_secs(seconds.into()));
-                Error::Refused {
-                    path,
-                    status: status.code,
-                    message: shortened(&status.message),
-                    retry_after,
-                }
+                let message = shortened(&status.message);
+                Error::Refused { path, status: status.code, message, retry_after }
             }
             kube::Error::SerdeError(source) => Error::Unreadable { path, source },
             error => {
@@ -378,6 +362,11 @@ fn tls_config(path: &PathBuf) -> Result<ClientConfig, Error> {
         .with_no_client_auth())
 }
 
+/// Counts the absence of an object as success.
+pub(crate) fn allow_missing<T>(result: Result<T, Error>) -> Result<(), Error> {
+    result.map(drop).or_else(|error| if error.is_not_found() { Ok(()) } else { Err(error) })
+}
+
 /// Runs several requests concurrently, in any order, to avoid one round trip per object.
 pub fn concurrently<I>(steps: I) -> BufferUnordered<stream::Iter<I::IntoIter>>
 where
@@ -428,3 +417,6 @@ pub enum ObjectEvent<T> {
     /// Nothing changed up to this resource version.
     Bookmark(String),
 }
+
+#[cfg(test)]
+mod tests;

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
+use crate::events::send_if_changed;
 use crate::limits;
 use http::Method;
 use rialto_types::error::Chain;
@@ -66,11 +67,7 @@ impl ClusterDiagnostics {
                     tracing::debug!(%error, "cannot write an Event; retrying");
                 }
             }
-            self.findings.send_if_modified(|current| {
-                let differs = *current != found;
-                *current = found;
-                differs
-            });
+            send_if_changed(&self.findings, found);
             let names_fail =
                 facts.names.is_some_and(|it| !matches!(it, Ok(ForwardingStatus::Forwarded)));
             tokio::select! {

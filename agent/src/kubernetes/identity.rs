@@ -27,7 +27,6 @@ pub struct IdentitySecret {
 
 #[derive(Deserialize)]
 struct Secret {
-    #[serde(default)]
     data: Option<BTreeMap<String, String>>,
 }
 

@@ -30,8 +30,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::api::{BodyKind, Error, KubeClient, concurrently};
+use super::api::{BodyKind, Error, KubeClient, allow_missing, concurrently};
 use super::mcs::MANAGER;
+use super::object::ObjectList;
 use super::owner::OwnerRef;
 
 /// The label of the Services that the agent manages.
@@ -65,13 +66,8 @@ fn desired_services(
             let target = *entry.gateway_ports.get(&number)?;
             // Two clusters may each have one unnamed port, but a Service with several ports must
             // name them all.
-            let made_up = || match protocol {
-                PortProtocol::Tcp => format!("port-{number}"),
-                PortProtocol::Udp | PortProtocol::Sctp => {
-                    format!("port-{number}-{}", protocol.as_str().to_ascii_lowercase())
-                }
-            };
-            let made_up = || (count > 1).then(made_up);
+            let suffix = if protocol == PortProtocol::Udp { "-udp" } else { "" };
+            let made_up = || (count > 1).then(|| format!("port-{number}{suffix}"));
             let name = name.as_ref().map(ToString::to_string).or_else(made_up);
             Some(((protocol, number), (name, target)))
         };
@@ -160,11 +156,6 @@ fn manifest(
 }
 
 #[derive(Deserialize)]
-struct LiveServiceList {
-    items: Vec<LiveService>,
-}
-
-#[derive(Deserialize)]
 struct LiveService {
     metadata: LiveServiceMeta,
     spec: LiveServiceSpec,
@@ -192,7 +183,6 @@ struct LiveServiceSpec {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct LiveServicePort {
-    #[serde(default)]
     name: Option<String>,
     protocol: PortProtocol,
     port: u16,
@@ -256,21 +246,15 @@ impl ServiceController {
         let mut backoff = Backoff::default();
         let mut known = VirtualIps::new();
         loop {
+            let snapshot = self.snapshot.wait_for(Option::is_some).await.map(|it| it.clone());
+            let Ok(Some(snapshot)) = snapshot else { return };
             for (service, addresses) in self.virtual_ips.borrow_and_update().iter().flatten() {
                 known.insert(service.clone(), addresses.clone());
             }
-            let snapshot = self.snapshot.borrow_and_update().clone();
-            let Some(snapshot) = snapshot else {
-                if self.snapshot.changed().await.is_err() {
-                    return;
-                }
-                continue;
-            };
-            let retry_after = desired_services(&snapshot, &self.selector);
-            let services: BTreeSet<&ServiceName> =
-                retry_after.values().map(|it| &it.service).collect();
+            let desired = desired_services(&snapshot, &self.selector);
+            let services: BTreeSet<&ServiceName> = desired.values().map(|it| &it.service).collect();
             known.retain(|service, _| services.contains(service));
-            let wait = match self.reconcile(&retry_after, &known).await {
+            let wait = match self.reconcile(&desired, &known).await {
                 Ok(()) => {
                     backoff.reset();
                     limits::KUBERNETES_RESYNC
@@ -278,8 +262,7 @@ impl ServiceController {
                 Err(error) => {
                     let text = Chain(&error).to_string();
                     tracing::warn!(error = text, "imports are not written yet; trying again");
-                    let retry_after = error.retry_after().unwrap_or_default();
-                    backoff.next(rand::random()).max(retry_after).min(limits::KUBERNETES_WAIT_MAX)
+                    error.retry_delay(&mut backoff)
                 }
             };
             tokio::select! {
@@ -297,8 +280,9 @@ impl ServiceController {
     ) -> Result<(), Error> {
         let owner = self.owner().await?;
         let base = format!("/api/v1/namespaces/{}/services", self.namespace);
-        let list: LiveServiceList = self.api.get(&format!("{base}?labelSelector={IMPORT}")).await?;
-        let current = list.items.iter().map(|it| (it.metadata.name.clone(), it.derived(&owner)));
+        let path = format!("{base}?labelSelector={IMPORT}");
+        let live = self.api.get::<ObjectList<LiveService>>(&path).await?.items.unwrap_or_default();
+        let current = live.iter().map(|it| (it.metadata.name.clone(), it.derived(&owner)));
         // One failing Service does not block the others.
         let mut failed = None;
         let mut again = Vec::new();
@@ -328,23 +312,19 @@ impl ServiceController {
         match step {
             ServiceWrite::Delete { name } => {
                 let path = format!("{base}/{name}");
-                let options = json!({});
-                let deleted: Result<Value, Error> =
-                    self.api.send(Method::DELETE, &path, BodyKind::Object, &options).await;
-                match deleted {
-                    Err(error) if !error.is_not_found() => return Err(error),
-                    Ok(_) | Err(_) => tracing::info!(name, "derived Service removed"),
-                }
+                let deleted = self
+                    .api
+                    .send::<Value>(Method::DELETE, &path, BodyKind::Object, &json!({}))
+                    .await;
+                allow_missing(deleted)?;
+                tracing::info!(name, "derived Service removed");
             }
             ServiceWrite::Apply { name, derived, addresses } => {
                 match self.apply(&name, &derived, &addresses, owner).await {
                     Err(error) if error.is_invalid() && !addresses.is_empty() => {
                         tracing::warn!(%error, name, "its old address is taken; taking another");
-                        return Ok(Some(ServiceWrite::Apply {
-                            name,
-                            derived,
-                            addresses: Vec::new(),
-                        }));
+                        let addresses = Vec::new();
+                        return Ok(Some(ServiceWrite::Apply { name, derived, addresses }));
                     }
                     applied => applied?,
                 }

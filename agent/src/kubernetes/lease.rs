@@ -70,11 +70,8 @@ impl LeaseObserver {
             Some(_) => {
                 let stated = lease.spec.lease_duration_seconds.map(Duration::from_secs);
                 let duration = stated.unwrap_or(limits::KUBERNETES_LEASE);
-                if now.duration_since(since) > duration {
-                    LeaseAction::Take
-                } else {
-                    LeaseAction::Wait
-                }
+                let has_expired = now.duration_since(since) > duration;
+                if has_expired { LeaseAction::Take } else { LeaseAction::Wait }
             }
         }
     }
@@ -134,10 +131,7 @@ impl Election {
             return Ok(());
         }
         lease.spec.holder_identity = Some(String::new());
-        self.api
-            .send::<Lease>(Method::PATCH, &self.path, BodyKind::MergePatch, &lease)
-            .await
-            .map(drop)
+        self.patch(&lease).await
     }
 
     /// Renews the Lease until it is lost, then returns the reason. The caller must stop acting as
@@ -182,8 +176,14 @@ impl Election {
         lease.spec.lease_duration_seconds = Some(limits::KUBERNETES_LEASE.as_secs());
         lease.spec.renew_time = Some(micro_time(now()));
         // A conflict does not imply another holder: a label may have changed.
-        let sent = self.api.send::<Lease>(Method::PATCH, &self.path, BodyKind::MergePatch, &lease);
-        sent.await.map(|_| true)
+        self.patch(&lease).await.map(|()| true)
+    }
+
+    async fn patch(&self, lease: &Lease) -> Result<(), Error> {
+        self.api
+            .send::<Lease>(Method::PATCH, &self.path, BodyKind::MergePatch, lease)
+            .await
+            .map(drop)
     }
 }
 

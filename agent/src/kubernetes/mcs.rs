@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use crate::events::send_if_changed;
 use crate::limits;
 use rialto_types::error::Chain;
 use rialto_types::id::{ClusterName, ServiceName};
@@ -100,9 +101,8 @@ impl McsController {
             };
             let mut wait = limits::KUBERNETES_RESYNC;
             if written.as_ref().is_none_or(is_due) {
-                let pass =
-                    Reconciler::new(&self.api, self.owner.as_deref(), &wanted, &exports, &kind);
-                match pass.run().await {
+                let owner = self.owner.as_deref();
+                match Reconciler::new(&self.api, owner, &wanted, &exports, &kind).run().await {
                     Ok(outcome) => {
                         report_outcome(&self.api, &outcome, &mut reported).await;
                         self.publish_health(&wanted, outcome.stopped());
@@ -113,11 +113,9 @@ impl McsController {
                         let text = Chain(&error).to_string();
                         tracing::warn!(error = text, "imports are not all written; trying again");
                         if error.is_permanent() {
-                            self.health.send_modify(|standing| standing.refused = Some(text));
+                            self.health.send_modify(|health| health.refused = Some(text));
                         }
-                        let retry_after = error.retry_after().unwrap_or_default();
-                        let pause = backoff.next(rand::random()).max(retry_after);
-                        wait = pause.min(limits::KUBERNETES_WAIT_MAX);
+                        wait = error.retry_delay(&mut backoff);
                         written = None;
                     }
                 }
@@ -130,9 +128,7 @@ impl McsController {
             }
         }
     }
-}
 
-impl McsController {
     /// Waits for both inputs. With only one, every import would lose its address and slices
     /// whenever an agent starts. Returns `None` if a sender is dropped.
     async fn wait_for_inputs(&mut self) -> Option<(Arc<Snapshot>, VirtualIps)> {
@@ -144,12 +140,7 @@ impl McsController {
     fn publish_health(&self, desired: &Desired, stopped: Option<String>) {
         let unsupported = desired.unsupported.clone();
         let pods = desired.pods.clone();
-        let health = ImportHealth { stopped, refused: None, unsupported, pods };
-        self.health.send_if_modified(|current| {
-            let differs = *current != health;
-            *current = health;
-            differs
-        });
+        send_if_changed(&self.health, ImportHealth { stopped, refused: None, unsupported, pods });
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use rialto_types::id::Timestamp;
 use rialto_types::import::IpFamily;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -244,9 +245,7 @@ pub struct Ingress {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct EndpointSlice {
     pub metadata: ObjectMeta<SliceLabels>,
-    #[serde(default)]
     pub endpoints: Option<Vec<SliceEndpoint>>,
-    #[serde(default)]
     pub ports: Option<Vec<SlicePort>>,
 }
 
@@ -342,4 +341,9 @@ impl From<Option<Vec<PodCondition>>> for PodConditions {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct PodAddress {
     pub ip: IpAddr,
+}
+
+/// Kubernetes' Time has no fraction of a second.
+pub(super) fn seconds(time: Timestamp) -> String {
+    format!("{}Z", time.to_string().split(['.', 'Z']).next().unwrap_or_default())
 }

@@ -1,11 +1,12 @@
 //! Owner references, so that Kubernetes garbage-collects the objects that the agent writes.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::api::{Error, KubeClient};
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct OwnerRef {
     pub(super) api_version: String,
     pub(super) kind: &'static str,
@@ -49,18 +50,11 @@ impl OwnerRef {
         path: &str,
     ) -> Result<Self, Error> {
         let object: OwnerObject = api.get(path).await?;
-        let api_version = version.to_owned();
-        let name = name.to_owned();
-        Ok(Self { api_version, kind, name, uid: object.metadata.uid })
+        Ok(Self { api_version: version.into(), kind, name: name.into(), uid: object.metadata.uid })
     }
 
     /// Returns an `ownerReferences` list with only this owner.
     pub(super) fn references(&self) -> Value {
-        json!([{
-            "apiVersion": self.api_version,
-            "kind": self.kind,
-            "name": self.name,
-            "uid": self.uid,
-        }])
+        json!([self])
     }
 }

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 
 use super::api::{Error, KubeClient, concurrently};
 use super::object::ObjectList;
+use crate::events::send_if_changed;
 use crate::limits;
 
 mod quantity;
@@ -115,29 +116,19 @@ impl MetricsPoller {
             last_error = failed;
             let known =
                 polls.into_iter().filter_map(|(service, usage)| Some((service, usage.ok()??)));
-            let known = known.collect();
-            self.usage.send_if_modified(|current| {
-                let differs = *current != known;
-                *current = known;
-                differs
-            });
+            send_if_changed(&self.usage, known.collect());
             tokio::time::sleep(limits::USAGE_POLL).await;
         }
     }
 
     async fn poll(&self, service: &ServiceName) -> Result<Option<EndpointUsage>, Error> {
-        let namespace = &service.namespace;
-        let name = &service.name;
+        let ServiceName { namespace, name } = service;
         let path =
             format!("/api/v1/namespaces/{namespace}/services?fieldSelector=metadata.name={name}");
         let found: ObjectList<SelectorService> = self.api.get(&path).await?;
         let found = found.items.unwrap_or_default();
-        let Some(selector) = found.first().map(|service| &service.spec.selector) else {
-            return Ok(None);
-        };
-        if selector.is_empty() {
-            return Ok(None);
-        }
+        let selector = found.first().map(|service| &service.spec.selector);
+        let Some(selector) = selector.filter(|it| !it.is_empty()) else { return Ok(None) };
         let labels: Vec<_> = selector.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let query = format!("namespaces/{namespace}/pods?labelSelector={}", labels.join(","));
         let path = format!("/apis/metrics.k8s.io/v1beta1/{query}");

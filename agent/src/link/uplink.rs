@@ -20,16 +20,10 @@ pub struct Uplink {
     format: Format,
     /// The report in flight omits data that the control plane can now read.
     is_outdated: bool,
-    phase: UplinkPhase,
+    /// Whether this session has received the control plane's position.
+    is_open: bool,
     /// The rejected revision, and when to retry it if no newer report replaces it.
     refused: Option<(u64, Option<Instant>)>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum UplinkPhase {
-    /// Waiting for the control plane's position.
-    Handshake,
-    Open,
 }
 
 /// What to do next.
@@ -51,7 +45,7 @@ impl Uplink {
             in_flight: None,
             format: Format::FIRST,
             is_outdated: false,
-            phase: UplinkPhase::Handshake,
+            is_open: false,
             refused: None,
         }
     }
@@ -73,7 +67,7 @@ impl Uplink {
     /// Records the control plane's position. If it matches no known report, the next report is sent
     /// in full.
     pub fn handle_position(&mut self, epoch: u64, revision: u64) {
-        if self.phase == UplinkPhase::Open {
+        if self.is_open {
             return;
         }
         let is_outdated = std::mem::take(&mut self.is_outdated);
@@ -81,7 +75,7 @@ impl Uplink {
         let known = [self.committed.take(), in_flight];
         let is_it = |report: &VersionedReport| epoch == self.epoch && report.revision == revision;
         self.committed = known.into_iter().flatten().find(is_it);
-        self.phase = UplinkPhase::Open;
+        self.is_open = true;
         if epoch > self.epoch {
             self.epoch = epoch.saturating_add(1 + self.epoch % limits::EPOCH_STEP_MAX);
         }
@@ -111,16 +105,13 @@ impl Uplink {
     }
 
     pub fn handle_disconnected(&mut self) {
-        self.phase = UplinkPhase::Handshake;
+        self.is_open = false;
         self.refused = None;
     }
 
     /// What to send, given the newest report.
     pub fn poll(&mut self, report: Option<&VersionedReport>, now: Instant) -> UplinkAction {
-        let Some(report) = report else { return UplinkAction::Nothing };
-        if self.phase == UplinkPhase::Handshake {
-            return UplinkAction::Nothing;
-        }
+        let Some(report) = report.filter(|_| self.is_open) else { return UplinkAction::Nothing };
         if let Some((_, since)) = &self.in_flight {
             let is_late = now.duration_since(*since) > limits::REPORT_TIMEOUT;
             return if is_late { UplinkAction::TimedOut } else { UplinkAction::Nothing };

@@ -11,9 +11,9 @@
 //! The cached state stays in use while the API server is down.
 
 use std::collections::BTreeSet;
-use std::future::Future;
 use std::sync::Arc;
 
+use crate::events::send_if_changed;
 use crate::limits;
 use tokio::sync::mpsc;
 use tokio::sync::watch::{Sender, channel as watch_channel};
@@ -59,14 +59,13 @@ impl KubernetesProvider {
     pub fn new(api: &KubeClient, home: AgentContext, exports: Sender<Arc<Exports>>) -> Self {
         let (sender, updates) = mpsc::channel(limits::KUBERNETES_UPDATES_MAX);
         let mut watchers = JoinSet::new();
-        let mut start = |task| watchers.spawn(task);
-        start(boxed(watch::run(api.clone(), sender.clone(), CacheUpdate::Namespaces)));
-        start(boxed(watch::run(api.clone(), sender.clone(), CacheUpdate::Services)));
-        start(boxed(watch::run(api.clone(), sender.clone(), CacheUpdate::Slices)));
-        start(boxed(watch::run(api.clone(), sender.clone(), CacheUpdate::Pods)));
-        start(boxed(watch::run(api.clone(), sender.clone(), CacheUpdate::Exports)));
+        watchers.spawn(watch::run(api.clone(), sender.clone(), CacheUpdate::Namespaces));
+        watchers.spawn(watch::run(api.clone(), sender.clone(), CacheUpdate::Services));
+        watchers.spawn(watch::run(api.clone(), sender.clone(), CacheUpdate::Slices));
+        watchers.spawn(watch::run(api.clone(), sender.clone(), CacheUpdate::Pods));
+        watchers.spawn(watch::run(api.clone(), sender.clone(), CacheUpdate::Exports));
         let (hosts, wanted) = watch_channel(BTreeSet::new());
-        start(boxed(hosts::resolve(wanted, sender)));
+        watchers.spawn(hosts::resolve(wanted, sender));
         let store = ObjectCache::default();
         Self {
             home,
@@ -77,73 +76,6 @@ impl KubernetesProvider {
             due: None,
             errors_pending: false,
             _watchers: watchers,
-        }
-    }
-
-    fn publish_hosts(&mut self) {
-        let Some(wanted) = self.store.hosts_to_resolve(&self.home.namespace) else { return };
-        self.hosts.send_if_modified(|current| {
-            let differs = *current != wanted;
-            *current = wanted;
-            differs
-        });
-    }
-
-    fn publish_exports(&mut self) {
-        let Some(exports) = self.store.exports() else { return };
-        self.exports.send_if_modified(|current| {
-            let differs = **current != exports;
-            if differs {
-                *current = Arc::new(exports);
-            }
-            differs
-        });
-    }
-}
-
-fn boxed(
-    task: impl Future<Output = ()> + Send + 'static,
-) -> futures::future::BoxFuture<'static, ()> {
-    Box::pin(task)
-}
-
-impl Provider for KubernetesProvider {
-    async fn next(&mut self) -> RegistryEvent {
-        loop {
-            if std::mem::take(&mut self.errors_pending) {
-                return RegistryEvent::Failed(self.store.errors());
-            }
-            tokio::select! {
-                update = self.updates.recv() => {
-                    let update = update.expect("the tasks that watch never end");
-                    match self.store.handle(update) {
-                        CacheEffect::Nothing => {}
-                        CacheEffect::Errors => return RegistryEvent::Failed(self.store.errors()),
-                        CacheEffect::Registry => {
-                            // The first change sets the deadline, so that a steady stream of
-                            // changes is published too.
-                            let at = Instant::now() + limits::KUBERNETES_DEBOUNCE;
-                            self.due = Some(self.due.map_or(at, |due| due.min(at)));
-                        }
-                    }
-                }
-                () = sleep_until(self.due.unwrap_or_else(Instant::now)), if self.due.is_some() => {
-                    self.due = None;
-                    self.publish_exports();
-                    self.publish_hosts();
-                    let registry = self.store.registry(&self.home, Instant::now());
-                    self.due = self.store.due();
-                    match registry {
-                        // Not every kind was listed yet.
-                        None => {}
-                        Some(Ok(registry)) => {
-                            self.errors_pending = self.store.has_errors();
-                            return RegistryEvent::Replaced(registry);
-                        }
-                        Some(Err(faults)) => return RegistryEvent::Failed(faults),
-                    }
-                }
-            }
         }
     }
 }

@@ -148,12 +148,7 @@ fn unreadable(path: &Path, error: &io::Error) -> RegistryError {
         Some((_, message)) => (*message).to_owned(),
         None => format!("the file cannot be read: {error}"),
     };
-    RegistryError {
-        place: path.display().to_string(),
-        position: None,
-        field: String::new(),
-        message,
-    }
+    RegistryError::new(path.display().to_string(), message)
 }
 
 #[cfg(test)]

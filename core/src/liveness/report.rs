@@ -57,7 +57,6 @@ pub struct MemberReport {
     pub applied: u64,
     pub commit: u64,
     /// Time since the node restarted. Absent on its first start, when it had no clients to lose.
-    #[serde(default)]
     pub again_ms: Option<u64>,
     #[serde(default)]
     pub own: NodeDiagnostics,
@@ -70,7 +69,6 @@ pub struct AgentReport {
     pub contact: ComponentContact,
     pub health: Vec<HealthSummary>,
     pub health_age_ms: Option<u64>,
-    #[serde(default)]
     pub examined: Option<AgentDiagnostics>,
 }
 

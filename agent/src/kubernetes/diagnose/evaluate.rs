@@ -44,16 +44,12 @@ pub(super) struct ClusterFacts {
 }
 
 /// An RBAC rule.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
 pub(super) struct RbacRule {
-    #[serde(default)]
     verbs: Vec<String>,
-    #[serde(default)]
     api_groups: Vec<String>,
-    #[serde(default)]
     resources: Vec<String>,
-    #[serde(default)]
     resource_names: Vec<String>,
 }
 

@@ -4,6 +4,8 @@ use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::Timestamp;
 use serde_json::{Value, json};
 
+use crate::kubernetes::object::seconds;
+
 /// Returns the findings that deserve an Event: new problems and resolved ones.
 pub(super) fn changed<'a>(before: &[Finding], after: &'a [Finding]) -> Vec<&'a Finding> {
     let previous = |about: &str| before.iter().find(|finding| finding.about == about);
@@ -40,8 +42,6 @@ pub(super) fn manifest(finding: &Finding, namespace: &str, lease: &str, now: Tim
         Some(fix) => format!("{}; {fix}", finding.text),
         None => finding.text.clone(),
     };
-    let seconds = now.to_string();
-    let seconds = seconds.split('.').next().unwrap_or_default().trim_end_matches('Z');
     json!({
         "apiVersion": "v1",
         "kind": "Event",
@@ -56,8 +56,8 @@ pub(super) fn manifest(finding: &Finding, namespace: &str, lease: &str, now: Tim
         "message": message,
         "type": kind,
         "source": {"component": "rialto-agent"},
-        "firstTimestamp": format!("{seconds}Z"),
-        "lastTimestamp": format!("{seconds}Z"),
+        "firstTimestamp": seconds(now),
+        "lastTimestamp": seconds(now),
         "count": 1,
     })
 }

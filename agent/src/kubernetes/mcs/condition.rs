@@ -6,7 +6,7 @@ use rialto_types::import::{ConflictReason, ImportPort};
 use rialto_types::snapshot::ImportEntry;
 
 use super::{ExportState, ExportValidity};
-use crate::kubernetes::object::Condition;
+use crate::kubernetes::object::{Condition, seconds};
 
 /// A condition without its transition time and generation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,12 +53,6 @@ pub(super) fn merge_conditions(
 /// Whether `current` contains all of `wanted`. Other controllers' conditions are ignored.
 pub(super) fn has_all(current: &[Condition], wanted: &[Condition]) -> bool {
     wanted.iter().all(|condition| current.contains(condition))
-}
-
-/// Kubernetes' Time has no fraction of a second.
-pub(super) fn seconds(time: Timestamp) -> String {
-    let text = time.to_string();
-    format!("{}Z", text.split('.').next().unwrap_or_default())
 }
 
 /// Returns the conditions of a ServiceExport of `cluster`. `entry` is the control plane's merge of

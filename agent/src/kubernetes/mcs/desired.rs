@@ -149,24 +149,16 @@ fn ready(entry: &ImportEntry, service: &ServiceEntry, addresses: &[IpAddr]) -> C
     let without = |port: &&ImportPort| {
         service.proxies(port) && !service.gateway_ports.contains_key(&port.port.get())
     };
-    let starved: Vec<String> = entry
-        .traits
-        .ports
-        .iter()
-        .filter(without)
-        .map(|port| format!("port {} waits for a free port on the gateways", port.port))
-        .collect();
+    let starved = entry.traits.ports.iter().filter(without);
+    let starved =
+        starved.map(|port| format!("port {} waits for a free port on the gateways", port.port));
     let remarks: Vec<String> = left.into_iter().chain(starved).collect();
     if !addresses.is_empty() {
         return ConditionSpec::new("Ready", true, "Ready", remarks.join("; "));
     }
     if remarks.is_empty() {
-        return ConditionSpec::new(
-            "Ready",
-            false,
-            "Pending",
-            "its virtual IP is not known yet".into(),
-        );
+        let message = "its virtual IP is not known yet".into();
+        return ConditionSpec::new("Ready", false, "Pending", message);
     }
     ConditionSpec::new("Ready", false, "Pending", remarks.join("; "))
 }

@@ -10,7 +10,6 @@ use http::Method;
 use rialto_types::error::Chain;
 use rialto_types::id::ServiceName;
 use rialto_wire::identity::now;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -20,8 +19,8 @@ use super::desired::{self, CrdVersion, Desired};
 use super::live::{LiveImport, LiveMetadata, LiveSlice};
 use super::slice::{self, SLICE_MANAGED_BY};
 use super::{Exports, MANAGER};
-use crate::kubernetes::api::{BodyKind, Error, KubeClient, concurrently};
-use crate::kubernetes::object::{Condition, ListMetadata};
+use crate::kubernetes::api::{BodyKind, Error, KubeClient, allow_missing, concurrently};
+use crate::kubernetes::object::{Condition, ObjectList, seconds};
 
 /// Both versions have the same schema.
 const VERSIONS: [&str; 2] = ["multicluster.x-k8s.io/v1beta1", "multicluster.x-k8s.io/v1alpha1"];
@@ -73,13 +72,6 @@ pub(super) struct Reconciler<'a> {
     failed: Option<Error>,
 }
 
-/// The result of writing one object.
-enum WriteResult<T> {
-    Done(T),
-    /// This object could not be written; others may be.
-    Skipped,
-}
-
 impl<'a> Reconciler<'a> {
     pub(super) fn new(
         api: &'a KubeClient,
@@ -98,33 +90,28 @@ impl<'a> Reconciler<'a> {
         if let Some(foreign) = live.iter().find(|import| !import.metadata.is_ours()) {
             let manager = foreign.metadata.manager();
             let LiveMetadata { namespace, name, uid, .. } = foreign.metadata.clone();
-            return Ok(ReconcileOutcome::Foreign(ForeignImport {
-                manager,
-                namespace,
-                name,
-                version,
-                uid,
-            }));
+            let foreign = ForeignImport { manager, namespace, name, version, uid };
+            return Ok(ReconcileOutcome::Foreign(foreign));
         }
-        let owner = self.owner().await?;
+        let owner = match self.owner {
+            Some(name) => Some(OwnerRef::cluster_role(self.api, name).await?),
+            None => None,
+        };
         let written = self.imports(version, live, owner.as_ref()).await?;
         self.slices(version, &written).await?;
         self.export_statuses(version).await?;
-        match self.failed {
-            None => Ok(ReconcileOutcome::Written),
-            Some(error) => Err(error),
-        }
+        self.failed.map_or(Ok(ReconcileOutcome::Written), Err)
     }
 
     /// Records and skips an error about one object. Any other error ends the reconciliation.
-    fn progress<T>(&mut self, what: &str, done: Result<T, Error>) -> Result<WriteResult<T>, Error> {
+    fn progress<T>(&mut self, what: &str, done: Result<T, Error>) -> Result<Option<T>, Error> {
         match done {
-            Ok(done) => Ok(WriteResult::Done(done)),
+            Ok(done) => Ok(Some(done)),
             Err(error) if error.is_object_error() => {
                 let text = Chain(&error).to_string();
                 tracing::debug!(object = what, error = text, "an object was not written");
                 self.failed.get_or_insert(error);
-                Ok(WriteResult::Skipped)
+                Ok(None)
             }
             Err(error) => Err(error),
         }
@@ -159,7 +146,7 @@ impl<'a> Reconciler<'a> {
         let mut written = BTreeMap::new();
         let mut steps = concurrently(steps.into_iter().map(|step| step.execute(api, version, crd)));
         while let Some((name, path, done)) = steps.next().await {
-            let WriteResult::Done((live, result)) = self.progress(&path, done)? else { continue };
+            let Some((live, result)) = self.progress(&path, done)? else { continue };
             self.progress(&path, result)?;
             written.insert(name, live);
         }
@@ -167,7 +154,7 @@ impl<'a> Reconciler<'a> {
             let path = import_path(version, &import.metadata.key());
             delete(api, path, import.metadata)
         });
-        for path in self.deletions(steps).await? {
+        for path in self.write_all(steps).await? {
             tracing::info!(path, "ServiceImport removed");
         }
         Ok(written)
@@ -188,7 +175,7 @@ impl<'a> Reconciler<'a> {
         let path = |(namespace, name): &(String, String)| {
             format!("/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices/{name}")
         };
-        let mut differing = Vec::new();
+        let mut puts = Vec::new();
         for (key, slice) in &self.desired.slices {
             let live = known.remove(key);
             let Some(import) = imports.get(&slice.service) else { continue };
@@ -200,66 +187,43 @@ impl<'a> Reconciler<'a> {
             };
             let manifest = slice::manifest(&key.1, slice, &owner);
             if !live.as_ref().is_some_and(|live| live.matches(&manifest)) {
-                differing.push((path(key), live.is_some(), manifest));
+                puts.push(put_slice(api, path(key), live.is_some(), manifest));
             }
         }
-        let steps = differing.into_iter();
-        let mut steps = concurrently(
-            steps.map(|(path, is_ours, manifest)| put_slice(api, path, is_ours, manifest)),
-        );
-        while let Some((path, done)) = steps.next().await {
-            self.progress(&path, done)?;
-        }
+        self.write_all(puts).await?;
         let steps = known.into_iter().map(|(key, slice)| delete(api, path(&key), slice.metadata));
-        self.deletions(steps).await?;
+        self.write_all(steps).await?;
         Ok(())
     }
 
-    /// Runs the deletions and returns the deleted paths.
-    async fn deletions<F>(
+    /// Runs writes concurrently, and returns the paths of those that succeeded.
+    async fn write_all<F>(
         &mut self,
         steps: impl IntoIterator<Item = F>,
     ) -> Result<Vec<String>, Error>
     where
         F: Future<Output = (String, Result<(), Error>)>,
     {
-        let mut gone = Vec::new();
+        let mut written = Vec::new();
         let mut steps = concurrently(steps);
         while let Some((path, done)) = steps.next().await {
-            if let WriteResult::Done(()) = self.progress(&path, done)? {
-                gone.push(path);
+            if let Some(()) = self.progress(&path, done)? {
+                written.push(path);
             }
         }
-        Ok(gone)
+        Ok(written)
     }
 
     async fn export_statuses(&mut self, version: &str) -> Result<(), Error> {
-        let api = self.api;
-        let desired = self.desired;
-        let exports = self.exports;
-        let mut outdated = Vec::new();
-        for (service, claims) in &desired.exports {
-            let Some(state) = exports.get(service) else { continue };
+        let mut updates = Vec::new();
+        for (service, claims) in &self.desired.exports {
+            let Some(state) = self.exports.get(service) else { continue };
             let wanted = merge_conditions(claims, &state.conditions, state.generation, now());
             if !has_all(&state.conditions, &wanted) {
-                outdated.push((service.clone(), wanted));
+                updates.push(update_export_status(self.api, version, service.clone(), wanted));
             }
         }
-        let steps = outdated.into_iter();
-        let mut steps = concurrently(
-            steps.map(|(service, wanted)| update_export_status(api, version, service, wanted)),
-        );
-        while let Some((path, result)) = steps.next().await {
-            self.progress(&path, result)?;
-        }
-        Ok(())
-    }
-
-    async fn owner(&self) -> Result<Option<OwnerRef>, Error> {
-        match self.owner {
-            Some(name) => OwnerRef::cluster_role(self.api, name).await.map(Some),
-            None => Ok(None),
-        }
+        self.write_all(updates).await.map(drop)
     }
 }
 
@@ -270,7 +234,7 @@ pub(super) async fn emit_event(
     message: &str,
 ) -> Result<(), Error> {
     let ForeignImport { namespace, name, version, uid, .. } = foreign;
-    let time = super::condition::seconds(now());
+    let time = seconds(now());
     let event = json!({
         "apiVersion": "v1",
         "kind": "Event",
@@ -308,18 +272,14 @@ async fn list_imports(api: &KubeClient) -> Result<Option<(&'static str, Vec<Live
 
 /// Lists all objects, page by page.
 async fn list<T: DeserializeOwned>(api: &KubeClient, path: &str) -> Result<Vec<T>, Error> {
-    #[derive(Deserialize)]
-    struct ListPage<T> {
-        metadata: ListMetadata,
-        items: Vec<T>,
-    }
     let mut items = Vec::new();
     let mut next = String::new();
     let separator = if path.contains('?') { '&' } else { '?' };
     let mut limit = limits::KUBERNETES_PAGE_OBJECTS;
     loop {
-        let page: ListPage<T> = api.page(&format!("{path}{separator}"), &mut limit, &next).await?;
-        items.extend(page.items);
+        let page: ObjectList<T> =
+            api.page(&format!("{path}{separator}"), &mut limit, &next).await?;
+        items.extend(page.items.unwrap_or_default());
         let max = limits::KUBERNETES_OBJECTS_MAX;
         if items.len() > max {
             return Err(Error::TooMany { path: path.into(), max });
@@ -350,11 +310,8 @@ async fn apply<T: DeserializeOwned>(
 /// Deletes the object by uid, so that a replacement with the same name survives.
 async fn delete(api: &KubeClient, path: String, live: LiveMetadata) -> (String, Result<(), Error>) {
     let options = json!({"preconditions": {"uid": live.uid}});
-    let done = match api.send::<Value>(Method::DELETE, &path, BodyKind::Object, &options).await {
-        Err(error) if !error.is_not_found() => Err(error),
-        Ok(_) | Err(_) => Ok(()),
-    };
-    (path, done)
+    let deleted = api.send::<Value>(Method::DELETE, &path, BodyKind::Object, &options).await;
+    (path, allow_missing(deleted))
 }
 
 /// The writes that bring one import and its status up to date.
@@ -478,8 +435,7 @@ async fn update_export_status(
     service: ServiceName,
     conditions: Vec<Condition>,
 ) -> (String, Result<(), Error>) {
-    let namespace = &service.namespace;
-    let name = &service.name;
+    let ServiceName { namespace, name } = &service;
     let status = json!({
         "apiVersion": version,
         "kind": "ServiceExport",
@@ -490,10 +446,7 @@ async fn update_export_status(
     let path = format!(
         "/apis/{version}/namespaces/{namespace}/serviceexports/{name}/status?fieldManager={MANAGER}"
     );
-    let result = match api.send::<Value>(Method::PATCH, &path, BodyKind::Apply, &status).await {
-        Err(error) if !error.is_not_found() => Err(error),
-        // It may have been deleted meanwhile.
-        Ok(_) | Err(_) => Ok(()),
-    };
-    (path, result)
+    let patched = api.send::<Value>(Method::PATCH, &path, BodyKind::Apply, &status).await;
+    // It may have been deleted meanwhile.
+    (path, allow_missing(patched))
 }

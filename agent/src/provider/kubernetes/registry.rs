@@ -137,18 +137,12 @@ pub(super) fn build(
         ("Pods", registry.callers.len(), limits::CALLERS_PER_CLUSTER_MAX),
     ];
     let exceeded = counts.into_iter().filter(|(_, count, max)| count > max);
-    let errors: Vec<RegistryError> =
-        exceeded.map(|(what, count, max)| too_many(what, count, max)).collect();
+    let too_many = |(what, count, max)| {
+        let message = format!("{count} are too many, at most {max}; split the cluster");
+        RegistryError::new(format!("Kubernetes {what}"), message)
+    };
+    let errors: Vec<RegistryError> = exceeded.map(too_many).collect();
     if errors.is_empty() { Ok(registry) } else { Err(errors) }
-}
-
-fn too_many(what: &str, count: usize, max: usize) -> RegistryError {
-    RegistryError {
-        place: format!("Kubernetes {what}"),
-        position: None,
-        field: String::new(),
-        message: format!("{count} are too many, at most {max}; split the cluster"),
-    }
 }
 
 fn service_name((namespace, name): &ObjectKey) -> Option<ServiceName> {
@@ -167,13 +161,8 @@ fn slices_by_service<'a>(
     for slice in sources.slices.values() {
         let Some(name) = &slice.metadata.labels.service else { continue };
         let key = (&*slice.metadata.namespace, &**name);
-        match dirty {
-            Dirty::All => slices.entry(key).or_default().push(slice),
-            Dirty::Services(_) => {
-                if let Some(of_service) = slices.get_mut(&key) {
-                    of_service.push(slice);
-                }
-            }
+        if *dirty == Dirty::All || slices.contains_key(&key) {
+            slices.entry(key).or_default().push(slice);
         }
     }
     slices
@@ -231,14 +220,11 @@ fn service(
     if headless {
         endpoints.truncate(limits::HEADLESS_ENDPOINTS_MAX);
     }
-    let labels = object.metadata.labels.clone();
-    let exported = export.is_some();
-    let export = export.map(|export| reported_export(object, export));
     Some(RegistryService {
         ports,
-        labels,
-        exported,
-        export,
+        labels: object.metadata.labels.clone(),
+        exported: export.is_some(),
+        export: export.map(|export| reported_export(object, export)),
         headless,
         client_affinity_s: client_affinity_s(object),
         endpoints,
@@ -396,10 +382,7 @@ pub(super) fn is_import(sources: &RegistryInputs<'_>, object: &Object) -> bool {
 /// The cluster IPs of the Services that we made for imports.
 fn virtual_ips(sources: &RegistryInputs<'_>) -> VirtualIps {
     let mut virtual_ips = VirtualIps::new();
-    for object in sources.services.values() {
-        if !is_import(sources, object) {
-            continue;
-        }
+    for object in sources.services.values().filter(|object| is_import(sources, object)) {
         let service = object.metadata.annotations.service.as_ref();
         let service = service.and_then(|service| service.parse().ok());
         let addresses = object.spec.cluster_ips.iter().filter_map(|ip| ip.parse().ok());

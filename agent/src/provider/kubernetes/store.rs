@@ -172,13 +172,10 @@ impl ObjectCache {
     }
 
     pub(super) fn errors(&self) -> Vec<RegistryError> {
-        let fault = |(kind, what): (&&'static str, &String)| RegistryError {
-            place: format!("Kubernetes {kind}"),
-            position: None,
-            field: String::new(),
-            message: what.clone(),
-        };
-        self.watch_errors.iter().map(fault).collect()
+        let errors = self.watch_errors.iter();
+        errors
+            .map(|(kind, what)| RegistryError::new(format!("Kubernetes {kind}"), what.clone()))
+            .collect()
     }
 
     /// Returns the cluster's exports if they may have changed since the last call, once Services

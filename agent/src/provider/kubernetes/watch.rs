@@ -9,6 +9,7 @@
 //! ```
 
 use std::collections::{BTreeMap, HashMap};
+use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -41,7 +42,7 @@ pub(super) async fn run<T: Watched>(
         Reflector { api, updates, wrap, position, served: 0, watching_since, unreadable };
     loop {
         let began = Instant::now();
-        let ended = reflector.run().await;
+        let Err(ended) = reflector.list_and_watch().await;
         let watched = reflector.watching_since.take().map(|since| since.elapsed());
         let has_worked = watched.is_some_and(|time| time > limits::KUBERNETES_WATCH_MIN);
         let wait = match ended {
@@ -73,8 +74,7 @@ pub(super) async fn run<T: Watched>(
                     // The kind may be served in another version now, or not at all.
                     (reflector.position, reflector.served) = (None, 0);
                 }
-                let retry_after = error.retry_after().unwrap_or_default();
-                let wait = backoff.next(rand::random()).max(retry_after);
+                let wait = error.retry_delay(&mut backoff);
                 let text = hint(T::NAME, &error);
                 tracing::warn!(kind = T::NAME, error = text, ?wait, "cannot list or watch objects");
                 let failed = CacheUpdate::Failed { kind: T::NAME, what: text };
@@ -84,7 +84,7 @@ pub(super) async fn run<T: Watched>(
                 wait
             }
         };
-        sleep(wait.min(limits::KUBERNETES_WAIT_MAX)).await;
+        sleep(wait).await;
     }
 }
 
@@ -125,13 +125,7 @@ struct Reflector<T> {
 }
 
 impl<T: Watched> Reflector<T> {
-    async fn run(&mut self) -> WatchEnd {
-        match self.attempt().await {
-            Ok(end) | Err(end) => end,
-        }
-    }
-
-    async fn attempt(&mut self) -> Result<WatchEnd, WatchEnd> {
+    async fn list_and_watch(&mut self) -> Result<Infallible, WatchEnd> {
         let position = match self.position.clone() {
             Some(position) => position,
             None => {
@@ -169,7 +163,7 @@ impl<T: Watched> Reflector<T> {
             };
             self.handle_event(&object, is_deleted).await?;
         }
-        Ok(WatchEnd::Closed)
+        Err(WatchEnd::Closed)
     }
 
     /// An object that cannot be read counts as deleted.
@@ -236,10 +230,8 @@ impl<T: Watched> Reflector<T> {
                 }
             }
             if objects.len() + unreadable.len() > limits::KUBERNETES_OBJECTS_MAX {
-                return Err(WatchEnd::Failed(Error::TooMany {
-                    path: T::PATHS[self.served].to_owned(),
-                    max: limits::KUBERNETES_OBJECTS_MAX,
-                }));
+                let path = T::PATHS[self.served].to_owned();
+                return Err(Error::TooMany { path, max: limits::KUBERNETES_OBJECTS_MAX }.into());
             }
             next = page.metadata.continue_token;
             if next.is_empty() {

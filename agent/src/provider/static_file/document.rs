@@ -71,7 +71,6 @@ pub fn parse(place: &str, text: &str) -> Result<Registry, Vec<RegistryError>> {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct RegistryFile {
-    #[serde(default)]
     namespaces: Option<BTreeSet<Namespace>>,
     #[serde(default)]
     allow_loopback: bool,
@@ -95,7 +94,6 @@ struct ServiceItem {
     #[serde(default)]
     labels: BTreeMap<String, String>,
     ports: Spanned<Vec<PortItem>>,
-    #[serde(default)]
     check: Option<Spanned<CheckItem>>,
     #[serde(default)]
     endpoints: Vec<EndpointItem>,
@@ -113,10 +111,8 @@ enum SessionAffinity {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct PortItem {
-    #[serde(default)]
     name: Option<Spanned<PortName>>,
     port: Spanned<NonZeroU16>,
-    #[serde(default)]
     target_port: Option<NonZeroU16>,
     #[serde(default)]
     protocol: AppProtocol,
@@ -126,10 +122,8 @@ struct PortItem {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct EndpointItem {
     address: Spanned<IpAddr>,
-    #[serde(default)]
     hostname: Option<Spanned<ResourceName>>,
     /// Target port overrides by service port.
-    #[serde(default)]
     ports: Option<Spanned<BTreeMap<NonZeroU16, NonZeroU16>>>,
 }
 
@@ -138,13 +132,10 @@ struct EndpointItem {
 struct CheckItem {
     #[serde(rename = "type", default)]
     kind: CheckKind,
-    #[serde(default)]
     path: Option<String>,
     /// The name that a gRPC check asks about; by default the whole server.
-    #[serde(default)]
     service: Option<String>,
     /// The service port to check; by default the first.
-    #[serde(default)]
     port: Option<NonZeroU16>,
     #[serde(default = "interval_default", with = "duration")]
     interval: Duration,
@@ -271,11 +262,8 @@ impl RegistryValidator<'_> {
                     "namespace `{}` is not in `namespaces`; add it there, or leave the list out",
                     name.namespace
                 );
-                self.error_at(
-                    item.namespace.referenced,
-                    format!("services[{at}].namespace"),
-                    message,
-                );
+                let field = format!("services[{at}].namespace");
+                self.error_at(item.namespace.referenced, field, message);
             }
             let service = self.service(at, item);
             if registry.services.contains_key(&name) {
@@ -333,10 +321,7 @@ impl RegistryValidator<'_> {
             }
             endpoints.push(endpoint);
         }
-        let labels = item.labels;
-        let exported = item.export;
-        let headless = item.headless;
-        if headless && endpoints.len() > limits::HEADLESS_ENDPOINTS_MAX {
+        if item.headless && endpoints.len() > limits::HEADLESS_ENDPOINTS_MAX {
             let limit = limits::HEADLESS_ENDPOINTS_MAX;
             let message = format!("a headless service has at most {limit} endpoints");
             self.file_error(format!("services[{at}].endpoints"), message);
@@ -347,10 +332,10 @@ impl RegistryValidator<'_> {
         };
         RegistryService {
             ports,
-            labels,
-            exported,
+            labels: item.labels,
+            exported: item.export,
             export: None,
-            headless,
+            headless: item.headless,
             client_affinity_s,
             endpoints,
             check,
@@ -384,11 +369,8 @@ impl RegistryValidator<'_> {
                 }
                 None if count > 1 => {
                     let message = "a name is needed where a service has several ports; add `name`";
-                    self.error_at(
-                        item.port.referenced,
-                        format!("{field}[{at}].name"),
-                        message.into(),
-                    );
+                    let field = format!("{field}[{at}].name");
+                    self.error_at(item.port.referenced, field, message.into());
                 }
                 Some(_) | None => {}
             }
@@ -496,16 +478,8 @@ impl RegistryValidator<'_> {
                 reject(name, format!("{value}: expected 1 to {}", limits::CHECK_THRESHOLD_MAX));
             }
         }
-        let unhealthy_after = item.unhealthy_after;
-        let healthy_after = item.healthy_after;
-        Some(HealthCheckSpec {
-            probe,
-            port,
-            interval: item.interval,
-            timeout,
-            unhealthy_after,
-            healthy_after,
-        })
+        let CheckItem { interval, unhealthy_after, healthy_after, .. } = item;
+        Some(HealthCheckSpec { probe, port, interval, timeout, unhealthy_after, healthy_after })
     }
 
     fn callers(&mut self, items: Vec<CallerItem>, registry: &mut Registry) {
@@ -531,12 +505,7 @@ impl RegistryValidator<'_> {
     }
 
     fn file_error(&mut self, field: String, message: String) {
-        self.errors.push(RegistryError {
-            place: self.place.to_owned(),
-            position: None,
-            field,
-            message,
-        });
+        self.errors.push(RegistryError { field, ..RegistryError::new(self.place.into(), message) });
     }
 }
 
