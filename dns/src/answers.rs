@@ -51,11 +51,8 @@ impl AnswerCache {
         let name = packet::text(query.name());
         let question = DnsQuestion { name: &name, kind: query.kind() };
         let Some(zone) = self.state.zone_data() else {
-            return if answer::is_in_zone(&name) {
-                ZoneLookup::NotReady
-            } else {
-                ZoneLookup::OutOfZone
-            };
+            let is_in_zone = answer::is_in_zone(&name);
+            return if is_in_zone { ZoneLookup::NotReady } else { ZoneLookup::OutOfZone };
         };
         let answer = answer::answer(&zone, &question);
         let Some(encoded) = EncodedAnswer::new(&answer, query.name()) else {

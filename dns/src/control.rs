@@ -26,6 +26,7 @@ use rialto_wire::subscribe::{self, ConfigHandler};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, Upstream};
@@ -64,11 +65,8 @@ async fn serve(
     metrics.register(&mut registry);
     let zone = Arc::new(DnsZone::default());
     let own: Vec<SocketAddr> = listeners.iter().map(|listener| listener.address).collect();
-    let discovery = config
-        .upstreams
-        .is_none()
-        .then(|| ResolverDiscovery::new(&config.data_folder, own.clone()));
-    let forwarder = Forwarder::new(upstreams(&config, discovery.as_ref(), &own), metrics.clone());
+    let discovery = ResolverDiscovery::new(&config.data_folder, own.clone());
+    let forwarder = Forwarder::new(upstreams(&config, &discovery, &own), metrics.clone());
     let upstreams = forwarder.upstreams();
     let admin_address = admin.local_addr()?;
     tracing::info!(listen = ?own, ?upstreams, admin = %admin_address, "DNS proxy is up");
@@ -88,15 +86,15 @@ async fn serve(
         id: config.id()?.clone(),
         zone: control.zone.clone(),
         server: server.clone(),
-        discovery,
+        discovery: config.upstreams.is_none().then_some(discovery),
         is_colocated: config.agent_socket.is_some(),
         findings: control.findings.clone(),
     };
 
     let stop = CancellationToken::new();
-    let mut serving = start_serving(&server, listeners, &stop);
-    let certificate = certificate(&config, &control.identity);
-    start_serving_tls(&mut serving, &server, tls_listeners, certificate, &stop);
+    let own_certificate = DotCertificate::Own(control.identity.clone());
+    let tls = config.tls.clone().map_or(own_certificate, DotCertificate::Files).acceptor();
+    let mut serving = start_serving(&server, listeners, (tls_listeners, tls), &stop);
     let mut tasks = start_tasks(admin, control.clone(), monitor);
     let result = tokio::select! {
         () = after(&stopping, config.shutdown_delay) => Ok(()),
@@ -109,7 +107,11 @@ async fn serve(
     if result.is_ok() {
         while serving.join_next().await.is_some() {}
     }
-    shutdown(tasks, result.is_ok().then_some(&control)).await;
+    tasks.shutdown().await;
+    // After a clean shutdown, deregister, so that the proxy is not reported as unreachable.
+    if let Some(bridges) = control.bridges.get().filter(|_| result.is_ok()) {
+        bridges.leave().await;
+    }
     tracing::info!("DNS proxy has stopped");
     result
 }
@@ -139,36 +141,12 @@ async fn after(stopping: &CancellationToken, delay: Duration) {
     tokio::time::sleep(delay).await;
 }
 
-/// Stops the background tasks. After a clean shutdown, also deregisters, so that the proxy is not
-/// reported as unreachable.
-async fn shutdown(mut tasks: JoinSet<&'static str>, clean: Option<&Arc<DnsProxyState>>) {
-    tasks.shutdown().await;
-    if let Some(bridges) = clean.and_then(|control| control.bridges.get()) {
-        bridges.leave().await;
-    }
-}
-
-/// The certificate presented to DNS over TLS clients.
-fn certificate(config: &Config, own: &Arc<OnceLock<Identity>>) -> DotCertificate {
-    match &config.tls {
-        Some(files) => DotCertificate::Files(files.clone()),
-        None => DotCertificate::Own(own.clone()),
-    }
-}
-
 /// The upstream resolvers: the configured ones, or else the host's.
-fn upstreams(
-    config: &Config,
-    discovery: Option<&ResolverDiscovery>,
-    own: &[SocketAddr],
-) -> Vec<Upstream> {
+fn upstreams(config: &Config, discovery: &ResolverDiscovery, own: &[SocketAddr]) -> Vec<Upstream> {
     let is_other = |upstream: &&Upstream| !resolvers::is_own(upstream.address, own);
     match &config.upstreams {
         Some(upstreams) => upstreams.iter().filter(is_other).cloned().collect(),
-        None => {
-            let found = discovery.map(ResolverDiscovery::find).unwrap_or_default();
-            found.into_iter().map(Upstream::from).collect()
-        }
+        None => discovery.find().into_iter().map(Upstream::from).collect(),
     }
 }
 
@@ -176,6 +154,7 @@ fn upstreams(
 fn start_serving(
     server: &Arc<DnsServer>,
     listeners: Vec<DnsListener>,
+    (tls_listeners, tls): (Vec<TcpListener>, TlsAcceptor),
     stop: &CancellationToken,
 ) -> JoinSet<std::io::Result<()>> {
     let mut serving = JoinSet::new();
@@ -185,20 +164,10 @@ fn start_serving(
         }
         serving.spawn(server.clone().serve_tcp(listener.tcp, None, stop.clone()));
     }
-    serving
-}
-
-fn start_serving_tls(
-    serving: &mut JoinSet<std::io::Result<()>>,
-    server: &Arc<DnsServer>,
-    listeners: Vec<TcpListener>,
-    certificate: DotCertificate,
-    stop: &CancellationToken,
-) {
-    let tls = certificate.acceptor();
-    for listener in listeners {
+    for listener in tls_listeners {
         serving.spawn(server.clone().serve_tcp(listener, Some(tls.clone()), stop.clone()));
     }
+    serving
 }
 
 /// Obtains the identity and subscribes to the snapshot and the local table. Returns only on error.

@@ -4,9 +4,7 @@ use crate::limits;
 use hickory_server::proto::op::Message;
 use rialto_core::answer::DnsQueryType;
 
-use crate::packet::{self, DnsHeader, Edns, HEADER, QUESTION_FIXED, code};
-
-const CLASS_IN: u16 = 1;
+use crate::packet::{self, CLASS_IN, DnsHeader, Edns, HEADER, QUESTION_FIXED, code};
 
 /// A valid query: one question of class IN, for a data type.
 #[derive(Debug, Clone)]
@@ -34,10 +32,8 @@ pub(crate) fn read(bytes: &[u8]) -> Result<DnsQuery, InvalidQuery> {
     if header.is_response {
         return Err(silent("answer"));
     }
-    let bare = |reason, code| {
-        let reply = Some(packet::bare_error(&header, code));
-        InvalidQuery { reason, reply }
-    };
+    let bare =
+        |reason, code| InvalidQuery { reason, reply: Some(packet::bare_error(&header, code)) };
     if header.opcode != 0 {
         return Err(bare("operation", code::NOT_IMPLEMENTED));
     }
@@ -57,10 +53,7 @@ pub(crate) fn read(bytes: &[u8]) -> Result<DnsQuery, InvalidQuery> {
     };
 
     let query = DnsQuery { header, question: bytes[HEADER..question.end].to_vec(), edns };
-    let refused = |reason, code| {
-        let reply = Some(query.error(code));
-        InvalidQuery { reason, reply }
-    };
+    let refused = |reason, code| InvalidQuery { reason, reply: Some(query.error(code)) };
     if edns.is_some_and(|edns| edns.version != 0) {
         return Err(refused("edns-version", code::BAD_VERSION));
     }
@@ -163,13 +156,20 @@ impl DnsQuery {
     }
 }
 
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Section {
+    Answer,
+    Authority,
+    Additional,
+}
+
 /// Builds the response to a query. The question is copied from the query byte for byte.
 #[derive(Debug)]
 pub(crate) struct DnsResponseBuilder<'a> {
     query: &'a DnsQuery,
     code: u16,
     bytes: Vec<u8>,
-    /// Answers, authorities, additionals.
+    /// Records by [`Section`].
     counts: [u16; 3],
     /// The size up to which records may be added.
     max_len: usize,
@@ -197,31 +197,19 @@ impl<'a> DnsResponseBuilder<'a> {
         self.bytes[2] |= 0x02;
     }
 
-    /// Adds records to the answers; `false` if they do not fit. Sections are filled in order.
-    pub(crate) fn answer(&mut self, records: &[u8], count: u16) -> bool {
-        self.put(0, records, count)
-    }
-
-    pub(crate) fn authority(&mut self, records: &[u8], count: u16) -> bool {
-        self.put(1, records, count)
-    }
-
-    pub(crate) fn additional(&mut self, records: &[u8], count: u16) -> bool {
-        self.put(2, records, count)
-    }
-
-    fn put(&mut self, section: usize, records: &[u8], count: u16) -> bool {
+    /// Adds records; `false` if they do not fit. Sections must be filled in order.
+    pub(crate) fn put(&mut self, section: Section, records: &[u8], count: u16) -> bool {
         let fits = self.bytes.len() + records.len() <= self.max_len;
         if fits {
             self.bytes.extend(records);
-            self.counts[section] += count;
+            self.counts[section as usize] += count;
         }
         fits
     }
 
     pub(crate) fn finish(mut self) -> Vec<u8> {
         if let Some(client) = self.query.edns {
-            self.counts[2] += 1;
+            self.counts[Section::Additional as usize] += 1;
             // The code's upper bits go in the OPT record (RFC 6891, 6.1.3).
             let high = u8::try_from(self.code >> 4).expect("eight bits");
             put_opt(&mut self.bytes, high, client.dnssec_ok);

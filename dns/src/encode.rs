@@ -6,10 +6,9 @@
 
 use rialto_core::answer::{self, DnsAnswer, DnsRecord, RecordData, RecordGroup, Soa};
 
-use crate::convert::{DnsQuery, DnsResponseBuilder};
-use crate::packet::{self, code};
+use crate::convert::{DnsQuery, DnsResponseBuilder, Section};
+use crate::packet::{self, CLASS_IN, code};
 
-const CLASS_IN: u16 = 1;
 /// The bits that mark a compression pointer.
 const POINTER: usize = 0xc000;
 
@@ -60,16 +59,11 @@ impl EncodedAnswer {
         group.answers.iter().for_each(|record| put_record(&mut self.bytes, record, question));
         let middle = self.bytes.len();
         group.additional.iter().for_each(|record| put_record(&mut self.bytes, record, question));
+        let end = self.bytes.len();
         let count = |records: &[DnsRecord]| u16::try_from(records.len()).unwrap_or(u16::MAX);
         let answers = count(&group.answers);
         let additional = count(&group.additional);
-        self.groups.push(EncodedGroup {
-            start,
-            middle,
-            end: self.bytes.len(),
-            answers,
-            additional,
-        });
+        self.groups.push(EncodedGroup { start, middle, end, answers, additional });
     }
 
     /// The approximate memory use in bytes.
@@ -84,19 +78,20 @@ impl EncodedAnswer {
         reply.set_authoritative();
         let rotated = || answer::rotate(&self.groups, draw, |part| part.answers.into());
         for part in rotated() {
-            if !reply.answer(&self.bytes[part.start..part.middle], part.answers) {
+            if !reply.put(Section::Answer, &self.bytes[part.start..part.middle], part.answers) {
                 // Keep the records that fit, for clients that cannot retry over TCP (RFC 2181, 9).
                 reply.set_truncated();
                 return reply.finish();
             }
         }
-        if !reply.authority(&self.authority, u16::from(!self.authority.is_empty())) {
+        if !reply.put(Section::Authority, &self.authority, u16::from(!self.authority.is_empty())) {
             reply.set_truncated();
         }
         // Additional addresses for SRV records are optional (RFC 2782), so omitting them is not
         // truncation.
         for part in rotated().filter(|part| part.additional > 0) {
-            if !reply.additional(&self.bytes[part.middle..part.end], part.additional) {
+            if !reply.put(Section::Additional, &self.bytes[part.middle..part.end], part.additional)
+            {
                 break;
             }
         }

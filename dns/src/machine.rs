@@ -77,11 +77,8 @@ impl HostMonitor {
             let snapshot = self.zone.current().snapshot.clone();
             let is_colocated = self.is_colocated;
             let forwarder = &self.server.forwarder;
-            let unreachable = if forwarder.is_unreachable() {
-                forwarder.upstreams().to_vec()
-            } else {
-                Vec::new()
-            };
+            let unreachable = forwarder.is_unreachable().then(|| forwarder.upstreams().to_vec());
+            let unreachable = unreachable.unwrap_or_default();
             let poll = move || HostStatus {
                 resolvers: discovery.map(|discovery| discovery.find()),
                 unrouted: snapshot.as_ref().and_then(|it| unrouted(it, Path::new(ROUTES))),

@@ -17,6 +17,7 @@ pub(crate) mod code {
     pub(crate) const BAD_VERSION: u16 = 16;
 }
 
+pub(crate) const CLASS_IN: u16 = 1;
 const TYPE_SOA: u16 = 6;
 pub(crate) const TYPE_OPT: u16 = 41;
 /// Bytes of an OPT record without options.
@@ -152,13 +153,11 @@ pub(crate) fn text(name: &[u8]) -> String {
 /// The offsets and TTLs in a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Layout {
-    pub(crate) question_end: usize,
     /// The offset and value of each record's TTL, except OPT's.
     pub(crate) ttls: Vec<(usize, u32)>,
     /// The TTL of a negative answer (RFC 2308, 5): the smaller of the SOA record's TTL and its
     /// minimum field.
     pub(crate) negative_ttl: Option<u32>,
-    pub(crate) has_opt: bool,
 }
 
 impl Layout {
@@ -173,9 +172,8 @@ pub(crate) fn layout(packet: &[u8]) -> Option<Layout> {
     if questions != 1 {
         return None;
     }
-    let question_end = question(packet)?.end;
-    let mut layout = Layout { question_end, ttls: Vec::new(), negative_ttl: None, has_opt: false };
-    let mut at = question_end;
+    let mut layout = Layout { ttls: Vec::new(), negative_ttl: None };
+    let mut at = question(packet)?.end;
     let before_additionals = u32::from(answers) + u32::from(authorities);
     for number in 0..before_additionals + u32::from(additionals) {
         at = skip_name(packet, at)?;
@@ -185,9 +183,7 @@ pub(crate) fn layout(packet: &[u8]) -> Option<Layout> {
         let data = at + 10;
         let end = data + usize::from(u16::from_be_bytes([fixed[8], fixed[9]]));
         let bytes = packet.get(data..end)?;
-        if kind == TYPE_OPT {
-            layout.has_opt = true;
-        } else {
+        if kind != TYPE_OPT {
             // A TTL with the top bit set counts as 0 (RFC 2181, 8).
             layout.ttls.push((at + 4, if ttl >> 31 == 1 { 0 } else { ttl }));
         }

@@ -43,7 +43,7 @@ fn nothing_of_the_client_but_its_question_goes_upstream() {
     let bytes = upstream_query(7, &client);
     let header = packet::header(&bytes).expect("a header");
     assert_eq!((header.id, header.recursion_desired, header.counts), (7, true, [1, 0, 0, 1]));
-    assert!(packet::layout(&bytes).is_some_and(|layout| layout.has_opt));
+    assert!(packet::layout(&bytes).is_some() && crate::testing::ends_with_opt(&bytes));
     assert!(read(&bytes).is_ok());
     let plain = upstream_query(7, &read_good(&query("example.com", 1)));
     assert_eq!(packet::header(&plain).expect("a header").counts, [1, 0, 0, 0]);

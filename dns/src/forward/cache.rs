@@ -61,10 +61,7 @@ impl Cache {
             return;
         }
         let Some(layout) = packet::layout(answer) else { return };
-        let Some(lifetime) = lifetime(answer, &layout) else { return };
-        if lifetime.is_zero() {
-            return;
-        }
+        let Some(lifetime) = lifetime(answer, &layout).filter(|it| !it.is_zero()) else { return };
         let answer = Arc::clone(answer);
         let layout = Arc::new(layout);
         self.put(key, CachedResponse { answer, layout, stored: now, expires: now + lifetime });
@@ -75,11 +72,6 @@ impl Cache {
             self.old = std::mem::take(&mut self.young);
         }
         self.young.insert(key, entry);
-    }
-
-    #[cfg(test)]
-    pub(super) fn len(&self) -> usize {
-        self.young.len() + self.old.len()
     }
 }
 

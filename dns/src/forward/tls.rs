@@ -83,9 +83,7 @@ impl DotClient {
         broke: Option<u64>,
     ) -> Result<DotConnection, Error> {
         let mut open = self.open.lock().await;
-        if let Some(connection) =
-            open.get(upstream).filter(|connection| Some(connection.number) != broke)
-        {
+        if let Some(connection) = open.get(upstream).filter(|it| Some(it.number) != broke) {
             return Ok(connection.clone());
         }
         open.remove(upstream);

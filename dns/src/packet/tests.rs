@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::testing::{name, opt, packet, query, question, record};
+use crate::testing::{ends_with_opt, name, opt, packet, query, question, record};
 
 #[test]
 fn an_answer_is_walked() {
@@ -18,14 +18,14 @@ fn an_answer_is_walked() {
         ],
     );
     let layout = layout(&bytes).expect("a whole answer");
-    assert_eq!(layout.question_end, 12 + 13 + 4);
+    assert_eq!(super::question(&bytes).expect("a question").end, 12 + 13 + 4);
     assert_eq!(layout.ttls.iter().map(|(_, ttl)| *ttl).collect::<Vec<_>>(), [300, 60]);
     for (at, ttl) in &layout.ttls {
         assert_eq!(bytes[*at..at + 4], ttl.to_be_bytes());
     }
     assert_eq!(layout.negative_ttl, Some(9));
     assert_eq!(layout.ttl_min(), Some(60));
-    assert!(layout.has_opt);
+    assert!(ends_with_opt(&bytes));
     for length in 0..bytes.len() {
         assert_eq!(super::layout(&bytes[..length]), None, "{length} bytes");
     }

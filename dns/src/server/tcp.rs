@@ -103,8 +103,8 @@ impl DnsServer {
         // One slot per forwarded query, plus one for an immediate response.
         let capacity = limits::DNS_TCP_WAITING_MAX + 1;
         let stream = AsyncIoTokioAsStd(stream);
-        let (stream, responses) = Messages::from_stream_with_buffer_size(stream, client, capacity);
-        let mut responses = DnsResponseSender { handle: responses, client };
+        let (stream, mut responses) =
+            Messages::from_stream_with_buffer_size(stream, client, capacity);
         let mut queries = TimeoutStream::new(stream, limits::DNS_TCP_IDLE);
         let mut waiting = JoinSet::new();
         // Polling the stream flushes all ready responses before it yields the next query.
@@ -112,7 +112,9 @@ impl DnsServer {
             while waiting.try_join_next().is_some() {}
             match self.handle(query?.bytes(), source, DnsTransport::Tcp) {
                 QueryAction::Ignore => return Ok(()),
-                QueryAction::Reply(answer) => responses.send(answer)?,
+                QueryAction::Reply(answer) => {
+                    responses.send(SerialMessage::new(answer, client)).map_err(io::Error::other)?;
+                }
                 QueryAction::Forward(query) => {
                     if waiting.len() >= limits::DNS_TCP_WAITING_MAX {
                         waiting.join_next().await;
@@ -122,7 +124,7 @@ impl DnsServer {
                     waiting.spawn(async move {
                         let answer = server.forward(&query, source, TCP_BYTES_MAX).await;
                         // Sending fails only if the connection is gone.
-                        let _ = responses.send(answer);
+                        let _ = responses.send(SerialMessage::new(answer, client));
                     });
                 }
             }
@@ -133,18 +135,5 @@ impl DnsServer {
             queries.next().await;
         }
         Ok(())
-    }
-}
-
-/// Sends responses to one TCP client.
-#[derive(Clone)]
-struct DnsResponseSender {
-    handle: BufDnsStreamHandle,
-    client: SocketAddr,
-}
-
-impl DnsResponseSender {
-    fn send(&mut self, answer: Vec<u8>) -> io::Result<()> {
-        self.handle.send(SerialMessage::new(answer, self.client)).map_err(io::Error::other)
     }
 }

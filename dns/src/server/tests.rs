@@ -15,7 +15,8 @@ use crate::limits;
 use crate::listen::{DnsListener, grow_receive_buffer};
 use crate::packet;
 use crate::testing::{
-    name, opt, packet, query, query_edns, question, record, server, server_of, snapshot,
+    ends_with_opt, name, opt, packet, query, query_edns, question, record, server, server_of,
+    snapshot,
 };
 
 const OURS: &str = "details.books.svc.clusterset.local";
@@ -38,10 +39,10 @@ fn words(reaction: &QueryAction) -> String {
     let mut code = codes[usize::from(header.code)].to_owned();
     let [_, answers, authorities, additionals] = header.counts;
     if bytes.len() > packet::HEADER {
-        let layout = packet::layout(bytes).expect("our answers are whole");
+        packet::layout(bytes).expect("our answers are whole");
         let end = bytes.len();
         // BADVERS is 16: its high bits are in the OPT record, which is last.
-        if layout.has_opt && bytes[end - 6] == 1 {
+        if ends_with_opt(bytes) && bytes[end - 6] == 1 {
             code = "BADVERS".into();
         }
     }

@@ -13,12 +13,6 @@ use super::{DnsServer, DnsTransport, QueryAction};
 use crate::answers::AnswerCache;
 use crate::listen::{DnsUdpSocket, ReceiveBatch};
 
-/// The runtime and tracker for the tasks of forwarded queries.
-struct ForwardTasks {
-    runtime: Handle,
-    tasks: TaskTracker,
-}
-
 impl DnsServer {
     /// Serves one socket until `stop`.
     pub(crate) async fn serve_udp(
@@ -27,14 +21,15 @@ impl DnsServer {
         stop: CancellationToken,
     ) -> std::io::Result<()> {
         let tasks = TaskTracker::new();
-        let forwards = ForwardTasks { runtime: Handle::current(), tasks: tasks.clone() };
+        let forwards = tasks.clone();
+        let runtime = Handle::current();
         let (ending, mut ended) = oneshot::channel::<()>();
         let reading = socket.clone();
         let stopping = stop.clone();
         std::thread::Builder::new().name("dns-udp".into()).spawn(move || {
             // Dropped when the thread ends, even by a panic.
             let _ending = ending;
-            self.receive_loop(&reading, &forwards, &stopping);
+            self.receive_loop(&reading, &forwards, &runtime, &stopping);
         })?;
         tokio::select! {
             // Check `stop` first, because it also ends the thread.
@@ -56,7 +51,8 @@ impl DnsServer {
     fn receive_loop(
         self: &Arc<Self>,
         socket: &Arc<DnsUdpSocket>,
-        forwards: &ForwardTasks,
+        forwards: &TaskTracker,
+        runtime: &Handle,
         stop: &CancellationToken,
     ) {
         let mut batch = ReceiveBatch::new(socket);
@@ -71,11 +67,10 @@ impl DnsServer {
                         let server = self.clone();
                         let socket = socket.clone();
                         let task = async move {
-                            let limit = query.udp_limit();
-                            let bytes = server.forward(&query, source, limit).await;
+                            let bytes = server.forward(&query, source, query.udp_limit()).await;
                             socket.send(&bytes, &path);
                         };
-                        forwards.tasks.spawn_on(task, &forwards.runtime);
+                        forwards.spawn_on(task, runtime);
                     }
                 }
             });

@@ -71,7 +71,7 @@ fn the_cache_is_bounded_and_keeps_what_is_asked_for() {
     for number in 0..limits::DNS_CACHE_ENTRIES_MAX * 3 {
         cache.insert(key(number), &answer, start);
         assert!(cache.get(&key(0), start).is_some(), "{number}");
-        assert!(cache.len() <= limits::DNS_CACHE_ENTRIES_MAX);
+        assert!(cache.young.len() + cache.old.len() <= limits::DNS_CACHE_ENTRIES_MAX);
     }
     let long = record(&[0xc0, 12], 16, 300, &vec![0; limits::DNS_CACHE_ENTRY_BYTES_MAX]);
     cache.insert(key(usize::MAX), &self::answer(0, &[long], None), start);
