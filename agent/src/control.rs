@@ -77,7 +77,12 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let id = identity.id();
     tracing::info!(%cluster, %id, listen = %listeners.address, %admin, "agent is up");
     let in_cluster = in_cluster.as_ref();
-    let joined = Joined { identity, cluster, contacts: enrolled.contacts, dir, in_cluster };
+    let contacts = enrolled.contacts;
+    // Spread agents over the control plane nodes.
+    let first = rand::random_range(0..limits::MEMBERS_MAX);
+    let bridges = ControlPlaneNodes::new(identity.clone(), dir.clone(), contacts.clone(), first);
+    let epoch = identity::now().unix_ms;
+    let joined = Joined { identity, cluster, contacts, bridges, epoch, dir, in_cluster };
     let agent = RunningAgent::start(&config, listeners, joined, tasks, &stop)?;
     starting.run(agent.control.clone());
     agent.run_until(&stop, in_cluster.map(|kube| kube.leave(&config))).await
@@ -88,6 +93,9 @@ struct Joined<'a> {
     identity: Identity,
     cluster: ClusterName,
     contacts: PeerAddresses,
+    bridges: ControlPlaneNodes,
+    /// An initial guess; it is raised above the epochs of earlier agents.
+    epoch: u64,
     dir: IdentityDir,
     in_cluster: Option<&'a InCluster>,
 }
@@ -110,13 +118,7 @@ impl RunningAgent {
         mut tasks: JoinSet<&'static str>,
         stop: &CancellationToken,
     ) -> anyhow::Result<Self> {
-        let Joined { identity, cluster, contacts, dir, in_cluster } = joined;
-        // Spread agents over the control plane nodes.
-        let first = rand::random_range(0..limits::MEMBERS_MAX);
-        let bridges =
-            ControlPlaneNodes::new(identity.clone(), dir.clone(), contacts.clone(), first);
-        // An initial guess; it is raised above the epochs of earlier agents.
-        let epoch = identity::now().unix_ms;
+        let Joined { identity, cluster, bridges, epoch, in_cluster, .. } = &joined;
         let metrics = Arc::new(Metrics::default());
         let outputs = Outputs::default();
         let (check_sender, check_results) = mpsc::channel(limits::AGENT_EVENTS_MAX);
@@ -131,35 +133,19 @@ impl RunningAgent {
             cluster: cluster_findings.subscribe(),
             components: component_findings.subscribe(),
         };
-        let pod = in_cluster.map(|kube| kube.home().pod);
-        let report = outputs.report.subscribe();
-        let summaries = outputs.summaries.subscribe();
-        let sources = link::LinkInputs {
-            identity: identity.clone(),
-            dir,
-            epoch,
-            pod,
-            report,
-            summaries,
-            findings,
-        };
-        start_link(&mut tasks, config, sources, (&bridges, contacts), &control.link);
+        start_link(&mut tasks, config, &joined, &outputs, findings, &control.link);
         if let Some(kube) = in_cluster {
             kube.start_diagnostics(&mut tasks, outputs.unaddressed.subscribe(), cluster_findings);
-            kube.start_imports(
-                &mut tasks,
-                &bridges,
-                config,
-                outputs.virtual_ips.subscribe(),
-                measured,
-            );
+            let virtual_ips = outputs.virtual_ips.subscribe();
+            kube.start_imports(&mut tasks, bridges, config, virtual_ips, measured);
         }
         let checks = check::run(outputs.check_targets.subscribe(), check_sender);
         spawn(&mut tasks, "the health checks", checks);
 
         let control_plane = control_plane_contacts(bridges.clone(), control.link.subscribe());
+        let bridges = bridges.clone();
         let feed = Feed {
-            domain: trust_domain(&cluster),
+            domain: trust_domain(cluster),
             cluster: cluster.clone(),
             user: listeners.user,
             reviewer: in_cluster.map(|kube| kube.reviewer.clone()),
@@ -175,11 +161,11 @@ impl RunningAgent {
         };
         // Start the loop last, so that every subscriber sees its first update as a change.
         let inputs = Inputs { check_results, gateway_events, usage };
-        let main =
-            EventLoop::new(config, Aggregator::new(cluster, epoch), inputs, metrics, outputs);
-        start_loop(&mut tasks, &config.registry, in_cluster, main);
+        let aggregator = Aggregator::new(cluster.clone(), *epoch);
+        let main = EventLoop::new(config, aggregator, inputs, metrics, outputs);
+        start_loop(&mut tasks, &config.registry, *in_cluster, main);
 
-        let serving = listeners.serve(&feed, identity, stop)?;
+        let serving = listeners.serve(&feed, joined.identity, stop)?;
         Ok(Self { tasks, serving, streams: feed.streams, control })
     }
 
@@ -219,12 +205,21 @@ impl RunningAgent {
 fn start_link(
     tasks: &mut JoinSet<&'static str>,
     config: &Config,
-    sources: link::LinkInputs,
-    (bridges, contacts): (&ControlPlaneNodes, PeerAddresses),
+    joined: &Joined<'_>,
+    outputs: &Outputs,
+    findings: link::FindingSources,
     state: &watch::Sender<link::LinkStatus>,
 ) {
-    let identity = sources.identity.clone();
-    let dir = sources.dir.clone();
+    let Joined { identity, contacts, bridges, dir, .. } = joined;
+    let sources = link::LinkInputs {
+        identity: identity.clone(),
+        dir: dir.clone(),
+        epoch: joined.epoch,
+        pod: joined.in_cluster.map(|kube| kube.home().pod),
+        report: outputs.report.subscribe(),
+        summaries: outputs.summaries.subscribe(),
+        findings,
+    };
     spawn(tasks, "the control plane session", link::run(bridges.clone(), sources, state.clone()));
     let rejoin = Rejoin {
         token_file: config.token_file.clone(),
@@ -236,7 +231,7 @@ fn start_link(
     spawn(tasks, "the join token watcher", rejoin.run());
     let issuing = bridges.clone();
     let issue = move |csr| issue_own(issuing.channel(), csr);
-    let renewal = enroll::keep_renewed(identity, dir, contacts, issue);
+    let renewal = enroll::keep_renewed(identity.clone(), dir.clone(), contacts.clone(), issue);
     spawn(tasks, "certificate renewal", renewal);
 }
 

@@ -79,3 +79,48 @@ impl KubernetesProvider {
         }
     }
 }
+
+impl Provider for KubernetesProvider {
+    async fn next(&mut self) -> RegistryEvent {
+        loop {
+            if std::mem::take(&mut self.errors_pending) {
+                return RegistryEvent::Failed(self.store.errors());
+            }
+            tokio::select! {
+                update = self.updates.recv() => {
+                    let update = update.expect("the tasks that watch never end");
+                    match self.store.handle(update) {
+                        CacheEffect::Nothing => {}
+                        CacheEffect::Errors => return RegistryEvent::Failed(self.store.errors()),
+                        CacheEffect::Registry => {
+                            // The first change sets the deadline, so that a steady stream of
+                            // changes is published too.
+                            let at = Instant::now() + limits::KUBERNETES_DEBOUNCE;
+                            self.due = Some(self.due.map_or(at, |due| due.min(at)));
+                        }
+                    }
+                }
+                () = sleep_until(self.due.unwrap_or_else(Instant::now)), if self.due.is_some() => {
+                    self.due = None;
+                    if let Some(exports) = self.store.exports() {
+                        send_if_changed(&self.exports, Arc::new(exports));
+                    }
+                    if let Some(hosts) = self.store.hosts_to_resolve(&self.home.namespace) {
+                        send_if_changed(&self.hosts, hosts);
+                    }
+                    let registry = self.store.registry(&self.home, Instant::now());
+                    self.due = self.store.due();
+                    match registry {
+                        // Not every kind was listed yet.
+                        None => {}
+                        Some(Ok(registry)) => {
+                            self.errors_pending = self.store.has_errors();
+                            return RegistryEvent::Replaced(registry);
+                        }
+                        Some(Err(faults)) => return RegistryEvent::Failed(faults),
+                    }
+                }
+            }
+        }
+    }
+}

@@ -207,7 +207,7 @@ impl<'a> Reconciler<'a> {
         let mut written = Vec::new();
         let mut steps = concurrently(steps);
         while let Some((path, done)) = steps.next().await {
-            if let Some(()) = self.progress(&path, done)? {
+            if self.progress(&path, done)?.is_some() {
                 written.push(path);
             }
         }
