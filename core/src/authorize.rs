@@ -4,8 +4,7 @@
 //! - Only exported services can be called.
 //! - A policy that could not be read denies all access to its service.
 //! - A matching DENY rule denies the call. Otherwise, if any ALLOW policy selects the service, one
-//!   of
-//!   its rules must match. A service without policies is open to the federation.
+//!   of its rules must match. A service without policies is open to the federation.
 //! - A routed request must be allowed by both the requested service and the backend.
 //! - **Fail closed**: an unauthenticated caller matches every DENY rule that names identities or
 //!   workspaces, and no such ALLOW rule. The same holds for rules with methods or paths on a port
@@ -163,10 +162,8 @@ impl AuthzDecision<'_> {
         let text = match self.reason {
             // No rule could name this caller, because it has no identity.
             AuthzReason::NoRuleMatches if caller.identity.is_none() => {
-                format!(
-                    "no ALLOW rule of `{}` admits unauthenticated clients, and {caller}",
-                    self.service
-                )
+                let service = self.service;
+                format!("no ALLOW rule of `{service}` admits unauthenticated clients, and {caller}")
             }
             AuthzReason::Denied | AuthzReason::NoRuleMatches => format!("{self}; {caller}"),
             AuthzReason::Open
@@ -183,33 +180,21 @@ impl AuthzDecision<'_> {
 impl fmt::Display for AuthzDecision<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let AuthzDecision { service, policy, rule, .. } = self;
-        let by = |f: &mut fmt::Formatter<'_>| match (policy, rule) {
-            (Some(policy), Some(rule)) => {
-                write!(f, " by rule {rule} of AccessPolicy `{}/{policy}`", service.namespace)
-            }
-            (Some(policy), None) => write!(f, " by AccessPolicy `{}/{policy}`", service.namespace),
-            (None, _) => Ok(()),
+        let policy = policy.map(|name| format!("AccessPolicy `{}/{name}`", service.namespace));
+        let by = match (&policy, rule) {
+            (Some(policy), Some(rule)) => format!(" by rule {rule} of {policy}"),
+            (Some(policy), None) => format!(" by {policy}"),
+            (None, _) => String::new(),
         };
         match self.reason {
             AuthzReason::Open => write!(f, "`{service}` is open: no policy restricts it"),
-            AuthzReason::Allowed => {
-                write!(f, "`{service}` is allowed")?;
-                by(f)
-            }
-            AuthzReason::Denied => {
-                write!(f, "`{service}` is denied")?;
-                by(f)
-            }
-            AuthzReason::NoRuleMatches => {
-                write!(
-                    f,
-                    "no ALLOW rule of `{service}` matches this caller and request; add a rule to "
-                )?;
-                match policy {
-                    Some(policy) => write!(f, "AccessPolicy `{}/{policy}`", service.namespace),
-                    None => write!(f, "one of its AccessPolicies"),
-                }
-            }
+            AuthzReason::Allowed => write!(f, "`{service}` is allowed{by}"),
+            AuthzReason::Denied => write!(f, "`{service}` is denied{by}"),
+            AuthzReason::NoRuleMatches => write!(
+                f,
+                "no ALLOW rule of `{service}` matches this caller and request; add a rule to {}",
+                policy.as_deref().unwrap_or("one of its AccessPolicies")
+            ),
             AuthzReason::Unreadable => write!(
                 f,
                 "a policy of `{service}` could not be read by this gateway, so everything is \
@@ -332,11 +317,8 @@ fn apply_policies<'a>(
     let verdict =
         |allowed, reason| AuthzDecision { allowed, reason, service, policy: None, rule: None };
     let first_match = |action| {
-        let policies = entry.policies.iter().filter(move |policy| policy.action == action);
-        policies
-            .filter_map(|policy| Some((policy, matching_rule(policy, caller, operation)?)))
-            .map(|(policy, rule)| (&policy.name, rule))
-            .next()
+        let mut policies = entry.policies.iter().filter(move |policy| policy.action == action);
+        policies.find_map(|policy| Some((&policy.name, matching_rule(policy, caller, operation)?)))
     };
     let decided = |allowed, reason, (policy, rule): (&'a ResourceName, usize)| AuthzDecision {
         policy: Some(policy),
@@ -469,11 +451,8 @@ fn path_matches(wanted: &str, path: &str) -> bool {
 
 /// Express and ASP.NET, among others, ignore case and a trailing slash.
 fn path_may_match(wanted: &str, path: &str) -> bool {
-    compare_paths(
-        wanted.trim_end_matches('/'),
-        path.trim_end_matches('/'),
-        u8::eq_ignore_ascii_case,
-    )
+    let wanted = wanted.trim_end_matches('/');
+    compare_paths(wanted, path.trim_end_matches('/'), u8::eq_ignore_ascii_case)
 }
 
 fn compare_paths(wanted: &str, path: &str, is_same: impl Fn(&u8, &u8) -> bool) -> bool {

@@ -35,10 +35,8 @@ impl DefaultRetryBudget {
 
     /// A budget that allows no retries.
     pub(crate) fn empty() -> Self {
-        Self {
-            config: RetryBudget { burst: 0, ..RetryBudget::default() },
-            spent: AtomicU32::default(),
-        }
+        let config = RetryBudget { burst: 0, ..RetryBudget::default() };
+        Self { config, spent: AtomicU32::default() }
     }
 
     pub(crate) fn as_budget(&self) -> Budget<'_> {

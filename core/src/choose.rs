@@ -290,10 +290,8 @@ fn choose_target<'a, T: DecisionTrace>(
         trace.step(Stage::Cluster, format_args!("{}", rules.describe_hash()));
     } else if wants_affinity {
         let who = if affinity.is_some() { "this" } else { "each" };
-        trace.step(
-            Stage::Cluster,
-            format_args!("{who} caller's address selects the target (ClientIP affinity)"),
-        );
+        let text = format_args!("{who} caller's address selects the target (ClientIP affinity)");
+        trace.step(Stage::Cluster, text);
     }
     let ctx = cluster::PickContext {
         snapshot,

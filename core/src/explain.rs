@@ -46,15 +46,10 @@ pub fn explain(
         }
         Err(refusal) => {
             let text = refusal.to_string().replace(SEE_EXPLAIN, "");
-            (format!("{}: {text}", refusal.code), is_allowed(&refusal))
+            (format!("{}: {text}", refusal.code), refusal.code == Code::NoHealthyEndpoint)
         }
     };
     Explanation { steps, outcome, allowed, gateway: None, revision: snapshot.revision }
-}
-
-/// Whether the call counts as allowed despite this error.
-fn is_allowed(refusal: &CallError) -> bool {
-    refusal.code == Code::NoHealthyEndpoint
 }
 
 /// Returns a one-line description of the destination, and the error if the call would be denied.
@@ -89,12 +84,7 @@ fn trace_request(
         http.map(|http| HttpRequest { path: rewritten.as_deref().unwrap_or(path), ..http });
     let check_access = |backend, steps: &mut Vec<ExplainStep>| {
         let operation = Operation { service: &request.service, backend, http: authz_http };
-        let denied = check_access(snapshot, caller.clone(), &operation);
-        match &denied {
-            Ok(text) => steps.step(Stage::Access, format_args!("{text}")),
-            Err(refusal) => steps.step(Stage::Access, format_args!("{refusal}")),
-        }
-        denied.err()
+        explain_access(snapshot, caller.clone(), &operation, steps)
     };
     let check_faults = |backend, steps: &mut Vec<ExplainStep>| {
         let operation = Operation { service: &request.service, backend, http: authz_http };
@@ -102,10 +92,8 @@ fn trace_request(
     };
     let host = format!("{}:{port}", dns_name(&request.service));
     if let Some((status, location)) = filters.and_then(|it| it.redirect(&host, port, &head)) {
-        steps.step(
-            Stage::Route,
-            format_args!("the gateway responds {status} with a redirect to {location}"),
-        );
+        let text = format_args!("the gateway responds {status} with a redirect to {location}");
+        steps.step(Stage::Route, text);
         return Ok((format!("redirected to {location}"), None));
     }
     let Some(LocalView { table, health }) = view else {
@@ -173,23 +161,16 @@ fn explain_headless(
         choose::find_service(snapshot, service, Transport::Tcp, port)?;
     }
     let table = view.map(|view| view.table);
-    let reverse_index = ReverseIndex::default();
-    let zone = ZoneData {
-        snapshot,
-        table,
-        routed: RoutedFamilies::default(),
-        reverse_index: &reverse_index,
-    };
+    let reverse_index = &ReverseIndex::default();
+    let zone = ZoneData { snapshot, table, routed: RoutedFamilies::default(), reverse_index };
     let endpoints = answer::headless_targets(&zone, entry, request.port);
     if endpoints.is_empty() {
         let text = format!("no endpoint of `{service}` is ready, so its DNS name does not exist");
         return Err(CallError::new(Code::NoHealthyEndpoint, text));
     }
     let dns = dns_name(service);
-    steps.step(
-        Stage::Name,
-        format_args!("{dns} is headless: it resolves to its endpoints' addresses"),
-    );
+    let text = format_args!("{dns} is headless: it resolves to its endpoints' addresses");
+    steps.step(Stage::Name, text);
     for (cluster, address) in endpoints {
         steps.step(Stage::Endpoint, format_args!("{address} of {cluster}"));
     }
@@ -235,18 +216,22 @@ fn headers(request: &ExplainRequest) -> Vec<(&str, &[u8])> {
     headers.map(|(name, value)| (name.as_str(), value.as_bytes())).collect()
 }
 
-/// Returns the reason why the call is allowed, or the denial.
-fn check_access(
+/// Adds the step of authorization. Returns the error if the call is denied.
+fn explain_access(
     snapshot: &Snapshot,
     caller: Result<CallerInfo, CallError>,
     operation: &Operation<'_>,
-) -> Result<String, CallError> {
-    let caller = caller?;
-    let verdict = authorize(snapshot, &caller, operation);
-    match verdict.refusal(&caller) {
-        Some(refusal) => Err(refusal),
-        None => Ok(verdict.to_string()),
+    steps: &mut Vec<ExplainStep>,
+) -> Option<CallError> {
+    let allowed = caller.and_then(|caller| {
+        let verdict = authorize(snapshot, &caller, operation);
+        verdict.refusal(&caller).map_or(Ok(verdict.to_string()), Err)
+    });
+    match &allowed {
+        Ok(text) => steps.step(Stage::Access, format_args!("{text}")),
+        Err(refusal) => steps.step(Stage::Access, format_args!("{refusal}")),
     }
+    allowed.err()
 }
 
 #[cfg(test)]

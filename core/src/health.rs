@@ -11,11 +11,11 @@
 //! peer's summary expires after [`limits::SUMMARY_AGE_MAX`].
 //!
 //! **Outlier detection** is on by default. An endpoint is ejected after the number of consecutive
-//! 5xx responses or connection failures that [`Ejection`] sets. The ejection time doubles with each
-//! ejection, and traffic ramps up afterwards. A TrafficPolicy can override this for its service.
+//! 5xx responses or connection failures that [`OutlierDetection`] sets. The ejection time doubles
+//! with each ejection, and traffic ramps up afterwards. A TrafficPolicy can override this.
 //!
 //! **Panic mode**: clusters are weighted by their true number of usable endpoints. Within a
-//! cluster, ejections are enforced for at most [`Ejection::max_percent`] of the endpoints (oldest
+//! cluster, ejections are enforced for at most `max_percent` of the endpoints (oldest
 //! first) and never for the last one, so that a shared failure does not pile the load on a few. An
 //! endpoint that fails its active health check is never used.
 
@@ -226,12 +226,10 @@ impl Health {
 
     /// Forgets peers that are not in the snapshot.
     pub fn handle_snapshot(&mut self, snapshot: &Snapshot) {
-        self.peers.retain(|cluster, peer| match snapshot.clusters.get(cluster) {
-            Some(entry) => {
-                peer.gateways.retain(|id, _| entry.gateways.iter().any(|g| g.id == *id));
-                true
-            }
-            None => false,
+        self.peers.retain(|cluster, peer| {
+            let Some(entry) = snapshot.clusters.get(cluster) else { return false };
+            peer.gateways.retain(|id, _| entry.gateways.iter().any(|g| g.id == *id));
+            true
         });
     }
 
@@ -395,13 +393,10 @@ impl Health {
             let tcp = tcp.map(|port| (Transport::Tcp, port));
             for (transport, port) in tcp.chain(udp.map(|port| (Transport::Udp, port))) {
                 let endpoints = table.services.get(service).map_or(&[][..], |list| &**list);
-                let counts = self.counts(endpoints, transport, port, |_| false, now);
-                summaries.push(HealthSummary {
-                    service: service.clone(),
-                    port,
-                    healthy: counts.usable,
-                    total: counts.total,
-                });
+                let HealthCounts { usable, total } =
+                    self.counts(endpoints, transport, port, |_| false, now);
+                let service = service.clone();
+                summaries.push(HealthSummary { service, port, healthy: usable, total });
             }
         }
         summaries
@@ -481,15 +476,12 @@ impl Health {
         address: SocketAddr,
         failed: &FailureEffect,
     ) {
-        if let Some(sampled) = self.samplers.get_mut(&(transport, address))
-            && failed.ejected_for.is_some()
-        {
+        self.wake_at(failed.next);
+        let Some(duration) = failed.ejected_for else { return };
+        if let Some(sampled) = self.samplers.get_mut(&(transport, address)) {
             *sampled = OutlierSampler::new(sampled.rules);
         }
-        self.wake_at(failed.next);
-        if let Some(duration) = failed.ejected_for {
-            self.notify(HealthNotice::EndpointEjected { transport, address, duration });
-        }
+        self.notify(HealthNotice::EndpointEjected { transport, address, duration });
     }
 
     fn endpoints_mut(&mut self, transport: Transport) -> &mut Outliers {
@@ -502,8 +494,7 @@ impl Health {
     fn observe_seen(&mut self, peer: PeerRef<'_>, path: PathStats, now: Instant) {
         let gateway = self.gateway_mut(peer);
         let changed = gateway.mark_seen(path, now);
-        let next = gateway.next_deadline();
-        if let Some(next) = next {
+        if let Some(next) = gateway.next_deadline() {
             self.wake_at(next);
         }
         if changed {
@@ -545,9 +536,7 @@ impl Health {
 
 /// The traffic percentage at time `since` into a ramp: linear from 10 to 100.
 pub(crate) fn ramp_percent(since: Duration, ramp: Duration) -> u32 {
-    let since_ms = since.as_millis();
-    let ramp_ms = ramp.as_millis();
-    let part = (90 * since_ms.min(ramp_ms)).checked_div(ramp_ms).unwrap_or(90);
+    let part = (90 * since.min(ramp).as_millis()).checked_div(ramp.as_millis()).unwrap_or(90);
     u32::try_from(10 + part).unwrap_or(100)
 }
 

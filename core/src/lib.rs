@@ -52,6 +52,7 @@ pub mod retry;
 pub mod rollout;
 pub mod rotation;
 pub mod runtime;
+mod saturate;
 pub mod state;
 pub mod status;
 pub mod trace;

@@ -12,11 +12,12 @@
 use std::time::Duration;
 
 use rialto_types::api::{Convergence, MemberRole, MemberStatus};
-use rialto_types::cluster::{ContactState, SubscriberStatus};
+use rialto_types::cluster::{ComponentContact, ContactState, SubscriberStatus};
 use rialto_types::format::Format;
-use rialto_types::id::{Revision, Role};
+use rialto_types::id::{ClusterName, InstanceId, Revision, Role};
 
 use crate::limits;
+use crate::saturate::millis;
 use crate::state::trust::Member;
 
 mod merge;
@@ -30,6 +31,20 @@ pub use report::{
 };
 pub use tracker::{LivenessTracker, StreamId};
 
+/// The status of a gateway that its agent reports, but that has never subscribed.
+pub(crate) fn unseen_gateway(cluster: &ClusterName, id: &InstanceId) -> SubscriberStatus {
+    SubscriberStatus {
+        cluster: cluster.clone(),
+        role: Role::Gateway,
+        id: id.clone(),
+        contact: ComponentContact { state: ContactState::Unknown, age_ms: None },
+        acked: None,
+        refused: None,
+        version: None,
+        format: None,
+    }
+}
+
 /// Counts the subscribers that serve `revision`. A disconnected subscriber counts until its lease
 /// expires, because it may reconnect.
 pub fn convergence(
@@ -37,7 +52,7 @@ pub fn convergence(
     subscribers: &[SubscriberStatus],
     warnings: Vec<String>,
 ) -> Convergence {
-    let lease_ms = milliseconds(limits::LEASE);
+    let lease_ms = millis(limits::LEASE);
     let counted = subscribers.iter().filter(|subscriber| {
         let age_ms = subscriber.contact.age_ms.unwrap_or(u64::MAX);
         subscriber.contact.state == ContactState::Connected || age_ms <= lease_ms
@@ -78,7 +93,7 @@ pub fn outdated(subscribers: &[SubscriberStatus], format: Format) -> Vec<String>
 /// A component that was connected to such a node may be alive and not have reconnected yet. Its
 /// state is `Unknown`, and a caller that needs a complete count must wait.
 pub fn restart_warnings(members: &[Member], reports: &[MemberReport]) -> Vec<String> {
-    let lease_ms = milliseconds(limits::LEASE);
+    let lease_ms = millis(limits::LEASE);
     let warning = |report: &MemberReport| {
         let ms = report.again_ms.filter(|ms| *ms < lease_ms)?;
         let member = members.iter().find(|member| member.raft_id == report.raft_id)?;
@@ -109,10 +124,6 @@ pub fn member_statuses(members: &[Member], reports: &[MemberReport]) -> Vec<Memb
         }
     };
     members.iter().map(status).collect()
-}
-
-fn milliseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

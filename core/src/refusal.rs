@@ -155,20 +155,10 @@ impl RefusalCode {
 
 impl fmt::Display for RefusalCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Other(number) => write!(f, "code {number}"),
-            Self::BadHeader
-            | Self::Limit
-            | Self::NotUnderstood
-            | Self::NotExported
-            | Self::Denied
-            | Self::BadCaller
-            | Self::NoEndpoint
-            | Self::ConnectFailed
-            | Self::Draining
-            | Self::Overloaded
-            | Self::Loop
-            | Self::AtCapacity => f.write_str(self.label()),
+        if let Self::Other(number) = self {
+            write!(f, "code {number}")
+        } else {
+            f.write_str(self.label())
         }
     }
 }

@@ -236,15 +236,11 @@ impl<'a> Retries<'a> {
             return Err(GiveUpReason::NotIdempotent);
         };
         require(is_idempotent, GiveUpReason::NotIdempotent)?;
-        require(
-            failure != AttemptFailure::TimedOut || route.is_some(),
-            GiveUpReason::NoRetryInRoute,
-        )?;
+        let may_retry = failure != AttemptFailure::TimedOut || route.is_some();
+        require(may_retry, GiveUpReason::NoRetryInRoute)?;
         require(self.has_retries_left(), GiveUpReason::RetriesExhausted)?;
-        require(
-            failure == AttemptFailure::NotAccepted || budget.withdraw(),
-            GiveUpReason::BudgetExhausted,
-        )
+        let is_within_budget = failure == AttemptFailure::NotAccepted || budget.withdraw();
+        require(is_within_budget, GiveUpReason::BudgetExhausted)
     }
 
     fn exclude(&mut self, attempt: FailedAttempt<'_>, is_resend: bool) {
@@ -252,11 +248,9 @@ impl<'a> Retries<'a> {
         if let AttemptFailure::Refused(code) = failure {
             self.met_overload |= matches!(code, RefusalCode::AtCapacity | RefusalCode::Overloaded);
             let is_whole_cluster = code.retry() == RetryScope::OtherCluster;
-            self.excluded.push(if is_whole_cluster {
-                TriedTarget::Cluster(cluster.clone())
-            } else {
-                target
-            });
+            let tried =
+                if is_whole_cluster { TriedTarget::Cluster(cluster.clone()) } else { target };
+            self.excluded.push(tried);
             return;
         }
         // A gateway may respond later. An endpoint is tried twice only if the route has `retry`.

@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 
 use rialto_types::api::{ClusterSummary, Convergence, FederationStatus, MemberRole, MemberStatus};
-use rialto_types::cluster::{
-    ClusterStatus, ComponentContact, ContactState, SubscriberStatus, trust_domain,
-};
+use rialto_types::cluster::{ClusterStatus, trust_domain};
 use rialto_types::id::{ClusterName, Revision, Role, ServiceName};
 use rialto_types::object::Document;
 use rialto_types::service::ServiceStatus;
 
 use crate::liveness::{self, LivenessReport};
+use crate::saturate::count;
 use crate::state::State;
 
 /// `unsettled` lists the reasons why live components may be missing from `liveness`.
@@ -22,10 +21,9 @@ pub fn federation(
 ) -> FederationStatus {
     let mut warnings = unsettled.to_vec();
     if !members.iter().any(|member| member.role == MemberRole::Leader) {
-        warnings.push(
-            "no control plane node reports that it is the leader: configuration cannot be changed"
-                .into(),
-        );
+        let text =
+            "no control plane node reports that it is the leader: configuration cannot be changed";
+        warnings.push(text.into());
     }
     warnings.extend(liveness::outdated(&liveness.subscribers, state.format()));
     let clusters = state.clusters().map(|view| {
@@ -70,16 +68,9 @@ pub fn convergence(
     for cluster in state.clusters() {
         let ids = cluster.gateways.iter().map(|gateway| &gateway.id);
         let never_seen = ids.filter(|id| !known.contains(&(cluster.name, Role::Gateway, id)));
-        convergence.unreachable.extend(never_seen.map(|id| SubscriberStatus {
-            cluster: cluster.name.clone(),
-            role: Role::Gateway,
-            id: id.clone(),
-            contact: ComponentContact { state: ContactState::Unknown, age_ms: None },
-            acked: None,
-            refused: None,
-            version: None,
-            format: None,
-        }));
+        convergence
+            .unreachable
+            .extend(never_seen.map(|id| liveness::unseen_gateway(cluster.name, id)));
     }
     convergence
 }
@@ -112,8 +103,4 @@ pub fn add_health(document: &mut Document, liveness: &LivenessReport) {
     let service = ServiceName::new(namespace.clone(), document.metadata.name.clone());
     liveness.add_health(&service, &mut status);
     document.status = serde_json::to_value(status).ok();
-}
-
-fn count(number: usize) -> u32 {
-    u32::try_from(number).unwrap_or(u32::MAX)
 }

@@ -232,12 +232,8 @@ fn read_traceparent(text: &str) -> Option<ParsedContext> {
     let trace = u128::from_str_radix(trace, 16).ok().filter(|id| *id != 0)?;
     let flags = u8::from_str_radix(flags, 16).ok()?;
     let ids = Some((trace, read_id(span)?, false));
-    Some(ParsedContext {
-        ids,
-        is_sampled: Some(flags & 1 == 1),
-        is_debug: false,
-        is_random: flags & 2 == 2,
-    })
+    let is_sampled = Some(flags & 1 == 1);
+    Some(ParsedContext { ids, is_sampled, is_debug: false, is_random: flags & 2 == 2 })
 }
 
 /// Parses `TRACE-SPAN[-STATE[-PARENT]]`, or a state alone.
@@ -251,12 +247,8 @@ fn read_b3(text: &str) -> ParsedContext {
     let span = parts.next().and_then(read_id);
     let (is_sampled, is_debug) = parts.next().map(state).unwrap_or_default();
     let ids = read_trace_id(trace).zip(span).map(|((trace, short), span)| (trace, span, short));
-    ids.map_or_else(ParsedContext::default, |_| ParsedContext {
-        ids,
-        is_sampled,
-        is_debug,
-        is_random: false,
-    })
+    let parsed = ParsedContext { ids, is_sampled, is_debug, is_random: false };
+    if ids.is_some() { parsed } else { ParsedContext::default() }
 }
 
 /// Older clients send `true` and `false`.

@@ -16,14 +16,8 @@ pub fn status(state: &State, stored: Format, members: Vec<MemberFormat>) -> Upgr
     let finished = state.agreed_format() == Format::CURRENT;
     let warnings =
         members.iter().filter_map(if finished { left_behind } else { blocker }).collect();
-    Upgrade {
-        finished,
-        stored,
-        newest: Format::CURRENT,
-        members,
-        revision: state.revision(),
-        warnings,
-    }
+    let revision = state.revision();
+    Upgrade { finished, stored, newest: Format::CURRENT, members, revision, warnings }
 }
 
 /// Rejects an action that needs a newer format than `stored`.

@@ -27,15 +27,8 @@ pub(super) fn for_service(
     // Endpoints on one host may share an address, but an RRset must not have duplicates (RFC 2181,
     // 5).
     let mut seen = BTreeSet::new();
-    let of_kind = addresses.into_iter().filter(|address| match kind {
-        DnsQueryType::A => address.is_ipv4(),
-        DnsQueryType::Aaaa => address.is_ipv6(),
-        DnsQueryType::Srv
-        | DnsQueryType::Txt
-        | DnsQueryType::Soa
-        | DnsQueryType::Ptr
-        | DnsQueryType::Other => false,
-    });
+    let type_of = |ip: &IpAddr| if ip.is_ipv4() { DnsQueryType::A } else { DnsQueryType::Aaaa };
+    let of_kind = addresses.into_iter().filter(|address| type_of(address) == kind);
     let distinct = of_kind.filter(|address| seen.insert(*address));
     distinct.map(|ip| RecordGroup::one(address(owner, ip))).collect()
 }
@@ -106,13 +99,10 @@ pub(super) fn target(endpoint: &HeadlessEndpoint, domain: &str) -> String {
 }
 
 fn address(owner: &Arc<str>, ip: IpAddr) -> DnsRecord {
-    record(
-        owner,
-        match ip {
-            IpAddr::V4(ip) => RecordData::A(ip),
-            IpAddr::V6(ip) => RecordData::Aaaa(ip),
-        },
-    )
+    match ip {
+        IpAddr::V4(ip) => record(owner, RecordData::A(ip)),
+        IpAddr::V6(ip) => record(owner, RecordData::Aaaa(ip)),
+    }
 }
 
 pub(super) fn record(owner: &Arc<str>, data: RecordData) -> DnsRecord {

@@ -49,10 +49,8 @@ pub(super) fn names(zone: &ZoneData<'_>, address: IpAddr, owner: &Arc<str>) -> V
             }
         }
     }
-    names
-        .into_iter()
-        .map(|name| RecordGroup::one(record(owner, RecordData::Ptr(name.into()))))
-        .collect()
+    let records = names.into_iter().map(|name| record(owner, RecordData::Ptr(name.into())));
+    records.map(RecordGroup::one).collect()
 }
 
 /// The address that a lower-case name under `in-addr.arpa` (RFC 1035, 3.5) or `ip6.arpa` (RFC 3596,

@@ -88,21 +88,16 @@ pub(super) fn choose<'a, T: DecisionTrace>(
             trace.step(Stage::Cluster, format_args!("{preferred}, selected by the route"));
             return Ok(preferred);
         }
-        trace.step(
-            Stage::Cluster,
-            format_args!("{preferred} is selected by the route, but cannot serve"),
-        );
+        let text = format_args!("{preferred} is selected by the route, but cannot serve");
+        trace.step(Stage::Cluster, text);
     }
     if !T::ENABLED && ctx.local_takes_all() && !ctx.is_deferred_by(&ctx.table.cluster, draw) {
         return Ok(&ctx.table.cluster);
     }
-    match &ctx.service.failover.policy {
-        Some(policy) => {
-            trace.step(Stage::Cluster, format_args!("order by FailoverPolicy {policy}"))
-        }
-        None => {
-            trace.step(Stage::Cluster, format_args!("default order: local cluster, then others"))
-        }
+    if let Some(policy) = &ctx.service.failover.policy {
+        trace.step(Stage::Cluster, format_args!("order by FailoverPolicy {policy}"));
+    } else {
+        trace.step(Stage::Cluster, format_args!("default order: local cluster, then others"));
     }
     let mut candidates = Vec::with_capacity(ctx.service.clusters.len());
     for cluster in ctx.service.clusters.keys() {
@@ -137,10 +132,8 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     };
     if let Some(candidate) = candidates.iter().find(is_worth_a_try) {
         let chosen = candidate.cluster;
-        trace.step(
-            Stage::Cluster,
-            format_args!("{chosen}, although no endpoint is known to be usable"),
-        );
+        let text = format_args!("{chosen}, although no endpoint is known to be usable");
+        trace.step(Stage::Cluster, text);
         return Ok(chosen);
     }
     Err(ctx.no_cluster_error())
@@ -342,10 +335,7 @@ impl<'a> PickContext<'a, '_> {
             let rank = Rank { is_drained, is_unknown: false, level };
             return Ok(Candidate { cluster, rank, counts });
         }
-        if !self
-            .gateways(cluster)
-            .any(|gateway| self.gateway_availability(cluster, gateway).is_some())
-        {
+        if !self.gateways(cluster).any(|it| self.gateway_availability(cluster, it).is_some()) {
             return Err("none of its gateways can be reached");
         }
         let summary = self.health.summary(cluster, &self.service.name, self.port, self.now);

@@ -102,9 +102,7 @@ fn origin_matches(allowed: &str, origin: &str) -> bool {
     else {
         return false;
     };
-    let is_https = allowed.is_https;
-    let port = allowed.port;
-    if (is_https, port) != (origin.is_https, origin.port) {
+    if (allowed.is_https, allowed.port) != (origin.is_https, origin.port) {
         return false;
     }
     match allowed.host.strip_prefix('*') {

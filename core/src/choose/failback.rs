@@ -29,10 +29,8 @@ impl<'a> PickContext<'a, '_> {
         chosen: &ClusterName,
         trace: &mut T,
     ) -> Vec<Candidate<'a>> {
-        trace.step(
-            Stage::Cluster,
-            format_args!("{chosen} is ramping up and would pass this call on"),
-        );
+        let text = format_args!("{chosen} is ramping up and would pass this call on");
+        trace.step(Stage::Cluster, text);
         group.iter().filter(|it| self.is_fully_available(it)).copied().collect()
     }
 
@@ -49,9 +47,8 @@ impl<'a> PickContext<'a, '_> {
         if ramp.is_zero() {
             return 100;
         }
-        let health = self.health;
+        let PickContext { health, now, .. } = *self;
         let service = &self.service.name;
-        let now = self.now;
         let share = |back: Option<Duration>| back.map_or(100, |ago| ramp_percent(ago, ramp));
         if *cluster == self.table.cluster {
             return share(health.since_local_recovery(service, now))

@@ -59,10 +59,8 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     if let (FlowKind::Http(http), PinMode::Followed) = (&request.flow, pins)
         && let Some(routed) = follow_pin(snapshot, rule, http, request.port, draw)
     {
-        trace.step(
-            Stage::Route,
-            format_args!("backend {}, to which the session is pinned", routed.backend.name),
-        );
+        let text = format_args!("backend {}, to which the session is pinned", routed.backend.name);
+        trace.step(Stage::Route, text);
         return Ok(routed);
     }
     let session = rule.session.as_ref().map(|_| AffinityKey::from_number(draw));
@@ -76,8 +74,7 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     };
     if T::ENABLED {
         let total: u64 = rule.backends.iter().map(|b| u64::from(b.weight)).sum();
-        let name = &chosen.service;
-        let weight = chosen.weight;
+        let WeightedBackend { service: name, weight, .. } = chosen;
         trace.step(Stage::Route, format_args!("backend {name}, weight {weight} of {total}"));
     }
     let port = chosen.port.unwrap_or(request.port);
@@ -95,13 +92,11 @@ pub(super) fn choose<'a, T: DecisionTrace>(
         );
         return Err(CallError::new(Code::RouteWithoutBackend, text));
     }
-    let cluster = chosen.cluster.as_ref();
-    let source = Some(rule.source.as_str());
     Ok(SelectedBackend {
         backend,
         port,
-        cluster,
-        source,
+        cluster: chosen.cluster.as_ref(),
+        source: Some(&rule.source),
         timeout: timeout(rule),
         session,
         is_pinned: false,
@@ -203,10 +198,8 @@ pub(super) fn find_rule<'a, T: DecisionTrace>(
     }
     let name = &parent.name;
     let port = request.port;
-    trace.step(
-        Stage::Route,
-        format_args!("no route for port {port} of {name}: the service is its own backend"),
-    );
+    let text = format_args!("no route for port {port} of {name}: the service is its own backend");
+    trace.step(Stage::Route, text);
     Ok(None)
 }
 
@@ -237,10 +230,8 @@ fn check_unambiguous<'a>(
         if normalize::has_dot_segment(http.path)
             || !normalize::path_variants(http.path).iter().all(is_same)
         {
-            return reject(
-                "path",
-                "send it without `.`, `..`, `//`, `;` and needless percent-encoding",
-            );
+            let advice = "send it without `.`, `..`, `//`, `;` and needless percent-encoding";
+            return reject("path", advice);
         }
     }
     if rules.clone().any(|rule| rule.condition.as_ref().is_some_and(|it| it.method.is_some())) {

@@ -108,8 +108,8 @@ impl<'a> StickySession<'a> {
     }
 }
 
-/// The backend of the rule to which the request's session is pinned. [`Session::of`] has checked
-/// the timeouts: only a token that it accepted has `draw` as its key.
+/// The backend of the rule to which the request's session is pinned. [`StickySession::of`] has
+/// checked the timeouts: only a token that it accepted has `draw` as its key.
 pub(super) fn pinned<'a>(
     rule: &'a RouteRule,
     http: &HttpRequest<'_>,

@@ -20,9 +20,7 @@ pub(super) fn faults(
     (protocol, time): (AppProtocol, Timestamp),
     steps: &mut Vec<ExplainStep>,
 ) -> Option<CallError> {
-    let service = operation.service;
-    let backend = operation.backend;
-    let matching = fault::matching(snapshot, service, backend, caller, time);
+    let matching = fault::matching(snapshot, operation.service, operation.backend, caller, time);
     // Datagrams can only be lost.
     for (_, entry, fault) in matching.filter(|(_, _, it)| it.loss || protocol != AppProtocol::Udp) {
         let service = &entry.service;
@@ -69,9 +67,8 @@ pub(super) fn explain_fallback(
     let configured =
         configured.and_then(|caller| fallback::find(snapshot, &caller, operation, code));
     let is_grpc = operation.http.is_some_and(|http| {
-        let mut headers = http.headers.iter();
-        headers
-            .any(|(name, value)| *name == "content-type" && value.starts_with(b"application/grpc"))
+        let mut types = http.headers.iter().filter(|(name, _)| *name == "content-type");
+        types.any(|(_, value)| value.starts_with(b"application/grpc"))
     });
     let (what, outcome) = match configured {
         Some(FallbackEntry::Service(other)) => {

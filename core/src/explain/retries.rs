@@ -23,12 +23,10 @@ pub(super) fn explain(
     let has_budget = budget.is_none_or(|budget| budget.says.burst > 0);
     let simulation = RetrySimulation { http, route, has_budget, now };
     let mut step = |text: String| steps.step(Stage::Retry, format_args!("{text}"));
-    let Some(_) = http else {
-        return step(format!(
-            "refused, unreachable or unresponsive: {}",
-            simulation.after(AttemptFailure::NotAccepted)
-        ));
-    };
+    if http.is_none() {
+        let then = simulation.after(AttemptFailure::NotAccepted);
+        return step(format!("refused, unreachable or unresponsive: {then}"));
+    }
     step(format!("refused or unreachable: {}", simulation.after(AttemptFailure::NotConnected)));
     step(format!("reset before a response: {}", simulation.after(AttemptFailure::Reset)));
     let Some(route) = route else { return };

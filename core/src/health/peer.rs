@@ -134,21 +134,14 @@ impl PeerCluster {
             let HealthSummary { service, port, healthy, total } = summary;
             let counts = HealthCounts { usable: (*healthy).min(*total), total: *total };
             let new = PortSummary { port: *port, counts, at: now, recovered_at: None };
-            let known = self.summaries.get_mut(service);
-            if let Some(ports) = known {
-                if let Some(old) = ports.iter_mut().find(|old| old.port == *port) {
-                    let recovered = old.counts.usable == 0 && counts.usable > 0;
-                    any_recovered |= recovered;
-                    let recovered_at = if recovered { Some(now) } else { old.recovered_at };
-                    *old = PortSummary { recovered_at, ..new };
-                    continue;
-                }
-                if self.summaries_count < limits::SUMMARIES_PER_PEER_MAX {
-                    ports.push(new);
-                    self.summaries_count += 1;
-                }
+            let mut known = self.summaries.get_mut(service).into_iter().flatten();
+            if let Some(old) = known.find(|old| old.port == *port) {
+                let recovered = old.counts.usable == 0 && counts.usable > 0;
+                any_recovered |= recovered;
+                let recovered_at = if recovered { Some(now) } else { old.recovered_at };
+                *old = PortSummary { recovered_at, ..new };
             } else if self.summaries_count < limits::SUMMARIES_PER_PEER_MAX {
-                self.summaries.insert(service.clone(), vec![new]);
+                self.summaries.entry(service.clone()).or_default().push(new);
                 self.summaries_count += 1;
             }
         }

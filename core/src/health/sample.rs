@@ -23,11 +23,8 @@ impl OutlierSampler {
     /// Counts a call. Returns whether the success rate is too low.
     pub(super) fn fails_often(&mut self, outcome: EndpointOutcome) -> bool {
         let Some(min) = self.rules.success_percent else { return false };
-        self.failed.exceeds(
-            outcome != EndpointOutcome::Success,
-            100_u32.saturating_sub(min),
-            &self.rules,
-        )
+        let has_failed = outcome != EndpointOutcome::Success;
+        self.failed.exceeds(has_failed, 100_u32.saturating_sub(min), &self.rules)
     }
 
     /// Counts a response. Returns whether most responses are too slow.

@@ -2,7 +2,7 @@ use std::time::Instant;
 
 use rialto_types::cluster::GatewayAddress;
 use rialto_types::finding::{DiagnosticsReport, Finding};
-use rialto_types::id::{ClusterName, Timestamp};
+use rialto_types::id::Timestamp;
 use rialto_types::report::HealthSummary;
 use rialto_types::service::{EndpointCount, ServiceStatus};
 

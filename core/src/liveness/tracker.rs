@@ -9,11 +9,11 @@ use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Revision, Timestamp};
 use rialto_types::report::HealthSummary;
 
-use super::milliseconds;
 use super::report::{
     AgentReport, GracefulExit, HeartbeatStatus, LivenessReport, MemberReport, SubscriberKey,
 };
 use crate::limits;
+use crate::saturate::millis;
 
 #[derive(Debug, Clone, Default)]
 pub struct LivenessTracker {
@@ -63,7 +63,7 @@ impl StreamLease {
         let age = now.saturating_duration_since(self.last_seen);
         let is_alive = self.is_open && age <= limits::LEASE;
         let state = if is_alive { ContactState::Connected } else { ContactState::Silent };
-        ComponentContact { state, age_ms: Some(milliseconds(age)) }
+        ComponentContact { state, age_ms: Some(millis(age)) }
     }
 
     fn is_forgotten(&self, now: Instant) -> bool {
@@ -79,7 +79,7 @@ impl LivenessTracker {
 
     /// Milliseconds since this node restarted; `None` on its first start.
     pub fn since_restart_ms(&self, now: Instant) -> Option<u64> {
-        self.restarted_at.map(|began| milliseconds(now.saturating_duration_since(began)))
+        self.restarted_at.map(|began| age_ms(began, now))
     }
 
     /// Registers a subscriber's new stream. Its last ACK or NACK is kept.
@@ -249,20 +249,18 @@ impl LivenessTracker {
             cluster: cluster.clone(),
             contact: entry.lease.contact(now),
             health: entry.health.clone(),
-            health_age_ms: entry
-                .health_at
-                .map(|at| milliseconds(now.saturating_duration_since(at))),
-            examined: entry.diagnosis.as_ref().map(|(at, examined)| {
-                let age_ms = milliseconds(now.saturating_duration_since(*at));
-                AgentDiagnostics { age_ms, ..examined.clone() }
-            }),
+            health_age_ms: entry.health_at.map(|at| age_ms(at, now)),
+            examined: entry
+                .diagnosis
+                .as_ref()
+                .map(|(at, it)| AgentDiagnostics { age_ms: age_ms(*at, now), ..it.clone() }),
         });
-        let left = self.left.iter().map(|(part, at)| GracefulExit {
-            part: part.clone(),
-            age_ms: milliseconds(now.saturating_duration_since(*at)),
-        });
+        let left = self
+            .left
+            .iter()
+            .map(|(part, at)| GracefulExit { part: part.clone(), age_ms: age_ms(*at, now) });
         let heartbeats = self.heartbeats.values().map(|(at, heartbeat)| HeartbeatStatus {
-            age_ms: milliseconds(now.saturating_duration_since(*at)),
+            age_ms: age_ms(*at, now),
             ..heartbeat.clone()
         });
         LivenessReport {
@@ -306,4 +304,8 @@ impl LivenessTracker {
     fn agent(&mut self, cluster: &ClusterName, stream: StreamId) -> Option<&mut TrackedAgent> {
         self.agents.get_mut(cluster).filter(|entry| entry.lease.stream == stream)
     }
+}
+
+fn age_ms(at: Instant, now: Instant) -> u64 {
+    millis(now.saturating_duration_since(at))
 }

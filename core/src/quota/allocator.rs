@@ -96,10 +96,8 @@ impl QuotaAllocator {
                 lease.unacked.pop_front();
             }
         }
-        let live = self
-            .gateways
-            .iter()
-            .filter(|(_, it)| it.report_age(now) < limits::QUOTA_REPORT_TIMEOUT);
+        let is_live = |lease: &GatewayLease| lease.report_age(now) < limits::QUOTA_REPORT_TIMEOUT;
+        let live = self.gateways.iter().filter(|(_, lease)| is_live(lease));
         let demands = live.map(|(gateway, lease)| (gateway, &lease.report.demands.pooled[..]));
         for (gateway, pooled) in self.pools.allocate(demands, self.sharers_max, now) {
             let shares = allocated.entry(gateway.clone()).or_default();

@@ -84,12 +84,8 @@ impl QuotaClient {
                 let sharers = if limit.scope.is_cluster() { gateways(own) } else { everywhere };
                 let sharers = u32::try_from(sharers).unwrap_or(u32::MAX).max(1);
                 if serves && (sharers > 1 || is_leased(limit)) {
-                    limits.push((
-                        Quota { service: service.clone(), place },
-                        limit,
-                        limiter,
-                        sharers,
-                    ));
+                    let quota = Quota { service: service.clone(), place };
+                    limits.push((quota, limit, limiter, sharers));
                 } else if limiter.share().is_some() {
                     limiter.set_key_shares(limit, 0, &BTreeMap::new(), now);
                 }
@@ -106,20 +102,12 @@ impl QuotaClient {
             // be worse.
             let previous =
                 before.remove(&quota).map(|lease| (lease.share, lease.renewed_at, lease.demand));
-            let (part, renewed_at, demand) = previous.unwrap_or((equal_share(sharers), now, 0));
-            limiter.resize(limit, part, now);
+            let (share, renewed_at, demand) = previous.unwrap_or((equal_share(sharers), now, 0));
+            limiter.resize(limit, share, now);
+            let limit = limit.clone();
             let limiter = Arc::clone(limiter);
-            self.leased.insert(
-                quota,
-                LeasedLimit {
-                    limit: limit.clone(),
-                    limiter,
-                    sharers,
-                    share: part,
-                    renewed_at,
-                    demand,
-                },
-            );
+            let leased = LeasedLimit { limit, limiter, sharers, share, renewed_at, demand };
+            self.leased.insert(quota, leased);
         }
     }
 

@@ -109,8 +109,7 @@ impl PooledLimit {
         let truncated = keys.get(room).is_some_and(|(_, part)| *part > equal);
         keys.truncate(room);
         let scope = self.limit.scope;
-        let sharers = self.sharers;
-        PoolDemand { quota: quota.clone(), scope, sharers, keys, truncated }
+        PoolDemand { quota: quota.clone(), scope, sharers: self.sharers, keys, truncated }
     }
 
     /// An exponential average over the time in which a bucket fills, so that a limit of 100 an hour

@@ -31,13 +31,10 @@ pub(super) fn violation(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<S
 
 /// The reason why the guards cannot pass the canary yet, if there is one.
 pub(super) fn undecided(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<String> {
-    let sample = CanarySample {
-        canary: &metrics.canary,
-        baseline: &metrics.baseline,
-        min_requests: plan.requests,
-    };
-    let count = metrics.canary.requests;
+    let CanaryMetrics { canary, baseline, .. } = metrics;
     let min_requests = plan.requests;
+    let sample = CanarySample { canary, baseline, min_requests };
+    let count = canary.requests;
     let waiting = sample.pending(limits::TRAFFIC_STEP);
     if count < min_requests {
         let waiting =
@@ -46,13 +43,11 @@ pub(super) fn undecided(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<S
     }
     plan.guards.iter().find_map(|guard| match *guard {
         Guard::Errors { below_ppm } => {
-            let failed =
-                metrics.canary.errors + sample.refused() + sample.client_errors() + waiting;
+            let failed = canary.errors + sample.refused() + sample.client_errors() + waiting;
             let could_break = sample.reaches_threshold(failed, count + waiting, below_ppm);
             could_break.then(|| format!("{waiting} requests have no response yet"))
         }
-        Guard::Latency { .. } => metrics
-            .canary
+        Guard::Latency { .. } => canary
             .latency
             .is_empty()
             .then(|| format!("`{guard}` cannot be judged: only HTTP requests have a latency")),
@@ -117,10 +112,7 @@ impl CanarySample<'_> {
     }
 
     fn client_errors(&self) -> u64 {
-        let share = |counts: &TrafficCounts| Proportion {
-            count: counts.client_errors,
-            total: counts.requests,
-        };
+        let share = |it: &TrafficCounts| Proportion { count: it.client_errors, total: it.requests };
         if self.baseline.requests > 0 {
             return share(self.canary).excess_over(share(self.baseline));
         }

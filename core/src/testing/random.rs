@@ -56,11 +56,11 @@ fn op() -> impl Strategy<Value = RandomOp> {
         }),
         1 => (0usize..3, 0usize..3, 0u32..3).prop_map(|(parent, name, weight)| {
             let weights = BTreeMap::from([(NAMES[name].parse().expect("a name"), weight)]);
-            act(Action::Shift { parent: service(NAMES[parent]), weights })
+            act(Action::Shift { parent: service_name(NAMES[parent]), weights })
         }),
         1 => (0usize..3, 0usize..3, 1u8..100).prop_map(|(parent, to, percent)| {
             act(Action::BeginRollout {
-                parent: service(NAMES[parent]),
+                parent: service_name(NAMES[parent]),
                 to: BackendRef::new(NAMES[to].parse().expect("a name"), 1),
                 plan: RolloutPlan {
                     steps: vec![percent, 100],
@@ -172,10 +172,6 @@ fn resource(kind: Kind, name: &str, spec: Value) -> (rialto_types::object::Key, 
 
 fn service_name(name: &str) -> ServiceName {
     format!("n/{name}").parse().expect("a service name")
-}
-
-fn service(name: &str) -> ServiceName {
-    service_name(name)
 }
 
 /// Runs one step. Reports use the log's applied index as their revision.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::limits;
+use crate::saturate::millis;
 use rialto_types::error::Code;
 use rialto_types::traffic::{
     BUCKETS, Histogram, LinkReport, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport,
@@ -180,9 +181,8 @@ impl MetricsStore {
         for ring in self.rings.values_mut() {
             let origins = ring.clock_origins();
             let is_past = |interval: &Interval| {
-                origins
-                    .end_of(interval)
-                    .is_none_or(|end| now.saturating_duration_since(end) > RETENTION)
+                let end = origins.end_of(interval);
+                end.is_none_or(|end| now.saturating_duration_since(end) > RETENTION)
             };
             while ring.intervals.front().is_some_and(|oldest| is_past(oldest)) {
                 ring.pop();
@@ -290,13 +290,10 @@ impl Interval {
             ..TrafficReport::default()
         };
         for entry in &self.entries {
+            let counts = entry.counts();
             match &entry.key {
-                Some(key) => {
-                    report
-                        .entries
-                        .push(TrafficRecord { key: (**key).clone(), counts: entry.counts() });
-                }
-                None => report.other = entry.counts(),
+                Some(key) => report.entries.push(TrafficRecord { key: (**key).clone(), counts }),
+                None => report.other = counts,
             }
         }
         report
@@ -350,8 +347,4 @@ fn dense(filled: &[(u8, u64)]) -> Histogram {
         counts[usize::from(*bucket)] = *count;
     }
     Histogram::from_counts(counts)
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

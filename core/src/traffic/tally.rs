@@ -9,8 +9,8 @@ use super::ring::SparseCounts;
 /// The counts of one gateway, over one interval or several.
 #[derive(Debug, Clone)]
 pub(super) struct CountTotals {
-    requests: f64,
-    errors: f64,
+    pub(super) requests: f64,
+    pub(super) errors: f64,
     refused: f64,
     bytes: f64,
     latency: [f64; BUCKETS],
@@ -38,14 +38,6 @@ impl CountTotals {
             *sum += weight * count;
         }
     }
-
-    pub(super) fn requests(&self) -> f64 {
-        self.requests
-    }
-
-    pub(super) fn errors(&self) -> f64 {
-        self.errors
-    }
 }
 
 /// The summed rates of several gateways, each of which may cover a different time span.
@@ -68,9 +60,7 @@ impl RateSum {
         self.counted.requests += totals.requests;
         self.counted.errors += totals.errors;
         self.counted.refused += totals.refused;
-        for (sum, count) in self.counted.latency.iter_mut().zip(totals.latency) {
-            *sum += count;
-        }
+        totals.add_latency(1.0, &mut self.counted.latency);
         self.requests_per_second += totals.requests / seconds;
         self.errors_per_second += totals.errors / seconds;
         self.refused_per_second += totals.refused / seconds;

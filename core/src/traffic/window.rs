@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::limits;
+use crate::saturate::millis;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, InstanceId};
 use rialto_types::traffic::{
@@ -111,10 +112,7 @@ impl MetricsWindow {
         filter: impl Fn(&FlowSelector<'_>) -> bool,
     ) -> Option<Rates> {
         let mut all = self.rates_by(over, |flow| filter(flow).then_some(()));
-        match all.remove(&()) {
-            Some(rates) => rates,
-            None => self.has_reports().then(Rates::default),
-        }
+        all.remove(&()).unwrap_or_else(|| self.current().next().map(|_| Rates::default()))
     }
 
     /// Like `rates`, grouped by a key. A `None` value means that only silent gateways carried the
@@ -125,7 +123,7 @@ impl MetricsWindow {
         key: impl Fn(&FlowSelector<'_>) -> Option<K>,
     ) -> BTreeMap<K, Option<Rates>> {
         let mut sums: BTreeMap<K, RateSum> = BTreeMap::new();
-        for window in self.gateways.iter().filter(|window| window.is_current()) {
+        for window in self.current() {
             let mut by_key: BTreeMap<K, CountTotals> = BTreeMap::new();
             let mut covered = Duration::ZERO;
             for aged in window.within(over) {
@@ -160,7 +158,7 @@ impl MetricsWindow {
         key: impl Fn(&FlowSelector<'_>) -> Option<K>,
     ) -> BTreeMap<(K, Code), (u64, f64)> {
         let mut all: BTreeMap<(K, Code), (u64, f64)> = BTreeMap::new();
-        for window in self.gateways.iter().filter(|window| window.is_current()) {
+        for window in self.current() {
             let mut sums: BTreeMap<(K, Code), u64> = BTreeMap::new();
             let mut covered = Duration::ZERO;
             for aged in window.within(over) {
@@ -209,7 +207,7 @@ impl MetricsWindow {
     /// A histogram of how long the selected flows' pending requests have waited for a response.
     pub fn pending(&self, filter: impl Fn(&FlowSelector<'_>) -> bool) -> Histogram {
         let mut all = Histogram::default();
-        for window in self.gateways.iter().filter(|window| window.is_current()) {
+        for window in self.current() {
             let Some(last) = window.intervals.last() else { continue };
             window.visit(last, &filter, &mut |_, _, counts| all.merge(&counts.unanswered));
         }
@@ -240,8 +238,7 @@ impl MetricsWindow {
 
     /// Gateway-to-gateway links, as measured by the source gateways that are currently reporting.
     pub fn links(&self, over: Duration) -> Vec<LinkRates> {
-        let current = self.gateways.iter().filter(|window| window.is_current());
-        current.flat_map(|window| window.links(over)).collect()
+        self.current().flat_map(|window| window.links(over)).collect()
     }
 
     /// Builds the API's response to a query, with rates over `over` and the busiest flows first.
@@ -281,9 +278,9 @@ impl MetricsWindow {
         }
     }
 
-    /// Whether any gateway is currently reporting.
-    fn has_reports(&self) -> bool {
-        self.gateways.iter().any(GatewayWindow::is_current)
+    /// The gateways that are currently reporting.
+    fn current(&self) -> impl Iterator<Item = &GatewayWindow> {
+        self.gateways.iter().filter(|window| window.is_current())
     }
 }
 
@@ -395,10 +392,8 @@ impl GatewayWindow {
         }
         let Some(last) = self.intervals.last() else { return Vec::new() };
         let rates = |link: &LinkReport| {
-            let (sent, lost) = packets
-                .get(&(&link.cluster, &link.gateway))
-                .copied()
-                .unwrap_or((link.packets_sent, link.packets_lost));
+            let summed = packets.get(&(&link.cluster, &link.gateway)).copied();
+            let (sent, lost) = summed.unwrap_or((link.packets_sent, link.packets_lost));
             let is_up = link.connections > 0;
             LinkRates {
                 from: self.gateway.cluster.clone(),
@@ -464,8 +459,8 @@ impl Default for SeriesStep {
 
 impl SeriesStep {
     fn add(&mut self, totals: &CountTotals, share: f64, covered_seconds: f64) {
-        self.requests_per_second += share * totals.requests() / covered_seconds;
-        self.errors_per_second += share * totals.errors() / covered_seconds;
+        self.requests_per_second += share * totals.requests / covered_seconds;
+        self.errors_per_second += share * totals.errors / covered_seconds;
         totals.add_latency(share, &mut self.latency);
     }
 
@@ -503,20 +498,15 @@ fn gaps(sources: &WindowSources<'_>, gateways: &[GatewayWindow]) -> Vec<Reportin
             continue;
         }
         let GatewayKey { cluster, id } = expected;
-        let silent_ms = age.map(millis);
         let long = age.map_or_else(String::new, |age| format!(" for {} s", age.as_secs()));
         let text = format!("gateway {id} of {cluster} has not reported its traffic{long}");
         gaps.push(ReportingGap {
             member: None,
             cluster: Some(cluster.clone()),
             gateway: Some(id.clone()),
-            silent_ms,
+            silent_ms: age.map(millis),
             text,
         });
     }
     gaps
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -4,8 +4,9 @@ use rialto_types::id::ServiceName;
 use rialto_types::object::Kind;
 use rialto_types::policy::{AccessAction, AccessOperation};
 use rialto_types::snapshot::{Access, CompiledPolicy, CompiledRule, CompiledSource, Snapshot};
-use rialto_types::view::Ref;
 use rialto_types::view::service::{AccessView, PolicyView};
+
+use super::changes::reference;
 
 pub(super) fn access(snapshot: &Snapshot, service: &ServiceName) -> AccessView {
     let policies = match snapshot.access.get(service) {
@@ -24,12 +25,7 @@ pub(super) fn access(snapshot: &Snapshot, service: &ServiceName) -> AccessView {
         (true, true) => "a call must match an ALLOW rule and no DENY rule",
     };
     let view = |policy: &CompiledPolicy| PolicyView {
-        subject: Ref {
-            kind: Kind::AccessPolicy.to_string(),
-            namespace: Some(service.namespace.clone()),
-            name: policy.name.to_string(),
-            cluster: None,
-        },
+        subject: reference(Kind::AccessPolicy, &service.namespace, policy.name.as_str()),
         action: policy.action,
         rules: policy.rules.iter().map(rule).collect(),
     };

@@ -14,6 +14,7 @@ use rialto_types::view::{Level, Ref};
 use super::level::{is_connected, urgency};
 use super::services::{descending, name};
 use super::{FederationView, LevelHistory};
+use crate::saturate::millis;
 
 impl FederationView {
     /// All items, ordered by urgency, then by the number of affected services, then by traffic.
@@ -25,15 +26,11 @@ impl FederationView {
             let faults = self.problems(cluster).into_iter();
             items.extend(faults.map(|fault| finding_item(cluster, fault)));
         }
-        items.extend(
-            self.disconnected_pairs()
-                .into_iter()
-                .map(|(left, right)| self.disconnected_item(left, right)),
-        );
-        let unhealthy = self
-            .rows
-            .values()
-            .filter(|row| matches!(row.level, Level::Failing | Level::Degraded | Level::Unknown));
+        let disconnected = self.disconnected_pairs().into_iter();
+        items.extend(disconnected.map(|(left, right)| self.disconnected_item(left, right)));
+        let is_unhealthy =
+            |level| matches!(level, Level::Failing | Level::Degraded | Level::Unknown);
+        let unhealthy = self.rows.values().filter(|row| is_unhealthy(row.level));
         items.extend(unhealthy.map(|row| self.service_item(row, since)));
         items.sort_by(|a, b| {
             let urgencies = urgency(b.level).cmp(&urgency(a.level));
@@ -154,7 +151,7 @@ impl FederationView {
     }
 
     pub(super) fn age_ms(&self, since: Timestamp) -> u64 {
-        u64::try_from(since.age(self.now).as_millis()).unwrap_or(u64::MAX)
+        millis(since.age(self.now))
     }
 }
 
@@ -183,8 +180,7 @@ fn component_items(cluster: &ClusterName, card: &ClusterCard) -> Vec<Attention> 
         let is_silent = line.contact.state == ContactState::Silent;
         // Losing one gateway only reduces redundancy. The cluster's own item covers the rest.
         let level = if is_silent { Level::Degraded } else { line.level };
-        let role = line.role;
-        let id = &line.id;
+        let ComponentLine { role, id, .. } = line;
         let fix = match is_silent {
             true => format!(
                 "is `rialto {role}` of {cluster} running, and can it reach the control plane?"

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::limits;
+use crate::saturate::millis;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
 use rialto_types::traffic::Rates;
@@ -23,7 +24,7 @@ impl FederationView {
         query: &ServicePageQuery,
     ) -> ServiceTraffic {
         let over = over(query);
-        let over_ms = u64::try_from(over.as_millis()).unwrap_or(u64::MAX);
+        let over_ms = millis(over);
         let Some(window) = &self.stats.window else {
             return ServiceTraffic { over_ms, ..ServiceTraffic::default() };
         };
@@ -48,27 +49,17 @@ impl FederationView {
             let key = || (flow.caller.cloned(), flow.from.clone(), flow.to.cloned());
             matches_query(flow, service, query).then(key)
         });
-        let line =
-            |((identity, cluster, destination), rates): (CallerKey, Option<Rates>)| CallerLine {
-                text: caller_text(
-                    identity.as_ref(),
-                    &cluster,
-                    destination.as_ref(),
-                    rates.as_ref(),
-                ),
-                identity,
-                cluster,
-                destination,
-                rates,
-            };
+        let line = |((identity, cluster, destination), rates): (CallerKey, Option<Rates>)| {
+            let text =
+                caller_text(identity.as_ref(), &cluster, destination.as_ref(), rates.as_ref());
+            CallerLine { text, identity, cluster, destination, rates }
+        };
         let mut lines: Vec<CallerLine> = all.into_iter().map(line).collect();
         lines.sort_by(|a, b| descending(requests(&a.rates), requests(&b.rates)));
         lines.truncate(limits::VIEW_CALLERS_MAX);
         lines
     }
-}
 
-impl FederationView {
     /// Refused calls, by caller and reason.
     pub(super) fn refusals(
         &self,

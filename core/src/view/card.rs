@@ -9,6 +9,7 @@ use rialto_types::view::{Level, LevelCounts};
 use super::catalog;
 use super::level::{CallCounts, contact_text, group_level, is_connected};
 use super::text;
+use crate::liveness::unseen_gateway;
 
 /// The data that a card is built from.
 pub(super) struct CardInput<'a> {
@@ -76,20 +77,9 @@ fn lines(input: &CardInput<'_>, role: Role) -> Vec<ComponentLine> {
         subscribed.map(|subscriber| line(input, subscriber)).collect();
     if role == Role::Gateway {
         for gateway in &input.cluster.gateways {
-            if lines.iter().any(|line| line.id == gateway.id) {
-                continue;
+            if !lines.iter().any(|line| line.id == gateway.id) {
+                lines.push(line(input, &unseen_gateway(input.name, &gateway.id)));
             }
-            let never_seen = SubscriberStatus {
-                cluster: input.name.clone(),
-                role,
-                id: gateway.id.clone(),
-                contact: ComponentContact { state: ContactState::Unknown, age_ms: None },
-                acked: None,
-                refused: None,
-                version: None,
-                format: None,
-            };
-            lines.push(line(input, &never_seen));
         }
         lines.sort_by(|a, b| a.id.cmp(&b.id));
     }
@@ -138,23 +128,17 @@ fn assess(
         return (level, format!("no component is connected: its agent is {last_seen}"));
     }
     if input.cluster.is_drained {
-        return (
-            Level::Draining,
-            "drained: it serves only services that no other cluster has".into(),
-        );
+        let text = "drained: it serves only services that no other cluster has";
+        return (Level::Draining, text.into());
     }
     if input.cluster.exports > 0 && live == 0 {
-        return (
-            Level::Failing,
-            "no gateway is connected: its exported services are unreachable".into(),
-        );
+        let text = "no gateway is connected: its exported services are unreachable";
+        return (Level::Failing, text.into());
     }
     if !has_agent {
         let silence = contact_text(agent);
-        return (
-            Level::Degraded,
-            format!("its agent is {silence}: showing the last reported health"),
-        );
+        let text = format!("its agent is {silence}: showing the last reported health");
+        return (Level::Degraded, text);
     }
     if live < gateways.len() {
         let gateways = text::count(gateways.len(), "gateway", "gateways");

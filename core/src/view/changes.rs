@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::limits;
+use crate::saturate::millis;
 use rialto_types::api::{HistoryEntry, ObjectChange};
 use rialto_types::command;
 use rialto_types::error::{Code, Problem};
-use rialto_types::id::{Revision, Timestamp};
+use rialto_types::id::{Namespace, Revision, Timestamp};
 use rialto_types::object::{Document, Kind};
 use rialto_types::view::Ref;
 use rialto_types::view::changes::{ActorFilter, ChangeLine, ChangesQuery, ChangesView, Undo};
@@ -44,9 +45,7 @@ pub fn changes(
         items.push(ChangeLine { diff, ..line(state, entry, now) });
     }
     let more = entries.next().is_some();
-    let oldest = state.oldest_revision();
-    let revision = state.revision();
-    Ok(ChangesView { items, more, oldest, revision })
+    Ok(ChangesView { items, more, oldest: state.oldest_revision(), revision: state.revision() })
 }
 
 /// The newest entries that `wanted` accepts, without diffs.
@@ -90,7 +89,7 @@ pub(super) fn line(state: &State, entry: &HistoryEntry, now: Timestamp) -> Chang
     ChangeLine {
         revision: *revision,
         time: *time,
-        age_ms: u64::try_from(time.age(now).as_millis()).unwrap_or(u64::MAX),
+        age_ms: millis(time.age(now)),
         actor: actor.clone(),
         automatic: !entry.is_user_initiated(),
         reason: reason.clone(),
@@ -125,9 +124,7 @@ pub(super) fn subjects(entry: &HistoryEntry) -> BTreeSet<Ref> {
 fn add_service_refs(document: &Document, kind: Kind, subjects: &mut BTreeSet<Ref>) {
     let Some(namespace) = &document.metadata.namespace else { return };
     let mut add = |name: &str| {
-        let kind = Kind::Service.to_string();
-        let namespace = Some(namespace.clone());
-        subjects.insert(Ref { kind, namespace, name: name.into(), cluster: None });
+        subjects.insert(reference(Kind::Service, namespace, name));
     };
     if kind == Kind::ServiceExport {
         add(document.metadata.name.as_str());
@@ -140,7 +137,13 @@ fn add_service_refs(document: &Document, kind: Kind, subjects: &mut BTreeSet<Ref
     let mirrors = filters.map(|filter| &filter["requestMirror"]["backendRef"]);
     let named = items(&spec["parentRefs"]).iter().chain(items(&spec["targetRefs"]));
     let references = named.chain(backends).chain(mirrors).chain([&spec["fallback"]["backendRef"]]);
-    references.filter_map(|reference| reference["name"].as_str()).for_each(add);
+    references.filter_map(|it| it["name"].as_str()).for_each(add);
+}
+
+/// A reference to a namespaced object.
+pub(super) fn reference(kind: Kind, namespace: &Namespace, name: &str) -> Ref {
+    let namespace = Some(namespace.clone());
+    Ref { kind: kind.to_string(), namespace, name: name.into(), cluster: None }
 }
 
 fn items(list: &Value) -> &[Value] {
@@ -171,8 +174,7 @@ fn truncate_diff(mut diff: String) -> String {
     if diff.len() <= limits::VIEW_DIFF_BYTES_MAX {
         return diff;
     }
-    let end = (0..=limits::VIEW_DIFF_BYTES_MAX).rev().find(|at| diff.is_char_boundary(*at));
-    diff.truncate(end.unwrap_or_default());
+    diff.truncate(diff.floor_char_boundary(limits::VIEW_DIFF_BYTES_MAX));
     let whole = diff.rfind('\n').map_or(0, |at| at + 1);
     diff.truncate(whole);
     diff.push_str("... the rest is too long to show: `rialto history REVISION` prints it\n");

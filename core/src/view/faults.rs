@@ -4,22 +4,17 @@ use rialto_types::duration;
 use rialto_types::id::{ServiceName, Timestamp};
 use rialto_types::object::Kind;
 use rialto_types::snapshot::{FaultEntry, Snapshot};
-use rialto_types::view::Ref;
 use rialto_types::view::service::FaultLine;
 
 use super::access::source;
+use super::changes::reference;
 
 pub(super) fn faults(snapshot: &Snapshot, service: &ServiceName, now: Timestamp) -> Vec<FaultLine> {
     let section = snapshot.traffic.get(service).and_then(|entry| entry.faults.as_ref());
     let Some(section) = section else { return Vec::new() };
     let line = |fault: &FaultEntry| FaultLine {
         text: text(fault),
-        policy: Ref {
-            kind: Kind::TrafficPolicy.to_string(),
-            namespace: Some(service.namespace.clone()),
-            name: section.policy.to_string(),
-            cluster: None,
-        },
+        policy: reference(Kind::TrafficPolicy, &service.namespace, section.policy.as_str()),
         until: fault.until,
         left_ms: fault.until.unix_ms - now.unix_ms,
     };

@@ -72,10 +72,7 @@ impl FederationView {
                 services: proportions.get(name).copied().unwrap_or_default(),
                 rates: stats.of_cluster(name),
                 revision: catalog.revision,
-                failures: health
-                    .get(name)
-                    .map(|health| failed_subjects(health.agent))
-                    .unwrap_or_default(),
+                failures: health.get(name).map(|it| failed_subjects(it.agent)).unwrap_or_default(),
             };
             let (card, assessment) = card::card(input);
             cards.insert(name.clone(), card);
@@ -118,8 +115,7 @@ impl FederationView {
         let view = self.over(query.over)?;
         let items = view.cards.values().cloned().collect();
         let over_ms = view.stats.over_ms();
-        let revision = self.revision();
-        Ok(Clusters { items, over_ms, revision, gaps: self.gaps() })
+        Ok(Clusters { items, over_ms, revision: self.revision(), gaps: self.gaps() })
     }
 
     /// The gateways and nodes whose data is missing.
@@ -191,11 +187,11 @@ fn cells<'a>(
     health: &BTreeMap<&ClusterName, AgentHealth<'_>>,
     served: &ServedCalls<'_>,
 ) -> Vec<ClusterCell<'a>> {
-    let cell = |(cluster, presence)| {
+    let cell = |(cluster, presence): (&'a ClusterName, &catalog::ServicePresence)| {
         let health = health.get(cluster);
         ClusterCell {
             cluster,
-            is_exported: is_exported(presence),
+            is_exported: presence.exported_by.is_some(),
             is_drained: catalog.clusters.get(cluster).is_some_and(|cluster| cluster.is_drained),
             is_agent_connected: health.is_some_and(|health| is_connected(&health.agent.contact)),
             endpoints: health.and_then(|health| health.endpoints(name, presence)),
@@ -235,10 +231,6 @@ fn row(
         rates,
         remote_share: stats.remote_share(name),
     }
-}
-
-fn is_exported(presence: &catalog::ServicePresence) -> bool {
-    presence.exported_by.is_some()
 }
 
 /// The most common level. The more urgent one wins a tie.

@@ -80,10 +80,6 @@ pub fn clock_skew(ahead_ms: i64) -> Option<Finding> {
         "synchronise the clocks: certificates are not renewed if they differ by more than {max} \
          minutes"
     );
-    let finding = Finding::new(
-        "clock",
-        level,
-        format!("the agent's is {skew} {direction} the control plane's"),
-    );
-    Some(finding.with_fix(fix))
+    let text = format!("the agent's is {skew} {direction} the control plane's");
+    Some(Finding::new("clock", level, text).with_fix(fix))
 }

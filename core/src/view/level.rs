@@ -208,7 +208,7 @@ pub(super) fn urgency(level: Level) -> u8 {
     }
 }
 
-fn worse(one: Level, other: Level) -> Level {
+pub(super) fn worse(one: Level, other: Level) -> Level {
     if urgency(other) > urgency(one) { other } else { one }
 }
 

@@ -1,6 +1,7 @@
 //! The overview page: a headline, items that need attention, clusters, traffic and recent changes.
 
 use crate::limits;
+use crate::saturate::millis;
 use rialto_types::api::HistoryEntry;
 use rialto_types::error::Problem;
 use rialto_types::traffic::check_window;
@@ -9,7 +10,7 @@ use rialto_types::view::clusters::ClusterCard;
 use rialto_types::view::overview::{Overview, OverviewQuery, OverviewTraffic};
 
 use super::attention::{has_leader, is_member_connected};
-use super::level::{contact_text, is_connected, urgency};
+use super::level::{contact_text, is_connected, urgency, worse};
 use super::stats::share;
 use super::{FederationView, LevelHistory, changes, text};
 use crate::state::State;
@@ -32,12 +33,8 @@ impl FederationView {
             item.last_change = changed.remove(&item.subject);
             item.why = self.reasons_of(&item.subject);
         }
-        let last = changes::newest(
-            state,
-            limits::VIEW_LAST_CHANGES,
-            self.now,
-            HistoryEntry::is_user_initiated,
-        );
+        let by_users = HistoryEntry::is_user_initiated;
+        let last = changes::newest(state, limits::VIEW_LAST_CHANGES, self.now, by_users);
         Ok(Overview {
             revision: self.revision(),
             sentence: self.headline(),
@@ -60,7 +57,7 @@ impl FederationView {
     fn total_traffic(&self, query: &OverviewQuery) -> Result<OverviewTraffic, Problem> {
         let stats = &self.stats;
         let over = check_window(query.over.unwrap_or(limits::TRAFFIC_WINDOW_DEFAULT))?;
-        let over_ms = u64::try_from(over.as_millis()).unwrap_or(u64::MAX);
+        let over_ms = millis(over);
         Ok(match (query.over, &stats.window) {
             (Some(over), Some(window)) => {
                 let now = window.rates(over, |_| true);
@@ -99,11 +96,7 @@ impl FederationView {
         let worst = levels.max_by_key(|level| urgency(*level)).unwrap_or(Level::Healthy);
         let is_impaired = self.liveness.members.iter().any(|member| !is_member_connected(member));
         let is_impaired = is_impaired || !self.disconnected_pairs().is_empty();
-        if is_impaired && urgency(worst) < urgency(Level::Degraded) {
-            Level::Degraded
-        } else {
-            worst
-        }
+        if is_impaired { worse(worst, Level::Degraded) } else { worst }
     }
 
     fn headline(&self) -> String {

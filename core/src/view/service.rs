@@ -207,12 +207,9 @@ impl FederationView {
         let Some(entry) = entry else {
             return FailoverView { policy: None, per_cluster: Vec::new() };
         };
-        let policy = entry.failover.policy.as_ref().map(|policy| Ref {
-            kind: Kind::FailoverPolicy.to_string(),
-            namespace: Some(entry.name.namespace.clone()),
-            name: policy.to_string(),
-            cluster: None,
-        });
+        let policy = entry.failover.policy.as_ref().map(|name| name.as_str());
+        let policy =
+            policy.map(|it| changes::reference(Kind::FailoverPolicy, &entry.name.namespace, it));
         let per_cluster = caller_clusters.iter().map(|from| self.failover(snapshot, entry, from));
         FailoverView { policy, per_cluster: per_cluster.collect() }
     }

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use crate::limits;
+use crate::saturate::count;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, ResourceName, ServiceName};
 use rialto_types::view::services::{Facet, Facets, ServiceRow, ServicesQuery, ServicesView, Sort};
@@ -136,31 +137,20 @@ fn requests(row: &ServiceRow) -> Option<f64> {
 
 /// Orders descending, with unknown values last.
 pub(super) fn descending(a: Option<f64>, b: Option<f64>) -> Ordering {
-    match (a, b) {
-        (Some(a), Some(b)) => b.total_cmp(&a),
-        (Some(_), None) => Ordering::Less,
-        (None, Some(_)) => Ordering::Greater,
-        (None, None) => Ordering::Equal,
-    }
+    a.zip(b).map_or(b.is_some().cmp(&a.is_some()), |(a, b)| b.total_cmp(&a))
 }
 
 fn index_after(rows: &[&ServiceRow], token: &str) -> Result<usize, Problem> {
     let last: Option<ServiceName> = token.parse().ok();
     let place = last.and_then(|last| rows.iter().position(|row| name(row) == last));
     place.map(|place| place + 1).ok_or_else(|| {
-        Problem::new(
-            Code::BadQuery,
-            "`continue` is not from a page of this list, or its service is gone",
-        )
-        .with_field("continue")
-        .with_hint("start again without it")
+        let text = "`continue` is not from a page of this list, or its service is gone";
+        Problem::new(Code::BadQuery, text)
+            .with_field("continue")
+            .with_hint("start again without it")
     })
 }
 
 pub(super) fn name(row: &ServiceRow) -> ServiceName {
     ServiceName::new(row.namespace.clone(), row.name.clone())
-}
-
-fn count(number: usize) -> u32 {
-    u32::try_from(number).unwrap_or(u32::MAX)
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::limits;
+use crate::saturate::millis;
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
 use rialto_types::traffic::{LinkRates, Rates, ReportingGap, Series};
 
@@ -103,7 +104,7 @@ impl ViewMetrics {
     }
 
     pub(super) fn over_ms(&self) -> u64 {
-        u64::try_from(self.over.as_millis()).unwrap_or(u64::MAX)
+        millis(self.over)
     }
 
     /// A service's rates as a called service or as a route's backend, whichever has more requests.
@@ -155,10 +156,8 @@ impl<'a> ServedCalls<'a> {
         let mut served = Self::default();
         for flow in flows {
             let of_service = served.0.entry(&flow.service).or_default();
-            of_service
-                .entry(flow.to.as_ref())
-                .or_default()
-                .add(CallCounts::of(flow.rates.as_ref()));
+            let calls = CallCounts::of(flow.rates.as_ref());
+            of_service.entry(flow.to.as_ref()).or_default().add(calls);
         }
         served
     }
@@ -205,10 +204,8 @@ struct NameInterner<'a> {
 
 impl<'a> NameInterner<'a> {
     fn of(catalog: &'a Catalog) -> Self {
-        let services = catalog.services.keys();
-        let clusters = catalog.clusters.keys();
-        let callers = RefCell::default();
-        Self { services: services.collect(), clusters: clusters.collect(), callers }
+        let services = catalog.services.keys().collect();
+        Self { services, clusters: catalog.clusters.keys().collect(), callers: RefCell::default() }
     }
 
     fn service(&self, service: Option<&ServiceName>) -> Option<usize> {

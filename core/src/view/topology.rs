@@ -38,12 +38,11 @@ impl FederationView {
         let matched: Vec<&ServiceRow> =
             federation.rows.values().filter(|row| matches_query(row, query)).collect();
         let zoom = match query.group {
-            Grouping::Workspace => Zoom::Workspaces,
-            Grouping::None => Zoom::Services,
-            Grouping::Auto if matched.len() > limits::VIEW_UNGROUPED_SERVICES_MAX => {
-                Zoom::Workspaces
+            Grouping::Auto if matched.len() <= limits::VIEW_UNGROUPED_SERVICES_MAX => {
+                Zoom::Services
             }
-            Grouping::Auto => Zoom::Services,
+            Grouping::None => Zoom::Services,
+            Grouping::Workspace | Grouping::Auto => Zoom::Workspaces,
         };
         let shown_max = match zoom {
             Zoom::Services => limits::VIEW_TOPOLOGY_SERVICES_MAX,
@@ -90,10 +89,8 @@ impl FederationView {
             }
         }
         let rates = self.rates_by_node(zoom);
-        let cards = self
-            .cards
-            .values()
-            .filter(|card| query.cluster.as_ref().is_none_or(|only| *only == card.name));
+        let only = query.cluster.as_ref();
+        let cards = self.cards.values().filter(|card| only.is_none_or(|only| *only == card.name));
         let area = |card: &rialto_types::view::clusters::ClusterCard| {
             let of_cluster = nodes.remove(&card.name).unwrap_or_default().into_values();
             let finished = of_cluster.map(|node| TopologyNode {
@@ -138,8 +135,7 @@ impl FederationView {
             if !nodes.contains(to.as_str()) || !areas.contains(&flow.from) {
                 continue;
             }
-            let clusters = (flow.from.clone(), to_cluster);
-            let sum = sums.entry((from, to)).or_insert((clusters.0, clusters.1, None));
+            let sum = sums.entry((from, to)).or_insert((flow.from.clone(), to_cluster, None));
             if let Some(rates) = &flow.rates {
                 add_rates(sum.2.get_or_insert_default(), rates);
             }
@@ -202,10 +198,8 @@ fn caption(groups: usize, shown: usize, matched: usize, all: usize, zoom: Zoom) 
             format!("{} of {matched_text}", text::count(groups, "group", "groups"))
         }
         Zoom::Services if shown < matched => {
-            format!(
-                "the first {} of {matched_text}: search or filter to narrow it down",
-                text::with_commas(shown)
-            )
+            let shown = text::with_commas(shown);
+            format!("the first {shown} of {matched_text}: search or filter to narrow it down")
         }
         Zoom::Services => matched_text,
     };
