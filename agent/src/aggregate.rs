@@ -69,7 +69,6 @@ pub struct VersionedReport {
     pub report: Arc<ClusterReport>,
 }
 
-/// Which documents a refresh changed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ChangedDocuments {
     pub table: bool,
@@ -193,7 +192,6 @@ impl Aggregator {
         without.map(|(id, _)| id.clone()).collect()
     }
 
-    /// The health checks to run.
     pub fn checks(&self) -> BTreeMap<CheckTarget, HealthCheckSpec> {
         self.registry.as_ref().map(checks).unwrap_or_default()
     }

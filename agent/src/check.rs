@@ -24,7 +24,6 @@ mod grpc;
 mod load;
 mod probe;
 
-/// The health checks to run.
 pub type CheckTargets = Arc<BTreeMap<CheckTarget, HealthCheckSpec>>;
 
 /// A change in an endpoint's health or load.

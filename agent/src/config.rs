@@ -67,7 +67,6 @@ pub struct KubernetesConfig {
     pub gateway_selector: BTreeMap<String, String>,
     /// The pod name, used as the Lease holder. Defaults to `HOSTNAME`.
     pub pod: Option<String>,
-    /// The Secret that stores the identity.
     #[serde(default = "agent_object")]
     pub identity_secret: String,
     /// The Lease for leader election among agents.

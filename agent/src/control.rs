@@ -100,7 +100,6 @@ struct Joined<'a> {
     in_cluster: Option<&'a InCluster>,
 }
 
-/// A running agent.
 struct RunningAgent {
     /// Tasks that run forever. If one exits, the agent stops; each returns its name.
     tasks: JoinSet<&'static str>,

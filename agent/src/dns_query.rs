@@ -9,14 +9,12 @@ use tokio::net::UdpSocket;
 
 use crate::limits;
 
-/// The record type to query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LookupType {
     A,
     Txt,
 }
 
-/// A summary of the server's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueryResponse {
     /// The response code (RFC 1035 section 4.1.1).
@@ -48,7 +46,6 @@ pub async fn query(server: SocketAddr, name: &str, kind: LookupType) -> io::Resu
     }
 }
 
-/// Returns the query's id and bytes.
 fn encode(name: &str, kind: LookupType) -> io::Result<(u16, Vec<u8>)> {
     let mut name = Name::from_ascii(name).map_err(io::Error::other)?;
     name.set_fqdn(true);

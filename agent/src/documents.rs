@@ -63,7 +63,6 @@ pub(crate) struct Inputs {
     pub(crate) usage: watch::Receiver<BTreeMap<ServiceName, EndpointUsage>>,
 }
 
-/// The task that owns the documents.
 pub(crate) struct EventLoop {
     inputs: Inputs,
     aggregator: Aggregator,

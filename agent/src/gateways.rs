@@ -88,7 +88,6 @@ impl GatewayTracker {
         true
     }
 
-    /// A subscription of a gateway ended.
     pub fn handle_disconnected(&mut self, id: &InstanceId, advertised: Advertised, now: Instant) {
         let Some(known) = self.known.get_mut(id) else { return };
         if let Some(at) = known.streams.iter().position(|open| *open == advertised) {

@@ -52,7 +52,6 @@ pub struct LinkInputs {
     pub findings: FindingSources,
 }
 
-/// The sources of the findings that the agent reports.
 #[derive(Debug, Clone)]
 pub struct FindingSources {
     /// About the registry and its endpoints.

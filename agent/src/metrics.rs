@@ -13,7 +13,6 @@ use rialto_wire::identity::Identity;
 /// One label's name and value.
 type Label = [(&'static str, &'static str); 1];
 
-/// Counters of one agent.
 #[derive(Debug, Default)]
 pub struct Metrics {
     registry_reads: Family<Label, Counter>,

@@ -23,7 +23,6 @@ pub trait Provider: Send + 'static {
     fn next(&mut self) -> impl Future<Output = RegistryEvent> + Send;
 }
 
-/// An update from a provider.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RegistryEvent {
     /// The full registry, which replaces the previous one.
@@ -96,7 +95,6 @@ pub struct RegistryEndpoint {
     pub udp_ports: BTreeMap<u16, u16>,
 }
 
-/// An active health check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HealthCheckSpec {
     pub probe: ProbeKind,

@@ -191,12 +191,10 @@ fn measure(
     };
 }
 
-/// Statistics of one sample window.
 struct WindowStats {
     limit: u32,
     /// The mean latency.
     latency: Duration,
-    /// The 10th percentile latency.
     latency_p10: Duration,
     /// The mean number of outstanding requests, computed from the completed ones.
     concurrency: f64,

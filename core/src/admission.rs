@@ -29,7 +29,6 @@ use crate::rate::{self, RateLimited};
 use crate::refusal::{RefusalCode, Rejection};
 use crate::runtime::GatewayView;
 
-/// The result of asking for admission.
 #[derive(Debug)]
 pub enum Admission {
     Permit(Permit),
@@ -170,7 +169,6 @@ impl QueuedRequest {
 }
 
 impl Permit {
-    /// The idle timeout of the call's connection.
     pub fn idle_timeout(&self) -> Option<Duration> {
         self.idle_timeout
     }

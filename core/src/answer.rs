@@ -36,7 +36,6 @@ pub struct ZoneData<'a> {
     /// The local agent's table, if one has been received.
     pub table: Option<&'a LocalTable>,
     pub routed: RoutedFamilies,
-    /// The reverse index of this snapshot.
     pub reverse_index: &'a ReverseIndex,
 }
 
@@ -49,7 +48,6 @@ pub enum RoutedFamilies {
     Ipv4Only,
 }
 
-/// A DNS question.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DnsQuestion<'a> {
     /// In presentation format, in any case, with or without the trailing dot.
@@ -86,7 +84,6 @@ pub enum DnsAnswer {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RecordGroup {
     pub answers: Vec<DnsRecord>,
-    /// Records for the additional section.
     pub additional: Vec<DnsRecord>,
 }
 
@@ -120,7 +117,6 @@ pub struct Soa {
     pub minimum_s: u32,
 }
 
-/// Whether a name is in the `clusterset.local` zone.
 pub fn is_in_zone(name: &str) -> bool {
     let name = name.strip_suffix('.').unwrap_or(name);
     let Some(start) = name.len().checked_sub(CLUSTERSET_DOMAIN.len()) else { return false };
@@ -128,7 +124,6 @@ pub fn is_in_zone(name: &str) -> bool {
     end.eq_ignore_ascii_case(CLUSTERSET_DOMAIN) && (start == 0 || name[..start].ends_with('.'))
 }
 
-/// Answers a question.
 pub fn answer(zone: &ZoneData<'_>, question: &DnsQuestion<'_>) -> DnsAnswer {
     let snapshot = zone.snapshot;
     let lower = question.name.to_ascii_lowercase();

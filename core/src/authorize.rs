@@ -87,7 +87,6 @@ pub struct Call<'a> {
     pub headers: Option<&'a dyn Headers>,
 }
 
-/// The headers of a request.
 pub trait Headers {
     fn value(&self, name: &str) -> Option<&[u8]>;
 }

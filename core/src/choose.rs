@@ -415,7 +415,6 @@ pub(crate) fn find_export<'a>(
     Ok(entry)
 }
 
-/// Whether a cluster exports a port of a service.
 fn is_exported_by(
     entry: &ServiceEntry,
     cluster: &ClusterName,
@@ -534,7 +533,6 @@ fn unknown_service_message(snapshot: &Snapshot, service: &ServiceName) -> String
     }
 }
 
-/// The local endpoints of a service.
 fn local_endpoints<'a>(table: &'a LocalTable, service: &ServiceName) -> &'a [LocalEndpoint] {
     table.services.get(service).map_or(&[], |endpoints| &**endpoints)
 }

@@ -10,7 +10,6 @@ use rialto_types::snapshot::{FaultEntry, Snapshot, TrafficEntry};
 use crate::authorize::{CallerInfo, caller_matches};
 use crate::choose::mix;
 
-/// The fault to inject into one call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InjectedFault {
     pub delay: Duration,

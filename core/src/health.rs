@@ -71,7 +71,6 @@ pub struct Health {
     next: Option<Instant>,
 }
 
-/// An observation that affects health.
 #[derive(Debug, Clone, Copy)]
 pub enum HealthEvent<'a> {
     /// How a request or connection to a local endpoint ended.
@@ -161,7 +160,6 @@ pub struct HealthCounts {
 }
 
 impl Health {
-    /// Records an observation.
     pub fn observe(&mut self, event: HealthEvent<'_>, now: Instant) {
         match event {
             HealthEvent::Endpoint { transport, address, outcome } => {

@@ -20,7 +20,6 @@ pub enum RefusalCode {
     Denied,
     /// The peer may not assert this caller identity.
     BadCaller,
-    /// The service has no usable endpoint.
     NoEndpoint,
     /// Every endpoint that was tried refused the connection or timed out.
     ConnectFailed,
@@ -30,7 +29,6 @@ pub enum RefusalCode {
     Overloaded,
     /// The flow has passed too many gateways.
     Loop,
-    /// The cluster is at its capacity for the service.
     AtCapacity,
     /// A rate limit of the service is exceeded.
     Limit,

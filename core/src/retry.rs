@@ -40,7 +40,6 @@ pub enum RetryKind<'a> {
     Inbound,
 }
 
-/// Why an attempt failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AttemptFailure {
     /// A gateway refused the call before delivering it.
@@ -59,11 +58,9 @@ pub enum AttemptFailure {
     TargetGone { has_responded: bool },
 }
 
-/// A failed attempt.
 #[derive(Debug, Clone)]
 pub struct FailedAttempt<'a> {
     pub target: TriedTarget,
-    /// The target's cluster.
     pub cluster: &'a ClusterName,
     pub failure: AttemptFailure,
     /// Whether everything that the caller has sent is still buffered.
@@ -97,7 +94,6 @@ pub enum TriedTarget {
     Cluster(ClusterName),
 }
 
-/// The retry state of one call.
 #[derive(Debug)]
 pub struct Retries<'a> {
     kind: RetryKind<'a>,

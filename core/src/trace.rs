@@ -47,7 +47,6 @@ impl From<SampleRate> for f64 {
     }
 }
 
-/// A request's trace context.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TraceContext {
     pub trace: u128,
@@ -72,7 +71,6 @@ struct PropagationFormats {
     b3_multi: bool,
 }
 
-/// The raw trace headers of a request.
 #[derive(Default)]
 struct TraceHeaders<'a> {
     traceparent: Option<&'a str>,
@@ -171,7 +169,6 @@ impl TraceContext {
         format!("00-{:032x}-{span:016x}-{:02x}", self.trace, self.flags())
     }
 
-    /// W3C's trace flags.
     pub fn flags(&self) -> u8 {
         u8::from(self.is_sampled) | u8::from(self.is_random) << 1
     }

@@ -28,7 +28,6 @@ pub(crate) struct AnswerCache {
     uncached: EncodedAnswer,
 }
 
-/// The result of a lookup.
 #[derive(Debug)]
 pub(crate) enum ZoneLookup<'a> {
     InZone(&'a EncodedAnswer),

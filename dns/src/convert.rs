@@ -99,7 +99,6 @@ impl DnsQuery {
         }
     }
 
-    /// The question in wire format.
     pub(crate) fn wire_question(&self) -> packet::WireQuestion<'_> {
         let (name, fixed) = self.question.split_at(self.question.len() - QUESTION_FIXED);
         packet::WireQuestion {
@@ -134,7 +133,6 @@ impl DnsQuery {
         self.error(code::SERVER_FAILURE.into())
     }
 
-    /// A REFUSED response.
     pub(crate) fn refused(&self) -> Vec<u8> {
         self.error(code::REFUSED.into())
     }

@@ -12,7 +12,6 @@ use crate::packet::{self, CLASS_IN, code};
 /// The bits that mark a compression pointer.
 const POINTER: usize = 0xc000;
 
-/// The encoded answer to one question.
 #[derive(Debug, Default)]
 pub(crate) struct EncodedAnswer {
     code: u8,

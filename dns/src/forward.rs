@@ -55,7 +55,6 @@ pub(crate) struct Forwarder {
 
 type ForwardResult = Result<ResponseBytes, ForwardError>;
 
-/// Why forwarding failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ForwardError {
     #[error("no upstream resolver is configured")]

@@ -23,7 +23,6 @@ pub(crate) const TYPE_OPT: u16 = 41;
 /// Bytes of an OPT record without options.
 pub(crate) const OPT_BYTES: usize = 11;
 
-/// The header of a DNS message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DnsHeader {
     pub(crate) id: u16,

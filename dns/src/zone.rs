@@ -45,7 +45,6 @@ impl DnsZone {
         self.state.load_full()
     }
 
-    /// Whether `state` is still the current version.
     pub(crate) fn is_current(&self, state: &Arc<ZoneState>) -> bool {
         std::ptr::eq(Arc::as_ptr(state), Arc::as_ptr(&self.state.load()))
     }

@@ -104,7 +104,6 @@ impl InCluster {
         Election::new(self.api.clone(), namespace, lease, self.holder.clone())
     }
 
-    /// Starts the periodic cluster diagnostics.
     pub(super) fn start_diagnostics(
         &self,
         tasks: &mut JoinSet<&'static str>,

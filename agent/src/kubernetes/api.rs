@@ -209,7 +209,6 @@ impl KubeClient {
         }
     }
 
-    /// Opens a watch.
     pub async fn watch<T: DeserializeOwned + Clone + Send + 'static>(
         &self,
         path: &str,
@@ -409,7 +408,6 @@ struct ErrorStatus {
     message: String,
 }
 
-/// One watch event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ObjectEvent<T> {
     Put(T),

@@ -34,7 +34,6 @@ mod source;
 use evaluate::{ClusterFacts, RbacRule, Unchecked};
 use names::ForwardingStatus;
 
-/// The diagnostics task and its inputs.
 #[derive(Debug)]
 pub struct ClusterDiagnostics {
     pub api: KubeClient,

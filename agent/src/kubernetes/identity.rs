@@ -18,7 +18,6 @@ use serde_json::json;
 use super::api::{BodyKind, Error, KubeClient};
 use crate::limits;
 
-/// The Secret that stores the identity.
 #[derive(Debug, Clone)]
 pub struct IdentitySecret {
     api: KubeClient,

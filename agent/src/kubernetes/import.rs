@@ -47,7 +47,6 @@ struct DerivedService {
     ports: BTreeMap<(PortProtocol, u16), (Option<String>, u16)>,
 }
 
-/// One write to the API server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ServiceWrite {
     Apply { name: String, derived: DerivedService, addresses: Vec<IpAddr> },
@@ -226,7 +225,6 @@ impl ConfigHandler for SnapshotForwarder {
     }
 }
 
-/// Reconciles the derived Services.
 #[derive(Debug)]
 pub struct ServiceController {
     pub api: KubeClient,

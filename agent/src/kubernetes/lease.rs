@@ -77,7 +77,6 @@ impl LeaseObserver {
     }
 }
 
-/// The Lease of this cluster's agent.
 #[derive(Debug)]
 pub struct Election {
     api: KubeClient,

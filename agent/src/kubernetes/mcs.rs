@@ -46,7 +46,6 @@ pub type Exports = BTreeMap<ServiceName, ExportState>;
 pub struct ExportState {
     pub validity: ExportValidity,
     pub generation: i64,
-    /// The current conditions.
     pub conditions: Vec<Condition>,
 }
 

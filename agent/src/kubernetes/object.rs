@@ -8,7 +8,6 @@ use rialto_types::import::IpFamily;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// A kind that is listed and watched.
 pub trait Watched: Clone + DeserializeOwned + Send + 'static {
     /// The kind's name in messages.
     const NAME: &'static str;
@@ -75,7 +74,6 @@ pub struct ObjectMeta<L = Unused, A = Unused> {
     pub resource_version: Box<str>,
     pub labels: L,
     pub annotations: A,
-    /// Whether the object is being deleted.
     #[serde(rename = "deletionTimestamp", deserialize_with = "is_present")]
     pub is_terminating: bool,
 }
@@ -90,7 +88,6 @@ pub struct PartialObject {
     pub metadata: ObjectMeta,
 }
 
-/// A page of a list.
 #[derive(Debug, Deserialize)]
 pub struct ObjectList<T> {
     pub metadata: ListMetadata,
@@ -313,7 +310,6 @@ pub struct PodStatus {
     pub conditions: PodConditions,
 }
 
-/// The pod conditions that the agent uses.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(from = "Option<Vec<PodCondition>>")]
 pub struct PodConditions {

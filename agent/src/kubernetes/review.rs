@@ -15,7 +15,6 @@ pub const AUDIENCE: &str = "rialto";
 const PATH: &str = "/apis/authentication.k8s.io/v1/tokenreviews";
 const POD_NAME: &str = "authentication.kubernetes.io/pod-name";
 
-/// The service accounts of Rialto's components.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ServiceAccounts {
@@ -44,7 +43,6 @@ struct TokenReview {
     status: TokenStatus,
 }
 
-/// The result of a TokenReview.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 struct TokenStatus {

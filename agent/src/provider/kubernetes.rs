@@ -43,14 +43,12 @@ pub struct KubernetesProvider {
     /// Publishes the cluster's exports to the controller that writes their status.
     exports: Sender<Arc<Exports>>,
     updates: mpsc::Receiver<CacheUpdate>,
-    /// The host names to resolve.
     hosts: Sender<BTreeSet<Box<str>>>,
     /// When to publish the pending changes.
     due: Option<Instant>,
     /// A registry was published while some kind is unreadable, so the errors must be published
     /// again.
     errors_pending: bool,
-    /// Owns the watch tasks.
     _watchers: JoinSet<()>,
 }
 

@@ -16,7 +16,6 @@ use crate::provider::{Provider, RegistryError, RegistryEvent};
 
 pub mod document;
 
-/// Polls a registry file.
 #[derive(Debug)]
 pub struct StaticFile {
     path: PathBuf,
@@ -95,7 +94,6 @@ impl Provider for StaticFile {
     }
 }
 
-/// Reads and parses the file.
 pub fn read(path: &Path) -> RegistryEvent {
     match read_bounded(path) {
         Err(error) => RegistryEvent::Failed(vec![unreadable(path, &error)]),

@@ -24,7 +24,6 @@ pub(super) enum ZoneName<'a> {
     EmptyNonTerminal,
 }
 
-/// A port of a service, by protocol.
 #[derive(Clone, Copy)]
 pub(super) enum ZonePort<'a> {
     Tcp(&'a ServicePort),

@@ -18,7 +18,6 @@ use crate::health::EndpointOutcome;
 use crate::limits;
 use crate::runtime::{CountedCall, EndpointLoad, EndpointStats, GatewayView, Runtime};
 
-/// A service's load balancing policy.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BalancingPolicy<'a> {
     entry: &'a TrafficEntry,
@@ -74,7 +73,6 @@ impl<'a> BalancingPolicy<'a> {
         value.map(|value| AffinityKey::from_value(value, service))
     }
 
-    /// Describes the hash key, for `explain`.
     pub(super) fn describe_hash(&self) -> String {
         let what = match (&self.config().header, &self.config().cookie) {
             (Some(name), _) => format!("each value of the header `{name}`"),
@@ -231,7 +229,6 @@ impl LoadGuard {
         }
     }
 
-    /// Records the start of the response.
     pub fn responded(&self, now: Instant) {
         self.responded.set(Some(now));
     }

@@ -36,7 +36,6 @@ pub(super) struct PickContext<'a, 'r> {
     pub(super) preferred: Option<&'a ClusterName>,
     /// The caller's affinity key, if any.
     pub(super) affinity: Option<AffinityKey>,
-    /// The service's load balancing policy.
     pub(super) balancing: Option<BalancingPolicy<'a>>,
     pub(super) excluded: &'r [Excluded<'r>],
     pub(super) now: Instant,
@@ -64,7 +63,6 @@ impl Candidate<'_> {
         if self.rank.is_unknown { 1 } else { self.counts.usable.into() }
     }
 
-    /// Whether the cluster is known to have a usable endpoint.
     pub(super) fn has_usable_endpoint(&self) -> bool {
         !self.rank.is_unknown && self.counts.usable > 0
     }

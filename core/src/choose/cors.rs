@@ -55,7 +55,6 @@ pub(super) fn is_cors_header(name: &str) -> bool {
     HEADERS.iter().any(|known| name.eq_ignore_ascii_case(known))
 }
 
-/// The CORS headers of the response to an actual request.
 fn response_headers(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
     let mut headers = origin_headers(cors, http);
     if headers.iter().any(|header| header.name == HEADERS[0]) {

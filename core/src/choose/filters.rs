@@ -80,7 +80,6 @@ impl<'a> RouteFilters<'a> {
         self.rule.retry.as_ref()
     }
 
-    /// The mirrors that are sampled for the request with this `draw`.
     pub fn mirrors(&self, draw: u64) -> impl Iterator<Item = &'a MirrorEntry> + use<'a> {
         mirror::sampled(&self.rule.mirrors, draw)
     }
@@ -108,17 +107,14 @@ impl<'a> RouteFilters<'a> {
         Some(Cow::Owned(headers))
     }
 
-    /// The rewritten host.
     pub fn hostname(&self) -> Option<&'a str> {
         self.rewrite()?.hostname.as_deref()
     }
 
-    /// The rewritten path.
     pub fn path(&self, path: &str) -> Option<String> {
         Some(self.rewrite_path(self.rewrite()?.path.as_ref()?, path))
     }
 
-    /// Whether the rule has a redirect filter.
     pub fn redirects(&self) -> bool {
         self.rule.filters.iter().any(|filter| filter.request_redirect.is_some())
     }

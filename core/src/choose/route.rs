@@ -15,7 +15,6 @@ use super::trace::{DecisionTrace, Stage};
 use super::{CallError, FlowKind, HttpRequest, RouteRequest, has_port, protocol_of, session};
 use crate::normalize::{self, MethodOverride, decoded};
 
-/// The backend that a route selected.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SelectedBackend<'a> {
     pub(super) backend: &'a ServiceEntry,
@@ -133,7 +132,6 @@ fn timeout(rule: &RouteRule) -> Option<Duration> {
     rule.timeout.filter(|timeout| !timeout.is_zero())
 }
 
-/// Whether any route of the service has session persistence.
 pub(super) fn has_sessions(snapshot: &Snapshot, service: &ServiceName) -> bool {
     let mut rules = snapshot.routes.get(service).into_iter().flat_map(|entry| &entry.rules);
     rules.any(|rule| rule.session.is_some())

@@ -20,7 +20,6 @@ mod token;
 pub(super) use token::Pin;
 use token::SessionToken;
 
-/// The session of one request.
 #[derive(Debug, Clone, Copy)]
 pub struct StickySession<'a> {
     rule: &'a RouteRule,

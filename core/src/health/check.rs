@@ -25,7 +25,6 @@ pub struct Config {
 pub enum HealthCheckEvent {
     /// Start a probe; drop one that is still running.
     Probe,
-    /// The endpoint's health changed.
     Changed(EndpointHealth),
 }
 

@@ -17,7 +17,6 @@ pub struct Outliers {
     ejections: u64,
 }
 
-/// The effect of a failure.
 pub(super) struct FailureEffect {
     /// The endpoint's next timer deadline.
     pub(super) next: Instant,
@@ -25,7 +24,6 @@ pub(super) struct FailureEffect {
 }
 
 impl Outliers {
-    /// Until when an endpoint is ejected.
     pub fn ejected_until(&self, address: SocketAddr, now: Instant) -> Option<Instant> {
         self.by_address.get(&address)?.ejected_until(now)
     }
@@ -118,7 +116,6 @@ impl Outliers {
         });
     }
 
-    /// The earliest timer deadline.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         self.by_address.values().map(Outlier::next_deadline).min()
     }

@@ -43,7 +43,6 @@ struct PortSummary {
     recovered_at: Option<Instant>,
 }
 
-/// A peer gateway's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GatewayState {
     Up {

@@ -39,7 +39,6 @@ pub struct GracefulExit {
     pub age_ms: u64,
 }
 
-/// The number of gateways in one cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GatewayCount {
     /// Gateways with a live lease.
@@ -80,7 +79,6 @@ pub struct HeartbeatStatus {
     pub part: SubscriberKey,
     /// A digest of the CAs that it uses; empty from an earlier release.
     pub trust: String,
-    /// Whether it has lost the connection to its agent.
     pub agent_lost: bool,
     pub age_ms: u64,
 }
@@ -104,7 +102,6 @@ impl LivenessReport {
         agent.map_or(unknown, |agent| agent.contact.clone())
     }
 
-    /// The latest diagnostics of a cluster's agent.
     pub fn diagnosis(&self, cluster: &ClusterName) -> Option<&AgentDiagnostics> {
         let agent = self.agents.iter().find(|agent| agent.cluster == *cluster)?;
         agent.examined.as_ref()

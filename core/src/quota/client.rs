@@ -26,7 +26,6 @@ pub struct QuotaClient {
 #[derive(Debug)]
 struct LeasedLimit {
     limit: LimitEntry,
-    /// The limiter that admits calls.
     limiter: Arc<RateLimiter>,
     sharers: u32,
     share: u32,

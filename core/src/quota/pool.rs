@@ -19,7 +19,6 @@ use crate::limits;
 use crate::runtime::RateLimiter;
 use crate::traffic::GatewayKey;
 
-/// One gateway's side of a pooled limit.
 #[derive(Debug)]
 pub(super) struct PooledLimit {
     limit: LimitEntry,

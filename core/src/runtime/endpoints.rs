@@ -45,7 +45,6 @@ impl EndpointStats {
         self.0.get()?.probe(key).map(|(_, load)| load).find(|load| load.has(key))
     }
 
-    /// Counts a call under a key.
     pub(crate) fn count(&self, key: u64, now: Instant) -> CountedCall {
         let table = self.0.get_or_init(|| LoadTable {
             began: now,

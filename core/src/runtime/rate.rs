@@ -10,7 +10,6 @@ use rialto_types::snapshot::{LimitEntry, LimitKey};
 
 use crate::limits;
 
-/// The state of one rate limit in one gateway.
 #[derive(Debug, Default)]
 pub(crate) struct RateLimiter {
     buckets: OnceLock<Buckets>,

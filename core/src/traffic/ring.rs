@@ -82,7 +82,6 @@ pub struct ReportPage {
     pub reports: Vec<ForwardedReport>,
     /// The position at which the next page starts.
     pub position: u64,
-    /// Whether more pages follow.
     pub more: bool,
 }
 

@@ -17,7 +17,6 @@ use super::ring::{Interval, MetricsStore, RETENTION, SparseCounts};
 use super::tally::{CountTotals, RateSum, round_ratio, to_thousandths};
 use super::{FlowSelector, GatewayKey};
 
-/// The inputs of a window.
 #[derive(Debug)]
 pub struct WindowSources<'a> {
     /// This node's store, and its mirrors of the other nodes' stores.
@@ -49,7 +48,6 @@ pub struct MetricsWindow {
 #[derive(Debug, Clone, Default)]
 pub struct WindowCursor(BTreeMap<(GatewayKey, u64), Duration>);
 
-/// One gateway's part of the window.
 #[derive(Debug, Clone)]
 struct GatewayWindow {
     gateway: GatewayKey,

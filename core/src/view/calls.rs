@@ -60,7 +60,6 @@ impl FederationView {
         lines
     }
 
-    /// Refused calls, by caller and reason.
     pub(super) fn refusals(
         &self,
         service: &ServiceName,

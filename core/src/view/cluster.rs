@@ -13,7 +13,6 @@ use rialto_types::view::clusters::ClusterPage;
 use super::{FederationView, changes};
 use crate::state::State;
 
-/// The parameters of a cluster page.
 #[derive(Debug, Clone, Copy)]
 pub struct ClusterPageQuery<'a> {
     pub name: &'a ClusterName,

@@ -110,7 +110,6 @@ impl FederationView {
         self.rows.values().filter(|row| row.failing_requests.is_some()).cloned().collect()
     }
 
-    /// All clusters.
     pub fn clusters(&self, query: &ClustersQuery) -> Result<Clusters, Problem> {
         let view = self.over(query.over)?;
         let items = view.cards.values().cloned().collect();

@@ -14,7 +14,6 @@ pub(super) struct ClusterCell<'a> {
     pub(super) cluster: &'a ClusterName,
     pub(super) is_exported: bool,
     pub(super) is_drained: bool,
-    /// Whether the cluster's agent is connected.
     pub(super) is_agent_connected: bool,
     /// Healthy and total endpoints, as the agent last reported them.
     pub(super) endpoints: Option<(u32, u32)>,
@@ -23,7 +22,6 @@ pub(super) struct ClusterCell<'a> {
 }
 
 impl ClusterCell<'_> {
-    /// The level to display.
     pub(super) fn level(&self) -> Level {
         match (self.is_exported, self.is_drained) {
             (false, _) => Level::Idle,

@@ -29,7 +29,6 @@ struct ServiceLevels {
 }
 
 impl LevelHistory {
-    /// Records the levels of a view.
     pub fn observe(&mut self, view: &FederationView) {
         let now = view.now;
         let has_observed = self.has_observed;

@@ -55,7 +55,6 @@ impl Cache {
         Some(Arc::new(bytes))
     }
 
-    /// Stores a response if it is cacheable.
     pub(super) fn insert(&mut self, key: QueryKey, answer: &ResponseBytes, now: Instant) {
         if answer.len() > limits::DNS_CACHE_ENTRY_BYTES_MAX {
             return;

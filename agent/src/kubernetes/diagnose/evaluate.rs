@@ -43,7 +43,6 @@ pub(super) struct ClusterFacts {
     pub(super) unreached: Vec<(ClusterName, SocketAddr)>,
 }
 
-/// An RBAC rule.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct RbacRule {

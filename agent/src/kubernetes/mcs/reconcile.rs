@@ -28,7 +28,6 @@ const VERSIONS: [&str; 2] = ["multicluster.x-k8s.io/v1beta1", "multicluster.x-k8
 /// We write slices for every import.
 const SLICES: &str = "Present";
 
-/// How a reconciliation ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ReconcileOutcome {
     Written,

@@ -78,7 +78,6 @@ fn caller(pod: &Pod) -> Option<LocalCaller> {
     Some(LocalCaller { namespace, account: pod.spec.service_account_name.parse().ok()? })
 }
 
-/// The addresses that a pod claims.
 fn addresses(pod: &Pod) -> impl Iterator<Item = IpAddr> + '_ {
     let is_alive = matches!(&*pod.status.phase, "Running" | "Pending");
     let is_own = is_alive && !pod.spec.host_network;

@@ -168,7 +168,6 @@ fn slices_by_service<'a>(
     slices
 }
 
-/// The Service that a slice belongs to.
 pub(super) fn service_of(slice: &EndpointSlice) -> Option<ObjectKey> {
     Some((slice.metadata.namespace.clone(), slice.metadata.labels.service.clone()?))
 }
@@ -408,7 +407,6 @@ fn gateway(sources: &RegistryInputs<'_>, object: &Object) -> Option<(InstanceId,
     Some((id, SocketAddr::new(ip, port)))
 }
 
-/// Returns the gateway host names to resolve.
 pub(super) fn hosts(namespace: &str, services: &HashMap<ObjectKey, Object>) -> BTreeSet<Box<str>> {
     let own = services.values().filter(|object| {
         let metadata = &object.metadata;

@@ -48,7 +48,6 @@ pub(super) enum Delta<T> {
 /// The objects of one kind; `None` before they were listed once.
 pub(super) type Objects<T> = Option<HashMap<ObjectKey, T>>;
 
-/// The cache of all watched objects.
 #[derive(Debug, Default)]
 pub(super) struct ObjectCache {
     namespaces: Objects<Namespace>,
