@@ -1,4 +1,4 @@
-//! A whole agent against a bridge that is not one.
+//! Runs a whole agent against a stub control plane.
 
 use std::path::Path;
 use std::sync::Mutex;
@@ -40,11 +40,11 @@ callers:
 ";
 
 #[derive(Clone)]
-struct Bridge {
-    shared: Arc<Shared>,
+struct StubControlPlane {
+    shared: Arc<StubState>,
 }
 
-struct Shared {
+struct StubState {
     root: Issuer,
     east: Issuer,
     /// Reports as they came, and how many tokens were redeemed.
@@ -52,9 +52,9 @@ struct Shared {
     redeemed: Mutex<u32>,
 }
 
-impl Bridge {
+impl StubControlPlane {
     fn issue(&self, csr: &[u8], id: &SpiffeId) -> Credentials {
-        let Shared { root, east, .. } = &*self.shared;
+        let StubState { root, east, .. } = &*self.shared;
         let ttl = limits::CERTIFICATE_TTL;
         let chain = east.sign(csr, id, [9; 16], ttl, identity::now()).expect("signed");
         let anchor = |issuer: &Issuer| Anchor {
@@ -77,7 +77,7 @@ impl Bridge {
 }
 
 #[tonic::async_trait]
-impl join_server::Join for Bridge {
+impl join_server::Join for StubControlPlane {
     async fn redeem(
         &self,
         request: Request<RedeemRequest>,
@@ -94,7 +94,7 @@ impl join_server::Join for Bridge {
 }
 
 #[tonic::async_trait]
-impl control_server::Control for Bridge {
+impl control_server::Control for StubControlPlane {
     type AgentStream = ReceiverStream<Result<AgentReply, Status>>;
     type SubscribeStream = ReceiverStream<Result<BridgeMessage, Status>>;
 
@@ -160,11 +160,11 @@ impl control_server::Control for Bridge {
 
 /// What a gateway receives.
 #[derive(Default)]
-struct Sink {
+struct RecordingHandler {
     table: watch::Sender<Option<Arc<LocalTable>>>,
 }
 
-impl ConfigHandler for Sink {
+impl ConfigHandler for RecordingHandler {
     async fn apply(&self, _: Arc<Snapshot>) -> Result<(), String> {
         Ok(())
     }
@@ -179,18 +179,18 @@ impl ConfigHandler for Sink {
 }
 
 /// A bridge on a port of its own, and a token that it redeems once.
-async fn start_bridge(stop: &CancellationToken) -> (Bridge, String) {
+async fn start_control_plane(stop: &CancellationToken) -> (StubControlPlane, String) {
     let issuer = |domain: &str, serial| {
         let domain = domain.parse().expect("a domain");
         Issuer::create(&domain, serial, identity::now()).expect("an issuer")
     };
-    let shared = Shared {
+    let shared = StubState {
         root: issuer("rialto", [1; 16]),
         east: issuer("east.rialto", [2; 16]),
         reports: watch::Sender::default(),
         redeemed: Mutex::default(),
     };
-    let bridge = Bridge { shared: Arc::new(shared) };
+    let bridge = StubControlPlane { shared: Arc::new(shared) };
     let root = &bridge.shared.root;
     let request = KeyRequest::new().expect("a key");
     let id: SpiffeId = "spiffe://rialto/rialto/member/one".parse().expect("an id");
@@ -237,9 +237,12 @@ fn config(folder: &Path, token: Option<String>) -> Config {
 }
 
 /// The newest report that `is_it`.
-async fn report(bridge: &Bridge, is_it: impl Fn(&ReportChange) -> bool) -> ReportChange {
+async fn report(
+    bridge: &StubControlPlane,
+    predicate: impl Fn(&ReportChange) -> bool,
+) -> ReportChange {
     let mut reports = bridge.shared.reports.subscribe();
-    let found = reports.wait_for(|reports| reports.last().is_some_and(&is_it));
+    let found = reports.wait_for(|reports| reports.last().is_some_and(&predicate));
     let found = tokio::time::timeout(Duration::from_secs(20), found).await.expect("in time");
     found.expect("the bridge lives").last().expect("found").clone()
 }
@@ -250,7 +253,7 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
     let folder = folder.path();
     std::fs::write(folder.join("fleet.yaml"), FLEET).expect("a file");
     let stop = CancellationToken::new();
-    let (bridge, token) = start_bridge(&stop).await;
+    let (bridge, token) = start_control_plane(&stop).await;
     let agent_stop = CancellationToken::new();
     let agent = tokio::spawn(run(config(folder, Some(token.clone())), agent_stop.clone()));
 
@@ -275,7 +278,7 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
     let renewed =
         enroll::renew_at_agent(channel.clone(), KeyRequest::new().expect("a key").csr().to_vec());
     assert_eq!(renewed.await.expect("renewed").spiffe_id, identity.id().to_string());
-    let sink = Arc::new(Sink::default());
+    let sink = Arc::new(RecordingHandler::default());
     let table = TableConfig {
         link: Default::default(),
         dial: Arc::new(move || {

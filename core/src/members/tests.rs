@@ -23,8 +23,8 @@ fn members(words: &str) -> Vec<MemberStatus> {
     words.split(' ').map(member).collect()
 }
 
-fn told(words: &str, gone: &str) -> String {
-    match check_removal(&members(words), &gone.parse().expect("a name")) {
+fn removal_verdict(words: &str, removed: &str) -> String {
+    match check_removal(&members(words), &removed.parse().expect("a name")) {
         Ok(()) => "yes".into(),
         Err(problem) => format!("{}; {}", problem.detail, problem.hint.unwrap_or_default()),
     }
@@ -32,7 +32,7 @@ fn told(words: &str, gone: &str) -> String {
 
 #[test]
 fn a_member_goes_if_those_that_stay_can_decide() {
-    for (members, gone) in [
+    for (members, removed) in [
         ("a b c!", "c"),
         ("a b c", "a"),
         ("a b", "b"),
@@ -40,20 +40,22 @@ fn a_member_goes_if_those_that_stay_can_decide() {
         ("a b c d! e!", "d"),
         ("a b c+", "c"),
     ] {
-        assert_eq!(told(members, gone), "yes", "{gone} of {members}");
+        assert_eq!(removal_verdict(members, removed), "yes", "{removed} of {members}");
     }
 }
 
 #[test]
 fn a_member_that_the_others_need_stays_and_the_lost_one_is_named() {
     assert_eq!(
-        told("a b c!", "b"),
+        removal_verdict("a b c!", "b"),
         "without b, 1 of 2 members would be reachable, and a quorum needs 2; \
          start c again, or remove it first: `rialto members remove c`"
     );
-    assert!(told("a", "a").starts_with("a is the only member; let another one join first"));
-    assert!(told("a b+", "a").starts_with("a is the only member"));
-    assert!(told("a b", "x").starts_with("the control plane has no member x"));
+    assert!(
+        removal_verdict("a", "a").starts_with("a is the only member; let another one join first")
+    );
+    assert!(removal_verdict("a b+", "a").starts_with("a is the only member"));
+    assert!(removal_verdict("a b", "x").starts_with("the control plane has no member x"));
 }
 
 #[test]

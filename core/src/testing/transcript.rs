@@ -14,8 +14,8 @@ const SEPARATOR: &str = "-------------------------------------------------------
 #[expect(clippy::disallowed_methods, reason = "tests read their data and may rewrite it")]
 pub(crate) fn check<F: FnMut(&str) -> String>(dir: &str, start: impl Fn() -> F) {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(dir);
-    let entries = std::fs::read_dir(&dir).expect("the folder of transcripts exists");
-    let paths = entries.map(|entry| entry.expect("a readable folder").path());
+    let entries = std::fs::read_dir(&dir).expect("the transcript directory exists");
+    let paths = entries.map(|entry| entry.expect("a readable directory").path());
     let mut paths: Vec<PathBuf> =
         paths.filter(|path| path.extension().is_some_and(|e| e == "txt")).collect();
     paths.sort();

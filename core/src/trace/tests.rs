@@ -18,12 +18,12 @@ fn transcripts() {
             }
             let fields: Vec<(&str, &str)> =
                 rest.split(" | ").map(|it| it.split_once(": ").expect("a field")).collect();
-            told(&fields, share)
+            format_trace(&fields, share)
         }
     });
 }
 
-fn told(fields: &[(&str, &str)], share: SampleRate) -> String {
+fn format_trace(fields: &[(&str, &str)], share: SampleRate) -> String {
     let context = read(fields, share, 9);
     let begins = if context.parent.is_none() { "begins" } else { "goes on" };
     let followed = if context.is_sampled { "followed" } else { "followed if it fails" };

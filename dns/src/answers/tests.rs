@@ -6,7 +6,7 @@ use super::*;
 use crate::convert;
 use crate::testing::{query, snapshot};
 
-fn asked(name: &str, kind: u16) -> DnsQuery {
+fn parsed_query(name: &str, kind: u16) -> DnsQuery {
     convert::read(&query(name, kind)).expect("a good query")
 }
 
@@ -21,16 +21,16 @@ fn records(answers: &mut AnswerCache, names: &DnsZone, query: &DnsQuery) -> Opti
 fn what_changes_shows_at_once() {
     let names = DnsZone::default();
     let mut answers = AnswerCache::default();
-    let address = asked("details.books.svc.clusterset.local", 28);
-    let headless = asked("names.books.svc.clusterset.local", 1);
+    let address = parsed_query("details.books.svc.clusterset.local", 28);
+    let headless = parsed_query("names.books.svc.clusterset.local", 1);
     assert!(matches!(answers.find(&names, &address), ZoneLookup::NotReady));
-    assert!(matches!(answers.find(&names, &asked("example.com", 1)), ZoneLookup::OutOfZone));
+    assert!(matches!(answers.find(&names, &parsed_query("example.com", 1)), ZoneLookup::OutOfZone));
     names.set_snapshot(Arc::new(snapshot()));
     assert_eq!(records(&mut answers, &names, &address), Some(1));
     assert_eq!(records(&mut answers, &names, &headless), Some(2));
     assert_eq!(answers.answers.len(), 2);
     assert_eq!(
-        records(&mut answers, &names, &asked("DETAILS.books.svc.clusterset.local", 28)),
+        records(&mut answers, &names, &parsed_query("DETAILS.books.svc.clusterset.local", 28)),
         Some(1)
     );
     assert_eq!(answers.answers.len(), 2, "the same question");
@@ -61,15 +61,18 @@ fn what_is_kept_is_bounded() {
     // Strangers' inventions are answered and forgotten.
     for number in 0..100 {
         let name = format!("n{number}.books.svc.clusterset.local");
-        assert_eq!(records(&mut answers, &names, &asked(&name, 1)), Some(0));
-        let other = asked("details.books.svc.clusterset.local", 1_000 + number);
+        assert_eq!(records(&mut answers, &names, &parsed_query(&name, 1)), Some(0));
+        let other = parsed_query("details.books.svc.clusterset.local", 1_000 + number);
         assert_eq!(records(&mut answers, &names, &other), Some(0));
     }
     assert!(answers.answers.is_empty());
-    assert_eq!(records(&mut answers, &names, &asked("db.books.svc.clusterset.local", 1)), Some(60));
+    assert_eq!(
+        records(&mut answers, &names, &parsed_query("db.books.svc.clusterset.local", 1)),
+        Some(60)
+    );
     answers.bytes = limits::DNS_ANSWERS_BYTES_MAX;
     assert_eq!(
-        records(&mut answers, &names, &asked("db.books.svc.clusterset.local", 33)),
+        records(&mut answers, &names, &parsed_query("db.books.svc.clusterset.local", 33)),
         Some(60)
     );
     assert_eq!(answers.answers.len(), 1, "those before made room");

@@ -17,7 +17,7 @@ fn forwarder(upstreams: &[SocketAddr]) -> Forwarder {
     Forwarder::new(upstreams.iter().copied().map(Upstream::from).collect(), Arc::default())
 }
 
-fn asked(name: &str) -> DnsQuery {
+fn parsed_query(name: &str) -> DnsQuery {
     convert::read(&query(name, 1)).expect("a good query")
 }
 
@@ -49,7 +49,7 @@ async fn answer_all(socket: UdpSocket, mut react: impl FnMut(&[u8]) -> Vec<Vec<u
 }
 
 /// An address where nothing listens: no other test uses its host.
-async fn nobody() -> SocketAddr {
+async fn closed_port() -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.53:0").await.expect("a socket");
     socket.local_addr().expect("an address")
 }
@@ -58,13 +58,13 @@ async fn nobody() -> SocketAddr {
 async fn an_answer_comes_back_and_is_kept() {
     let (address, task) = upstream(|bytes| vec![answer_to(bytes, 0x8180)]).await;
     let forwarder = forwarder(&[address]);
-    let query = asked("example.com");
+    let query = parsed_query("example.com");
     assert_eq!(forwarder.cached(&query), None);
     let answer = forwarder.resolve(&query, CLIENT).await.expect("an answer");
     assert_eq!(packet::header(&answer).expect("a header").counts[1], 1);
     task.abort();
-    assert!(forwarder.cached(&asked("EXAMPLE.com")).is_some());
-    assert_eq!(forwarder.cached(&asked("example.org")), None);
+    assert!(forwarder.cached(&parsed_query("EXAMPLE.com")).is_some());
+    assert_eq!(forwarder.cached(&parsed_query("example.org")), None);
 }
 
 #[tokio::test]
@@ -96,7 +96,7 @@ async fn forgeries_are_not_taken() {
         let (address, task) =
             upstream(move |bytes| vec![forge(bytes), forge(bytes), answer_to(bytes, 0x8180)]).await;
         let forwarder = forwarder(&[address]);
-        let answer = forwarder.resolve(&asked("example.com"), CLIENT).await;
+        let answer = forwarder.resolve(&parsed_query("example.com"), CLIENT).await;
         let answer = answer.unwrap_or_else(|failure| panic!("{what}: {failure}"));
         assert_eq!(packet::header(&answer).expect("a header").counts[1], 1, "{what}");
         assert_eq!(forwarder.metrics.forgeries.get(), 2, "{what}");
@@ -105,7 +105,8 @@ async fn forgeries_are_not_taken() {
         // A flood: UDP is given up, and nothing of it is believed.
         let flood = move |bytes: &[u8]| vec![forge(bytes); limits::DNS_FORGERIES_MAX];
         let (address, task) = upstream(flood).await;
-        let failed = self::forwarder(&[address]).resolve(&asked("example.com"), CLIENT).await;
+        let failed =
+            self::forwarder(&[address]).resolve(&parsed_query("example.com"), CLIENT).await;
         assert_eq!(failed, Err(ForwardError::Upstream), "{what}");
         task.abort();
     }
@@ -132,7 +133,7 @@ async fn a_truncated_answer_is_asked_for_by_tcp() {
         stream.write_all(&length.to_be_bytes()).await.expect("sent");
         stream.write_all(&answer).await.expect("sent");
     });
-    let answer = forwarder(&[address]).resolve(&asked("example.com"), CLIENT).await;
+    let answer = forwarder(&[address]).resolve(&parsed_query("example.com"), CLIENT).await;
     let answer = answer.expect("an answer");
     assert!(!packet::header(&answer).expect("a header").is_truncated);
     tcp.await.expect("asked by TCP");
@@ -149,14 +150,15 @@ async fn the_next_upstream_is_asked_and_remembered() {
     })
     .await;
     let (good, two) = upstream(|bytes| vec![answer_to(bytes, 0x8180)]).await;
-    let forwarder = forwarder(&[nobody().await, failing, good]);
-    assert!(forwarder.resolve(&asked("example.com"), CLIENT).await.is_ok());
+    let forwarder = forwarder(&[closed_port().await, failing, good]);
+    assert!(forwarder.resolve(&parsed_query("example.com"), CLIENT).await.is_ok());
     assert_eq!(forwarder.preferred.load(Ordering::Relaxed), 2);
     two.abort();
     // Only one that cannot answer is left: its word is passed on, and not kept.
-    let answer = forwarder.resolve(&asked("example.org"), CLIENT).await.expect("its failure");
+    let answer =
+        forwarder.resolve(&parsed_query("example.org"), CLIENT).await.expect("its failure");
     assert_eq!(packet::header(&answer).expect("a header").code, code::SERVER_FAILURE);
-    assert_eq!(forwarder.cached(&asked("example.org")), None);
+    assert_eq!(forwarder.cached(&parsed_query("example.org")), None);
     one.abort();
 }
 
@@ -166,7 +168,7 @@ async fn silence_ends_in_time() {
     let silent = socket.local_addr().expect("an address");
     let forwarder = forwarder(&[silent; limits::DNS_UPSTREAMS_MAX]);
     let start = tokio::time::Instant::now();
-    let failed = forwarder.resolve(&asked("example.com"), CLIENT).await;
+    let failed = forwarder.resolve(&parsed_query("example.com"), CLIENT).await;
     assert_eq!(failed, Err(ForwardError::Upstream));
     assert!(start.elapsed() <= Duration::from_secs(5), "clients wait 5 s");
 }
@@ -182,7 +184,7 @@ async fn equal_queries_are_asked_once_and_loops_end() {
     })
     .await;
     let forwarder = Arc::new(forwarder(&[address]));
-    let query = asked("example.com");
+    let query = parsed_query("example.com");
     let all = (0..50).map(|_| forwarder.resolve(&query, CLIENT));
     let answers = futures::future::join_all(all).await;
     assert!(answers.iter().all(Result::is_ok));
@@ -195,7 +197,7 @@ async fn equal_queries_are_asked_once_and_loops_end() {
 async fn a_leader_that_leaves_has_an_heir() {
     let (address, task) = upstream(|_| Vec::new()).await;
     let forwarder = Arc::new(forwarder(&[address]));
-    let query = asked("example.com");
+    let query = parsed_query("example.com");
     let mut leader = Box::pin(forwarder.resolve(&query, CLIENT));
     assert!(futures::poll!(&mut leader).is_pending());
     let mut follower = Box::pin(forwarder.resolve(&query, CLIENT));
@@ -212,7 +214,7 @@ async fn a_leader_that_leaves_has_an_heir() {
 async fn one_client_cannot_take_all_places() {
     let (address, task) = upstream(|_| Vec::new()).await;
     let forwarder = forwarder(&[address]);
-    let query = asked("example.com");
+    let query = parsed_query("example.com");
     let mut waiting: Vec<_> = (0..limits::DNS_FORWARDS_PER_SOURCE_MAX)
         .map(|_| Box::pin(forwarder.resolve(&query, CLIENT)))
         .collect();
@@ -228,10 +230,13 @@ async fn one_client_cannot_take_all_places() {
 #[tokio::test]
 async fn upstreams_that_are_found_later_are_asked() {
     let forwarder = forwarder(&[]);
-    assert_eq!(forwarder.resolve(&asked("a.b"), CLIENT).await, Err(ForwardError::NoUpstream));
+    assert_eq!(
+        forwarder.resolve(&parsed_query("a.b"), CLIENT).await,
+        Err(ForwardError::NoUpstream)
+    );
     let (address, task) = upstream(|bytes| vec![answer_to(bytes, 0x8180)]).await;
     forwarder.set_upstreams(vec![address.into()]);
-    assert!(forwarder.resolve(&asked("a.b"), CLIENT).await.is_ok());
+    assert!(forwarder.resolve(&parsed_query("a.b"), CLIENT).await.is_ok());
     task.abort();
 }
 
@@ -263,7 +268,7 @@ async fn a_resolver_is_asked_over_tls_by_its_name_and_again_when_it_was_away() {
     forwarder.tls = DotClient::trusting(roots);
 
     let records = async |name: &str| {
-        let answer = forwarder.resolve(&asked(name), CLIENT).await?;
+        let answer = forwarder.resolve(&parsed_query(name), CLIENT).await?;
         Ok(packet::header(&answer).expect("a header").counts[1])
     };
     assert_eq!(records("details.books.svc.clusterset.local").await, Ok(1));

@@ -25,9 +25,9 @@ const A: u16 = 1;
 const AAAA: u16 = 28;
 const SRV: u16 = 33;
 
-/// A reaction in words: `silence`, `forward`, or the answer's code, flags and counts.
-fn words(reaction: &QueryAction) -> String {
-    let bytes = match reaction {
+/// Formats an action: `silence`, `forward`, or the answer's code, flags and counts.
+fn format_action(action: &QueryAction) -> String {
+    let bytes = match action {
         QueryAction::Ignore => return "silence".into(),
         QueryAction::Forward(_) => return "forward".into(),
         QueryAction::Reply(bytes) => bytes,
@@ -54,17 +54,17 @@ fn words(reaction: &QueryAction) -> String {
     format!("{code} {answers} {authorities} {additionals}")
 }
 
-fn reaction(bytes: &[u8]) -> String {
-    words(&server(&[]).handle(bytes, LOOPBACK, DnsTransport::Udp))
+fn action_for(bytes: &[u8]) -> String {
+    format_action(&server(&[]).handle(bytes, LOOPBACK, DnsTransport::Udp))
 }
 
-fn ours(kind: u16) -> Vec<u8> {
+fn in_zone_question(kind: u16) -> Vec<u8> {
     question(OURS, kind, 1)
 }
 
 /// A packet with one question, and what follows it.
 fn with(flags: u16, counts: [u16; 4], parts: &[&[u8]]) -> Vec<u8> {
-    let question = ours(A);
+    let question = in_zone_question(A);
     let parts: Vec<&[u8]> = [&question[..]].into_iter().chain(parts.iter().copied()).collect();
     packet(flags, counts, &parts)
 }
@@ -91,7 +91,7 @@ fn good_queries() {
         ("mixed case", query("DeTaiLs.BOOKS.svc.ClusterSet.Local", A), "NOERROR aa 1 0 0"),
         ("version", query("dns-version.clusterset.local", 16), "NOERROR aa 1 0 0"),
     ] {
-        assert_eq!(reaction(&bytes), expected, "{what}");
+        assert_eq!(action_for(&bytes), expected, "{what}");
     }
 }
 
@@ -99,17 +99,17 @@ fn good_queries() {
 fn hostile_headers() {
     let valid = query(OURS, A);
     for length in 0..packet::HEADER {
-        assert_eq!(reaction(&valid[..length]), "silence", "{length} bytes");
+        assert_eq!(action_for(&valid[..length]), "silence", "{length} bytes");
     }
     // An answer, with each operation and code.
     for operation in 0..16_u16 {
         let flags = 0x8000 | operation << 11;
-        assert_eq!(reaction(&with(flags, [1, 0, 0, 0], &[])), "silence", "answer {operation}");
+        assert_eq!(action_for(&with(flags, [1, 0, 0, 0], &[])), "silence", "answer {operation}");
     }
     // Every operation but QUERY: IQUERY, STATUS, NOTIFY, UPDATE, DSO, and unassigned ones.
     for operation in 1..16_u16 {
         let bytes = with(0x0100 | operation << 11, [1, 0, 0, 0], &[]);
-        assert_eq!(reaction(&bytes), "NOTIMP 0 0 0", "operation {operation}");
+        assert_eq!(action_for(&bytes), "NOTIMP 0 0 0", "operation {operation}");
     }
     for (what, flags, expected) in [
         ("TC in a query", 0x0300, "NOERROR aa 1 0 0"),
@@ -119,16 +119,16 @@ fn hostile_headers() {
         ("a code in a query", 0x0105, "NOERROR aa 1 0 0"),
         ("no recursion for ours", 0x0000, "NOERROR aa 1 0 0"),
     ] {
-        assert_eq!(reaction(&with(flags, [1, 0, 0, 0], &[])), expected, "{what}");
+        assert_eq!(action_for(&with(flags, [1, 0, 0, 0], &[])), expected, "{what}");
     }
     let other = packet(0, [1, 0, 0, 0], &[&question("example.com", A, 1)]);
-    assert_eq!(reaction(&other), "REFUSED 0 0 0", "no recursion for others");
+    assert_eq!(action_for(&other), "REFUSED 0 0 0", "no recursion for others");
 }
 
 #[test]
 fn hostile_counts() {
     let answer = record(&name(OURS), A, 60, &[10, 0, 0, 1]);
-    let two = ours(AAAA);
+    let two = in_zone_question(AAAA);
     let tsig = record(&[0], 250, 0, &[0; 16]);
     for (what, counts, parts, expected) in [
         ("no question", [0, 0, 0, 0], &[][..], "FORMERR 0 0 0"),
@@ -147,7 +147,7 @@ fn hostile_counts() {
         ("a whole message behind", [1, 0, 0, 0], &[&answer], "FORMERR 0 0 0"),
         ("a broken signature", [1, 0, 0, 1], &[&tsig], "FORMERR 0 0 0"),
     ] {
-        assert_eq!(reaction(&with(0x0100, counts, parts)), expected, "{what}");
+        assert_eq!(action_for(&with(0x0100, counts, parts)), expected, "{what}");
     }
 }
 
@@ -182,7 +182,7 @@ fn hostile_names() {
         ("a space", vec![3, b'a', b' ', b'b', 0], "forward"),
         ("no end", vec![63, b'x'], "FORMERR 0 0 0"),
     ] {
-        assert_eq!(reaction(&named(&bytes)), expected, "{what}");
+        assert_eq!(action_for(&named(&bytes)), expected, "{what}");
     }
     // Look-alikes of our zone are not in it; strange names in our zone do not exist.
     for (what, text, expected) in [
@@ -194,14 +194,14 @@ fn hostile_names() {
         ("deep below", "a.b.c.d.e.f.details.books.svc.clusterset.local", "NXDOMAIN aa 0 1 0"),
         ("the zone", "clusterset.local", "NOERROR aa 0 1 0"),
     ] {
-        assert_eq!(reaction(&query(text, A)), expected, "{what}");
+        assert_eq!(action_for(&query(text, A)), expected, "{what}");
     }
     let odd = [&[3][..], &[0xff, 0, b'.'], &name("books.svc.clusterset.local")].concat();
-    assert_eq!(reaction(&named(&odd)), "NXDOMAIN aa 0 1 0", "strange bytes in our zone");
+    assert_eq!(action_for(&named(&odd)), "NXDOMAIN aa 0 1 0", "strange bytes in our zone");
     // A query that ends inside its question, at every byte.
     let valid = query(OURS, A);
     for length in packet::HEADER..valid.len() {
-        assert_eq!(reaction(&valid[..length]), "FORMERR 0 0 0", "{length} bytes");
+        assert_eq!(action_for(&valid[..length]), "FORMERR 0 0 0", "{length} bytes");
     }
 }
 
@@ -210,15 +210,15 @@ fn hostile_types_and_classes() {
     // Questions and meta types: TKEY, TSIG, IXFR, AXFR, MAILB, MAILA, ANY, and unassigned ones.
     for kind in (128..=255).chain([0, 41]) {
         for zone in [OURS, "example.com"] {
-            assert_eq!(reaction(&query(zone, kind)), "REFUSED 0 0 0", "type {kind} of {zone}");
+            assert_eq!(action_for(&query(zone, kind)), "REFUSED 0 0 0", "type {kind} of {zone}");
         }
     }
     for class in [0, 2, 3, 4, 254, 255, 0x8001, u16::MAX] {
         let bytes = packet(0x0100, [1, 0, 0, 0], &[&question(OURS, A, class)]);
-        assert_eq!(reaction(&bytes), "REFUSED 0 0 0", "class {class}");
+        assert_eq!(action_for(&bytes), "REFUSED 0 0 0", "class {class}");
     }
     let version = packet(0x0100, [1, 0, 0, 0], &[&question("version.bind", 16, 3)]);
-    assert_eq!(reaction(&version), "REFUSED 0 0 0");
+    assert_eq!(action_for(&version), "REFUSED 0 0 0");
 }
 
 #[test]
@@ -249,10 +249,10 @@ fn hostile_edns() {
         ("a short OPT", 1, short, "FORMERR 0 0 0"),
     ] {
         let bytes = with(0x0100, [1, 0, 0, count], &[&bytes]);
-        assert_eq!(reaction(&bytes), expected, "{what}");
+        assert_eq!(action_for(&bytes), expected, "{what}");
     }
     let in_answers = with(0x0100, [1, 1, 0, 0], &[&good]);
-    assert_eq!(reaction(&in_answers), "FORMERR 0 0 0", "OPT among the answers");
+    assert_eq!(action_for(&in_answers), "FORMERR 0 0 0", "OPT among the answers");
 }
 
 #[test]
@@ -269,22 +269,22 @@ fn strangers_are_refused() {
         ("100.64.0.1", "NOERROR aa 1 0 0"),
     ] {
         let source = source.parse().expect("an address");
-        let reaction = server.handle(&query(OURS, A), source, DnsTransport::Udp);
-        assert_eq!(words(&reaction), expected, "{source}");
+        let action = server.handle(&query(OURS, A), source, DnsTransport::Udp);
+        assert_eq!(format_action(&action), expected, "{source}");
     }
     let stranger = "192.0.2.1".parse().expect("an address");
     let answer = with(0x8180, [1, 0, 0, 0], &[]);
-    assert_eq!(words(&server.handle(&answer, stranger, DnsTransport::Udp)), "silence");
-    assert_eq!(words(&server.handle(&[7; 5], stranger, DnsTransport::Udp)), "silence");
+    assert_eq!(format_action(&server.handle(&answer, stranger, DnsTransport::Udp)), "silence");
+    assert_eq!(format_action(&server.handle(&[7; 5], stranger, DnsTransport::Udp)), "silence");
     let forwarded = server.handle(&query("example.com", A), stranger, DnsTransport::Tcp);
-    assert_eq!(words(&forwarded), "REFUSED 0 0 0");
+    assert_eq!(format_action(&forwarded), "REFUSED 0 0 0");
     assert_eq!(server.metrics.refused("client"), 6);
     // Without its question CoreDNS takes the answer for a broken one.
     let QueryAction::Reply(refused) = server.handle(&query(OURS, A), stranger, DnsTransport::Udp)
     else {
         panic!("no answer")
     };
-    assert_eq!(refused[packet::HEADER..], ours(A)[..]);
+    assert_eq!(refused[packet::HEADER..], in_zone_question(A)[..]);
 }
 
 #[test]
@@ -308,9 +308,9 @@ fn sizes_are_right_each_time() {
         ("TCP", query(db, A), DnsTransport::Tcp, "NOERROR aa 60 0 0", 65_535),
         ("TCP, ports", query(big, SRV), DnsTransport::Tcp, "NOERROR aa 40 0 1", 65_535),
     ] {
-        let reaction = server.handle(&bytes, LOOPBACK, transport);
-        assert_eq!(words(&reaction), expected, "{what}");
-        let QueryAction::Reply(bytes) = reaction else { panic!("{what}") };
+        let action = server.handle(&bytes, LOOPBACK, transport);
+        assert_eq!(format_action(&action), expected, "{what}");
+        let QueryAction::Reply(bytes) = action else { panic!("{what}") };
         assert!(bytes.len() <= limit, "{what}: {} bytes", bytes.len());
     }
 }
@@ -330,10 +330,10 @@ fn the_client_s_case_comes_back() {
 #[test]
 fn without_a_snapshot_our_names_fail_and_others_go_on() {
     let server = server_of(Arc::default(), &[]);
-    let ours = server.handle(&query(OURS, A), LOOPBACK, DnsTransport::Udp);
-    assert_eq!(words(&ours), "SERVFAIL 0 0 0");
+    let in_zone = server.handle(&query(OURS, A), LOOPBACK, DnsTransport::Udp);
+    assert_eq!(format_action(&in_zone), "SERVFAIL 0 0 0");
     let other = server.handle(&query("example.com", A), LOOPBACK, DnsTransport::Udp);
-    assert_eq!(words(&other), "forward");
+    assert_eq!(format_action(&other), "forward");
 }
 
 proptest! {
@@ -365,8 +365,8 @@ proptest! {
 /// No panic, no amplification of what is not understood, and an answer is the query's.
 fn check_any(bytes: &[u8]) {
     static SERVER: LazyLock<Arc<DnsServer>> = LazyLock::new(|| server(&[]));
-    let reaction = SERVER.handle(bytes, LOOPBACK, DnsTransport::Udp);
-    if let QueryAction::Reply(answer) = reaction {
+    let action = SERVER.handle(bytes, LOOPBACK, DnsTransport::Udp);
+    if let QueryAction::Reply(answer) = action {
         assert_eq!(answer[..2], bytes[..2]);
         assert!(answer[2] & 0x80 != 0);
         assert!(answer.len() <= usize::from(limits::DNS_UDP_BYTES_MAX));

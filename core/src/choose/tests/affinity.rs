@@ -1,4 +1,4 @@
-//! What holds of callers that stay where they are, for every caller and federation.
+//! Property tests of session affinity, over all callers and federations.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

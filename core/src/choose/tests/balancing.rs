@@ -1,4 +1,4 @@
-//! What holds of balancing for every value and load.
+//! Property tests of load balancing, over all values and loads.
 
 use std::fmt::Write;
 use std::net::SocketAddr;

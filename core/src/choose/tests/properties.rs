@@ -1,4 +1,4 @@
-//! What holds for every federation, every state of health and every draw.
+//! Property tests of backend selection, over all federations, health states and random values.
 
 use std::fmt::Write;
 

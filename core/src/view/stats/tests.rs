@@ -33,7 +33,7 @@ fn entry(service: &str, backend: &str, to: &str, requests: u64, errors: u64) -> 
     }
 }
 
-fn figures() -> ViewMetrics {
+fn view_metrics() -> ViewMetrics {
     let (window, catalog) = window(&["east", "west"]);
     ViewMetrics::new(window, &catalog)
 }
@@ -83,11 +83,11 @@ fn window_with(gateways_of: &[&str], other: TrafficCounts) -> (Arc<MetricsWindow
 #[test]
 fn another_time_has_other_rates_and_the_same_levels() {
     let (window, catalog) = window(&["east", "west"]);
-    let figures = ViewMetrics::new(window, &catalog);
+    let metrics = ViewMetrics::new(window, &catalog);
     let picture = FederationView::new(
         Arc::new(catalog),
         ViewLiveness::default(),
-        figures,
+        metrics,
         Timestamp::default(),
     );
     let asked = |over: Option<u64>| services::ServicesQuery {
@@ -123,16 +123,16 @@ fn another_time_has_other_rates_and_the_same_levels() {
 
 #[test]
 fn what_nobody_called_is_zero_where_every_gateway_reports_and_unknown_elsewhere() {
-    let requests = |figures: ViewMetrics| {
-        let idle = figures.of_service(&parse("books/idle")).map(|rates| rates.requests);
-        (idle, figures.of_cluster(&parse("elsewhere")).map(|rates| rates.requests))
+    let requests = |metrics: ViewMetrics| {
+        let idle = metrics.of_service(&parse("books/idle")).map(|rates| rates.requests);
+        (idle, metrics.of_cluster(&parse("elsewhere")).map(|rates| rates.requests))
     };
     let (all, catalog) = window(&["east"]);
-    let figures = ViewMetrics::new(all, &catalog);
-    assert_eq!(requests(figures.clone()), (Some(0), Some(0)));
+    let metrics = ViewMetrics::new(all, &catalog);
+    assert_eq!(requests(metrics.clone()), (Some(0), Some(0)));
     let catalog = Arc::new(catalog);
     let picture =
-        FederationView::new(catalog, ViewLiveness::default(), figures, Timestamp::default());
+        FederationView::new(catalog, ViewLiveness::default(), metrics, Timestamp::default());
     let topology = picture.topology(&topology::TopologyQuery::default()).expect("a map");
     let idle = topology
         .clusters
@@ -151,25 +151,25 @@ fn what_nobody_called_is_zero_where_every_gateway_reports_and_unknown_elsewhere(
 
 #[test]
 fn a_window_is_summed_up_by_what_views_ask_for() {
-    let figures = figures();
-    let requests = |service: &str| figures.of_service(&parse(service)).map(|r| r.requests);
+    let metrics = view_metrics();
+    let requests = |service: &str| metrics.of_service(&parse(service)).map(|r| r.requests);
     assert_eq!(requests("books/reviews"), Some(20), "dialled");
     assert_eq!(requests("books/v1"), Some(20), "by a route alone");
     assert_eq!(requests("books/productpage"), Some(30));
     assert_eq!(requests("gone/service"), None, "it is not in the catalog");
-    assert_eq!(figures.remote_share(&parse("books/reviews")), Some(1.0));
-    assert_eq!(figures.remote_share(&parse("books/productpage")), Some(0.0));
-    assert_eq!(figures.remote_share(&parse("books/v1")), None, "nobody dials it");
-    let west = figures.served[&parse::<ClusterName>("west")].as_ref().map(|r| r.requests);
+    assert_eq!(metrics.remote_share(&parse("books/reviews")), Some(1.0));
+    assert_eq!(metrics.remote_share(&parse("books/productpage")), Some(0.0));
+    assert_eq!(metrics.remote_share(&parse("books/v1")), None, "nobody dials it");
+    let west = metrics.served[&parse::<ClusterName>("west")].as_ref().map(|r| r.requests);
     assert_eq!(west, Some(30), "what is gone was served, too");
-    assert_eq!(figures.total.as_ref().map(|rates| rates.requests), Some(60));
-    let gaps: Vec<_> = figures.gaps.iter().filter_map(|gap| gap.cluster.clone()).collect();
+    assert_eq!(metrics.total.as_ref().map(|rates| rates.requests), Some(60));
+    let gaps: Vec<_> = metrics.gaps.iter().filter_map(|gap| gap.cluster.clone()).collect();
     assert_eq!(gaps, [parse::<ClusterName>("west")], "its gateway never reported");
 }
 
 #[test]
 fn flows_are_by_the_service_that_served() {
-    let mut flows = figures().flows;
+    let mut flows = view_metrics().flows;
     flows.sort_by(|a, b| a.service.cmp(&b.service));
     let told: Vec<String> = flows
         .iter()

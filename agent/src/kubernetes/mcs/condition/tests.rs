@@ -34,7 +34,7 @@ fn state(validity: ExportValidity) -> ExportState {
 }
 
 /// `TYPE=STATUS REASON: MESSAGE` of each.
-fn told(validity: ExportValidity, entry: Option<&ImportEntry>, of: &str) -> Vec<String> {
+fn condition_lines(validity: ExportValidity, entry: Option<&ImportEntry>, of: &str) -> Vec<String> {
     let claims = for_export(&state(validity), entry, &cluster(of));
     let line = |claim: &ConditionSpec| {
         let ConditionSpec { kind, holds, reason, message } = claim;
@@ -45,9 +45,9 @@ fn told(validity: ExportValidity, entry: Option<&ImportEntry>, of: &str) -> Vec<
 
 #[test]
 fn an_export_without_a_service_is_not_valid() {
-    let told = told(ExportValidity::NoService, None, "east");
+    let lines = condition_lines(ExportValidity::NoService, None, "east");
     assert_eq!(
-        told,
+        lines,
         [
             "Valid=false NoService: there is no Service of this name in the namespace",
             "Ready=false Failed: see the condition `Valid`",
@@ -57,24 +57,24 @@ fn an_export_without_a_service_is_not_valid() {
 
 #[test]
 fn an_external_name_is_refused() {
-    let told = told(ExportValidity::InvalidServiceType, None, "east");
-    assert!(told[0].starts_with("Valid=false InvalidServiceType: "), "{told:?}");
+    let lines = condition_lines(ExportValidity::InvalidServiceType, None, "east");
+    assert!(lines[0].starts_with("Valid=false InvalidServiceType: "), "{lines:?}");
 }
 
 #[test]
 fn an_export_is_pending_until_the_bridge_has_it() {
-    let told = told(ExportValidity::Valid, None, "east");
-    assert_eq!(told[0], "Valid=true Valid: ");
-    assert!(told[1].starts_with("Ready=false Pending: "), "{told:?}");
-    assert_eq!(told.len(), 2, "nothing is known of conflicts");
+    let lines = condition_lines(ExportValidity::Valid, None, "east");
+    assert_eq!(lines[0], "Valid=true Valid: ");
+    assert!(lines[1].starts_with("Ready=false Pending: "), "{lines:?}");
+    assert_eq!(lines.len(), 2, "nothing is known of conflicts");
 }
 
 #[test]
 fn what_every_cluster_agrees_on_has_no_conflict() {
     let entry = entry(vec![port("http", PortProtocol::Tcp, 80)], &[]);
-    let told = told(ExportValidity::Valid, Some(&entry), "east");
+    let lines = condition_lines(ExportValidity::Valid, Some(&entry), "east");
     assert_eq!(
-        told,
+        lines,
         ["Valid=true Valid: ", "Ready=true Exported: ", "Conflict=false NoConflicts: "]
     );
 }
@@ -88,10 +88,10 @@ fn conflicts_are_told_on_all_exporting_clusters_each_reason_once() {
     ];
     let entry = entry(vec![port("http", PortProtocol::Tcp, 80)], &conflicts);
     for of in ["east", "west"] {
-        let told = told(ExportValidity::Valid, Some(&entry), of);
-        assert_eq!(told[2], "Conflict=true PortConflict,TypeConflict: a; b; c");
+        let lines = condition_lines(ExportValidity::Valid, Some(&entry), of);
+        assert_eq!(lines[2], "Conflict=true PortConflict,TypeConflict: a; b; c");
     }
-    let west = told(ExportValidity::Valid, Some(&entry), "west");
+    let west = condition_lines(ExportValidity::Valid, Some(&entry), "west");
     assert!(west[1].starts_with("Ready=false Failed: "), "nothing of it is served: {west:?}");
 }
 
@@ -99,10 +99,10 @@ fn conflicts_are_told_on_all_exporting_clusters_each_reason_once() {
 fn a_port_that_gateways_do_not_carry_is_named() {
     let ports = vec![port("dns", PortProtocol::Udp, 42), port("calls", PortProtocol::Sctp, 42)];
     let mut entry = entry(ports, &[]);
-    let ready = told(ExportValidity::Valid, Some(&entry), "east")[1].clone();
+    let ready = condition_lines(ExportValidity::Valid, Some(&entry), "east")[1].clone();
     assert!(ready.starts_with("Ready=true Exported: ") && ready.ends_with(": calls 42/SCTP"));
     entry.headless = true;
-    let ready = told(ExportValidity::Valid, Some(&entry), "east")[1].clone();
+    let ready = condition_lines(ExportValidity::Valid, Some(&entry), "east")[1].clone();
     assert_eq!(ready, "Ready=true Exported: ", "pods are dialled themselves");
 }
 

@@ -29,15 +29,15 @@ fn replay(text: &str) -> String {
     let mut output = String::new();
     for block in text.split("\n\n") {
         let objects = block.split("\n----").next().unwrap_or_default().trim_end();
-        let told = tell(read(objects).registry());
-        writeln!(output, "{objects}\n----\n{told}").expect("a string grows");
+        let actual = format_registry(read(objects).registry());
+        writeln!(output, "{objects}\n----\n{actual}").expect("a string grows");
     }
     output.truncate(output.trim_end().len());
     output + "\n"
 }
 
 #[derive(Default)]
-struct Held {
+struct CachedObjects {
     namespaces: HashMap<ObjectKey, Namespace>,
     services: HashMap<ObjectKey, Object>,
     slices: HashMap<ObjectKey, EndpointSlice>,
@@ -46,7 +46,7 @@ struct Held {
     hosts: Hosts,
 }
 
-impl Held {
+impl CachedObjects {
     fn sources<'a>(
         &'a self,
         home: &'a AgentContext,
@@ -81,26 +81,26 @@ impl Held {
     }
 }
 
-fn read(text: &str) -> Held {
+fn read(text: &str) -> CachedObjects {
     let objects: Vec<Value> = serde_saphyr::from_str(text).expect("a list of objects");
-    let mut held = Held::default();
+    let mut cached = CachedObjects::default();
     for object in objects {
         match object["kind"].as_str().expect("a kind") {
-            "Namespace" => put(&mut held.namespaces, object),
-            "Service" => put(&mut held.services, object),
-            "EndpointSlice" => put(&mut held.slices, object),
-            "Pod" => put(&mut held.pods, object),
-            "ServiceExport" => put(&mut held.exports, object),
+            "Namespace" => put(&mut cached.namespaces, object),
+            "Service" => put(&mut cached.services, object),
+            "EndpointSlice" => put(&mut cached.slices, object),
+            "Pod" => put(&mut cached.pods, object),
+            "ServiceExport" => put(&mut cached.exports, object),
             // Not an object of Kubernetes: what a name was looked up to be.
             "Host" => {
                 let text = |field: &str| object[field].as_str().expect("a text").to_owned();
                 let address = text("address").parse().expect("an address");
-                held.hosts.insert(text("name").into(), address);
+                cached.hosts.insert(text("name").into(), address);
             }
             other => panic!("{other} is not watched"),
         }
     }
-    held
+    cached
 }
 
 fn put<T: Watched + DeserializeOwned>(objects: &mut HashMap<ObjectKey, T>, object: Value) {
@@ -108,7 +108,7 @@ fn put<T: Watched + DeserializeOwned>(objects: &mut HashMap<ObjectKey, T>, objec
     objects.insert(object.key(), object);
 }
 
-fn tell(built: Result<Registry, Vec<RegistryError>>) -> String {
+fn format_registry(built: Result<Registry, Vec<RegistryError>>) -> String {
     let registry = match built {
         Ok(registry) => registry,
         Err(faults) => return faults.iter().map(|fault| format!("fault: {fault}\n")).collect(),
@@ -151,7 +151,7 @@ fn tell(built: Result<Registry, Vec<RegistryError>>) -> String {
 
 #[test]
 fn more_endpoints_than_a_cluster_may_have_is_a_fault() {
-    let mut held = read(
+    let mut cached = read(
         "- {kind: Namespace, metadata: {name: books}}
 - {kind: Service, metadata: {namespace: books, name: many},
    spec: {clusterIP: 10.0.0.9, ports: [{port: 80}]}}",
@@ -172,8 +172,8 @@ fn more_endpoints_than_a_cluster_may_have_is_a_fault() {
             "endpoints": endpoints,
             "ports": [{"name": "", "port": 8080}],
         });
-        put(&mut held.slices, object);
+        put(&mut cached.slices, object);
     }
-    let told = tell(held.registry());
-    assert!(told.contains("Kubernetes endpoints: 51000 are too many, at most 50000"), "{told}");
+    let actual = format_registry(cached.registry());
+    assert!(actual.contains("Kubernetes endpoints: 51000 are too many, at most 50000"), "{actual}");
 }

@@ -24,7 +24,7 @@ type Answer = (u16, &'static [(&'static str, &'static str)], String);
 struct Stub {
     api: KubeClient,
     /// The paths that were asked for.
-    asked: Arc<Mutex<Vec<String>>>,
+    requests: Arc<Mutex<Vec<String>>>,
     _folder: tempfile::TempDir,
     _serving: JoinSet<()>,
 }
@@ -52,9 +52,9 @@ async fn stub(answers: Vec<Answer>) -> Stub {
     let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
-    let asked = Arc::new(Mutex::new(Vec::new()));
+    let requests = Arc::new(Mutex::new(Vec::new()));
     let answers = Arc::new(Mutex::new(VecDeque::from(answers)));
-    let log = asked.clone();
+    let log = requests.clone();
     let mut serving = JoinSet::new();
     serving.spawn(async move {
         let mut connections = JoinSet::new();
@@ -72,7 +72,7 @@ async fn stub(answers: Vec<Answer>) -> Stub {
         }
     });
     let api = KubeClient::new(&ApiServerConfig { address: Some(address), ca_file, token_file });
-    Stub { api: api.expect("an API server"), asked, _folder: folder, _serving: serving }
+    Stub { api: api.expect("an API server"), requests, _folder: folder, _serving: serving }
 }
 
 fn answer(
@@ -121,8 +121,8 @@ fn status(code: u16, message: &str) -> serde_json::Value {
     serde_json::json!({"kind": "Status", "code": code, "message": message})
 }
 
-/// The first things that the store is told, and all that the stub was asked meanwhile.
-async fn told<T: Watched>(
+/// Returns the first updates sent to the store, and the requests that the stub got meanwhile.
+async fn first_updates<T: Watched>(
     answers: Vec<Answer>,
     count: usize,
     wrap: fn(Delta<T>) -> CacheUpdate,
@@ -130,16 +130,16 @@ async fn told<T: Watched>(
     let stub = stub(answers).await;
     let (sender, mut updates) = mpsc::channel(limits::KUBERNETES_UPDATES_MAX);
     let following = tokio::spawn(run(stub.api.clone(), sender, wrap));
-    let mut told = Vec::new();
+    let mut actual = Vec::new();
     for _ in 0..count {
-        told.push(tell(updates.recv().await.expect("it follows for ever")));
+        actual.push(format_update(updates.recv().await.expect("it follows for ever")));
     }
     following.abort();
-    let asked = stub.asked.lock().expect("no panic").clone();
-    (told, asked)
+    let requests = stub.requests.lock().expect("no panic").clone();
+    (actual, requests)
 }
 
-fn tell(update: CacheUpdate) -> String {
+fn format_update(update: CacheUpdate) -> String {
     match update {
         CacheUpdate::Namespaces(Delta::All(all)) => {
             let mut names: Vec<String> = all.into_keys().map(|(_, name)| name.into()).collect();
@@ -177,17 +177,17 @@ async fn a_watch_that_ends_goes_on_from_its_last_bookmark_without_a_list() {
         ]),
         changes(&[("MODIFIED", object("books", "10"))]),
     ];
-    let (told, asked) = told::<Namespace>(answers, 6, CacheUpdate::Namespaces).await;
+    let (actual, requests) = first_updates::<Namespace>(answers, 6, CacheUpdate::Namespaces).await;
     let expected =
         ["all books shop", "watching Namespace", "put new", "deleted shop", "watching Namespace"];
-    assert_eq!(told, [&expected[..], &["put books"]].concat());
+    assert_eq!(actual, [&expected[..], &["put books"]].concat());
     let expected = [
         LIST.to_owned(),
         format!("{LIST}&continue=more"),
         format!("{WATCH} from 5"),
         format!("{WATCH} from 9"),
     ];
-    assert_eq!(asked[..4], expected);
+    assert_eq!(requests[..4], expected);
 }
 
 #[tokio::test]
@@ -198,10 +198,13 @@ async fn a_position_that_is_gone_is_answered_by_one_list() {
         page("90", "", &["books", "shop"]),
         changes(&[]),
     ];
-    let (told, asked) = told::<Namespace>(answers, 4, CacheUpdate::Namespaces).await;
-    assert_eq!(told[0], "all books");
-    assert_eq!(told[2..], ["all books shop", "watching Namespace"]);
-    assert_eq!(asked[..4], [LIST, &format!("{WATCH} from 5"), LIST, &format!("{WATCH} from 90")]);
+    let (actual, requests) = first_updates::<Namespace>(answers, 4, CacheUpdate::Namespaces).await;
+    assert_eq!(actual[0], "all books");
+    assert_eq!(actual[2..], ["all books shop", "watching Namespace"]);
+    assert_eq!(
+        requests[..4],
+        [LIST, &format!("{WATCH} from 5"), LIST, &format!("{WATCH} from 90")]
+    );
 }
 
 #[tokio::test]
@@ -214,11 +217,11 @@ async fn errors_keep_the_resource_version() {
         broken,
         changes(&[("ADDED", object("new", "6"))]),
     ];
-    let (told, asked) = told::<Namespace>(answers, 4, CacheUpdate::Namespaces).await;
-    assert!(told[1].contains("500 not JSON"), "{told:?}");
-    assert_eq!(told[2..], ["watching Namespace", "put new"]);
+    let (actual, requests) = first_updates::<Namespace>(answers, 4, CacheUpdate::Namespaces).await;
+    assert!(actual[1].contains("500 not JSON"), "{actual:?}");
+    assert_eq!(actual[2..], ["watching Namespace", "put new"]);
     let again = format!("{WATCH} from 5");
-    assert_eq!(asked[1..4], [again.clone(), again.clone(), again]);
+    assert_eq!(requests[1..4], [again.clone(), again.clone(), again]);
 }
 
 #[tokio::test]
@@ -229,31 +232,31 @@ async fn a_line_that_is_cut_or_no_json_is_trouble_and_not_a_change() {
         (200, &[], "no JSON\n".into()),
         changes(&[("ADDED", object("whole", "6"))]),
     ];
-    let (told, _) = told::<Namespace>(answers, 6, CacheUpdate::Namespaces).await;
-    assert_eq!(told[..3], ["all ", "watching Namespace", "watching Namespace"]);
-    assert!(told[3].contains("cannot be read"), "{told:?}");
-    assert_eq!(told[4..], ["watching Namespace", "put whole"]);
+    let (actual, _) = first_updates::<Namespace>(answers, 6, CacheUpdate::Namespaces).await;
+    assert_eq!(actual[..3], ["all ", "watching Namespace", "watching Namespace"]);
+    assert!(actual[3].contains("cannot be read"), "{actual:?}");
+    assert_eq!(actual[4..], ["watching Namespace", "put whole"]);
 }
 
 #[tokio::test]
 async fn a_refusal_by_rbac_says_what_is_missing() {
     let answers = vec![(403, &[][..], status(403, "forbidden").to_string())];
-    let (told, _) = told::<Namespace>(answers, 1, CacheUpdate::Namespaces).await;
-    assert!(told[0].contains("let the agent's ClusterRole get, list and watch Namespaces"));
+    let (actual, _) = first_updates::<Namespace>(answers, 1, CacheUpdate::Namespaces).await;
+    assert!(actual[0].contains("let the agent's ClusterRole get, list and watch Namespaces"));
 }
 
 #[tokio::test]
 async fn an_older_version_is_used_and_a_kind_that_is_not_there_is_empty() {
     let missing = || (404, &[][..], "404 page not found".to_owned());
     let listed = vec![missing(), page("5", "", &["a", "b"])];
-    let (told_of, asked) = told::<ServiceExport>(listed, 1, CacheUpdate::Exports).await;
-    assert_eq!(told_of, ["all exports: 2"]);
+    let (exports, requests) = first_updates::<ServiceExport>(listed, 1, CacheUpdate::Exports).await;
+    assert_eq!(exports, ["all exports: 2"]);
     let versions = ["v1beta1", "v1alpha1"]
         .map(|it| format!("/apis/multicluster.x-k8s.io/{it}/serviceexports?limit=500"));
-    assert_eq!(asked[..2], versions);
-    let (told, _) =
-        told::<ServiceExport>(vec![missing(), missing()], 2, CacheUpdate::Exports).await;
-    assert_eq!(told, ["all exports: 0", "watching ServiceExport"]);
+    assert_eq!(requests[..2], versions);
+    let (actual, _) =
+        first_updates::<ServiceExport>(vec![missing(), missing()], 2, CacheUpdate::Exports).await;
+    assert_eq!(actual, ["all exports: 0", "watching ServiceExport"]);
 }
 
 #[tokio::test]
@@ -262,16 +265,17 @@ async fn a_kind_that_is_no_longer_served_is_empty_and_in_another_version_it_is_r
     let listed = page("5", "", &["a", "b"]);
     let ended = changes(&[]);
     let answers = vec![listed.clone(), ended.clone(), missing(), missing(), missing()];
-    let (told_of, _) = told::<ServiceExport>(answers, 5, CacheUpdate::Exports).await;
+    let (exports, _) = first_updates::<ServiceExport>(answers, 5, CacheUpdate::Exports).await;
     let watching = "watching ServiceExport";
-    assert_eq!(told_of[..2], ["all exports: 2", watching]);
-    assert!(told_of[2].contains("404 page not found"), "{told_of:?}");
-    assert_eq!(told_of[3..], ["all exports: 0", watching], "and it is ready again");
+    assert_eq!(exports[..2], ["all exports: 2", watching]);
+    assert!(exports[2].contains("404 page not found"), "{exports:?}");
+    assert_eq!(exports[3..], ["all exports: 0", watching], "and it is ready again");
 
     let answers = vec![listed, ended.clone(), missing(), missing(), page("7", "", &["a"]), ended];
-    let (told_of, asked) = told::<ServiceExport>(answers, 5, CacheUpdate::Exports).await;
-    assert_eq!(told_of[3..], ["all exports: 1", watching]);
-    assert!(asked[5].contains("/v1alpha1/serviceexports?watch=1"), "{asked:?}");
+    let (exports, requests) =
+        first_updates::<ServiceExport>(answers, 5, CacheUpdate::Exports).await;
+    assert_eq!(exports[3..], ["all exports: 1", watching]);
+    assert!(requests[5].contains("/v1alpha1/serviceexports?watch=1"), "{requests:?}");
 }
 
 #[tokio::test]
@@ -293,10 +297,10 @@ async fn an_object_that_cannot_be_read_costs_only_itself_and_is_named_until_it_i
             Delta::Put(key, _) | Delta::Deleted(key) => Delta::Deleted(key),
         })
     };
-    let (told, _) = told(answers, 4, wrap).await;
+    let (actual, _) = first_updates(answers, 4, wrap).await;
     assert!(
-        told[0].starts_with("unreadable: EndpointSlice shop/typo: `ports[0].port`"),
-        "{told:?}"
+        actual[0].starts_with("unreadable: EndpointSlice shop/typo: `ports[0].port`"),
+        "{actual:?}"
     );
-    assert_eq!(told[1..], ["deleted good", "watching EndpointSlice", "unreadable: "]);
+    assert_eq!(actual[1..], ["deleted good", "watching EndpointSlice", "unreadable: "]);
 }
