@@ -10,9 +10,9 @@ use std::sync::Arc;
 
 use crate::limits;
 use futures::StreamExt;
+use hickory_server::net::DnsStreamHandle;
 use hickory_server::net::runtime::iocompat::AsyncIoTokioAsStd;
 use hickory_server::net::tcp::TcpStream as Messages;
-use hickory_server::net::{BufDnsStreamHandle, DnsStreamHandle};
 use hickory_server::proto::op::SerialMessage;
 use hickory_server::server::TimeoutStream;
 use tokio::io::{AsyncRead, AsyncWrite};
