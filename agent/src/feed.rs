@@ -109,9 +109,8 @@ impl Feed {
         id: &InstanceId,
         certificate_request: bytes::Bytes,
     ) -> Result<Credentials, Status> {
-        let role = role.to_string();
-        let id = id.to_string();
-        let request = IssueRequest { certificate_request, role, id };
+        let request =
+            IssueRequest { certificate_request, role: role.to_string(), id: id.to_string() };
         // Pass the control plane's status on unchanged, including its problem details.
         let issued = ControlClient::new((self.bridge)()).issue(request).await;
         self.metrics.count_certificate(if issued.is_ok() { "issued" } else { "failed" });
@@ -290,15 +289,12 @@ impl Drop for GatewayRegistration {
 
 impl TableSubscriber {
     async fn run(mut self) {
-        let role = self.role;
-        let id = self.id.clone();
-        tracing::info!(%role, %id, "a local component connected");
+        tracing::info!(role = %self.role, id = %self.id, "a local component connected");
         self.feed.metrics.subscribers.inc();
         let reason = self.serve().await;
-        let number = self.stream_id;
-        self.feed.findings.send_if_modified(|current| current.remove(&number).is_some());
+        self.feed.findings.send_if_modified(|current| current.remove(&self.stream_id).is_some());
         self.feed.metrics.subscribers.dec();
-        tracing::info!(%role, %id, reason, "a local component disconnected");
+        tracing::info!(role = %self.role, id = %self.id, reason, "a local component disconnected");
     }
 
     /// Serves the table until the stream ends; returns why.
@@ -369,7 +365,7 @@ impl TableSubscriber {
         }
         let refusal = match (self.role, parse_advertised(&hello)) {
             (Role::Gateway, Ok(stated)) => return self.register(stated).await,
-            (Role::Gateway, Err(refusal)) => refusal,
+            (Role::Gateway, Err(error)) => error.to_string(),
             (Role::Dns | Role::Agent | Role::Member, _) => {
                 format!("{} `{}` is not a gateway and has no tunnel", self.role, self.id)
             }
@@ -395,11 +391,8 @@ impl TableSubscriber {
     }
 
     async fn register(&mut self, stated: Advertised) -> Result<(), &'static str> {
-        let id = self.id.clone();
-        let event = FeedEvent::GatewayConnected { id, stated };
-        if self.feed.events.send(event).await.is_err() {
-            return Err("the agent is stopping");
-        }
+        let event = FeedEvent::GatewayConnected { id: self.id.clone(), stated };
+        self.feed.events.send(event).await.map_err(|_| "the agent is stopping")?;
         let id = self.id.clone();
         let events = self.feed.events.clone();
         let streams = self.feed.streams.clone();
@@ -408,19 +401,19 @@ impl TableSubscriber {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("`{text}` is not an address that others can dial; set the gateway's `{setting}`")]
+struct Undialable {
+    text: String,
+    setting: &'static str,
+}
+
 /// Parses a gateway's advertised addresses and checks that they can be dialled.
-fn parse_advertised(hello: &LocalHello) -> Result<Advertised, String> {
-    let is_dialable = |address: &SocketAddr| !address.ip().is_unspecified() && address.port() > 0;
-    let address = |text: &str, setting: &str| {
-        if text.is_empty() {
-            return Ok(None);
-        }
-        let address = text.parse().ok().filter(is_dialable);
-        address.map(Some).ok_or_else(|| {
-            format!(
-                "`{text}` is not an address that others can dial; set the gateway's `{setting}`"
-            )
-        })
+fn parse_advertised(hello: &LocalHello) -> Result<Advertised, Undialable> {
+    let address = |text: &str, setting| match text.parse::<SocketAddr>() {
+        Ok(address) if !address.ip().is_unspecified() && address.port() > 0 => Ok(Some(address)),
+        Err(_) if text.is_empty() => Ok(None),
+        Ok(_) | Err(_) => Err(Undialable { text: text.into(), setting }),
     };
     Ok(Advertised {
         address: address(&hello.advertise, "tunnel.advertise")?,

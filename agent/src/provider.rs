@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +23,6 @@ pub trait Provider: Send + 'static {
     fn next(&mut self) -> impl Future<Output = RegistryEvent> + Send;
 }
 
-/// An update from a provider.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RegistryEvent {
     /// The full registry, which replaces the previous one.
@@ -97,7 +95,6 @@ pub struct RegistryEndpoint {
     pub udp_ports: BTreeMap<u16, u16>,
 }
 
-/// An active health check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HealthCheckSpec {
     pub probe: ProbeKind,
@@ -145,6 +142,13 @@ pub struct RegistryError {
     pub field: String,
     /// What is wrong, what was expected, and what to do.
     pub message: String,
+}
+
+impl RegistryError {
+    /// An error about a whole file or kind.
+    fn new(place: String, message: String) -> Self {
+        Self { place, position: None, field: String::new(), message }
+    }
 }
 
 impl fmt::Display for RegistryError {

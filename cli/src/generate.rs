@@ -108,7 +108,7 @@ fn completion(shell: clap_complete::Shell) -> Result<(), CliError> {
 async fn probe_names() -> Result<(), CliError> {
     for _ in 0..limits::PROBE_NAMES {
         let status = names::query(Path::new(names::RESOLVER_FILE)).await;
-        let what = match status.map_err(CliError::failed)? {
+        let what = match status.map_err(|error| CliError::failed(error.to_string()))? {
             names::ForwardingStatus::Forwarded => continue,
             names::ForwardingStatus::NxDomain => "does not know clusterset.local".to_owned(),
             names::ForwardingStatus::Refused(code) => format!("answered with code {code}"),

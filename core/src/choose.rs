@@ -290,10 +290,8 @@ fn choose_target<'a, T: DecisionTrace>(
         trace.step(Stage::Cluster, format_args!("{}", rules.describe_hash()));
     } else if wants_affinity {
         let who = if affinity.is_some() { "this" } else { "each" };
-        trace.step(
-            Stage::Cluster,
-            format_args!("{who} caller's address selects the target (ClientIP affinity)"),
-        );
+        let text = format_args!("{who} caller's address selects the target (ClientIP affinity)");
+        trace.step(Stage::Cluster, text);
     }
     let ctx = cluster::PickContext {
         snapshot,
@@ -417,7 +415,6 @@ pub(crate) fn find_export<'a>(
     Ok(entry)
 }
 
-/// Whether a cluster exports a port of a service.
 fn is_exported_by(
     entry: &ServiceEntry,
     cluster: &ClusterName,
@@ -536,7 +533,6 @@ fn unknown_service_message(snapshot: &Snapshot, service: &ServiceName) -> String
     }
 }
 
-/// The local endpoints of a service.
 fn local_endpoints<'a>(table: &'a LocalTable, service: &ServiceName) -> &'a [LocalEndpoint] {
     table.services.get(service).map_or(&[], |endpoints| &**endpoints)
 }

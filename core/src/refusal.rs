@@ -20,7 +20,6 @@ pub enum RefusalCode {
     Denied,
     /// The peer may not assert this caller identity.
     BadCaller,
-    /// The service has no usable endpoint.
     NoEndpoint,
     /// Every endpoint that was tried refused the connection or timed out.
     ConnectFailed,
@@ -30,7 +29,6 @@ pub enum RefusalCode {
     Overloaded,
     /// The flow has passed too many gateways.
     Loop,
-    /// The cluster is at its capacity for the service.
     AtCapacity,
     /// A rate limit of the service is exceeded.
     Limit,
@@ -155,20 +153,10 @@ impl RefusalCode {
 
 impl fmt::Display for RefusalCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Other(number) => write!(f, "code {number}"),
-            Self::BadHeader
-            | Self::Limit
-            | Self::NotUnderstood
-            | Self::NotExported
-            | Self::Denied
-            | Self::BadCaller
-            | Self::NoEndpoint
-            | Self::ConnectFailed
-            | Self::Draining
-            | Self::Overloaded
-            | Self::Loop
-            | Self::AtCapacity => f.write_str(self.label()),
+        if let Self::Other(number) = self {
+            write!(f, "code {number}")
+        } else {
+            f.write_str(self.label())
         }
     }
 }

@@ -40,7 +40,6 @@ pub enum RetryKind<'a> {
     Inbound,
 }
 
-/// Why an attempt failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AttemptFailure {
     /// A gateway refused the call before delivering it.
@@ -59,11 +58,9 @@ pub enum AttemptFailure {
     TargetGone { has_responded: bool },
 }
 
-/// A failed attempt.
 #[derive(Debug, Clone)]
 pub struct FailedAttempt<'a> {
     pub target: TriedTarget,
-    /// The target's cluster.
     pub cluster: &'a ClusterName,
     pub failure: AttemptFailure,
     /// Whether everything that the caller has sent is still buffered.
@@ -97,7 +94,6 @@ pub enum TriedTarget {
     Cluster(ClusterName),
 }
 
-/// The retry state of one call.
 #[derive(Debug)]
 pub struct Retries<'a> {
     kind: RetryKind<'a>,
@@ -236,15 +232,11 @@ impl<'a> Retries<'a> {
             return Err(GiveUpReason::NotIdempotent);
         };
         require(is_idempotent, GiveUpReason::NotIdempotent)?;
-        require(
-            failure != AttemptFailure::TimedOut || route.is_some(),
-            GiveUpReason::NoRetryInRoute,
-        )?;
+        let may_retry = failure != AttemptFailure::TimedOut || route.is_some();
+        require(may_retry, GiveUpReason::NoRetryInRoute)?;
         require(self.has_retries_left(), GiveUpReason::RetriesExhausted)?;
-        require(
-            failure == AttemptFailure::NotAccepted || budget.withdraw(),
-            GiveUpReason::BudgetExhausted,
-        )
+        let is_within_budget = failure == AttemptFailure::NotAccepted || budget.withdraw();
+        require(is_within_budget, GiveUpReason::BudgetExhausted)
     }
 
     fn exclude(&mut self, attempt: FailedAttempt<'_>, is_resend: bool) {
@@ -252,11 +244,9 @@ impl<'a> Retries<'a> {
         if let AttemptFailure::Refused(code) = failure {
             self.met_overload |= matches!(code, RefusalCode::AtCapacity | RefusalCode::Overloaded);
             let is_whole_cluster = code.retry() == RetryScope::OtherCluster;
-            self.excluded.push(if is_whole_cluster {
-                TriedTarget::Cluster(cluster.clone())
-            } else {
-                target
-            });
+            let tried =
+                if is_whole_cluster { TriedTarget::Cluster(cluster.clone()) } else { target };
+            self.excluded.push(tried);
             return;
         }
         // A gateway may respond later. An endpoint is tried twice only if the route has `retry`.

@@ -47,7 +47,6 @@ impl From<SampleRate> for f64 {
     }
 }
 
-/// A request's trace context.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TraceContext {
     pub trace: u128,
@@ -72,7 +71,6 @@ struct PropagationFormats {
     b3_multi: bool,
 }
 
-/// The raw trace headers of a request.
 #[derive(Default)]
 struct TraceHeaders<'a> {
     traceparent: Option<&'a str>,
@@ -171,7 +169,6 @@ impl TraceContext {
         format!("00-{:032x}-{span:016x}-{:02x}", self.trace, self.flags())
     }
 
-    /// W3C's trace flags.
     pub fn flags(&self) -> u8 {
         u8::from(self.is_sampled) | u8::from(self.is_random) << 1
     }
@@ -232,12 +229,8 @@ fn read_traceparent(text: &str) -> Option<ParsedContext> {
     let trace = u128::from_str_radix(trace, 16).ok().filter(|id| *id != 0)?;
     let flags = u8::from_str_radix(flags, 16).ok()?;
     let ids = Some((trace, read_id(span)?, false));
-    Some(ParsedContext {
-        ids,
-        is_sampled: Some(flags & 1 == 1),
-        is_debug: false,
-        is_random: flags & 2 == 2,
-    })
+    let is_sampled = Some(flags & 1 == 1);
+    Some(ParsedContext { ids, is_sampled, is_debug: false, is_random: flags & 2 == 2 })
 }
 
 /// Parses `TRACE-SPAN[-STATE[-PARENT]]`, or a state alone.
@@ -251,12 +244,8 @@ fn read_b3(text: &str) -> ParsedContext {
     let span = parts.next().and_then(read_id);
     let (is_sampled, is_debug) = parts.next().map(state).unwrap_or_default();
     let ids = read_trace_id(trace).zip(span).map(|((trace, short), span)| (trace, span, short));
-    ids.map_or_else(ParsedContext::default, |_| ParsedContext {
-        ids,
-        is_sampled,
-        is_debug,
-        is_random: false,
-    })
+    let parsed = ParsedContext { ids, is_sampled, is_debug, is_random: false };
+    if ids.is_some() { parsed } else { ParsedContext::default() }
 }
 
 /// Older clients send `true` and `false`.

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
+use crate::events::send_if_changed;
 use crate::limits;
 use http::Method;
 use rialto_types::error::Chain;
@@ -23,16 +24,16 @@ use tokio::sync::watch;
 
 use super::api::{BodyKind, Error, KubeClient};
 use super::mcs::ImportHealth;
-use crate::config::AgentMode;
+use crate::kubernetes::AgentMode;
 
 mod evaluate;
 mod event;
 pub mod names;
 mod source;
 
-use evaluate::{ClusterFacts, RbacRule};
+use evaluate::{ClusterFacts, RbacRule, Unchecked};
+use names::ForwardingStatus;
 
-/// The diagnostics task and its inputs.
 #[derive(Debug)]
 pub struct ClusterDiagnostics {
     pub api: KubeClient,
@@ -65,13 +66,9 @@ impl ClusterDiagnostics {
                     tracing::debug!(%error, "cannot write an Event; retrying");
                 }
             }
-            self.findings.send_if_modified(|current| {
-                let differs = *current != found;
-                *current = found;
-                differs
-            });
+            send_if_changed(&self.findings, found);
             let names_fail =
-                facts.names.is_some_and(|it| it != Ok(names::ForwardingStatus::Forwarded));
+                facts.names.is_some_and(|it| !matches!(it, Ok(ForwardingStatus::Forwarded)));
             tokio::select! {
                 () = tokio::time::sleep(limits::DIAGNOSE_INTERVAL) => {}
                 () = names_resolve(), if names_fail => {}
@@ -83,9 +80,6 @@ impl ClusterDiagnostics {
     }
 
     async fn emit_events(&self, news: Vec<&Finding>) -> Result<(), Error> {
-        if news.is_empty() {
-            return Ok(());
-        }
         let path = format!("/api/v1/namespaces/{}/events", self.namespace);
         for finding in news {
             let event = event::manifest(finding, &self.namespace, &self.lease, identity::now());
@@ -99,21 +93,23 @@ impl ClusterDiagnostics {
             let rules = rules(&self.api, &self.namespace).await?;
             Ok((rules, exports(&self.api).await?))
         };
-        let result = result.await.map_err(|error: Error| Chain(&error).to_string());
+        let result = result.await.map_err(|error: Error| Unchecked::new(error));
         let controls = self.mode == AgentMode::Control;
         let names = match controls {
-            true => Some(names::query(Path::new(names::RESOLVER_FILE)).await),
+            true => {
+                Some(names::query(Path::new(names::RESOLVER_FILE)).await.map_err(Unchecked::new))
+            }
             false => None,
         };
         let seen = match self.probe.as_deref().filter(|_| controls) {
-            Some(probe) => Some(source::probe(probe).await),
+            Some(probe) => Some(source::probe(probe).await.map_err(Unchecked::new)),
             None => None,
         };
         let imports = self.imports.borrow_and_update().clone();
         let unreached = unreached(&imports.pods).await;
         let (rules, exports) = match result {
             Ok((rules, exports)) => (Ok(rules), Ok(exports)),
-            Err(text) => (Err(text.clone()), Err(text)),
+            Err(why) => (Err(why.clone()), Err(why)),
         };
         ClusterFacts {
             mode: self.mode,
@@ -133,8 +129,7 @@ impl ClusterDiagnostics {
 async fn names_resolve() {
     loop {
         tokio::time::sleep(limits::DIAGNOSE_DNS_RETRY).await;
-        if names::query(Path::new(names::RESOLVER_FILE)).await
-            == Ok(names::ForwardingStatus::Forwarded)
+        if let Ok(ForwardingStatus::Forwarded) = names::query(Path::new(names::RESOLVER_FILE)).await
         {
             return;
         }

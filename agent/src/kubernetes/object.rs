@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use rialto_types::id::Timestamp;
 use rialto_types::import::IpFamily;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// A kind that is listed and watched.
 pub trait Watched: Clone + DeserializeOwned + Send + 'static {
     /// The kind's name in messages.
     const NAME: &'static str;
@@ -74,7 +74,6 @@ pub struct ObjectMeta<L = Unused, A = Unused> {
     pub resource_version: Box<str>,
     pub labels: L,
     pub annotations: A,
-    /// Whether the object is being deleted.
     #[serde(rename = "deletionTimestamp", deserialize_with = "is_present")]
     pub is_terminating: bool,
 }
@@ -89,7 +88,6 @@ pub struct PartialObject {
     pub metadata: ObjectMeta,
 }
 
-/// A page of a list.
 #[derive(Debug, Deserialize)]
 pub struct ObjectList<T> {
     pub metadata: ListMetadata,
@@ -244,9 +242,7 @@ pub struct Ingress {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct EndpointSlice {
     pub metadata: ObjectMeta<SliceLabels>,
-    #[serde(default)]
     pub endpoints: Option<Vec<SliceEndpoint>>,
-    #[serde(default)]
     pub ports: Option<Vec<SlicePort>>,
 }
 
@@ -314,7 +310,6 @@ pub struct PodStatus {
     pub conditions: PodConditions,
 }
 
-/// The pod conditions that the agent uses.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(from = "Option<Vec<PodCondition>>")]
 pub struct PodConditions {
@@ -342,4 +337,9 @@ impl From<Option<Vec<PodCondition>>> for PodConditions {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct PodAddress {
     pub ip: IpAddr,
+}
+
+/// Kubernetes' Time has no fraction of a second.
+pub(super) fn seconds(time: Timestamp) -> String {
+    format!("{}Z", time.to_string().split(['.', 'Z']).next().unwrap_or_default())
 }

@@ -11,9 +11,9 @@
 //! The cached state stays in use while the API server is down.
 
 use std::collections::BTreeSet;
-use std::future::Future;
 use std::sync::Arc;
 
+use crate::events::send_if_changed;
 use crate::limits;
 use tokio::sync::mpsc;
 use tokio::sync::watch::{Sender, channel as watch_channel};
@@ -43,14 +43,12 @@ pub struct KubernetesProvider {
     /// Publishes the cluster's exports to the controller that writes their status.
     exports: Sender<Arc<Exports>>,
     updates: mpsc::Receiver<CacheUpdate>,
-    /// The host names to resolve.
     hosts: Sender<BTreeSet<Box<str>>>,
     /// When to publish the pending changes.
     due: Option<Instant>,
     /// A registry was published while some kind is unreadable, so the errors must be published
     /// again.
     errors_pending: bool,
-    /// Owns the watch tasks.
     _watchers: JoinSet<()>,
 }
 
@@ -59,14 +57,13 @@ impl KubernetesProvider {
     pub fn new(api: &KubeClient, home: AgentContext, exports: Sender<Arc<Exports>>) -> Self {
         let (sender, updates) = mpsc::channel(limits::KUBERNETES_UPDATES_MAX);
         let mut watchers = JoinSet::new();
-        let mut start = |task| watchers.spawn(task);
-        start(boxed(watch::run(api.clone(), sender.clone(), CacheUpdate::Namespaces)));
-        start(boxed(watch::run(api.clone(), sender.clone(), CacheUpdate::Services)));
-        start(boxed(watch::run(api.clone(), sender.clone(), CacheUpdate::Slices)));
-        start(boxed(watch::run(api.clone(), sender.clone(), CacheUpdate::Pods)));
-        start(boxed(watch::run(api.clone(), sender.clone(), CacheUpdate::Exports)));
+        watchers.spawn(watch::run(api.clone(), sender.clone(), CacheUpdate::Namespaces));
+        watchers.spawn(watch::run(api.clone(), sender.clone(), CacheUpdate::Services));
+        watchers.spawn(watch::run(api.clone(), sender.clone(), CacheUpdate::Slices));
+        watchers.spawn(watch::run(api.clone(), sender.clone(), CacheUpdate::Pods));
+        watchers.spawn(watch::run(api.clone(), sender.clone(), CacheUpdate::Exports));
         let (hosts, wanted) = watch_channel(BTreeSet::new());
-        start(boxed(hosts::resolve(wanted, sender)));
+        watchers.spawn(hosts::resolve(wanted, sender));
         let store = ObjectCache::default();
         Self {
             home,
@@ -79,32 +76,6 @@ impl KubernetesProvider {
             _watchers: watchers,
         }
     }
-
-    fn publish_hosts(&mut self) {
-        let Some(wanted) = self.store.hosts_to_resolve(&self.home.namespace) else { return };
-        self.hosts.send_if_modified(|current| {
-            let differs = *current != wanted;
-            *current = wanted;
-            differs
-        });
-    }
-
-    fn publish_exports(&mut self) {
-        let Some(exports) = self.store.exports() else { return };
-        self.exports.send_if_modified(|current| {
-            let differs = **current != exports;
-            if differs {
-                *current = Arc::new(exports);
-            }
-            differs
-        });
-    }
-}
-
-fn boxed(
-    task: impl Future<Output = ()> + Send + 'static,
-) -> futures::future::BoxFuture<'static, ()> {
-    Box::pin(task)
 }
 
 impl Provider for KubernetesProvider {
@@ -129,8 +100,12 @@ impl Provider for KubernetesProvider {
                 }
                 () = sleep_until(self.due.unwrap_or_else(Instant::now)), if self.due.is_some() => {
                     self.due = None;
-                    self.publish_exports();
-                    self.publish_hosts();
+                    if let Some(exports) = self.store.exports() {
+                        send_if_changed(&self.exports, Arc::new(exports));
+                    }
+                    if let Some(hosts) = self.store.hosts_to_resolve(&self.home.namespace) {
+                        send_if_changed(&self.hosts, hosts);
+                    }
                     let registry = self.store.registry(&self.home, Instant::now());
                     self.due = self.store.due();
                     match registry {

@@ -13,7 +13,7 @@ use rialto_types::snapshot::{FromPolicy, ServiceEntry, Snapshot};
 use super::affinity::AffinityKey;
 use super::balancing::BalancingPolicy;
 use super::trace::{DecisionTrace, Stage};
-use super::{CallError, Excluded, SEE_EXPLAIN, endpoint, is_exported_by};
+use super::{CallError, Excluded, SEE_EXPLAIN, is_exported_by};
 use crate::health::{GatewayState, Health, HealthCounts, Outliers, PeerRef};
 
 /// All load, in basis points: Envoy counts whole percents and loses the remainder.
@@ -36,7 +36,6 @@ pub(super) struct PickContext<'a, 'r> {
     pub(super) preferred: Option<&'a ClusterName>,
     /// The caller's affinity key, if any.
     pub(super) affinity: Option<AffinityKey>,
-    /// The service's load balancing policy.
     pub(super) balancing: Option<BalancingPolicy<'a>>,
     pub(super) excluded: &'r [Excluded<'r>],
     pub(super) now: Instant,
@@ -64,7 +63,6 @@ impl Candidate<'_> {
         if self.rank.is_unknown { 1 } else { self.counts.usable.into() }
     }
 
-    /// Whether the cluster is known to have a usable endpoint.
     pub(super) fn has_usable_endpoint(&self) -> bool {
         !self.rank.is_unknown && self.counts.usable > 0
     }
@@ -88,21 +86,16 @@ pub(super) fn choose<'a, T: DecisionTrace>(
             trace.step(Stage::Cluster, format_args!("{preferred}, selected by the route"));
             return Ok(preferred);
         }
-        trace.step(
-            Stage::Cluster,
-            format_args!("{preferred} is selected by the route, but cannot serve"),
-        );
+        let text = format_args!("{preferred} is selected by the route, but cannot serve");
+        trace.step(Stage::Cluster, text);
     }
     if !T::ENABLED && ctx.local_takes_all() && !ctx.is_deferred_by(&ctx.table.cluster, draw) {
         return Ok(&ctx.table.cluster);
     }
-    match &ctx.service.failover.policy {
-        Some(policy) => {
-            trace.step(Stage::Cluster, format_args!("order by FailoverPolicy {policy}"))
-        }
-        None => {
-            trace.step(Stage::Cluster, format_args!("default order: local cluster, then others"))
-        }
+    if let Some(policy) = &ctx.service.failover.policy {
+        trace.step(Stage::Cluster, format_args!("order by FailoverPolicy {policy}"));
+    } else {
+        trace.step(Stage::Cluster, format_args!("default order: local cluster, then others"));
     }
     let mut candidates = Vec::with_capacity(ctx.service.clusters.len());
     for cluster in ctx.service.clusters.keys() {
@@ -137,10 +130,8 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     };
     if let Some(candidate) = candidates.iter().find(is_worth_a_try) {
         let chosen = candidate.cluster;
-        trace.step(
-            Stage::Cluster,
-            format_args!("{chosen}, although no endpoint is known to be usable"),
-        );
+        let text = format_args!("{chosen}, although no endpoint is known to be usable");
+        trace.step(Stage::Cluster, text);
         return Ok(chosen);
     }
     Err(ctx.no_cluster_error())
@@ -269,9 +260,20 @@ impl<'a> PickContext<'a, '_> {
             own.map_or(0, |Candidate { counts: HealthCounts { usable, total }, .. }| {
                 (FULL * u64::from(*usable)).checked_div(u64::from(*total)).unwrap_or(0)
             });
-        let is_kept = own.is_some() && (served >= FULL || endpoint::is_preferred_usable(self, key));
+        let is_kept = own.is_some() && (served >= FULL || self.is_preferred_usable(key));
         let position = if is_kept { 0 } else { served + key.draw(1) % (FULL - served) };
         Pick::Affinity { key, position }
+    }
+
+    /// Whether the endpoint that the key ranks highest among all endpoints is usable.
+    fn is_preferred_usable(&self, key: AffinityKey) -> bool {
+        let all = self.endpoints.iter().filter_map(|it| Some((self.target(it)?, it.health)));
+        let highest = all.max_by_key(|(address, _)| (key.rank_endpoint(*address), *address));
+        highest.is_some_and(|(address, health)| {
+            health != EndpointHealth::Unhealthy
+                && !self.is_tried(address)
+                && self.outliers().ejected_until(address, self.now).is_none()
+        })
     }
 
     /// The endpoint's address for the requested port.
@@ -331,10 +333,7 @@ impl<'a> PickContext<'a, '_> {
             let rank = Rank { is_drained, is_unknown: false, level };
             return Ok(Candidate { cluster, rank, counts });
         }
-        if !self
-            .gateways(cluster)
-            .any(|gateway| self.gateway_availability(cluster, gateway).is_some())
-        {
+        if !self.gateways(cluster).any(|it| self.gateway_availability(cluster, it).is_some()) {
             return Err("none of its gateways can be reached");
         }
         let summary = self.health.summary(cluster, &self.service.name, self.port, self.now);

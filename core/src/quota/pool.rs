@@ -19,7 +19,6 @@ use crate::limits;
 use crate::runtime::RateLimiter;
 use crate::traffic::GatewayKey;
 
-/// One gateway's side of a pooled limit.
 #[derive(Debug)]
 pub(super) struct PooledLimit {
     limit: LimitEntry,
@@ -109,8 +108,7 @@ impl PooledLimit {
         let truncated = keys.get(room).is_some_and(|(_, part)| *part > equal);
         keys.truncate(room);
         let scope = self.limit.scope;
-        let sharers = self.sharers;
-        PoolDemand { quota: quota.clone(), scope, sharers, keys, truncated }
+        PoolDemand { quota: quota.clone(), scope, sharers: self.sharers, keys, truncated }
     }
 
     /// An exponential average over the time in which a bucket fills, so that a limit of 100 an hour

@@ -55,16 +55,12 @@ impl Cache {
         Some(Arc::new(bytes))
     }
 
-    /// Stores a response if it is cacheable.
     pub(super) fn insert(&mut self, key: QueryKey, answer: &ResponseBytes, now: Instant) {
         if answer.len() > limits::DNS_CACHE_ENTRY_BYTES_MAX {
             return;
         }
         let Some(layout) = packet::layout(answer) else { return };
-        let Some(lifetime) = lifetime(answer, &layout) else { return };
-        if lifetime.is_zero() {
-            return;
-        }
+        let Some(lifetime) = lifetime(answer, &layout).filter(|it| !it.is_zero()) else { return };
         let answer = Arc::clone(answer);
         let layout = Arc::new(layout);
         self.put(key, CachedResponse { answer, layout, stored: now, expires: now + lifetime });
@@ -75,11 +71,6 @@ impl Cache {
             self.old = std::mem::take(&mut self.young);
         }
         self.young.insert(key, entry);
-    }
-
-    #[cfg(test)]
-    pub(super) fn len(&self) -> usize {
-        self.young.len() + self.old.len()
     }
 }
 

@@ -7,18 +7,13 @@ use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::import::{ImportPort, IpFamily};
 use rialto_types::report::VirtualIps;
 use rialto_types::snapshot::{ImportEntry, ServiceEntry, Snapshot};
-use rialto_wire::digest::{hex, sha256};
 use serde_json::{Value, json};
 
 use super::super::owner::OwnerRef;
 use super::condition::{self, ConditionSpec};
+use super::live::{MANAGED_BY, with_digest};
 use super::slice::{self, Slice};
 use super::{Exports, MANAGER};
-
-/// The annotation with a hash of the applied manifest, used to detect changes.
-pub(super) const DIGEST: &str = "rialto.dev/digest";
-/// The label of what a tool made.
-pub(super) const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
 const FIELDS_SINCE_0_4_0: [&str; 3] =
     ["ipFamilies", "internalTrafficPolicy", "trafficDistribution"];
@@ -154,24 +149,16 @@ fn ready(entry: &ImportEntry, service: &ServiceEntry, addresses: &[IpAddr]) -> C
     let without = |port: &&ImportPort| {
         service.proxies(port) && !service.gateway_ports.contains_key(&port.port.get())
     };
-    let starved: Vec<String> = entry
-        .traits
-        .ports
-        .iter()
-        .filter(without)
-        .map(|port| format!("port {} waits for a free port on the gateways", port.port))
-        .collect();
+    let starved = entry.traits.ports.iter().filter(without);
+    let starved =
+        starved.map(|port| format!("port {} waits for a free port on the gateways", port.port));
     let remarks: Vec<String> = left.into_iter().chain(starved).collect();
     if !addresses.is_empty() {
         return ConditionSpec::new("Ready", true, "Ready", remarks.join("; "));
     }
     if remarks.is_empty() {
-        return ConditionSpec::new(
-            "Ready",
-            false,
-            "Pending",
-            "its virtual IP is not known yet".into(),
-        );
+        let message = "its virtual IP is not known yet".into();
+        return ConditionSpec::new("Ready", false, "Pending", message);
     }
     ConditionSpec::new("Ready", false, "Pending", remarks.join("; "))
 }
@@ -206,16 +193,6 @@ pub(super) fn downgrade(import: &mut Value, form: CrdVersion) {
     {
         spec.retain(|field, _| !FIELDS_SINCE_0_4_0.contains(&field.as_str()));
     }
-}
-
-/// Adds the owner reference and the digest annotation.
-pub(super) fn with_digest(mut object: Value, owner: Option<&OwnerRef>) -> Value {
-    if let Some(owner) = owner {
-        object["metadata"]["ownerReferences"] = owner.references();
-    }
-    let bytes = serde_json::to_vec(&object).expect("objects have text keys");
-    object["metadata"]["annotations"][DIGEST] = json!(&hex(&sha256(&bytes))[..16]);
-    object
 }
 
 /// Validates a label from another cluster. An invalid one would make the API server reject the

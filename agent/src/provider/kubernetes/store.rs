@@ -6,11 +6,9 @@ use std::net::IpAddr;
 use tokio::time::Instant;
 
 use super::callers::CallerIndex;
-use super::hosts::Hosts;
 use super::node_grace::NodeGrace;
-use super::registry::{self, AgentContext, Dirty, RegistryInputs, ServiceCache};
+use super::registry::{self, AgentContext, Dirty, Hosts, RegistryInputs, ServiceCache};
 use super::routing;
-use super::watch::Delta;
 use crate::kubernetes::mcs::Exports;
 use crate::kubernetes::object::{EndpointSlice, Namespace, ObjectKey, Pod, Service, ServiceExport};
 use crate::provider::{Registry, RegistryError};
@@ -38,10 +36,18 @@ pub(super) enum CacheUpdate {
     },
 }
 
+/// A change to the objects of one kind.
+#[derive(Debug)]
+pub(super) enum Delta<T> {
+    /// The full list, which replaces the previous one.
+    All(HashMap<ObjectKey, T>),
+    Put(ObjectKey, T),
+    Deleted(ObjectKey),
+}
+
 /// The objects of one kind; `None` before they were listed once.
 pub(super) type Objects<T> = Option<HashMap<ObjectKey, T>>;
 
-/// The cache of all watched objects.
 #[derive(Debug, Default)]
 pub(super) struct ObjectCache {
     namespaces: Objects<Namespace>,
@@ -165,13 +171,10 @@ impl ObjectCache {
     }
 
     pub(super) fn errors(&self) -> Vec<RegistryError> {
-        let fault = |(kind, what): (&&'static str, &String)| RegistryError {
-            place: format!("Kubernetes {kind}"),
-            position: None,
-            field: String::new(),
-            message: what.clone(),
-        };
-        self.watch_errors.iter().map(fault).collect()
+        let errors = self.watch_errors.iter();
+        errors
+            .map(|(kind, what)| RegistryError::new(format!("Kubernetes {kind}"), what.clone()))
+            .collect()
     }
 
     /// Returns the cluster's exports if they may have changed since the last call, once Services

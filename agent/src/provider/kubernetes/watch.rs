@@ -9,6 +9,7 @@
 //! ```
 
 use std::collections::{BTreeMap, HashMap};
+use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -23,18 +24,9 @@ use serde_json::value::RawValue;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use super::store::CacheUpdate;
+use super::store::{CacheUpdate, Delta};
 use crate::kubernetes::api::{Error, KubeClient, ObjectEvent};
 use crate::kubernetes::object::{ObjectKey, ObjectList, PartialObject, Watched};
-
-/// A change to the objects of one kind.
-#[derive(Debug)]
-pub(super) enum Delta<T> {
-    /// The full list, which replaces the previous one.
-    All(HashMap<ObjectKey, T>),
-    Put(ObjectKey, T),
-    Deleted(ObjectKey),
-}
 
 /// Watches one kind until the cache is dropped.
 pub(super) async fn run<T: Watched>(
@@ -50,7 +42,7 @@ pub(super) async fn run<T: Watched>(
         Reflector { api, updates, wrap, position, served: 0, watching_since, unreadable };
     loop {
         let began = Instant::now();
-        let ended = reflector.run().await;
+        let Err(ended) = reflector.list_and_watch().await;
         let watched = reflector.watching_since.take().map(|since| since.elapsed());
         let has_worked = watched.is_some_and(|time| time > limits::KUBERNETES_WATCH_MIN);
         let wait = match ended {
@@ -82,8 +74,7 @@ pub(super) async fn run<T: Watched>(
                     // The kind may be served in another version now, or not at all.
                     (reflector.position, reflector.served) = (None, 0);
                 }
-                let retry_after = error.retry_after().unwrap_or_default();
-                let wait = backoff.next(rand::random()).max(retry_after);
+                let wait = error.retry_delay(&mut backoff);
                 let text = hint(T::NAME, &error);
                 tracing::warn!(kind = T::NAME, error = text, ?wait, "cannot list or watch objects");
                 let failed = CacheUpdate::Failed { kind: T::NAME, what: text };
@@ -93,7 +84,7 @@ pub(super) async fn run<T: Watched>(
                 wait
             }
         };
-        sleep(wait.min(limits::KUBERNETES_WAIT_MAX)).await;
+        sleep(wait).await;
     }
 }
 
@@ -130,17 +121,11 @@ struct Reflector<T> {
     /// When the present watch was opened.
     watching_since: Option<Instant>,
     /// Objects that are left out, each with the reason.
-    unreadable: BTreeMap<ObjectKey, String>,
+    unreadable: BTreeMap<ObjectKey, FieldError>,
 }
 
 impl<T: Watched> Reflector<T> {
-    async fn run(&mut self) -> WatchEnd {
-        match self.attempt().await {
-            Ok(end) | Err(end) => end,
-        }
-    }
-
-    async fn attempt(&mut self) -> Result<WatchEnd, WatchEnd> {
+    async fn list_and_watch(&mut self) -> Result<Infallible, WatchEnd> {
         let position = match self.position.clone() {
             Some(position) => position,
             None => {
@@ -178,7 +163,7 @@ impl<T: Watched> Reflector<T> {
             };
             self.handle_event(&object, is_deleted).await?;
         }
-        Ok(WatchEnd::Closed)
+        Err(WatchEnd::Closed)
     }
 
     /// An object that cannot be read counts as deleted.
@@ -245,10 +230,8 @@ impl<T: Watched> Reflector<T> {
                 }
             }
             if objects.len() + unreadable.len() > limits::KUBERNETES_OBJECTS_MAX {
-                return Err(WatchEnd::Failed(Error::TooMany {
-                    path: T::PATHS[self.served].to_owned(),
-                    max: limits::KUBERNETES_OBJECTS_MAX,
-                }));
+                let path = T::PATHS[self.served].to_owned();
+                return Err(Error::TooMany { path, max: limits::KUBERNETES_OBJECTS_MAX }.into());
             }
             next = page.metadata.continue_token;
             if next.is_empty() {
@@ -261,10 +244,17 @@ impl<T: Watched> Reflector<T> {
     }
 }
 
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("`{path}`: {message}")]
+struct FieldError {
+    path: String,
+    message: String,
+}
+
 /// The object's key and version, and the object or the field that cannot be read.
 fn read<'a, T: Watched, D: Deserializer<'a>>(
     json: impl Fn() -> D,
-) -> (ObjectKey, String, Result<T, String>) {
+) -> (ObjectKey, String, Result<T, FieldError>) {
     if let Ok(object) = T::deserialize(json()) {
         return (object.key(), object.version().to_owned(), Ok(object));
     }
@@ -273,7 +263,7 @@ fn read<'a, T: Watched, D: Deserializer<'a>>(
     let read = serde_path_to_error::deserialize(json()).map_err(|error| {
         let message = error.inner().to_string();
         let message = message.split(" at line ").next().unwrap_or_default();
-        format!("`{}`: {}", error.path(), humanize_error(message))
+        FieldError { path: error.path().to_string(), message: humanize_error(message) }
     });
     ((metadata.namespace, metadata.name), metadata.resource_version.into(), read)
 }
