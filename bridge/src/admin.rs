@@ -3,30 +3,33 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use rialto_types::check::CheckOutcome;
 use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::rollout::RolloutPhase;
 use rialto_wire::admin::Admin;
 use rialto_wire::identity::Identity;
 use rialto_wire::identity::proof::AnchorProof;
+use tokio::sync::watch;
 
 use crate::limits;
-use crate::metrics::RaftStats;
+use crate::node::Node;
 use crate::raft::RaftRole;
-use crate::service::NodeService;
 
 pub(crate) struct BridgeAdmin {
-    pub(crate) service: Arc<NodeService>,
+    pub(crate) node: Arc<Node>,
+    /// The failures and warnings of the last check.
+    pub(crate) problems: watch::Receiver<Vec<CheckOutcome>>,
     pub(crate) started: Instant,
     pub(crate) serves_tls: bool,
 }
 
 impl Admin for BridgeAdmin {
     fn identity(&self) -> Option<Identity> {
-        Some(self.service.members.identity().clone())
+        Some(self.node.members.identity().clone())
     }
 
     fn pending(&self) -> Vec<String> {
-        let status = self.service.raft.status().borrow().clone();
+        let status = self.node.raft.status().borrow().clone();
         let mut pending = Vec::new();
         if status.leader.is_none() {
             pending.push("a leader".to_string());
@@ -34,52 +37,46 @@ impl Admin for BridgeAdmin {
         if status.role == RaftRole::Learner {
             pending.push("promotion from learner to member".to_string());
         }
-        if self.service.store.read().federation().is_none() {
+        if self.node.store.read().federation().is_none() {
             pending.push("the federation's state".to_string());
         }
         // A joining component must be given the node addresses.
-        if self.service.members.all().is_empty() {
+        if self.node.members.all().is_empty() {
             pending.push("the list of members".to_string());
         }
         pending
     }
 
     fn pending_without_peers(&self) -> Vec<String> {
-        let is_alone = self.service.raft.status().borrow().leader.is_none()
+        let is_alone = self.node.raft.status().borrow().leader.is_none()
             && self.started.elapsed() >= limits::QUORUM_WAIT;
         if is_alone { Vec::new() } else { self.pending() }
     }
 
     fn proof(&self, nonce: &str) -> Option<AnchorProof> {
-        let state = self.service.store.read();
-        let anchors = self.service.members.identity().bundle().to_pem(&bridge_trust_domain());
+        let state = self.node.store.read();
+        let anchors = self.node.members.identity().bundle().to_pem(&bridge_trust_domain());
         let federation = state.federation().filter(|_| self.serves_tls)?;
         Some(AnchorProof::new(anchors, &federation.admin_token_hash, nonce))
     }
 
     fn metrics(&self) -> String {
-        let status = self.service.raft.status().borrow().clone();
-        let stats = RaftStats {
-            term: status.term,
-            applied: status.applied,
-            commit: status.commit,
-            is_leader: status.role == RaftRole::Leader,
-        };
+        let status = self.node.raft.status().borrow().clone();
         let phases: Vec<RolloutPhase> = {
-            let state = self.service.store.read();
+            let state = self.node.store.read();
             state.rollouts().map(|(_, rollout)| rollout.phase).collect()
         };
-        self.service.metrics.text(stats, &phases, &self.service.problems.borrow())
+        self.node.metrics.text(&status, &phases, &self.problems.borrow())
     }
 
     fn debug(&self) -> serde_json::Value {
-        let state = self.service.store.read();
+        let state = self.node.store.read();
         let members: Vec<String> =
             state.members().map(|member| format!("{} {}", member.name, member.address)).collect();
         serde_json::json!({
             "revision": state.revision(),
             "members": members,
-            "observed": self.service.own_report(),
+            "observed": self.node.own_report(),
         })
     }
 }

@@ -6,15 +6,15 @@ use rialto_wire::identity::now;
 
 use crate::config::Config;
 use crate::limits;
-use crate::service::NodeService;
+use crate::node::Node;
 
 /// Returns once the replicated state has the address from this node's configuration.
-pub(crate) async fn announce(config: &Config, raft_id: u64, service: &NodeService) {
+pub(crate) async fn announce(config: &Config, raft_id: u64, node: &Node) {
     let address = config.member_address();
-    let mut revision = service.store.watch();
+    let mut revision = node.store.watch();
     loop {
         revision.borrow_and_update();
-        let stored = service.store.read().member(raft_id).cloned();
+        let stored = node.store.read().member(raft_id).cloned();
         if stored.as_ref().is_some_and(|stored| stored.address == address) {
             return;
         }
@@ -23,12 +23,12 @@ pub(crate) async fn announce(config: &Config, raft_id: u64, service: &NodeServic
             let member = Member { address: address.clone(), ..stored };
             let command = Command {
                 now: now(),
-                actor: format!("member:{}", config.id),
+                actor: node.actor(),
                 reason: None,
                 action: Action::PutMember(member),
             };
-            let others = service.members.others().into_iter().map(|(id, _)| id);
-            let proposed = service.forward.propose_via(others, command.encode().into()).await;
+            let others = node.members.others().into_iter().map(|(id, _)| id);
+            let proposed = node.forward.propose_via(others, command.encode().into()).await;
             match proposed {
                 Ok(()) => tracing::info!(%address, "announced this node's address"),
                 Err(error) => tracing::debug!(%error, "could not announce this node's address yet"),

@@ -7,16 +7,16 @@ use futures::future::join_all;
 use rialto_wire::identity::now;
 
 use crate::limits;
-use crate::service::NodeService;
+use crate::node::Node;
 
 /// Runs until dropped.
-pub(crate) async fn run(service: &NodeService) {
+pub(crate) async fn run(node: &Node) {
     loop {
         let (lost, epoch): (Vec<_>, u64) = {
-            let state = service.store.read();
+            let state = node.store.read();
             (state.dismissed(now()).cloned().collect(), state.revision().epoch)
         };
-        let calls = join_all(lost.iter().map(|member| service.members.dismiss(member, epoch)));
+        let calls = join_all(lost.iter().map(|member| node.members.dismiss(member, epoch)));
         tokio::join!(calls, tokio::time::sleep(limits::DISMISSAL_INTERVAL));
     }
 }

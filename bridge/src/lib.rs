@@ -8,7 +8,8 @@
 //! ```
 //!
 //! - [`run`]: runs a node; [`config`]: its configuration
-//! - `start`: bootstrap, join or restart; `announce`: publishes this node's address
+//! - `start`: bootstrap, join or restart; `member_file`: what they persist
+//! - `announce`: publishes this node's address
 //! - `group`: automatic joining of peers; `dismiss`: stops nodes that a recovery excluded
 //! - `trust`: the CAs that this node trusts; `admin`: its health and metrics endpoints
 //! - [`raft`]: the replicated log and its transport
@@ -20,7 +21,8 @@
 //! - `prometheus`: older traffic statistics from a Prometheus server
 //! - `quota`: divides federation-wide rate limits between gateways
 //! - [`authority`]: issues certificates, seals CA keys, generates token secrets
-//! - `service`: the REST and gRPC handlers
+//! - `node`: commits, linearizable reads and liveness reports, for all services
+//! - `service`: the REST backends and gRPC services; `problem`: their errors
 //! - `views`: the data for the web UI
 //! - `ui`: the embedded web UI
 //! - `session`: browser sessions
@@ -37,8 +39,12 @@ mod dismiss;
 mod group;
 mod limits;
 pub mod liveness;
+mod member_file;
 pub mod members;
 mod metrics;
+mod mutex;
+mod node;
+mod problem;
 mod prometheus;
 pub mod publish;
 mod quota;

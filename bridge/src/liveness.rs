@@ -1,10 +1,12 @@
 //! Liveness of the components connected to this node. This is soft state, shared by all streams;
 //! the rules are in `rialto_core`.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Instant;
 
 use rialto_core::liveness::LivenessTracker;
+
+use crate::mutex::lock;
 
 /// This node's liveness table; one per process.
 #[derive(Debug, Default)]
@@ -20,6 +22,6 @@ impl SharedLiveness {
 
     /// Do not hold the guard across an `await`.
     pub fn lock(&self) -> MutexGuard<'_, LivenessTracker> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.inner)
     }
 }

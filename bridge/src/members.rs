@@ -1,14 +1,15 @@
 //! The client for the other control plane nodes: their addresses and the RPCs to them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use crate::limits;
 use futures::future::join_all;
 use rialto_core::liveness::{self, LivenessReport, MemberReport};
 use rialto_core::state::trust::Member;
 use rialto_types::cluster::bridge_trust_domain;
+use rialto_types::error::Problem;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Role, SpiffeId};
 use rialto_types::upgrade::MemberFormat;
@@ -22,6 +23,7 @@ use rialto_wire::transport;
 use tonic::transport::Channel;
 
 use crate::authority::SealKey;
+use crate::mutex::lock;
 use crate::raft::MemberId;
 use crate::store::Store;
 
@@ -48,6 +50,17 @@ pub struct LivenessReports {
     /// Names the nodes that became unreachable or restarted less than a lease ago. Components
     /// connected only to them may be missing.
     pub warnings: Vec<String>,
+}
+
+/// Why a node did not store a sealing key.
+#[derive(Debug, thiserror::Error)]
+pub enum AddKeyError {
+    #[error("its address is not known")]
+    UnknownAddress,
+    #[error("it does not respond")]
+    Timeout,
+    #[error("{}", .0.detail)]
+    Failed(Box<Problem>),
 }
 
 impl Members {
@@ -104,7 +117,7 @@ impl Members {
 
     fn channel(&self, known: Member) -> Option<Channel> {
         let member = MemberId::new(known.raft_id)?;
-        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = lock(&self.channels);
         if let Some((address, channel)) = channels.get(&member)
             && *address == known.address
         {
@@ -186,34 +199,29 @@ impl Members {
 
     async fn fetch_liveness(&self, member: MemberId) -> Option<ObservedReply> {
         let mut client = self.client(member)?;
-        let call = client.observed(ObservedRequest {});
-        let response = tokio::time::timeout(limits::MEMBER_RPC_TIMEOUT, call).await;
-        Some(response.ok()?.ok()?.into_inner())
+        reply_within(limits::MEMBER_RPC_TIMEOUT, client.observed(ObservedRequest {})).await
     }
 
     async fn fetch_report(&self, member: MemberId) -> Option<LivenessReport> {
         let report = serde_json::from_slice(&self.fetch_liveness(member).await?.observed).ok()?;
-        self.unreachable_since.lock().unwrap_or_else(PoisonError::into_inner).remove(&member);
+        lock(&self.unreachable_since).remove(&member);
         Some(report)
     }
 
     fn is_newly_unreachable(&self, known: &Member) -> bool {
         let Some(member) = MemberId::new(known.raft_id) else { return true };
-        let mut unreachable = self.unreachable_since.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unreachable = lock(&self.unreachable_since);
         let since = *unreachable.entry(member).or_insert_with(Instant::now);
         since.elapsed() <= limits::LEASE
     }
 
     /// Relays an `explain` request to gateways subscribed at other nodes. The first response wins.
     pub async fn explain(&self, relay: ExplainRelay) -> Option<ExplainAnswer> {
-        for known in self.all() {
-            let member = MemberId::new(known.raft_id).filter(|member| *member != self.own);
-            let Some(mut client) = member.and_then(|member| self.client(member)) else { continue };
+        for (member, _) in self.others() {
+            let Some(mut client) = self.client(member) else { continue };
             let call = client.explain(relay.clone());
-            if let Ok(Ok(response)) =
-                tokio::time::timeout(limits::EXPLAIN_RELAY_TIMEOUT, call).await
-            {
-                return Some(response.into_inner());
+            if let Some(response) = reply_within(limits::EXPLAIN_RELAY_TIMEOUT, call).await {
+                return Some(response);
             }
         }
         None
@@ -228,17 +236,14 @@ impl Members {
     /// Fetches a node's traffic statistics. Returns `None` if it does not respond in time.
     pub async fn traffic(&self, member: MemberId, request: TrafficRequest) -> Option<TrafficReply> {
         let mut client = self.client(member)?;
-        let call = client.traffic(request);
-        let response = tokio::time::timeout(limits::MEMBER_RPC_TIMEOUT, call).await;
-        Some(response.ok()?.ok()?.into_inner())
+        reply_within(limits::MEMBER_RPC_TIMEOUT, client.traffic(request)).await
     }
 
     /// Sends a node the rate limit shares of its gateways and fetches their demands. Times out when
     /// the next round is due.
     pub async fn quota(&self, member: MemberId, request: QuotaRequest) -> Option<QuotaReply> {
         let mut client = self.client(member)?;
-        let response = tokio::time::timeout(limits::QUOTA_STEP, client.quota(request)).await;
-        Some(response.ok()?.ok()?.into_inner())
+        reply_within(limits::QUOTA_STEP, client.quota(request)).await
     }
 
     /// Tells a node, if it is running, that a recovery excluded it.
@@ -252,12 +257,12 @@ impl Members {
     }
 
     /// Asks another node to store the next sealing key.
-    pub async fn add_seal_key(&self, member: MemberId, key: &SealKey) -> Result<(), String> {
-        let mut client = self.client(member).ok_or("its address is not known")?;
+    pub async fn add_seal_key(&self, member: MemberId, key: &SealKey) -> Result<(), AddKeyError> {
+        let mut client = self.client(member).ok_or(AddKeyError::UnknownAddress)?;
         let call = client.add_seal_key(AddSealKeyRequest { key: key.as_bytes().to_vec().into() });
         let response = tokio::time::timeout(limits::CONNECT_TIMEOUT, call).await;
-        let response = response.map_err(|_| "it does not respond")?;
-        response.map(drop).map_err(|status| status_problem(&status).detail)
+        let response = response.map_err(|_| AddKeyError::Timeout)?;
+        response.map(drop).map_err(|status| AddKeyError::Failed(status_problem(&status).into()))
     }
 
     /// Polls the other nodes, so that a write does not wait a lease for one that has long been
@@ -268,4 +273,12 @@ impl Members {
             self.gather(LivenessReport::default()).await;
         }
     }
+}
+
+/// Returns `None` if the call fails or times out.
+async fn reply_within<T>(
+    limit: Duration,
+    call: impl Future<Output = tonic::Result<tonic::Response<T>>>,
+) -> Option<T> {
+    Some(tokio::time::timeout(limit, call).await.ok()?.ok()?.into_inner())
 }

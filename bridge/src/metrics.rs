@@ -3,7 +3,6 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::limits;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -11,11 +10,16 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use rialto_types::check::{CheckLevel, CheckOutcome};
+use rialto_types::error::{Code, Problem};
 use rialto_types::rollout::RolloutPhase;
 use rialto_wire::admin::{IdentityMetrics, encode_metrics};
 use rialto_wire::identity::Identity;
 use rialto_wire::otlp::ExportMetrics;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::limits;
+use crate::mutex::lock;
+use crate::raft::{RaftRole, RaftStatus};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct ResultLabel {
@@ -50,15 +54,6 @@ pub(crate) struct Metrics {
     rollouts: Family<PhaseLabel, Gauge>,
     checks: Family<CheckLabels, Gauge>,
     pub(crate) exported: ExportMetrics,
-}
-
-/// Raft status values, exported as gauges.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct RaftStats {
-    pub(crate) term: u64,
-    pub(crate) applied: u64,
-    pub(crate) commit: u64,
-    pub(crate) is_leader: bool,
 }
 
 fn gauge(registry: &mut Registry, name: &str, help: &str) -> Gauge {
@@ -123,19 +118,22 @@ impl Metrics {
         self.traffic_reports.get_or_create(&ResultLabel { result }).inc();
     }
 
-    /// Returns `None` if the limit of open watches is reached.
-    pub(crate) fn acquire_watch(&self) -> Option<OwnedSemaphorePermit> {
-        self.watches.clone().try_acquire_owned().ok()
+    /// Fails if the limit of open watches is reached.
+    pub(crate) fn acquire_watch(&self) -> Result<OwnedSemaphorePermit, Problem> {
+        self.watches.clone().try_acquire_owned().map_err(|_| {
+            let text = format!("{} watches are open already", limits::REST_WATCHES_MAX);
+            Problem::new(Code::Overloaded, text)
+        })
     }
 
     pub(crate) fn text(
         &self,
-        raft: RaftStats,
+        raft: &RaftStatus,
         rollouts: &[RolloutPhase],
         problems: &[CheckOutcome],
     ) -> String {
         // Hold the lock so that a concurrent scrape cannot see half-rebuilt labels.
-        let registry = self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let registry = lock(&self.registry);
         self.checks.clear();
         for check in problems {
             let level = if check.level == CheckLevel::Failed { "failed" } else { "warning" };
@@ -150,7 +148,7 @@ impl Metrics {
         self.term.set(number(raft.term));
         self.applied.set(number(raft.applied));
         self.commit.set(number(raft.commit));
-        self.is_leader.set(i64::from(raft.is_leader));
+        self.is_leader.set(i64::from(raft.role == RaftRole::Leader));
         for phase in RolloutPhase::ALL {
             let count = rollouts.iter().filter(|other| **other == phase).count();
             let label = PhaseLabel { phase: phase.as_str() };

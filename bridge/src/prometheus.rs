@@ -5,10 +5,9 @@ use rialto_core::traffic::{Point, RangeQueries};
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::traffic::{TrafficHistory, TrafficHistoryQuery};
 use rialto_wire::identity::now;
+use rialto_wire::rest::ApiResult;
 use rialto_wire::web::ExternalServer;
 use serde::Deserialize;
-
-use crate::service::ApiResult;
 
 /// A `query_range` response. A sum has at most one series.
 #[derive(Deserialize)]

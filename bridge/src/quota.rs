@@ -9,7 +9,7 @@
 //! None of this is persisted. Raft is used only to choose the leader.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -19,9 +19,12 @@ use rialto_core::traffic::GatewayKey;
 use rialto_types::quota::QuotaShares;
 use rialto_wire::grpc::{GatewayDemands, GatewayShares, QuotaReply, QuotaRequest};
 use tokio::sync::watch;
+use tokio::time::MissedTickBehavior;
 
 use crate::limits;
 use crate::members::Members;
+use crate::mutex::lock;
+use crate::node::Node;
 use crate::raft::{MemberId, RaftRole, RaftStatus};
 
 /// The demands and shares of the gateways subscribed at this node; one per process.
@@ -33,7 +36,7 @@ pub(crate) struct NodeQuotas {
 
 /// The leader's state for dividing the limits.
 #[derive(Debug, Default)]
-pub(crate) struct QuotaLeader {
+struct QuotaLeader {
     divider: Option<QuotaAllocator>,
     /// The latest shares, grouped by the node at which each gateway is subscribed.
     shares: BTreeMap<MemberId, Vec<GatewayShares>>,
@@ -64,6 +67,32 @@ impl NodeQuotas {
         QuotaReply { term: request.term, demands: self.demands(now) }
     }
 
+    /// Divides the federation-wide rate limits, if there are any, while this node is the leader.
+    pub(crate) async fn divide(&self, node: &Node) {
+        let mut rounds = tokio::time::interval(limits::QUOTA_STEP);
+        rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut leader = QuotaLeader::default();
+        let mut checked = None;
+        let mut is_used = false;
+        let mut gateways = 0;
+        loop {
+            rounds.tick().await;
+            let status = node.raft.status().borrow().clone();
+            if status.role == RaftRole::Leader {
+                let state = node.store.read();
+                if checked != Some(state.revision()) {
+                    checked = Some(state.revision());
+                    is_used = rialto_core::quota::is_used(&state);
+                    let all = state.clusters().map(|cluster| cluster.gateways.len()).sum::<usize>();
+                    gateways = u32::try_from(all).unwrap_or(u32::MAX);
+                }
+            }
+            if is_used || status.role != RaftRole::Leader {
+                leader.divide(self, &node.members, &status, gateways).await;
+            }
+        }
+    }
+
     fn demands(&self, now: Instant) -> Vec<GatewayDemands> {
         let mut reported = lock(&self.demands);
         let age = |last_seen: Instant| now.saturating_duration_since(last_seen);
@@ -91,9 +120,10 @@ impl NodeQuotas {
 impl QuotaLeader {
     /// Runs one round: polls all nodes, and divides the limits if a quorum is in this leader's
     /// term.
-    pub(crate) async fn divide(
+    async fn divide(
         &mut self,
-        (quotas, members): (&NodeQuotas, &Members),
+        quotas: &NodeQuotas,
+        members: &Members,
         status: &RaftStatus,
         gateways: u32,
     ) {
@@ -169,8 +199,4 @@ fn encode_shares(gateway: &GatewayKey, shares: &QuotaShares) -> GatewayShares {
 
 fn gateway(cluster: &str, id: &str) -> Option<GatewayKey> {
     Some(GatewayKey { cluster: cluster.parse().ok()?, id: id.parse().ok()? })
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -21,12 +21,12 @@ use rialto_wire::identity::file;
 use crate::authority::{CertAuthority, KeyRing, SealKey, TokenSecret};
 use crate::config::Config;
 use crate::limits;
+use crate::member_file::{self, MemberFile};
 use crate::raft::MemberId;
 use crate::raft::bootstrap::init_log;
 use crate::raft::disk::RaftDir;
 use crate::raft::offline::LogEnd;
 use crate::replay::LogReplay;
-use crate::start;
 
 /// The result of a restore or recovery.
 #[derive(Debug)]
@@ -120,7 +120,12 @@ pub fn restore(
     }
     let id = MemberId::new(raft_id).context("a member id of zero")?;
     init_log(&config.data.join("raft"), id, end, codec::encode(&state))?;
-    start::persist_restored(config, &seal_key, raft_id, &state)?;
+    let keys = KeyRing::create(&config.data, seal_key)?;
+    let federation = state.federation().context("the backup has no federation")?;
+    let authority = CertAuthority::new(keys, config.certificate_lifetime);
+    let enrolled = member_file::enroll_self(config, &authority, &federation.issuer)?;
+    member_file::identity_dir(config).store(&enrolled)?;
+    member_file::store_membership(config, &MemberFile { raft_id, told: Vec::new() })?;
     Ok(result)
 }
 
@@ -133,7 +138,7 @@ pub fn recover(config: &Config, after: Revision, now: Timestamp) -> anyhow::Resu
     ensure!(dir.exists(), "`{}` holds no node data; check `data`", config.data.display());
     // Hold the lock until the end, so that the node cannot start.
     let _lock = RaftDir::open(&dir)?;
-    let own = start::raft_id(config)?;
+    let own = member_file::load_membership(&member_file::membership_path(config))?.raft_id;
     let mut replay = LogReplay::open_uncommitted(&config.data)?;
     for step in replay.by_ref() {
         step?;
@@ -179,8 +184,8 @@ fn start_new_epoch(
     let agreed = state.agreed_format();
     let others = state.members().filter(|other| other.raft_id != member.raft_id);
     let lost = others.map(|other| other.name.clone()).collect();
-    let refound = Restore { epoch, member: member.clone() };
-    state.apply(end.index + 1, command(&member, Action::Refound(refound), now, why));
+    let restore = Restore { epoch, member: member.clone() };
+    state.apply(end.index + 1, command(&member, Action::Refound(restore), now, why));
     state.reserve_lost_addresses(last_revision);
     RecoveryResult {
         member,

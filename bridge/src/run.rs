@@ -1,11 +1,11 @@
 //! Starts a control plane node and runs it until shutdown.
 
+use std::convert::Infallible;
 use std::io::Write as _;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use crate::limits;
 use anyhow::Context as _;
 use rialto_core::state::command::{Action, Command};
 use rialto_core::state::trust::Member;
@@ -14,43 +14,32 @@ use rialto_types::error::Chain;
 use rialto_types::id::{Role, SpiffeId};
 use rialto_wire::admin::{self, StartupAdmin};
 use rialto_wire::enroll::{PeerAddresses, keep_renewed};
-use rialto_wire::grpc::Credentials;
-use rialto_wire::grpc::control_server::ControlServer;
-use rialto_wire::grpc::join_server::JoinServer;
-use rialto_wire::grpc::members_server::MembersServer;
 use rialto_wire::identity::{ClientAuth, ExpectedPeer, Identity, file, now};
 use rialto_wire::rest;
-use rialto_wire::transport::{self, PeerIdentity};
+use rialto_wire::transport;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use tonic::service::Routes;
 
 use crate::admin::BridgeAdmin;
 use crate::announce::announce;
 use crate::audit::AuditLog;
 use crate::config::Config;
 use crate::liveness::SharedLiveness;
+use crate::member_file::identity_dir;
 use crate::members::Members;
 use crate::metrics::Metrics;
-use crate::publish::Publisher;
-use crate::quota::NodeQuotas;
+use crate::mutex::lock;
+use crate::node::{Node, ShutdownTokens};
 use crate::raft::disk::RaftDir;
 use crate::raft::transport::client::GrpcPeers;
 use crate::raft::transport::forward::LeaderForwarder;
-use crate::raft::transport::server;
 use crate::raft::{FatalError, MemberId, MembershipChange, Raft, RaftOptions, RaftRole, StartMode};
-use crate::service::{
-    ControlService, JoinService, MembersService, NodeService, RestService, RolloutTrackers,
-    ShutdownTokens, Subscribers,
-};
-use crate::session::Sessions;
+use crate::service::{Services, certify};
 use crate::start::{self, PreparedNode};
 use crate::store::Store;
-use crate::traffic::TrafficStore;
-use crate::views::ViewCache;
-use crate::{dismiss, group, trust, ui};
+use crate::{dismiss, group, limits, trust, ui};
 
 /// Runs a node until `stop`. Prints its listen addresses to stdout, and the admin token at the
 /// first start.
@@ -130,32 +119,25 @@ async fn serve(
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
     let with_owner = |error| start::with_permission_hint(error, config);
-    let alone = async {
-        loop {
-            tokio::time::sleep(limits::QUORUM_WAIT).await;
-            admin.wait_for_peer(
-                "another node to let this one join",
-                !group::is_joinable(config).await,
-            );
-        }
-    };
     let prepared = tokio::select! {
         biased;
         prepared = start::prepare(config) => prepared.map_err(with_owner)?,
         () = stop.cancelled() => return Ok(()),
-        never = alone => return never,
+        never = report_waiting(config, admin) => match never {},
     };
     let failure = FailureSlot::default();
     let shutdown = ShutdownTokens { stop: stop.clone(), close: CancellationToken::new() };
-    let service =
-        start_service(config, &prepared, &shutdown, failure.clone()).map_err(with_owner)?;
+    let node = start_node(config, &prepared, &shutdown, failure.clone()).map_err(with_owner)?;
+    let (checked, problems) = watch::channel(Vec::new());
+    let services = Services::new(config, node.clone(), checked);
     let serves_tls = config.rest_remote.is_some() || !config.rest.ip().is_loopback();
     admin.run(Arc::new(BridgeAdmin {
-        service: service.clone(),
+        node: node.clone(),
+        problems,
         started: Instant::now(),
         serves_tls,
     }));
-    let mut audit = AuditLog::start(config, &service.metrics.exported)?;
+    let mut audit = AuditLog::start(config, &node.metrics.exported)?;
     // Run the servers as separate tasks, so that nothing delays accepting. They listen from the
     // start, so joining nodes and agents wait for a leader instead of a port.
     let mut grpc = JoinSet::new();
@@ -163,15 +145,10 @@ async fn serve(
     let identity = prepared.identity.clone();
     let clients = ClientAuth::Optional(ExpectedPeer::Anyone);
     let listener = listeners.grpc.open()?;
-    grpc.spawn(transport::serve(
-        listener,
-        identity,
-        clients,
-        routes(&service),
-        shutdown.close.clone(),
-    ));
+    let routes = services.grpc_routes();
+    grpc.spawn(transport::serve(listener, identity, clients, routes, shutdown.close.clone()));
     let tls = rest_tls(config, &prepared.identity);
-    let router = rest::router(Arc::new(RestService(service.clone())), ui::assets()?);
+    let router = rest::router(services.rest_backends(), ui::assets()?);
     if let Some(remote) = listeners.remote {
         let remote = remote.listen(limits::LISTEN_BACKLOG)?;
         rest_servers.spawn(rest::serve(remote, router.clone(), Some(tls.clone()), stop.clone()));
@@ -181,23 +158,33 @@ async fn serve(
     tokio::select! {
         _ = grpc.join_next() => {}
         _ = rest_servers.join_next() => {}
-        ended = background(config, &prepared, service.clone()) => ended?,
-        () = audit.run(&service.store) => {}
+        ended = background(config, &prepared, &node) => ended?,
+        () = services.run() => {}
+        () = audit.run(&node.store) => {}
         () = stop.cancelled() => {}
     }
     // Drain REST requests first, because they still need the other nodes. Each step has its own
     // timeout.
     stop.cancel();
-    service.raft.transfer_leadership().await;
+    node.raft.transfer_leadership().await;
     while rest_servers.join_next().await.is_some() {}
-    service.raft.stop().await;
+    node.raft.stop().await;
     audit.finish().await;
     shutdown.close.cancel();
     while grpc.join_next().await.is_some() {}
-    let failure = failure.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let failure = lock(&failure).take();
     match failure {
         None => Ok(()),
         Some(failure) => Err(failure).context("this node cannot continue"),
+    }
+}
+
+/// While this node waits to join, tells the admin port whether any peer could let it in.
+async fn report_waiting(config: &Config, admin: &StartupAdmin<BridgeAdmin>) -> Infallible {
+    loop {
+        tokio::time::sleep(limits::QUORUM_WAIT).await;
+        let is_alone = !group::is_joinable(config).await;
+        admin.wait_for_peer("another node to let this one join", is_alone);
     }
 }
 
@@ -219,13 +206,13 @@ fn print_line(line: &str) -> anyhow::Result<()> {
     writeln!(out, "{line}").and_then(|()| out.flush()).context("cannot write to stdout")
 }
 
-/// Starts Raft and assembles the service.
-fn start_service(
+/// Starts Raft and assembles the node.
+fn start_node(
     config: &Config,
     prepared: &PreparedNode,
     shutdown: &ShutdownTokens,
     failed: FailureSlot,
-) -> anyhow::Result<Arc<NodeService>> {
+) -> anyhow::Result<Arc<Node>> {
     let own = MemberId::new(prepared.membership.raft_id).context("a member id of zero")?;
     let liveness = match prepared.start {
         StartMode::Bootstrap | StartMode::Join => SharedLiveness::default(),
@@ -247,62 +234,26 @@ fn start_service(
         |raft| GrpcPeers::new(raft.clone(), peers_dial),
         move |failure| {
             tracing::error!(failure = %Chain(&failure), "this node cannot continue");
-            *failed.lock().unwrap_or_else(PoisonError::into_inner) = Some(failure);
+            *lock(&failed) = Some(failure);
             stop.cancel();
         },
     );
     let raft = raft
         .map_err(|error| start::with_recovery_hint(error.into(), config))
         .context("this node cannot start")?;
-    Ok(Arc::new(NodeService {
+    Ok(Arc::new(Node {
         id: config.id.clone(),
         shared_address: config.shared_address(),
-        group_size: config.group.as_ref().map(|group| group.peers.len() + 1),
-        given_token_file: config.given_token_file.clone(),
         token_finding: watch::Sender::default(),
-        problems: watch::Sender::default(),
-        publisher: Publisher::new(store.clone()),
         forward: LeaderForwarder::new(raft.clone(), dial),
         store,
         raft,
         members,
         liveness,
-        traffic: TrafficStore::new(),
-        prometheus: config.prometheus.clone(),
-        quotas: NodeQuotas::default(),
-        rollout_stats: RolloutTrackers::default(),
         authority: prepared.authority.clone(),
-        subscribers: Subscribers::default(),
-        sessions: Sessions::default(),
-        views: ViewCache::default(),
         metrics: Metrics::new(&prepared.identity),
         shutdown: shutdown.clone(),
     }))
-}
-
-fn routes(service: &Arc<NodeService>) -> Routes {
-    let max = limits::GRPC_MESSAGE_BYTES_MAX;
-    let members = service.members.clone();
-    let identify: server::Identify =
-        Arc::new(move |extensions| match extensions.get::<PeerIdentity>() {
-            Some(PeerIdentity(Some(id))) => members.identify(id),
-            Some(PeerIdentity(None)) | None => None,
-        });
-    let store = service.store.clone();
-    let is_removed: server::IsRemoved = Arc::new(move |id| store.read().is_retired(id.get()));
-    Routes::new(server::RaftService::server(service.raft.clone(), identify, is_removed))
-        .add_service(
-            JoinServer::new(JoinService(service.clone()))
-                .max_decoding_message_size(limits::REST_BODY_BYTES_MAX),
-        )
-        .add_service(
-            ControlServer::new(ControlService(service.clone()))
-                .max_decoding_message_size(max)
-                .max_encoding_message_size(max),
-        )
-        .add_service(
-            MembersServer::new(MembersService(service.clone())).max_encoding_message_size(max),
-        )
 }
 
 fn rest_tls(config: &Config, identity: &Identity) -> Arc<rustls::ServerConfig> {
@@ -314,61 +265,46 @@ fn rest_tls(config: &Config, identity: &Identity) -> Arc<rustls::ServerConfig> {
     })
 }
 
-/// Runs the background tasks: membership, trust, certificate renewal, publishing.
-async fn background(
-    config: &Config,
-    prepared: &PreparedNode,
-    service: Arc<NodeService>,
-) -> anyhow::Result<()> {
+/// Runs the background tasks: membership, trust, certificate renewal.
+async fn background(config: &Config, prepared: &PreparedNode, node: &Node) -> anyhow::Result<()> {
     let settled = async {
-        become_voter(config, prepared, &service).await?;
+        become_voter(config, prepared, node).await?;
         let contacts = PeerAddresses { cluster: None, bridges: Vec::new(), agent: None };
         let identity = prepared.identity.clone();
-        let dir = prepared.identity_dir.clone();
-        let issuing = service.clone();
-        let renewed = keep_renewed(identity, dir, contacts, move |csr| {
-            let service = issuing.clone();
-            async move { service.renew_own(&csr) }
+        let id = SpiffeId::component(&bridge_trust_domain(), Role::Member, &config.id);
+        // A node signs its own certificate, using its sealing key to unseal the CA.
+        let renewed = keep_renewed(identity, identity_dir(config), contacts, |csr| {
+            std::future::ready(certify(node, &id, &csr))
         });
-        tokio::join!(renewed, announce(config, prepared.membership.raft_id, &service));
+        tokio::join!(renewed, announce(config, prepared.membership.raft_id, node));
         anyhow::Ok(())
     };
     tokio::select! {
         ended = settled => ended,
-        () = service.publisher.run() => Ok(()),
-        () = service.members.clone().watch() => Ok(()),
-        () = service.traffic.gather(&service.members) => Ok(()),
-        () = service.watch_levels() => Ok(()),
-        () = service.watch_rollouts() => Ok(()),
-        () = service.divide_quotas() => Ok(()),
-        () = service.watch_checks() => Ok(()),
-        () = dismiss::run(&service) => Ok(()),
-        () = trust::sync(&service) => Ok(()),
+        () = node.members.clone().watch() => Ok(()),
+        () = dismiss::run(node) => Ok(()),
+        () = trust::sync(node) => Ok(()),
     }
 }
 
 /// Makes this node a voter: bootstraps the federation, or requests promotion until it succeeds.
-async fn become_voter(
-    config: &Config,
-    prepared: &PreparedNode,
-    service: &NodeService,
-) -> anyhow::Result<()> {
+async fn become_voter(config: &Config, prepared: &PreparedNode, node: &Node) -> anyhow::Result<()> {
     let own = prepared.membership.raft_id;
     if let Some(issuer) = prepared.issuer.clone() {
         // Nobody else can lead before the federation exists.
-        let mut status = service.raft.status();
+        let mut status = node.raft.status();
         status.wait_for(|status| status.role == RaftRole::Leader).await?;
-        service.raft.read_index().await?;
-        if service.store.read().federation().is_none() {
-            bootstrap(config, service, issuer).await?;
+        node.raft.read_index().await?;
+        if node.store.read().federation().is_none() {
+            bootstrap(config, node, issuer).await?;
         }
-        let stored = service.store.read().federation().map(|stored| stored.issuer.clone());
+        let stored = node.store.read().federation().map(|stored| stored.issuer.clone());
         start::persist_first(config, prepared, &stored.context("the federation was just made")?)?;
     }
     let member = MemberId::new(own).context("a member id of zero")?;
-    let mut status = service.raft.status();
+    let mut status = node.raft.status();
     while status.borrow_and_update().role == RaftRole::Learner {
-        if let Err(error) = service.forward.change(MembershipChange::Promote(vec![member])).await {
+        if let Err(error) = node.forward.change(MembershipChange::Promote(vec![member])).await {
             tracing::debug!(%error, "not promoted yet");
         }
         tokio::time::sleep(limits::RAFT_LEADER_RETRY_DELAY).await;
@@ -379,33 +315,24 @@ async fn become_voter(
 
 async fn bootstrap(
     config: &Config,
-    service: &NodeService,
+    node: &Node,
     issuer: rialto_core::state::trust::SealedCa,
 ) -> anyhow::Result<()> {
     let (command, admin) = start::bootstrap(config, issuer, now())?;
     if let Some(path) = &config.admin_token_file {
         file::write_private(path, admin.reveal().as_bytes())?;
     }
-    service.raft.propose(command.encode().into()).await?;
-    let name = config.id.clone();
-    let member = Member { raft_id: 1, name: name.clone(), address: config.member_address() };
+    node.raft.propose(command.encode().into()).await?;
+    let member = Member { raft_id: 1, name: config.id.clone(), address: config.member_address() };
     let command = Command {
         now: now(),
-        actor: format!("member:{name}"),
+        actor: node.actor(),
         reason: None,
         action: Action::PutMember(member),
     };
-    service.raft.propose(command.encode().into()).await?;
+    node.raft.propose(command.encode().into()).await?;
     if config.given_token_file.is_some() {
         return Ok(());
     }
     print_line(&format!("admin-token {}", admin.reveal()))
-}
-
-impl NodeService {
-    /// Renews this node's own certificate, using its sealing key to unseal the CA.
-    fn renew_own(&self, csr: &[u8]) -> Result<Credentials, rialto_types::error::Problem> {
-        let id = SpiffeId::component(&bridge_trust_domain(), Role::Member, &self.id);
-        self.certify(&id, csr)
-    }
 }

@@ -8,10 +8,10 @@ mod attempts;
 mod codes;
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use crate::limits;
+use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use rialto_core::state::command::Action;
@@ -19,11 +19,13 @@ use rialto_types::error::{Code, Problem};
 use rialto_types::id::Timestamp;
 use rialto_types::session::{BrowserSession, SignIn, SignInCode};
 use rialto_wire::identity::now;
-use rialto_wire::rest::NewSession;
+use rialto_wire::rest::{NewSession, SessionApi};
 use serde::{Deserialize, Serialize};
 
 use crate::authority::{SealKey, TokenSecret, random_bytes};
-use crate::service::NodeService;
+use crate::limits;
+use crate::mutex::lock;
+use crate::node::Node;
 use attempts::SignInLimiter;
 use codes::SignInCodes;
 
@@ -35,9 +37,10 @@ struct SessionClaims {
     csrf: String,
 }
 
-/// This node's in-memory sign-in state.
-#[derive(Debug, Default)]
+/// The REST backend for authentication, with this node's in-memory sign-in state.
+#[derive(Debug)]
 pub(crate) struct Sessions {
+    node: Arc<Node>,
     attempts: Mutex<SignInLimiter>,
     codes: Mutex<SignInCodes>,
 }
@@ -45,75 +48,64 @@ pub(crate) struct Sessions {
 /// Associated data for the cipher, so that no other sealed value is accepted as a session.
 const CONTEXT: &str = "session";
 
-impl NodeService {
-    /// Authenticates an API token and returns its actor.
-    pub(crate) fn actor_of(&self, token: &str) -> Option<String> {
-        let state = self.store.read();
+impl Sessions {
+    pub(crate) fn new(node: Arc<Node>) -> Self {
+        Self { node, attempts: Mutex::default(), codes: Mutex::default() }
+    }
+
+    fn session_key(&self) -> Option<SealKey> {
+        let state = self.node.store.read();
+        let token_hash = &state.federation()?.admin_token_hash;
+        Some(self.node.authority.keys().current().derive(&format!("{CONTEXT} {token_hash}")))
+    }
+
+    fn describe(&self, claims: SessionClaims) -> BrowserSession {
+        let SessionClaims { actor, expires, csrf } = claims;
+        let state = self.node.store.read();
+        let federation = state.federation().map(|stored| stored.id.clone()).unwrap_or_default();
+        let version = env!("CARGO_PKG_VERSION").to_string();
+        BrowserSession { actor, expires_at: expires, csrf, federation, version }
+    }
+}
+
+#[async_trait]
+impl SessionApi for Sessions {
+    fn authenticate(&self, token: &str) -> Option<String> {
+        let state = self.node.store.read();
         let known = &state.federation()?.admin_token_hash;
         TokenSecret::verify(token, known).then(|| "token:admin".to_string())
     }
 
-    fn session_key(&self) -> Option<SealKey> {
-        let state = self.store.read();
-        let token_hash = &state.federation()?.admin_token_hash;
-        Some(self.authority.keys().current().derive(&format!("{CONTEXT} {token_hash}")))
+    fn has_state(&self) -> bool {
+        self.node.store.read().federation().is_some()
     }
 
-    pub(crate) fn verify_session(&self, sealed: &str, now: Timestamp) -> Option<BrowserSession> {
+    fn session(&self, sealed: &str) -> Option<BrowserSession> {
         let sealed = URL_SAFE_NO_PAD.decode(sealed).ok()?;
         let claims = self.session_key()?.open(&sealed, CONTEXT).ok()?;
         let claims: SessionClaims = serde_json::from_slice(&claims).ok()?;
         let id = session_id(&claims.csrf);
         let is_valid =
-            now < claims.expires && !self.store.read().is_session_ended(&id, claims.expires);
+            now() < claims.expires && !self.node.store.read().is_session_ended(&id, claims.expires);
         is_valid.then(|| self.describe(claims))
     }
 
-    /// Ends the session on every node.
-    pub(crate) async fn end_session(&self, session: &BrowserSession) -> Result<(), Problem> {
-        let id = session_id(&session.csrf);
-        let expires = session.expires_at;
-        let action = Action::EndSession { id, expires };
-        self.commit(session.actor.clone(), None, action).await.map(drop)
-    }
-
-    /// Resolves when the session is ended on any node.
-    pub(crate) async fn session_ended(self: Arc<Self>, session: BrowserSession) {
-        let id = session_id(&session.csrf);
-        let mut revision = self.store.watch();
-        while !self.store.read().is_session_ended(&id, session.expires_at)
-            && revision.changed().await.is_ok()
-        {}
-    }
-
-    fn describe(&self, claims: SessionClaims) -> BrowserSession {
-        let SessionClaims { actor, expires, csrf } = claims;
-        let state = self.store.read();
-        let federation = state.federation().map(|stored| stored.id.clone()).unwrap_or_default();
-        let version = env!("CARGO_PKG_VERSION").to_string();
-        BrowserSession { actor, expires_at: expires, csrf, federation, version }
-    }
-
-    pub(crate) fn create_session(
-        &self,
-        proof: &SignIn,
-        from: IpAddr,
-    ) -> Result<NewSession, Problem> {
+    fn sign_in(&self, proof: &SignIn, from: IpAddr) -> Result<NewSession, Problem> {
         let moment = Instant::now();
-        self.sessions.attempts().check(from, moment).map_err(|wait| {
+        lock(&self.attempts).check(from, moment).map_err(|wait| {
             let detail = format!("{from} tried to sign in too often; wait {} s", wait.as_secs());
             Problem::new(Code::SignInsExhausted, detail)
         })?;
         let actor = match (&proof.token, &proof.code) {
-            (Some(token), None) => self.actor_of(token.trim()),
-            (None, Some(code)) => self.sessions.codes().redeem(code, moment),
+            (Some(token), None) => self.authenticate(token.trim()),
+            (None, Some(code)) => lock(&self.codes).redeem(code, moment),
             (None, None) | (Some(_), Some(_)) => {
                 let problem = Problem::new(Code::Invalid, "`token` or `code` is needed to sign in");
                 return Err(problem.with_expected("one of the two"));
             }
         };
         let Some(actor) = actor else {
-            self.sessions.attempts().failed(from, moment);
+            lock(&self.attempts).failed(from, moment);
             let problem = Problem::new(Code::Unauthenticated, "the token or code is not valid");
             return Err(problem.with_hint(
                 "a code works once, for 10 minutes, at the node that issued it: `rialto ui` \
@@ -134,12 +126,27 @@ impl NodeService {
         Ok(NewSession { session: self.describe(claims), sealed })
     }
 
-    pub(crate) fn new_code(&self, actor: String) -> Result<SignInCode, Problem> {
+    async fn sign_out(&self, session: &BrowserSession) -> Result<(), Problem> {
+        let id = session_id(&session.csrf);
+        let expires = session.expires_at;
+        let action = Action::EndSession { id, expires };
+        self.node.commit(session.actor.clone(), None, action).await.map(drop)
+    }
+
+    async fn signed_out(&self, session: &BrowserSession) {
+        let id = session_id(&session.csrf);
+        let mut revision = self.node.store.watch();
+        while !self.node.store.read().is_session_ended(&id, session.expires_at)
+            && revision.changed().await.is_ok()
+        {}
+    }
+
+    fn create_code(&self, actor: String) -> Result<SignInCode, Problem> {
         let random: [u8; 32] = random_bytes().map_err(|error| {
             Problem::new(Code::Internal, format!("cannot create a code: {error}"))
         })?;
         let code = URL_SAFE_NO_PAD.encode(random);
-        self.sessions.codes().add(&code, actor, Instant::now());
+        lock(&self.codes).add(&code, actor, Instant::now());
         let fragment = format!("#code={code}");
         Ok(SignInCode { code, expires_at: now().plus(limits::SIGN_IN_CODE_TTL), fragment })
     }
@@ -148,16 +155,6 @@ impl NodeService {
 /// Returns a unique session ID that is not a usable credential.
 fn session_id(csrf: &str) -> String {
     TokenSecret::hash_of(csrf)
-}
-
-impl Sessions {
-    fn attempts(&self) -> std::sync::MutexGuard<'_, SignInLimiter> {
-        self.attempts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn codes(&self) -> std::sync::MutexGuard<'_, SignInCodes> {
-        self.codes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 #[cfg(test)]

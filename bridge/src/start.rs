@@ -1,37 +1,28 @@
 //! Obtains a node's identity, keys and Raft ID at startup: by bootstrapping, joining or restarting.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
-use crate::limits;
 use anyhow::{Context as _, bail, ensure};
-use rialto_core::state::State;
 use rialto_core::state::command::{Action, Bootstrap, Command};
 use rialto_core::state::trust::{self, Member};
 use rialto_types::cluster::{JoinRole, bridge_trust_domain};
 use rialto_types::format::Format;
-use rialto_types::id::{Revision, Role, SpiffeId, Timestamp};
+use rialto_types::id::{Revision, Timestamp};
 use rialto_wire::digest::hex;
-use rialto_wire::enroll::{self, Enrolled, IdentityDir, PeerAddresses};
+use rialto_wire::enroll::{self, Enrolled};
 use rialto_wire::grpc::MemberSecrets;
-use rialto_wire::identity::{Identity, TrustBundle, file, now, token};
-use serde::{Deserialize, Serialize};
+use rialto_wire::identity::{Identity, now, token};
 
-use crate::authority::{self, CertAuthority, KeyRing, SealKey, TokenSecret, random_bytes};
+use crate::authority::{CertAuthority, KeyRing, SealKey, TokenSecret, random_bytes};
 use crate::config::Config;
 use crate::group::{self, Redeemed};
+use crate::member_file::{
+    MemberFile, enroll_self, identity_dir, load_membership, membership_path, store_membership,
+};
 use crate::raft::{FatalError, RaftStartError, StartMode};
 use crate::recovery;
-
-/// A node's persisted membership (`member.json`).
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct MemberFile {
-    pub(crate) raft_id: u64,
-    /// The members at the time of joining. Empty for the first node.
-    pub(crate) told: Vec<Member>,
-}
 
 /// A node that is ready to start Raft.
 pub(crate) struct PreparedNode {
@@ -39,13 +30,22 @@ pub(crate) struct PreparedNode {
     pub(crate) start: StartMode,
     pub(crate) authority: Arc<CertAuthority>,
     pub(crate) identity: Identity,
-    pub(crate) identity_dir: IdentityDir,
     /// The CA that the first node created, until the state stores it.
     pub(crate) issuer: Option<trust::SealedCa>,
 }
 
-fn membership_path(config: &Config) -> PathBuf {
-    config.data.join("member.json")
+impl PreparedNode {
+    fn new(
+        config: &Config,
+        membership: MemberFile,
+        start: StartMode,
+        authority: CertAuthority,
+        enrolled: Enrolled,
+    ) -> Self {
+        let identity =
+            Identity::new(enrolled.svid, enrolled.bundle).with_grace(config.certificate_grace);
+        Self { membership, start, authority: Arc::new(authority), identity, issuer: None }
+    }
 }
 
 /// Determines the kind of start, and does the work that precedes Raft.
@@ -78,21 +78,14 @@ fn resume(config: &Config, path: &Path) -> anyhow::Result<PreparedNode> {
     let Some(keys) = KeyRing::load(&config.data)? else {
         bail!("`{}` is missing; {}", config.data.join("seal.key").display(), recovery_hint(config));
     };
-    let dir = IdentityDir::new(config.data.join("identity"));
-    let Some(enrolled) = dir.load()? else {
+    let Some(enrolled) = identity_dir(config).load()? else {
         let dir = config.data.join("identity");
         bail!("the identity in `{}` is missing; {}", dir.display(), recovery_hint(config));
     };
     let start = if membership.raft_id == 1 { StartMode::Bootstrap } else { StartMode::Join };
-    Ok(PreparedNode {
-        start: if config.data.join("raft").exists() { StartMode::Resume } else { start },
-        membership,
-        authority: Arc::new(CertAuthority::new(keys, config.certificate_lifetime)),
-        identity: Identity::new(enrolled.svid, enrolled.bundle)
-            .with_grace(config.certificate_grace),
-        identity_dir: dir,
-        issuer: None,
-    })
+    let start = if config.data.join("raft").exists() { StartMode::Resume } else { start };
+    let authority = CertAuthority::new(keys, config.certificate_lifetime);
+    Ok(PreparedNode::new(config, membership, start, authority, enrolled))
 }
 
 /// Whether the node exited because it was removed, so that restarting it is pointless.
@@ -142,22 +135,12 @@ fn prepare_first(config: &Config) -> anyhow::Result<PreparedNode> {
         Some(keys) => keys,
         None => KeyRing::create(&config.data, SealKey::from_bytes(random_bytes()?))?,
     };
-    let authority = Arc::new(CertAuthority::new(keys, config.certificate_lifetime));
-    let domain = bridge_trust_domain();
-    let issuer = authority.create_issuer(&domain, None, now())?;
-    let id = SpiffeId::component(&domain, Role::Member, &config.id);
-    let svid = authority.certify_self(&id, &issuer, now())?;
-    let mut bundle = TrustBundle::default();
-    bundle.insert(&domain, &authority::trust_anchor(&domain, &issuer)?)?;
-    let dir = IdentityDir::new(config.data.join("identity"));
-    Ok(PreparedNode {
-        membership: MemberFile { raft_id: 1, told: Vec::new() },
-        start: StartMode::Bootstrap,
-        authority,
-        identity: Identity::new(svid, bundle).with_grace(config.certificate_grace),
-        identity_dir: dir,
-        issuer: Some(issuer),
-    })
+    let authority = CertAuthority::new(keys, config.certificate_lifetime);
+    let issuer = authority.create_issuer(&bridge_trust_domain(), None, now())?;
+    let enrolled = enroll_self(config, &authority, &issuer)?;
+    let membership = MemberFile { raft_id: 1, told: Vec::new() };
+    let prepared = PreparedNode::new(config, membership, StartMode::Bootstrap, authority, enrolled);
+    Ok(PreparedNode { issuer: Some(issuer), ..prepared })
 }
 
 async fn redeem(config: &Config, token_file: &Path) -> anyhow::Result<Redeemed> {
@@ -182,18 +165,10 @@ fn prepare_joined(config: &Config, (enrolled, secrets): Redeemed) -> anyhow::Res
     let seal_key: [u8; 32] =
         secrets.seal_key[..].try_into().context("the seal key has the wrong length")?;
     let keys = KeyRing::create(&config.data, SealKey::from_bytes(seal_key))?;
-    let dir = IdentityDir::new(config.data.join("identity"));
-    dir.store(&enrolled)?;
+    identity_dir(config).store(&enrolled)?;
     store_membership(config, &membership)?;
-    Ok(PreparedNode {
-        membership,
-        start: StartMode::Join,
-        authority: Arc::new(CertAuthority::new(keys, config.certificate_lifetime)),
-        identity: Identity::new(enrolled.svid, enrolled.bundle)
-            .with_grace(config.certificate_grace),
-        identity_dir: dir,
-        issuer: None,
-    })
+    let authority = CertAuthority::new(keys, config.certificate_lifetime);
+    Ok(PreparedNode::new(config, membership, StartMode::Join, authority, enrolled))
 }
 
 fn membership(secrets: &MemberSecrets) -> anyhow::Result<MemberFile> {
@@ -208,36 +183,6 @@ fn membership(secrets: &MemberSecrets) -> anyhow::Result<MemberFile> {
     Ok(MemberFile { raft_id: secrets.member_id, told })
 }
 
-/// Persists what `resume` needs for a node restored from a backup. Its log already exists.
-pub(crate) fn persist_restored(
-    config: &Config,
-    seal_key: &SealKey,
-    raft_id: u64,
-    state: &State,
-) -> anyhow::Result<()> {
-    let keys = KeyRing::create(&config.data, seal_key.clone())?;
-    let federation = state.federation().context("the backup has no federation")?;
-    let authority = CertAuthority::new(keys, config.certificate_lifetime);
-    let enrolled = enroll_self(config, &authority, &federation.issuer)?;
-    IdentityDir::new(config.data.join("identity")).store(&enrolled)?;
-    store_membership(config, &MemberFile { raft_id, told: Vec::new() })
-}
-
-/// Returns the Raft ID of the node that owns the data directory.
-pub(crate) fn raft_id(config: &Config) -> anyhow::Result<u64> {
-    Ok(load_membership(&membership_path(config))?.raft_id)
-}
-
-fn load_membership(path: &Path) -> anyhow::Result<MemberFile> {
-    let bytes = file::read_private(path, limits::CONTACTS_FILE_BYTES_MAX)?;
-    serde_json::from_slice(&bytes).with_context(|| format!("`{}` is damaged", path.display()))
-}
-
-fn store_membership(config: &Config, membership: &MemberFile) -> anyhow::Result<()> {
-    let bytes = serde_json::to_vec(membership).expect("text keys only");
-    Ok(file::write_private(&membership_path(config), &bytes)?)
-}
-
 /// Persists the first node's membership once the federation exists, with an identity signed by the
 /// CA in the state.
 pub(crate) fn persist_first(
@@ -246,24 +191,10 @@ pub(crate) fn persist_first(
     issuer: &trust::SealedCa,
 ) -> anyhow::Result<()> {
     let enrolled = enroll_self(config, &prepared.authority, issuer)?;
-    prepared.identity_dir.store(&enrolled)?;
+    identity_dir(config).store(&enrolled)?;
     prepared.identity.set_bundle(enrolled.bundle);
     prepared.identity.rotate(enrolled.svid);
     store_membership(config, &prepared.membership)
-}
-
-/// Issues this node its own identity, using its sealing key to unseal the CA.
-fn enroll_self(
-    config: &Config,
-    authority: &CertAuthority,
-    issuer: &trust::SealedCa,
-) -> anyhow::Result<Enrolled> {
-    let domain = bridge_trust_domain();
-    let id = SpiffeId::component(&domain, Role::Member, &config.id);
-    let mut bundle = TrustBundle::default();
-    bundle.insert(&domain, &authority::trust_anchor(&domain, issuer)?)?;
-    let contacts = PeerAddresses { cluster: None, bridges: Vec::new(), agent: None };
-    Ok(Enrolled { svid: authority.certify_self(&id, issuer, now())?, bundle, contacts })
 }
 
 /// Returns the first command of a federation, and the admin token.

@@ -7,7 +7,7 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use crate::limits;
@@ -24,7 +24,9 @@ use rialto_wire::identity::now;
 use tokio::sync::{Notify, watch};
 
 use crate::members::Members;
+use crate::mutex::lock;
 use crate::raft::MemberId;
+use crate::store::Store;
 
 /// This node's traffic statistics; one per process.
 #[derive(Debug)]
@@ -106,8 +108,20 @@ impl TrafficStore {
         TrafficReply { epoch: self.epoch, position: page.position, more: page.more, intervals }
     }
 
+    /// Returns the last minutes of traffic of all gateways, merged from all nodes.
+    pub(crate) async fn merged(&self, store: &Store) -> MetricsWindow {
+        self.refresh().await;
+        let mut expected = BTreeSet::new();
+        for cluster in store.read().clusters() {
+            let key =
+                |id: &InstanceId| GatewayKey { cluster: cluster.name.clone(), id: id.clone() };
+            expected.extend(cluster.gateways.iter().map(|gateway| key(&gateway.id)));
+        }
+        self.window(expected, Instant::now())
+    }
+
     /// Waits until the replicas are fresh. A node that does not respond in time leaves a gap.
-    pub(crate) async fn refresh(&self) {
+    async fn refresh(&self) {
         *lock(&self.last_query) = Some(Instant::now());
         self.queried.notify_one();
         let mut gathered = self.gathered.subscribe();
@@ -120,7 +134,7 @@ impl TrafficStore {
     }
 
     /// Merges the statistics of all nodes.
-    pub(crate) fn window(&self, expected: BTreeSet<GatewayKey>, now: Instant) -> MetricsWindow {
+    fn window(&self, expected: BTreeSet<GatewayKey>, now: Instant) -> MetricsWindow {
         let replicas = lock(&self.replicas);
         let own = lock(&self.own);
         let silent = replicas.values().filter(|replica| replica.is_unreachable).map(|replica| {
@@ -227,10 +241,6 @@ fn read(interval: &TrafficInterval) -> Option<ForwardedReport> {
         age: Duration::from_millis(interval.age_ms),
         report: TrafficReport::parse(&interval.report).ok()?,
     })
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -5,10 +5,10 @@ use rialto_core::state::trust::SealedCa;
 use rialto_types::cluster::{bridge_trust_domain, trust_domain};
 use rialto_types::error::Chain;
 use rialto_types::id::{ClusterName, TrustDomain};
-use rialto_wire::identity::{TrustBundle, trust_digest};
+use rialto_wire::identity::{Fingerprint, TrustBundle, trust_digest};
 
 use crate::authority;
-use crate::service::NodeService;
+use crate::node::Node;
 
 /// The trust domain of a cluster, or of the control plane.
 pub(crate) fn domain_of(cluster: Option<&ClusterName>) -> TrustDomain {
@@ -27,16 +27,22 @@ pub(crate) fn expected(bundle: &TrustBundle, cluster: Option<&ClusterName>) -> S
     signer.map(|signer| trust_digest(signer.der(), &domain, bundle)).unwrap_or_default()
 }
 
+/// Returns the fingerprint of the cluster's signing CA.
+pub(crate) fn anchor_fingerprint(state: &State, name: &ClusterName) -> Option<String> {
+    let anchor = authority::trust_anchor(&trust_domain(name), state.cluster(name)?.issuer);
+    Some(Fingerprint::of(&anchor.ok()?).to_string())
+}
+
 /// Applies each change of the state until dropped.
-pub(crate) async fn sync(service: &NodeService) {
-    let identity = service.members.identity();
-    let mut revision = service.store.watch();
+pub(crate) async fn sync(node: &Node) {
+    let identity = node.members.identity();
+    let mut revision = node.store.watch();
     let mut changes = identity.watch();
     let mut trusted = Vec::new();
     let mut bundle = TrustBundle::default();
     loop {
-        let state = service.store.copy();
-        if let Err(error) = service.authority.keys().promote(state.seal()) {
+        let state = node.store.copy();
+        if let Err(error) = node.authority.keys().promote(state.seal()) {
             tracing::error!(error = %Chain(&error), "the old sealing key cannot be deleted");
         }
         let issuers = issuers(&state);

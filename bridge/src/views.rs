@@ -8,38 +8,41 @@
 
 mod live;
 
-pub(crate) use live::live;
-
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use crate::limits;
-use rialto_core::liveness;
+use async_trait::async_trait;
+use futures::stream::BoxStream;
 use rialto_core::traffic::MetricsWindow;
 use rialto_core::view::{
     Catalog, ClusterPageQuery, FederationView, LevelHistory, ViewLiveness, ViewMetrics, changes,
 };
-use rialto_types::api::ObjectChange;
+use rialto_types::check::CheckOutcome;
 use rialto_types::cluster::ContactState;
-use rialto_types::error::Problem;
 use rialto_types::traffic::ReportingGap;
-use rialto_types::view;
 use rialto_types::view::overview::Overview;
 use rialto_types::view::services::ServiceRow;
+use rialto_types::view::{ViewQuery, ViewResponse};
 use rialto_wire::diff;
 use rialto_wire::identity::now;
-use rialto_wire::rest::RenderedView;
+use rialto_wire::rest::{ApiResult, LiveEvent, RenderedView, Topic, ViewApi};
+use tokio::sync::watch;
 
 use crate::blocking::run_blocking;
 use crate::members::LivenessReports;
-use crate::service::NodeService;
+use crate::mutex::lock;
+use crate::node::Node;
+use crate::traffic::TrafficStore;
+use crate::{limits, trust};
 
-type ViewResult<T> = Result<T, Problem>;
-
-/// The caches shared by all view requests.
-#[derive(Debug, Default)]
-pub(crate) struct ViewCache {
+/// The REST backend for views, with the caches that all requests share.
+#[derive(Debug)]
+pub(crate) struct Views {
+    node: Arc<Node>,
+    traffic: Arc<TrafficStore>,
+    /// The failures and warnings of the last check.
+    problems: watch::Receiver<Vec<CheckOutcome>>,
     /// Locked while a frame is built, so that concurrent requests share it.
     frame: Arc<tokio::sync::Mutex<Option<Arc<ViewFrame>>>>,
     catalog: Mutex<Arc<Catalog>>,
@@ -48,44 +51,66 @@ pub(crate) struct ViewCache {
 
 /// The federation at one moment, and the views rendered from it.
 #[derive(Debug)]
-pub(crate) struct ViewFrame {
+struct ViewFrame {
     picture: FederationView,
     created: Instant,
-    rendered: Mutex<BTreeMap<view::ViewQuery, Arc<RenderedView>>>,
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    rendered: Mutex<BTreeMap<ViewQuery, Arc<RenderedView>>>,
 }
 
 /// How fresh a view must be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Freshness {
+enum Freshness {
     /// Reflects every write that this node has applied.
     Current,
     /// May be slightly stale, for clients that poll.
     Recent,
 }
 
-impl NodeService {
+#[async_trait]
+impl ViewApi for Views {
+    async fn view(self: Arc<Self>, query: ViewQuery) -> ApiResult<Arc<RenderedView>> {
+        self.render(&query, Freshness::Current).await
+    }
+
+    fn live(self: Arc<Self>, topics: Vec<Topic>) -> ApiResult<BoxStream<'static, LiveEvent>> {
+        live::stream(self, topics)
+    }
+}
+
+impl Views {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        traffic: Arc<TrafficStore>,
+        problems: watch::Receiver<Vec<CheckOutcome>>,
+    ) -> Self {
+        Self {
+            node,
+            traffic,
+            problems,
+            frame: Arc::default(),
+            catalog: Mutex::default(),
+            since: Mutex::default(),
+        }
+    }
+
     /// Renders one view as JSON.
-    pub(crate) async fn render(
+    async fn render(
         self: &Arc<Self>,
-        query: &view::ViewQuery,
+        query: &ViewQuery,
         freshness: Freshness,
-    ) -> ViewResult<Arc<RenderedView>> {
+    ) -> ApiResult<Arc<RenderedView>> {
         let frame = self.frame(freshness).await;
-        if let Some(rendered) = locked(&frame.rendered).get(query) {
+        if let Some(rendered) = lock(&frame.rendered).get(query) {
             return Ok(rendered.clone());
         }
-        let service = self.clone();
+        let views = self.clone();
         let shared = frame.clone();
         let request = query.clone();
-        let rendered = run_blocking(move || -> ViewResult<RenderedView> {
-            Ok(RenderedView::new(&service.build_view(&shared.picture, &request)?))
+        let rendered = run_blocking(move || -> ApiResult<RenderedView> {
+            Ok(RenderedView::new(&views.build_view(&shared.picture, &request)?))
         });
         let rendered = Arc::new(rendered.await?);
-        let mut cache = locked(&frame.rendered);
+        let mut cache = lock(&frame.rendered);
         if cache.len() < limits::VIEW_RENDERED_MAX {
             cache.insert(query.clone(), rendered.clone());
         }
@@ -93,62 +118,58 @@ impl NodeService {
     }
 
     /// CPU-heavy; call it on a blocking thread.
-    fn build_view(
-        &self,
-        picture: &FederationView,
-        query: &view::ViewQuery,
-    ) -> ViewResult<view::ViewResponse> {
-        let state = self.store.copy();
+    fn build_view(&self, picture: &FederationView, query: &ViewQuery) -> ApiResult<ViewResponse> {
+        let state = self.node.store.copy();
         Ok(match query {
-            view::ViewQuery::Overview(query) => {
-                let since = locked(&self.views.since);
+            ViewQuery::Overview(query) => {
+                let since = lock(&self.since);
                 let overview = picture.overview(&state, &since, query)?;
                 let checks = self.problems.borrow().clone();
-                view::ViewResponse::Overview(Box::new(Overview { checks, ..overview }))
+                ViewResponse::Overview(Box::new(Overview { checks, ..overview }))
             }
-            view::ViewQuery::Services(query) => {
-                view::ViewResponse::Services(Box::new(picture.services(query)?))
+            ViewQuery::Services(query) => {
+                ViewResponse::Services(Box::new(picture.services(query)?))
             }
-            view::ViewQuery::Service(service, query) => {
-                let since = locked(&self.views.since);
+            ViewQuery::Service(service, query) => {
+                let since = lock(&self.since);
                 let page = picture.service(&state, &since, service, query)?;
-                view::ViewResponse::Service(Box::new(page))
+                ViewResponse::Service(Box::new(page))
             }
-            view::ViewQuery::Clusters(query) => {
-                view::ViewResponse::Clusters(Box::new(picture.clusters(query)?))
+            ViewQuery::Clusters(query) => {
+                ViewResponse::Clusters(Box::new(picture.clusters(query)?))
             }
-            view::ViewQuery::Cluster(name, query) => {
-                let fingerprint = self.anchor_fingerprint(name);
+            ViewQuery::Cluster(name, query) => {
+                let fingerprint = trust::anchor_fingerprint(&state, name);
                 let request = ClusterPageQuery {
                     name,
                     anchor_fingerprint: fingerprint.as_deref(),
                     over: query.over,
                 };
-                view::ViewResponse::Cluster(Box::new(picture.cluster(&state, request)?))
+                ViewResponse::Cluster(Box::new(picture.cluster(&state, request)?))
             }
-            view::ViewQuery::Topology(query) => {
-                view::ViewResponse::Topology(Box::new(picture.topology(query)?))
+            ViewQuery::Topology(query) => {
+                ViewResponse::Topology(Box::new(picture.topology(query)?))
             }
-            view::ViewQuery::Changes(query) => {
-                let found = changes(&state, query, now(), diff_of)?;
-                view::ViewResponse::Changes(Box::new(found))
+            ViewQuery::Changes(query) => {
+                let found = changes(&state, query, now(), diff::of_change)?;
+                ViewResponse::Changes(Box::new(found))
             }
         })
     }
 
     /// Returns the cached frame, or builds a new one: soon after a change, otherwise once a second.
     async fn frame(self: &Arc<Self>, freshness: Freshness) -> Arc<ViewFrame> {
-        let mut cached = self.views.frame.clone().lock_owned().await;
+        let mut cached = self.frame.clone().lock_owned().await;
         if let Some(frame) = cached.as_ref().filter(|frame| self.is_fresh(frame, freshness)) {
             return frame.clone();
         }
-        let (gathered, window) = tokio::join!(self.gather(), self.traffic());
-        let service = self.clone();
+        let (gathered, window) =
+            tokio::join!(self.node.gather(), self.traffic.merged(&self.node.store));
+        let views = self.clone();
         let made = run_blocking(move || {
-            let picture = service.picture(gathered, window);
-            let made = Instant::now();
+            let picture = views.picture(gathered, window);
             let rendered = Mutex::default();
-            let frame = Arc::new(ViewFrame { picture, created: made, rendered });
+            let frame = Arc::new(ViewFrame { picture, created: Instant::now(), rendered });
             // Cache the frame here, in case the requester has gone.
             *cached = Some(frame.clone());
             frame
@@ -158,7 +179,7 @@ impl NodeService {
 
     /// CPU-heavy; call it on a blocking thread.
     fn picture(&self, gathered: LivenessReports, window: MetricsWindow) -> FederationView {
-        let members = liveness::member_statuses(&self.members.all(), &gathered.members);
+        let members = self.node.member_statuses(&gathered);
         let unreachable = members.iter().filter(|member| member.state != ContactState::Connected);
         let gaps = unreachable.map(|member| ReportingGap {
             member: Some(member.id.clone()),
@@ -179,13 +200,13 @@ impl NodeService {
         let catalog = self.catalog();
         let stats = ViewMetrics::new(Arc::new(window), &catalog);
         let picture = FederationView::new(catalog, liveness, stats, now());
-        locked(&self.views.since).observe(&picture);
+        lock(&self.since).observe(&picture);
         picture
     }
 
     fn is_fresh(&self, frame: &ViewFrame, freshness: Freshness) -> bool {
         let age = frame.created.elapsed();
-        if frame.picture.revision() == self.store.read().revision() {
+        if frame.picture.revision() == self.node.store.read().revision() {
             return age < limits::VIEW_AGE_MAX;
         }
         freshness == Freshness::Recent && age < limits::VIEW_AGE_MIN
@@ -193,8 +214,8 @@ impl NodeService {
 
     /// Returns the service catalog, built once per revision.
     fn catalog(&self) -> Arc<Catalog> {
-        let mut cached = locked(&self.views.catalog);
-        let state = self.store.copy();
+        let mut cached = lock(&self.catalog);
+        let state = self.node.store.copy();
         if cached.revision() != state.revision() {
             *cached = Arc::new(Catalog::new(&state, &cached));
         }
@@ -210,13 +231,9 @@ impl NodeService {
     pub(crate) async fn watch_levels(self: &Arc<Self>) {
         loop {
             self.frame(Freshness::Recent).await;
-            let state = self.store.copy();
-            self.liveness.lock().retain_clusters(|name| state.cluster(name).is_some());
+            let state = self.node.store.copy();
+            self.node.liveness.lock().retain_clusters(|name| state.cluster(name).is_some());
             tokio::time::sleep(limits::HEARTBEAT_INTERVAL).await;
         }
     }
-}
-
-fn diff_of(change: &ObjectChange) -> String {
-    diff::unified_or_error(&change.key.to_string(), change.before.as_ref(), change.after.as_ref())
 }

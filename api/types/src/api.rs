@@ -351,6 +351,32 @@ pub struct ShiftRequest {
     pub force: bool,
 }
 
+/// Ends a shift of a service's traffic.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct UnshiftRequest {
+    /// Removes only the rule that a shift by header added.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub header: bool,
+}
+
+/// The result of ending a shift, or of its dry run.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct UnshiftResult {
+    /// One for each route that is changed or deleted; none if the service is not shifted.
+    pub written: Vec<WriteResponse>,
+    /// The revision of the last write. For a dry run or a no-op, the revision that was read.
+    pub revision: Revision,
+    /// One warning for each rule that keeps other backends.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// What changes, as a unified diff of YAML.
+    pub diff: String,
+    /// The equivalent CLI command.
+    pub command: String,
+}
+
 /// The precondition of a write (If-Match, If-None-Match).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

@@ -23,6 +23,11 @@ pub fn shift(
     format!("rialto shift {parent}{weights}{header}{}", reason_flag(reason))
 }
 
+pub fn unshift(service: &ServiceName, by_header: bool, reason: Option<&str>) -> String {
+    let header = if by_header { " --header" } else { "" };
+    format!("rialto unshift {service}{header}{}", reason_flag(reason))
+}
+
 pub fn start_fault(service: &ServiceName, request: &FaultRequest, reason: Option<&str>) -> String {
     let FaultRequest { time, percent, from, delay, abort, reset, loss } = request;
     let what = [

@@ -5,13 +5,14 @@ mod events;
 
 use std::time::Duration;
 
-use crate::identity::TrustBundle;
-use crate::limits;
-use http::{Method, Request, StatusCode};
+use bytes::Bytes;
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
 use rialto_types::api::{
     Convergence, DocumentList, DrainResult, ExplainRequest, Explanation, FederationStatus, History,
     HistoryEntry, MemberRemoved, Precondition, ShiftRequest, TokenReplaced, TokenReplacement,
-    WriteResponse,
+    UnshiftRequest, UnshiftResult, WriteResponse,
 };
 use rialto_types::backup::Backup;
 use rialto_types::check::CheckReport;
@@ -30,7 +31,10 @@ use rialto_types::view::services::ServicesView;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub(crate) use connection::exchange;
+use crate::http_client::with_query;
+use crate::identity::TrustBundle;
+use crate::limits;
+
 pub use connection::{Error as ConnectError, RestEndpoint, tls_config};
 pub use events::WatchEvents;
 
@@ -68,13 +72,15 @@ pub struct RestClient {
 
 type ClientResult<T> = Result<T, Error>;
 
+const NO_BODY: Option<&()> = None;
+
 impl RestClient {
     pub fn new(server: RestEndpoint, token: String, timeout: Duration) -> Self {
         Self { server, token, timeout }
     }
 
     pub async fn get(&self, key: &Key) -> ClientResult<Document> {
-        self.call(Method::GET, &path(key), None::<&()>, &[]).await
+        self.read(&object_path(key), &[]).await
     }
 
     /// Fetches all pages of a list.
@@ -83,35 +89,17 @@ impl RestClient {
         kind: Kind,
         namespace: Option<&Namespace>,
     ) -> ClientResult<DocumentList> {
-        let base = match namespace {
-            Some(namespace) => format!("/api/v1/namespaces/{namespace}/{}", kind.plural()),
-            None => format!("/api/v1/{}", kind.plural()),
-        };
-        let mut whole: Option<DocumentList> = None;
-        let mut next = None;
-        loop {
-            let mut query = vec![("limit", limits::REST_PAGE_MAX.to_string())];
-            query.extend(next.take().map(|token| ("continue", token)));
+        let path = collection_path(kind, namespace);
+        let limit = ("limit", limits::REST_PAGE_MAX.to_string());
+        let mut list: DocumentList = self.read(&path, std::slice::from_ref(&limit)).await?;
+        while let Some(token) = list.continue_token.take() {
             let page: DocumentList =
-                self.call(Method::GET, &with_query(&base, &query), None::<&()>, &[]).await?;
-            let token = page.continue_token.clone();
-            match &mut whole {
-                Some(whole) => whole.items.extend(page.items),
-                None => whole = Some(page),
-            }
-            match (token, whole.take()) {
-                (Some(token), list) => {
-                    next = Some(token);
-                    whole = list;
-                }
-                (None, Some(mut list)) => {
-                    list.continue_token = None;
-                    list.remaining = 0;
-                    return Ok(list);
-                }
-                (None, None) => unreachable!("a page was stored above"),
-            }
+                self.read(&path, &[limit.clone(), ("continue", token)]).await?;
+            list.items.extend(page.items);
+            list.continue_token = page.continue_token;
         }
+        list.remaining = 0;
+        Ok(list)
     }
 
     pub async fn put(
@@ -129,13 +117,11 @@ impl RestClient {
         document: &Document,
         options: &WriteOptions,
     ) -> ClientResult<WriteResponse> {
-        let path = with_query(&path(key), &options.query());
-        self.call(Method::PUT, &path, Some(document), &options.headers()).await
+        self.write(Method::PUT, &object_path(key), Some(document), options).await
     }
 
     pub async fn delete(&self, key: &Key, options: &WriteOptions) -> ClientResult<WriteResponse> {
-        let path = with_query(&path(key), &options.query());
-        self.call(Method::DELETE, &path, None::<&()>, &options.headers()).await
+        self.write(Method::DELETE, &object_path(key), NO_BODY, options).await
     }
 
     /// Watches a list, from now or from after a revision.
@@ -145,18 +131,12 @@ impl RestClient {
         namespace: Option<&Namespace>,
         since: Option<Revision>,
     ) -> ClientResult<WatchEvents> {
-        let base = match namespace {
-            Some(namespace) => format!("/api/v1/namespaces/{namespace}/{}", kind.plural()),
-            None => format!("/api/v1/{}", kind.plural()),
-        };
         let mut query = vec![("watch", "true".to_string())];
         query.extend(since.map(|since| ("since", since.to_string())));
-        let request = self.request(Method::GET, &with_query(&base, &query), None::<&()>, &[]);
-        let response = self.send(request).await?;
-        if response.status().is_success() {
-            return Ok(WatchEvents::new(response.into_body()));
-        }
-        Err(self.error_from(response).await)
+        let target = with_query(&collection_path(kind, namespace), &query);
+        let response =
+            self.send(self.request(Method::GET, &target, NO_BODY, Precondition::None)).await?;
+        Ok(WatchEvents::new(response.into_body()))
     }
 
     pub async fn create_token(
@@ -165,8 +145,7 @@ impl RestClient {
         reason: Option<String>,
     ) -> ClientResult<JoinTokenIssued> {
         let options = WriteOptions { reason, ..WriteOptions::default() };
-        let path = with_query("/api/v1/jointokens", &options.query());
-        self.call(Method::POST, &path, Some(request), &[]).await
+        self.write(Method::POST, "/api/v1/jointokens", Some(request), &options).await
     }
 
     pub async fn drain(
@@ -176,8 +155,8 @@ impl RestClient {
         options: &WriteOptions,
     ) -> ClientResult<DrainResult> {
         let verb = if drained { "drain" } else { "undrain" };
-        let path = with_query(&format!("/api/v1/clusters/{cluster}:{verb}"), &options.query());
-        self.call(Method::POST, &path, None::<&()>, &[]).await
+        self.write(Method::POST, &format!("/api/v1/clusters/{cluster}:{verb}"), NO_BODY, options)
+            .await
     }
 
     pub async fn shift(
@@ -186,9 +165,21 @@ impl RestClient {
         request: &ShiftRequest,
         options: &WriteOptions,
     ) -> ClientResult<WriteResponse> {
-        let base =
+        let path =
             format!("/api/v1/namespaces/{}/services/{}:shift", parent.namespace, parent.name);
-        self.call(Method::POST, &with_query(&base, &options.query()), Some(request), &[]).await
+        self.write(Method::POST, &path, Some(request), options).await
+    }
+
+    /// Ends a shift. A control plane without this action returns `Code::PathUnknown`.
+    pub async fn unshift(
+        &self,
+        service: &ServiceName,
+        request: &UnshiftRequest,
+        options: &WriteOptions,
+    ) -> ClientResult<UnshiftResult> {
+        let ServiceName { namespace, name } = service;
+        let path = format!("/api/v1/namespaces/{namespace}/services/{name}:unshift");
+        self.write(Method::POST, &path, Some(request), options).await
     }
 
     /// Moves a service's traffic to a backend step by step.
@@ -198,8 +189,8 @@ impl RestClient {
         request: &RolloutRequest,
         options: &WriteOptions,
     ) -> ClientResult<WriteResponse> {
-        let base = format!("/api/v1/namespaces/{}/rollouts/{}", parent.namespace, parent.name);
-        self.call(Method::PUT, &with_query(&base, &options.query()), Some(request), &[]).await
+        let path = format!("/api/v1/namespaces/{}/rollouts/{}", parent.namespace, parent.name);
+        self.write(Method::PUT, &path, Some(request), options).await
     }
 
     pub async fn control_rollout(
@@ -209,12 +200,12 @@ impl RestClient {
         options: &WriteOptions,
     ) -> ClientResult<WriteResponse> {
         let ServiceName { namespace, name } = parent;
-        let base = format!("/api/v1/namespaces/{namespace}/rollouts/{name}:{}", steer.as_str());
-        self.call(Method::POST, &with_query(&base, &options.query()), None::<&()>, &[]).await
+        let path = format!("/api/v1/namespaces/{namespace}/rollouts/{name}:{}", steer.as_str());
+        self.write(Method::POST, &path, NO_BODY, options).await
     }
 
     pub async fn rollouts(&self) -> ClientResult<Rollouts> {
-        self.call(Method::GET, "/api/v1/rollouts", None::<&()>, &[]).await
+        self.read("/api/v1/rollouts", &[]).await
     }
 
     /// Replaces the service's injected faults with `request`, or removes them all.
@@ -224,14 +215,13 @@ impl RestClient {
         request: Option<&FaultRequest>,
         options: &WriteOptions,
     ) -> ClientResult<FaultsChanged> {
-        let base = format!("/api/v1/namespaces/{}/faults/{}", service.namespace, service.name);
+        let path = format!("/api/v1/namespaces/{}/faults/{}", service.namespace, service.name);
         let method = if request.is_some() { Method::PUT } else { Method::DELETE };
-        self.call(method, &with_query(&base, &options.query()), request, &[]).await
+        self.write(method, &path, request, options).await
     }
 
     pub async fn revert(&self, to: Revision, options: &WriteOptions) -> ClientResult<HistoryEntry> {
-        let path = with_query(&format!("/api/v1/revisions/{to}:revert"), &options.query());
-        self.call(Method::POST, &path, None::<&()>, &[]).await
+        self.write(Method::POST, &format!("/api/v1/revisions/{to}:revert"), NO_BODY, options).await
     }
 
     /// Reverts the changes of one revision only.
@@ -240,13 +230,12 @@ impl RestClient {
         revision: Revision,
         options: &WriteOptions,
     ) -> ClientResult<HistoryEntry> {
-        let path = with_query(&format!("/api/v1/revisions/{revision}:undo"), &options.query());
-        self.call(Method::POST, &path, None::<&()>, &[]).await
+        self.write(Method::POST, &format!("/api/v1/revisions/{revision}:undo"), NO_BODY, options)
+            .await
     }
 
     pub async fn history(&self, count: usize) -> ClientResult<History> {
-        let path = with_query("/api/v1/history", &[("limit", count.to_string())]);
-        self.call(Method::GET, &path, None::<&()>, &[]).await
+        self.read("/api/v1/history", &[("limit", count.to_string())]).await
     }
 
     pub async fn remove_member(
@@ -254,8 +243,7 @@ impl RestClient {
         name: &InstanceId,
         options: &WriteOptions,
     ) -> ClientResult<MemberRemoved> {
-        let path = with_query(&format!("/api/v1/members/{name}"), &options.query());
-        self.call(Method::DELETE, &path, None::<&()>, &[]).await
+        self.write(Method::DELETE, &format!("/api/v1/members/{name}"), NO_BODY, options).await
     }
 
     /// Replaces the administrator's token. This client's token is rejected afterwards.
@@ -264,28 +252,26 @@ impl RestClient {
         replacement: &TokenReplacement,
         options: &WriteOptions,
     ) -> ClientResult<TokenReplaced> {
-        let path = with_query("/api/v1/administrator/token", &options.query());
-        self.call(Method::POST, &path, Some(replacement), &[]).await
+        self.write(Method::POST, "/api/v1/administrator/token", Some(replacement), options).await
     }
 
     /// Returns whether a downgrade is still possible, and the format that each node reads.
     pub async fn upgrade(&self) -> ClientResult<Upgrade> {
-        self.call(Method::GET, "/api/v1/upgrade", None::<&()>, &[]).await
+        self.read("/api/v1/upgrade", &[]).await
     }
 
     /// Finishes the upgrade, which makes a downgrade impossible.
     pub async fn finish_upgrade(&self, options: &WriteOptions) -> ClientResult<Upgrade> {
-        let path = with_query("/api/v1/upgrade/finish", &options.query());
-        self.call(Method::POST, &path, None::<&()>, &[]).await
+        self.write(Method::POST, "/api/v1/upgrade/finish", NO_BODY, options).await
     }
 
     /// Returns the control plane's full state, including keys.
     pub async fn backup(&self) -> ClientResult<Backup> {
-        self.call(Method::POST, "/api/v1/backup", None::<&()>, &[]).await
+        self.write(Method::POST, "/api/v1/backup", NO_BODY, &WriteOptions::default()).await
     }
 
     pub async fn check(&self) -> ClientResult<CheckReport> {
-        self.call(Method::GET, "/api/v1/check", None::<&()>, &[]).await
+        self.read("/api/v1/check", &[]).await
     }
 
     pub async fn rotate(
@@ -293,13 +279,11 @@ impl RestClient {
         request: &RotationRequest,
         options: &WriteOptions,
     ) -> ClientResult<RotationStatus> {
-        let path = with_query("/api/v1/rotations", &options.query());
-        self.call(Method::POST, &path, Some(request), &[]).await
+        self.write(Method::POST, "/api/v1/rotations", Some(request), options).await
     }
 
     pub async fn replace_seal_key(&self, options: &WriteOptions) -> ClientResult<SealKeyReplaced> {
-        let path = with_query("/api/v1/sealing-key", &options.query());
-        self.call(Method::POST, &path, None::<&()>, &[]).await
+        self.write(Method::POST, "/api/v1/sealing-key", NO_BODY, options).await
     }
 
     /// Over TLS, trusts the control plane's CAs in `bundle` from now on.
@@ -308,18 +292,17 @@ impl RestClient {
     }
 
     pub async fn status(&self) -> ClientResult<FederationStatus> {
-        self.call(Method::GET, "/api/v1/status", None::<&()>, &[]).await
+        self.read("/api/v1/status", &[]).await
     }
 
     pub async fn convergence(&self, revision: Option<Revision>) -> ClientResult<Convergence> {
         let query: Vec<_> =
             revision.into_iter().map(|revision| ("revision", revision.to_string())).collect();
-        let path = with_query("/api/v1/convergence", &query);
-        self.call(Method::GET, &path, None::<&()>, &[]).await
+        self.read("/api/v1/convergence", &query).await
     }
 
     pub async fn explain(&self, request: &ExplainRequest) -> ClientResult<Explanation> {
-        self.call(Method::POST, "/api/v1/explain", Some(request), &[]).await
+        self.write(Method::POST, "/api/v1/explain", Some(request), &WriteOptions::default()).await
     }
 
     pub async fn traffic(&self, query: &traffic::TrafficQuery) -> ClientResult<TrafficSummary> {
@@ -331,147 +314,111 @@ impl RestClient {
         ];
         let query: Vec<_> =
             pairs.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
-        self.call(Method::GET, &with_query("/api/v1/traffic", &query), None::<&()>, &[]).await
+        self.read("/api/v1/traffic", &query).await
     }
 
     /// One page of the services whose name contains `search`, those with most errors first.
     pub async fn services_by_errors(&self, search: &str) -> ClientResult<ServicesView> {
         let limit = limits::REST_PAGE_MAX.to_string();
         let query = [("search", search.into()), ("sort", "errors".into()), ("limit", limit)];
-        let path = with_query("/api/v1/views/services", &query);
-        self.call(Method::GET, &path, None::<&()>, &[]).await
+        self.read("/api/v1/views/services", &query).await
     }
 
     /// A one-use code to sign a browser in with.
     pub async fn create_sign_in_code(&self) -> ClientResult<SignInCode> {
-        self.call(Method::POST, "/api/v1/session/codes", None::<&()>, &[]).await
+        self.write(Method::POST, "/api/v1/session/codes", NO_BODY, &WriteOptions::default()).await
     }
 
     pub fn server(&self) -> &RestEndpoint {
         &self.server
     }
 
-    async fn call<T: DeserializeOwned>(
+    async fn read<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        query: &[(&str, String)],
+    ) -> ClientResult<T> {
+        let target = with_query(path, query);
+        self.call(self.request(Method::GET, &target, NO_BODY, Precondition::None)).await
+    }
+
+    async fn write<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
         body: Option<&impl Serialize>,
-        headers: &[(&'static str, String)],
+        options: &WriteOptions,
     ) -> ClientResult<T> {
-        let response = self.send(self.request(method, path, body, headers)).await?;
-        let status = response.status();
-        if !status.is_success() {
-            return Err(self.error_from(response).await);
-        }
-        let bytes = self.body(response).await?;
-        serde_json::from_slice(&bytes)
-            .map_err(|_| Error::UnexpectedResponse { server: self.server.to_string(), status })
+        let dry_run = options.dry_run.then(|| ("dryRun", "server".to_string()));
+        let reason = options.reason.clone().map(|reason| ("reason", reason));
+        let query: Vec<_> = dry_run.into_iter().chain(reason).collect();
+        self.call(self.request(method, &with_query(path, &query), body, options.precondition)).await
     }
 
     fn request(
         &self,
         method: Method,
-        path: &str,
+        target: &str,
         body: Option<&impl Serialize>,
-        headers: &[(&'static str, String)],
-    ) -> Request<String> {
-        let mut request = Request::builder()
+        precondition: Precondition,
+    ) -> Request<Bytes> {
+        let request = Request::builder()
             .method(method)
-            .uri(path)
+            .uri(target)
             .header("host", self.server.host())
             .header("authorization", format!("Bearer {}", self.token));
-        for (name, value) in headers {
-            request = request.header(*name, value);
-        }
-        let text = match body {
-            Some(body) => {
-                request = request.header("content-type", "application/json");
-                serde_json::to_string(body).expect("a body has text keys only")
+        let request = match precondition {
+            Precondition::None => request,
+            Precondition::IfMatch(revision) => {
+                request.header("if-match", format!("\"{revision}\""))
             }
-            None => String::new(),
+            Precondition::IfNoneMatch => request.header("if-none-match", "*"),
         };
-        request.body(text).expect("names and numbers make a valid request")
-    }
-
-    async fn send(
-        &self,
-        request: Request<String>,
-    ) -> ClientResult<http::Response<hyper::body::Incoming>> {
-        let server = || self.server.to_string();
-        match tokio::time::timeout(self.timeout, self.server.send(request)).await {
-            Ok(sent) => sent.map_err(|source| Error::Unreachable { server: server(), source }),
-            Err(_) => Err(Error::Timeout { server: server(), after: self.timeout }),
-        }
-    }
-
-    async fn body(&self, response: http::Response<hyper::body::Incoming>) -> ClientResult<Vec<u8>> {
-        let status = response.status();
-        let collecting = http_body_util::BodyExt::collect(response.into_body());
-        match tokio::time::timeout(self.timeout, collecting).await {
-            Ok(Ok(collected)) => Ok(collected.to_bytes().to_vec()),
-            Ok(Err(_)) => {
-                Err(Error::UnexpectedResponse { server: self.server.to_string(), status })
+        let request = match body {
+            Some(body) => {
+                let json = serde_json::to_vec(body).expect("a body has text keys only");
+                request.header("content-type", "application/json").body(json.into())
             }
-            Err(_) => Err(Error::Timeout { server: self.server.to_string(), after: self.timeout }),
-        }
+            None => request.body(Bytes::new()),
+        };
+        request.expect("names and numbers make a valid request")
     }
 
-    async fn error_from(&self, response: http::Response<hyper::body::Incoming>) -> Error {
+    async fn call<T: DeserializeOwned>(&self, request: Request<Bytes>) -> ClientResult<T> {
+        self.json(self.send(request).await?).await
+    }
+
+    /// Returns the response if its status is a success.
+    async fn send(&self, request: Request<Bytes>) -> ClientResult<Response<Incoming>> {
+        let sent = self.with_timeout(self.server.send(request)).await?;
+        let response =
+            sent.map_err(|source| Error::Unreachable { server: self.server.to_string(), source })?;
+        if response.status().is_success() {
+            return Ok(response);
+        }
+        Err(Error::Refused(self.json(response).await?))
+    }
+
+    async fn json<T: DeserializeOwned>(&self, response: Response<Incoming>) -> ClientResult<T> {
         let status = response.status();
-        match self.body(response).await {
-            Ok(bytes) => match serde_json::from_slice::<Problem>(&bytes) {
-                Ok(problem) => Error::Refused(Box::new(problem)),
-                Err(_) => Error::UnexpectedResponse { server: self.server.to_string(), status },
-            },
-            Err(error) => error,
-        }
+        let body = self.with_timeout(response.into_body().collect()).await?;
+        let value = body.ok().and_then(|body| serde_json::from_slice(&body.to_bytes()).ok());
+        value.ok_or_else(|| Error::UnexpectedResponse { server: self.server.to_string(), status })
+    }
+
+    async fn with_timeout<T>(&self, step: impl Future<Output = T>) -> ClientResult<T> {
+        let result = tokio::time::timeout(self.timeout, step).await;
+        result.map_err(|_| Error::Timeout { server: self.server.to_string(), after: self.timeout })
     }
 }
 
-impl WriteOptions {
-    fn query(&self) -> Vec<(&'static str, String)> {
-        let dry_run = self.dry_run.then(|| ("dryRun", "server".to_string()));
-        let reason = self.reason.clone().map(|reason| ("reason", reason));
-        dry_run.into_iter().chain(reason).collect()
-    }
-
-    fn headers(&self) -> Vec<(&'static str, String)> {
-        match self.precondition {
-            Precondition::None => Vec::new(),
-            Precondition::IfMatch(revision) => vec![("if-match", format!("\"{revision}\""))],
-            Precondition::IfNoneMatch => vec![("if-none-match", "*".to_string())],
-        }
+fn collection_path(kind: Kind, namespace: Option<&Namespace>) -> String {
+    match namespace {
+        Some(namespace) => format!("/api/v1/namespaces/{namespace}/{}", kind.plural()),
+        None => format!("/api/v1/{}", kind.plural()),
     }
 }
 
-fn path(key: &Key) -> String {
-    match &key.namespace {
-        Some(namespace) => {
-            format!("/api/v1/namespaces/{namespace}/{}/{}", key.kind.plural(), key.name)
-        }
-        None => format!("/api/v1/{}/{}", key.kind.plural(), key.name),
-    }
-}
-
-pub(crate) fn with_query(path: &str, query: &[(&str, String)]) -> String {
-    let mut whole = path.to_string();
-    for (at, (name, value)) in query.iter().enumerate() {
-        whole.push(if at == 0 { '?' } else { '&' });
-        whole.push_str(name);
-        whole.push('=');
-        encode_into(value, &mut whole);
-    }
-    whole
-}
-
-/// Percent-encoding of everything but unreserved characters (RFC 3986, 2.3).
-fn encode_into(value: &str, whole: &mut String) {
-    for byte in value.bytes() {
-        match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => {
-                whole.push(char::from(byte));
-            }
-            _ => whole.push_str(&format!("%{byte:02X}")),
-        }
-    }
+fn object_path(key: &Key) -> String {
+    format!("{}/{}", collection_path(key.kind, key.namespace.as_ref()), key.name)
 }

@@ -1,5 +1,6 @@
 //! Renders an object change as a unified diff of YAML, for the command line and the web UI.
 
+use rialto_types::api::ObjectChange;
 use rialto_types::object::{Document, Metadata};
 
 /// Why a diff cannot be made.
@@ -41,6 +42,11 @@ pub fn unified(
 /// Like [`unified`], but returns the error's text on failure.
 pub fn unified_or_error(name: &str, before: Option<&Document>, after: Option<&Document>) -> String {
     unified(name, before, after).unwrap_or_else(|error| format!("{error}\n"))
+}
+
+/// The diff of one change in the history.
+pub fn of_change(change: &ObjectChange) -> String {
+    unified_or_error(&change.key.to_string(), change.before.as_ref(), change.after.as_ref())
 }
 
 /// Strips the server-set fields, which would differ every time.

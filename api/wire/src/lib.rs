@@ -10,8 +10,8 @@
 //! - [`enroll`]: obtaining, persisting and renewing an identity
 //! - [`listener`]: listener shutdown
 //! - [`transport`]: gRPC connections over mutual TLS and Unix sockets
-//! - [`rest`]: the REST API over a `ControlPlane` trait; [`openapi`]: its description
-//! - [`web`]: an HTTP client for servers outside the federation
+//! - [`rest`]: the REST API over one trait per group of routes; `openapi`: its description
+//! - `http_client`: the one HTTP client; [`web`]: requests to servers outside the federation
 //! - [`client`]: the typed client of the REST API
 //! - [`diff`]: unified diffs of objects
 
@@ -23,6 +23,7 @@ pub mod digest;
 pub mod enroll;
 pub mod grpc;
 pub mod heartbeat;
+mod http_client;
 pub mod identity;
 mod limits;
 pub mod listener;

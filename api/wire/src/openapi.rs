@@ -1,30 +1,11 @@
 //! Builds the OpenAPI 3.1 document from the descriptions declared with the routes.
 
+use http::Method;
 use rialto_types::error::Problem;
 use rialto_types::object::{Kind, Metadata};
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
-
-/// The methods that the API uses.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Method {
-    Get,
-    Put,
-    Post,
-    Delete,
-}
-
-impl Method {
-    fn as_str(self) -> &'static str {
-        match self {
-            Method::Get => "get",
-            Method::Put => "put",
-            Method::Post => "post",
-            Method::Delete => "delete",
-        }
-    }
-}
 
 type SchemaOf = fn(&mut OpenApiBuilder) -> Value;
 
@@ -48,8 +29,9 @@ pub(crate) enum ResponseContent {
 }
 
 /// The OpenAPI description of one route.
+#[derive(Default)]
 pub(crate) struct ApiOperation {
-    method: Method,
+    pub(crate) method: Method,
     pub(crate) path: String,
     id: String,
     summary: String,
@@ -58,17 +40,17 @@ pub(crate) struct ApiOperation {
     responses: Vec<(u16, ResponseContent)>,
     /// Describes the server-sent events, if the route can stream.
     events: Option<&'static str>,
-    is_public: bool,
+    pub(crate) is_public: bool,
 }
 
 impl ApiOperation {
-    pub(crate) fn new(method: Method, path: &str, id: String, summary: String) -> Self {
-        let path = path.to_string();
-        let responses = Vec::new();
-        let query = None;
-        let body = None;
-        let events = None;
-        Self { method, path, id, summary, query, body, responses, events, is_public: false }
+    pub(crate) fn new(method: Method, path: &str, id: &str) -> Self {
+        Self { method, path: path.into(), id: id.into(), ..Self::default() }
+    }
+
+    pub(crate) fn summary(mut self, summary: impl Into<String>) -> Self {
+        self.summary = summary.into();
+        self
     }
 
     /// The query parameters are the type's fields.
@@ -214,7 +196,7 @@ impl OpenApiBuilder {
         responses.insert("default".into(), refused);
         operation.insert("responses".into(), Value::Object(responses));
         let path = self.paths.entry(description.path).or_insert_with(|| json!({}));
-        path[description.method.as_str()] = Value::Object(operation);
+        path[description.method.as_str().to_ascii_lowercase()] = Value::Object(operation);
     }
 
     fn resolve(&mut self, body: BodySchema) -> Value {
@@ -227,8 +209,8 @@ impl OpenApiBuilder {
     fn parameters(&mut self, description: &ApiOperation) -> Value {
         let mut parameters = Vec::new();
         for segment in description.path.split('/') {
-            let name = segment.strip_prefix('{').and_then(|name| name.strip_suffix('}'));
-            if let Some(name) = name {
+            let name = segment.strip_prefix('{').and_then(|name| name.split_once('}'));
+            if let Some((name, _action)) = name {
                 let schema = json!({ "type": "string" });
                 parameters.push(
                     json!({ "name": name, "in": "path", "required": true, "schema": schema }),

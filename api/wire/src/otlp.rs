@@ -8,7 +8,6 @@
 //! Senders never block, and memory stays bounded when the collector is down or slow.
 
 mod collector;
-mod connect;
 mod convert;
 mod deliver;
 #[doc(hidden)]

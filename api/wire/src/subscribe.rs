@@ -12,6 +12,7 @@ mod assembly;
 mod backoff;
 mod component;
 mod disk;
+mod error;
 mod journal;
 mod snapshot;
 mod table;

@@ -1,5 +1,5 @@
-//! An HTTP client for servers outside the federation, such as collectors and Prometheus. It uses
-//! plaintext or ordinary TLS, presents no Rialto identity, and can add configured headers.
+//! Requests to servers outside the federation, such as collectors and Prometheus. They use
+//! plaintext or ordinary TLS, present no Rialto identity, and can have configured headers.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -7,17 +7,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::{BodyExt as _, Limited};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, InvalidDnsNameError, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 use serde::{Deserialize, Serialize};
-use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 
-use crate::client::{exchange, with_query};
+use crate::http_client::{self, Origin, with_query};
 use crate::identity::crypto;
 use crate::limits;
 
@@ -36,16 +34,21 @@ pub enum Error {
     Url(#[from] InvalidBaseUrl),
 }
 
-/// Returns a TLS connector that verifies `host` against the system's roots or those in `ca_file`.
-pub(crate) fn tls_connector(
+/// Returns the origin of a server. With TLS, `host` is verified against the system's roots or those
+/// in `ca_file`.
+pub(crate) fn origin(
     host: &str,
+    port: u16,
+    is_secure: bool,
     ca_file: Option<&Path>,
     protocol: &[u8],
-) -> Result<(TlsConnector, ServerName<'static>), Error> {
-    let host = host.trim_matches(['[', ']']);
-    let name = ServerName::try_from(host.to_owned());
-    let name = name.map_err(|source| Error::Host(host.to_owned(), source))?;
-    Ok((TlsConnector::from(tls_config(ca_file, protocol)?), name))
+) -> Result<Origin, Error> {
+    let host = host.trim_matches(['[', ']']).to_owned();
+    if is_secure {
+        ServerName::try_from(host.as_str()).map_err(|source| Error::Host(host.clone(), source))?;
+    }
+    let tls = is_secure.then(|| tls_config(ca_file, protocol)).transpose()?;
+    Ok(Origin { host, port, tls })
 }
 
 /// Verifies servers by host name, with the machine's roots or those of a file.
@@ -181,16 +184,7 @@ impl ExternalServer {
     }
 
     /// Returns the response, whatever its status. The caller sets the timeout.
-    pub(crate) async fn post(
-        &self,
-        path: &str,
-        extra_headers: &[(&'static str, &'static str)],
-        body: Bytes,
-    ) -> Result<Response<Bytes>, FetchError> {
-        self.send(Method::POST, path.to_owned(), extra_headers, body).await
-    }
-
-    async fn send(
+    pub(crate) async fn send(
         &self,
         method: Method,
         path: String,
@@ -199,7 +193,7 @@ impl ExternalServer {
     ) -> Result<Response<Bytes>, FetchError> {
         let BaseUrl { is_secure, authority, path: before } = &self.url;
         let uri: Uri = format!("{before}{path}").parse().expect("two parts of a URL's path");
-        let request = Request::builder().method(method).uri(uri).body(Full::new(body));
+        let request = Request::builder().method(method).uri(uri).body(body);
         let mut request = request.expect("a method and a path");
         if let Some(file) = &self.headers_file {
             let text = tokio::fs::read_to_string(file).await;
@@ -213,21 +207,21 @@ impl ExternalServer {
         request.headers_mut().entry("host").or_insert(host);
         let authority: http::uri::Authority = authority.parse().expect("read from a URL");
         let port = authority.port_u16().unwrap_or(if *is_secure { 443 } else { 80 });
-        let address = format!("{}:{port}", authority.host());
-        let stream = TcpStream::connect(address).await.map_err(FetchError::Unreachable)?;
-        let response = if *is_secure {
-            let host = authority.host().to_owned();
-            let ca_file = self.ca_file.clone();
-            // Loading the system's roots reads some hundred files.
-            let made =
-                spawn_blocking(move || tls_connector(&host, ca_file.as_deref(), b"http/1.1"));
-            let (tls, name) = made.await.expect("it does not panic")?;
-            let stream = tls.connect(name, stream).await.map_err(FetchError::Unreachable)?;
-            exchange(stream, request).await
-        } else {
-            exchange(stream, request).await
-        };
-        let (head, body) = response.map_err(FetchError::Exchange)?.into_parts();
+        let is_secure = *is_secure;
+        let ca_file = self.ca_file.clone();
+        // Loading the system's roots reads some hundred files.
+        let origin = spawn_blocking(move || {
+            origin(authority.host(), port, is_secure, ca_file.as_deref(), b"http/1.1")
+        });
+        let origin = origin.await.expect("it does not panic")?;
+        let response = origin.send(request).await.map_err(|error| match error {
+            http_client::Error::Connect(error) | http_client::Error::Tls(error) => {
+                FetchError::Unreachable(error)
+            }
+            http_client::Error::ServerName(error) => Error::Host(origin.host.clone(), error).into(),
+            http_client::Error::Exchange(error) => FetchError::Exchange(error),
+        });
+        let (head, body) = response?.into_parts();
         let body = Limited::new(body, limits::WEB_RESPONSE_BYTES_MAX).collect();
         Ok(Response::from_parts(head, body.await.map_err(FetchError::Body)?.to_bytes()))
     }

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use crate::limits;
 use bytes::Bytes;
 use futures::Stream;
 use rialto_core::join::{self, Vacancy};
@@ -32,26 +31,41 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{NodeService, authenticate_component};
-use crate::publish::DeltaCursor;
+use super::certificates::{authenticate_component, issue};
+use super::join::vacancy;
+use super::restored::reconcile_after_restore;
+use crate::mutex::lock;
+use crate::node::Node;
+use crate::publish::{DeltaCursor, Publisher};
+use crate::quota::NodeQuotas;
 use crate::store::CommandOutcome;
-use crate::traffic::PushError;
+use crate::traffic::{PushError, TrafficStore};
+use crate::{limits, trust};
 
 type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 type ExplainCall = (Bytes, oneshot::Sender<ExplainAnswer>);
 
-/// The gateways subscribed at this node that can serve `explain` requests.
-#[derive(Debug, Default)]
-pub(crate) struct Subscribers {
+/// What this node exchanges with its subscribers: snapshots, rate limit shares, traffic statistics
+/// and `explain` requests.
+#[derive(Debug)]
+pub(super) struct Subscribers {
+    pub(super) publisher: Publisher,
+    pub(super) quotas: NodeQuotas,
+    pub(super) traffic: Arc<TrafficStore>,
+    /// The gateways that can serve `explain` requests.
     open: Mutex<BTreeMap<(ClusterName, InstanceId), mpsc::Sender<ExplainCall>>>,
 }
 
 impl Subscribers {
+    pub(super) fn new(publisher: Publisher, traffic: Arc<TrafficStore>) -> Self {
+        Self { publisher, quotas: NodeQuotas::default(), traffic, open: Mutex::default() }
+    }
+
     fn open(&self, key: &SubscriberKey) -> mpsc::Receiver<ExplainCall> {
         let (sender, receiver) = mpsc::channel(limits::EXPLAIN_QUEUE_MAX);
         if key.role == Role::Gateway {
             let name = (key.cluster.clone(), key.id.clone());
-            self.open.lock().unwrap_or_else(PoisonError::into_inner).insert(name, sender);
+            lock(&self.open).insert(name, sender);
         }
         receiver
     }
@@ -64,7 +78,7 @@ impl Subscribers {
         request: Bytes,
     ) -> Option<ExplainAnswer> {
         let candidates: Vec<mpsc::Sender<ExplainCall>> = {
-            let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut open = lock(&self.open);
             open.retain(|_, sender| !sender.is_closed());
             let is_match = |(of, id): &(ClusterName, InstanceId)| {
                 of == cluster && gateway.is_none_or(|gateway| gateway == id)
@@ -89,8 +103,11 @@ impl Subscribers {
 }
 
 /// The gRPC service for sessions and subscriptions.
-#[derive(Debug, Clone)]
-pub(crate) struct ControlService(pub(crate) Arc<NodeService>);
+#[derive(Debug)]
+pub(super) struct ControlService {
+    pub(super) node: Arc<Node>,
+    pub(super) subscribers: Arc<Subscribers>,
+}
 
 #[tonic::async_trait]
 impl Control for ControlService {
@@ -104,7 +121,7 @@ impl Control for ControlService {
         let (cluster, _, id) = authenticate_component(request.extensions(), &[Role::Agent])?;
         let (replies, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
         let session = AgentSession {
-            service: self.0.clone(),
+            node: self.node.clone(),
             cluster,
             id,
             epoch: 0,
@@ -126,14 +143,19 @@ impl Control for ControlService {
         let (cluster, role, id) = authenticate_component(request.extensions(), &roles)?;
         let (replies, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
         let key = SubscriberKey { cluster, role, id };
-        let subscription = Subscription { service: self.0.clone(), key, replies };
+        let subscription = Subscription {
+            node: self.node.clone(),
+            subscribers: self.subscribers.clone(),
+            key,
+            replies,
+        };
         // Ends with its stream, as above.
         tokio::spawn(subscription.run(request.into_inner()));
         Ok(Response::new(Box::pin(ReceiverStream::new(outgoing))))
     }
 
     async fn issue(&self, request: Request<IssueRequest>) -> Result<Response<Credentials>, Status> {
-        let issued = self.0.issue(request);
+        let issued = issue(&self.node, request);
         issued.map(Response::new).map_err(|problem| problem_status(&problem))
     }
 
@@ -142,13 +164,13 @@ impl Control for ControlService {
             authenticate_component(request.extensions(), &[Role::Gateway, Role::Dns])?;
         tracing::info!(%cluster, %role, %id, "subscriber shut down cleanly");
         let key = SubscriberKey { cluster, role, id };
-        self.0.liveness.lock().subscriber_left(key, Instant::now());
+        self.node.liveness.lock().subscriber_left(key, Instant::now());
         Ok(Response::new(LeaveReply {}))
     }
 }
 
 struct AgentSession {
-    service: Arc<NodeService>,
+    node: Arc<Node>,
     cluster: ClusterName,
     id: InstanceId,
     replies: mpsc::Sender<Result<AgentReply, Status>>,
@@ -168,7 +190,7 @@ impl AgentSession {
             return Err(Problem::new(Code::Unparsable, "the first message must be a hello"));
         };
         self.reads = hello.format.into();
-        if let Some(cluster) = self.service.store.read().cluster(&self.cluster) {
+        if let Some(cluster) = self.node.store.read().cluster(&self.cluster) {
             join::check_current(&cluster, &hello.joined_by, self.reads)?;
         }
         // A copy of a data directory has the same certificate, and another epoch.
@@ -178,11 +200,11 @@ impl AgentSession {
         };
         join::check_can_report(&self.cluster, hello.epoch, stored.epoch, self.reads)?;
         let vacancy = tokio::select! {
-            vacancy = self.service.vacancy(&self.cluster, false) => vacancy,
+            found = vacancy(&self.node, &self.cluster, false) => found,
             () = self.replies.closed() => Vacancy::Undecided,
         };
         if vacancy == Vacancy::Occupied {
-            self.service.liveness.lock().duplicate_agent_refused(&self.cluster, Instant::now());
+            self.node.liveness.lock().duplicate_agent_refused(&self.cluster, Instant::now());
             return Err(join::duplicate_agent_error(&self.cluster));
         }
         Ok(())
@@ -190,7 +212,7 @@ impl AgentSession {
 
     /// The position of the cluster's last report.
     fn stored_position(&self) -> Option<Revision> {
-        self.service.store.read().cluster(&self.cluster).and_then(|cluster| cluster.position)
+        self.node.store.read().cluster(&self.cluster).and_then(|cluster| cluster.position)
     }
 
     async fn run(mut self, mut incoming: Streaming<AgentMessage>) {
@@ -203,13 +225,13 @@ impl AgentSession {
         if self.send_position().await.is_err() {
             return;
         }
-        let stream = self.service.liveness.lock().agent_opened(&self.cluster, Instant::now());
+        let stream = self.node.liveness.lock().agent_opened(&self.cluster, Instant::now());
         tracing::info!(cluster = %self.cluster, "agent connected");
         let mut beat = HeartbeatTimer::default();
         loop {
             let message = tokio::select! {
                 message = incoming.message() => message,
-                () = self.service.shutdown.close.cancelled() => break,
+                () = self.node.shutdown.close.cancelled() => break,
                 due = beat.next() => {
                     if due == HeartbeatTick::TimedOut || self.beat().await.is_err() {
                         break;
@@ -219,7 +241,7 @@ impl AgentSession {
             };
             let Ok(Some(AgentMessage { message })) = message else { break };
             beat.record_activity();
-            if !self.service.liveness.lock().agent_seen(&self.cluster, stream, Instant::now()) {
+            if !self.node.liveness.lock().agent_seen(&self.cluster, stream, Instant::now()) {
                 break;
             }
             // An unknown message from a newer agent still counts as a heartbeat.
@@ -228,24 +250,24 @@ impl AgentSession {
                 break;
             }
         }
-        self.service.liveness.lock().agent_closed(&self.cluster, stream);
+        self.node.liveness.lock().agent_closed(&self.cluster, stream);
         tracing::info!(cluster = %self.cluster, "agent disconnected");
     }
 
-    async fn beat(&mut self) -> Result<(), ()> {
+    async fn beat(&mut self) -> Result<(), StreamEnded> {
         // Another process has reported for the cluster. A new session sends everything again.
         if self.stored_position().is_some_and(|stored| stored.epoch > self.epoch) {
-            return Err(());
+            return Err(StreamEnded);
         }
         // After an upgrade is finished, the agent may report data that could not be stored before.
-        if self.sent_format < self.reads.min(self.service.store.format()) {
+        if self.sent_format < self.reads.min(self.node.store.format()) {
             self.send_position().await?;
         }
-        self.reply(ToAgent::Heartbeat(self.service.heartbeat(&self.cluster))).await
+        self.reply(ToAgent::Heartbeat(heartbeat(&self.node, &self.cluster))).await
     }
 
-    async fn send_position(&mut self) -> Result<(), ()> {
-        self.sent_format = self.service.store.format();
+    async fn send_position(&mut self) -> Result<(), StreamEnded> {
+        self.sent_format = self.node.store.format();
         let stored = self.stored_position().unwrap_or_default();
         self.epoch = self.epoch.max(stored.epoch);
         let epoch = stored.epoch;
@@ -254,23 +276,23 @@ impl AgentSession {
         self.reply(ToAgent::Position(ReportPosition { epoch, revision, format })).await
     }
 
-    async fn reply(&self, message: ToAgent) -> Result<(), ()> {
-        self.replies.send(Ok(AgentReply { message: Some(message) })).await.map_err(|_| ())
+    async fn reply(&self, message: ToAgent) -> Result<(), StreamEnded> {
+        self.replies.send(Ok(AgentReply { message: Some(message) })).await.map_err(|_| StreamEnded)
     }
 
-    async fn refuse(&self, problem: &Problem) -> Result<(), ()> {
+    async fn refuse(&self, problem: &Problem) -> Result<(), StreamEnded> {
         let problem = serde_json::to_vec(problem).expect("text keys only").into();
         self.reply(ToAgent::Refused(problem)).await
     }
 
-    async fn handle(&mut self, message: FromAgent, stream: StreamId) -> Result<(), ()> {
+    async fn handle(&mut self, message: FromAgent, stream: StreamId) -> Result<(), StreamEnded> {
         match message {
             FromAgent::Hello(_) => Ok(()),
             FromAgent::Report(document) => self.report(&document).await,
             FromAgent::Health(document) => {
                 match serde_json::from_slice::<Vec<HealthSummary>>(&document) {
                     Ok(health) => {
-                        let mut liveness = self.service.liveness.lock();
+                        let mut liveness = self.node.liveness.lock();
                         liveness.agent_health(&self.cluster, stream, health, Instant::now());
                         Ok(())
                     }
@@ -283,7 +305,7 @@ impl AgentSession {
                 Ok(diagnosis) => {
                     let clock = identity::now();
                     let now = Instant::now();
-                    let mut liveness = self.service.liveness.lock();
+                    let mut liveness = self.node.liveness.lock();
                     liveness.agent_diagnostics(&self.cluster, stream, diagnosis, clock, now);
                     Ok(())
                 }
@@ -293,13 +315,13 @@ impl AgentSession {
                 let cluster = self.cluster.clone();
                 let id = self.id.clone();
                 let key = SubscriberKey { cluster, role: Role::Agent, id };
-                self.service.liveness.lock().heartbeat(key, &trust, false, Instant::now());
+                self.node.liveness.lock().heartbeat(key, &trust, false, Instant::now());
                 Ok(())
             }
         }
     }
 
-    async fn report(&mut self, document: &[u8]) -> Result<(), ()> {
+    async fn report(&mut self, document: &[u8]) -> Result<(), StreamEnded> {
         let change: ReportChange = match serde_json::from_slice(document) {
             Ok(change) => change,
             Err(error) => {
@@ -317,7 +339,7 @@ impl AgentSession {
         let revision = change.revision;
         let actor = format!("agent:{}", self.cluster);
         let action = Action::ApplyReport(Box::new(change));
-        match self.service.commit(actor, None, action).await {
+        match self.node.commit(actor, None, action).await {
             Ok(CommandOutcome::NeedsFull) => {
                 self.reply(ToAgent::NeedFull(Heartbeat::default())).await
             }
@@ -328,13 +350,14 @@ impl AgentSession {
 }
 
 struct Subscription {
-    service: Arc<NodeService>,
+    node: Arc<Node>,
+    subscribers: Arc<Subscribers>,
     key: SubscriberKey,
     replies: mpsc::Sender<Result<BridgeMessage, Status>>,
 }
 
-/// Signals that the subscription has ended.
-struct SubscriptionEnded;
+/// Signals that a session or subscription has ended.
+struct StreamEnded;
 
 impl Subscription {
     async fn run(self, mut incoming: Streaming<SubscriberMessage>) {
@@ -349,28 +372,25 @@ impl Subscription {
         // node.
         let current = hello.revision.unwrap_or_default().into();
         let cursor = DeltaCursor::new(hello.format.into(), current, hello.have);
-        let stream =
-            self.service.liveness.lock().subscriber_opened(self.key.clone(), Instant::now());
+        let stream = self.node.liveness.lock().subscriber_opened(self.key.clone(), Instant::now());
         let version = hello.version;
         let format = hello.format.into();
-        self.service.liveness.lock().subscriber_version(&self.key, stream, version, format);
-        let cluster = &self.key.cluster;
-        let role = self.key.role;
-        let id = &self.key.id;
+        self.node.liveness.lock().subscriber_version(&self.key, stream, version, format);
+        let SubscriberKey { cluster, role, id } = &self.key;
         tracing::info!(%cluster, %role, %id, "subscriber connected");
         if let Some(reason) = self.epoch_conflict(current) {
-            self.service.liveness.lock().subscriber_refused(&self.key, stream, reason);
+            self.node.liveness.lock().subscriber_refused(&self.key, stream, reason);
         }
-        let ready = self.service.reconcile_after_restore(cluster, current, &hello.addresses);
+        let ready = reconcile_after_restore(&self.node, cluster, current, &hello.addresses);
         let _ = self.serve(incoming, cursor, stream, ready).await;
-        self.service.liveness.lock().subscriber_closed(&self.key, stream);
+        self.node.liveness.lock().subscriber_closed(&self.key, stream);
         tracing::info!(%cluster, %role, %id, "subscriber disconnected");
     }
 
     /// Returns why the subscriber will reject every snapshot, if it has a revision from a later
     /// restore or recovery.
     fn epoch_conflict(&self, current: Revision) -> Option<String> {
-        let own = self.service.store.read().revision();
+        let own = self.node.store.read().revision();
         (own != Revision::default() && current.epoch > own.epoch).then(|| {
             format!(
                 "it has revision {current} of another restore or recovery; stop this control \
@@ -386,14 +406,14 @@ impl Subscription {
         mut cursor: DeltaCursor,
         stream: StreamId,
         ready: impl Future<Output = ()>,
-    ) -> Result<(), SubscriptionEnded> {
+    ) -> Result<(), StreamEnded> {
         let mut ready = pin!(ready);
         let mut is_ready = false;
-        let mut published = self.service.publisher.subscribe(&self.key.cluster);
+        let mut published = self.subscribers.publisher.subscribe(&self.key.cluster);
         published.mark_changed();
         let gateway = self.gateway();
-        let mut shares = self.service.quotas.watch();
-        let mut explains = self.service.subscribers.open(&self.key);
+        let mut shares = self.subscribers.quotas.watch();
+        let mut explains = self.subscribers.open(&self.key);
         let mut pending: BTreeMap<u64, oneshot::Sender<ExplainAnswer>> = BTreeMap::new();
         let mut explain_id = 0;
         let mut beat = HeartbeatTimer::default();
@@ -401,12 +421,12 @@ impl Subscription {
             tokio::select! {
                 message = incoming.message() => {
                     let Ok(Some(SubscriberMessage { message })) = message else {
-                        return Err(SubscriptionEnded);
+                        return Err(StreamEnded);
                     };
                     beat.record_activity();
                     let now = Instant::now();
-                    if !self.service.liveness.lock().subscriber_seen(&self.key, stream, now) {
-                        return Err(SubscriptionEnded);
+                    if !self.node.liveness.lock().subscriber_seen(&self.key, stream, now) {
+                        return Err(StreamEnded);
                     }
                     // `None` is an unknown message from a newer release.
                     if let Some(message) = message {
@@ -416,7 +436,7 @@ impl Subscription {
                 () = &mut ready, if !is_ready => is_ready = true,
                 changed = published.changed(), if is_ready => {
                     if changed.is_err() {
-                        return Err(SubscriptionEnded);
+                        return Err(StreamEnded);
                     }
                     let current = published.borrow_and_update().clone();
                     // This is `None` until the cluster is compiled for its first subscriber.
@@ -436,12 +456,12 @@ impl Subscription {
                         self.send(ToSubscriber::Shares(shares.clone()))?;
                     }
                 }
-                () = self.service.shutdown.close.cancelled() => return Err(SubscriptionEnded),
+                () = self.node.shutdown.close.cancelled() => return Err(StreamEnded),
                 due = beat.next() => {
                     if due == HeartbeatTick::TimedOut {
-                        return Err(SubscriptionEnded);
+                        return Err(StreamEnded);
                     }
-                    self.send(ToSubscriber::Heartbeat(self.service.heartbeat(&self.key.cluster)))?;
+                    self.send(ToSubscriber::Heartbeat(heartbeat(&self.node, &self.key.cluster)))?;
                 }
             }
         }
@@ -449,9 +469,9 @@ impl Subscription {
 
     /// Disconnects a subscriber whose queue is full. It resumes from its revision when it
     /// reconnects.
-    fn send(&self, message: ToSubscriber) -> Result<(), SubscriptionEnded> {
+    fn send(&self, message: ToSubscriber) -> Result<(), StreamEnded> {
         let message = BridgeMessage { message: Some(message) };
-        self.replies.try_send(Ok(message)).map_err(|_| SubscriptionEnded)
+        self.replies.try_send(Ok(message)).map_err(|_| StreamEnded)
     }
 
     fn handle(
@@ -465,15 +485,14 @@ impl Subscription {
             FromSubscriber::Ack(revision) => {
                 let revision = revision.into();
                 cursor.ack(revision);
-                self.service.liveness.lock().subscriber_acked(&self.key, stream, revision);
+                self.node.liveness.lock().subscriber_acked(&self.key, stream, revision);
             }
             FromSubscriber::Refused(refused) => {
                 cursor.nack();
-                let cluster = &self.key.cluster;
-                let id = &self.key.id;
+                let SubscriberKey { cluster, id, .. } = &self.key;
                 let reason = refused.reason;
                 tracing::warn!(%cluster, %id, %reason, "a subscriber refused a snapshot");
-                self.service.liveness.lock().subscriber_refused(&self.key, stream, reason);
+                self.node.liveness.lock().subscriber_refused(&self.key, stream, reason);
             }
             FromSubscriber::Explained(response) => {
                 if let Some(reply) = pending.remove(&response.id) {
@@ -484,11 +503,11 @@ impl Subscription {
             FromSubscriber::Traffic(document) => self.record_traffic(&document),
             FromSubscriber::Demands(demands) => {
                 if let Some(gateway) = self.gateway() {
-                    self.service.quotas.record_demands(gateway, demands, Instant::now());
+                    self.subscribers.quotas.record_demands(gateway, demands, Instant::now());
                 }
             }
             FromSubscriber::Heartbeat(Heartbeat { trust, agent_lost, .. }) => {
-                let mut liveness = self.service.liveness.lock();
+                let mut liveness = self.node.liveness.lock();
                 liveness.heartbeat(self.key.clone(), &trust, agent_lost, Instant::now());
             }
             FromSubscriber::Hello(_) => {}
@@ -504,20 +523,30 @@ impl Subscription {
     /// Stores a gateway's traffic report. A rejected report leaves a gap but does not end the
     /// stream.
     fn record_traffic(&self, document: &[u8]) {
-        let cluster = &self.key.cluster;
-        let id = &self.key.id;
+        let SubscriberKey { cluster, id, .. } = &self.key;
         let Some(gateway) = self.gateway() else {
             tracing::debug!(%cluster, role = %self.key.role, %id, "ignored a traffic report from \
                  a component that is not a gateway");
             return;
         };
-        let pushed = self.service.traffic.push(gateway, document, Instant::now());
-        self.service
+        let pushed = self.subscribers.traffic.push(gateway, document, Instant::now());
+        self.node
             .metrics
             .traffic_reported(pushed.as_ref().map_or_else(PushError::label, |()| "kept"));
         if let Err(refused) = pushed {
             let error: &dyn std::error::Error = &refused;
             tracing::debug!(%cluster, %id, error, "dropped a traffic report");
         }
+    }
+}
+
+/// Builds a heartbeat for a component of this cluster.
+fn heartbeat(node: &Node, cluster: &ClusterName) -> Heartbeat {
+    Heartbeat {
+        bridges: node.addresses(),
+        takes_traffic: true,
+        format: Format::CURRENT.into(),
+        trust: trust::expected(&node.members.identity().bundle(), Some(cluster)),
+        ..Heartbeat::default()
     }
 }

@@ -4,8 +4,10 @@ use rialto_types::cluster::{JoinRole, JoinTokenRequest, Platform, trust_domain};
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::ClusterName;
 use rialto_wire::identity::Fingerprint;
+use rialto_wire::rest::ApiResult;
 
-use super::{ApiResult, NodeService};
+use crate::node::Node;
+use crate::problem::unknown_cluster;
 
 /// A join command, complete except for the token.
 #[derive(Debug)]
@@ -20,6 +22,31 @@ pub(super) enum JoinCommand {
 }
 
 impl JoinCommand {
+    /// Fails if the request has no valid command. Call it before creating the token.
+    pub(super) fn new(node: &Node, request: &JoinTokenRequest) -> ApiResult<Self> {
+        match (request.platform, request.role, &request.cluster) {
+            (Platform::Machine, JoinRole::Member, _) => Ok(Self::Member),
+            (Platform::Machine, JoinRole::Agent, _) => Ok(Self::Machine),
+            (Platform::Kubernetes, JoinRole::Agent, Some(cluster)) => {
+                let domain = trust_domain(cluster);
+                let state = node.store.read();
+                let unknown =
+                    || unknown_cluster(cluster).with_hint("apply a Cluster of this name first");
+                let issuer = state.cluster(cluster).ok_or_else(unknown)?.issuer;
+                let opened = node.authority.unseal_issuer(&domain, issuer);
+                let opened =
+                    opened.map_err(|error| Problem::new(error.code(), error.to_string()))?;
+                let anchor = Fingerprint::of(opened.certificate());
+                Ok(Self::Kubernetes { cluster: cluster.clone(), anchor })
+            }
+            (Platform::Kubernetes, role, _) => {
+                let detail = format!("`platform` is `kubernetes`, where no {role} joins by token");
+                let problem = Problem::new(Code::Invalid, detail).with_field("platform");
+                Err(problem.with_hint("ask for `role: agent` with a cluster, or another platform"))
+            }
+        }
+    }
+
     pub(super) fn with_token(&self, token: &str) -> String {
         match self {
             Self::Member => format!(
@@ -38,35 +65,6 @@ impl JoinCommand {
                  --set-string anchor={anchor} \\\n  \
                  --set-string joinToken={token}"
             ),
-        }
-    }
-}
-
-impl NodeService {
-    /// Fails if the request has no valid command. Call it before creating the token.
-    pub(super) fn install_command(&self, request: &JoinTokenRequest) -> ApiResult<JoinCommand> {
-        match (request.platform, request.role, &request.cluster) {
-            (Platform::Machine, JoinRole::Member, _) => Ok(JoinCommand::Member),
-            (Platform::Machine, JoinRole::Agent, _) => Ok(JoinCommand::Machine),
-            (Platform::Kubernetes, JoinRole::Agent, Some(cluster)) => {
-                let domain = trust_domain(cluster);
-                let state = self.store.read();
-                let unknown = || {
-                    Problem::new(Code::ClusterUnknown, format!("no cluster `{cluster}`"))
-                        .with_hint("apply a Cluster of this name first")
-                };
-                let issuer = state.cluster(cluster).ok_or_else(unknown)?.issuer;
-                let opened = self.authority.unseal_issuer(&domain, issuer);
-                let opened =
-                    opened.map_err(|error| Problem::new(error.code(), error.to_string()))?;
-                let anchor = Fingerprint::of(opened.certificate());
-                Ok(JoinCommand::Kubernetes { cluster: cluster.clone(), anchor })
-            }
-            (Platform::Kubernetes, role, _) => {
-                let detail = format!("`platform` is `kubernetes`, where no {role} joins by token");
-                let problem = Problem::new(Code::Invalid, detail).with_field("platform");
-                Err(problem.with_hint("ask for `role: agent` with a cluster, or another platform"))
-            }
         }
     }
 }

@@ -16,11 +16,16 @@ use rialto_wire::grpc::{
 use rialto_wire::transport::PeerIdentity;
 use tonic::{Request, Response, Status};
 
-use super::NodeService;
+use super::control::Subscribers;
+use super::rotation::add_seal_key;
 use crate::authority::SealKey;
+use crate::node::Node;
 
-#[derive(Debug, Clone)]
-pub(crate) struct MembersService(pub(crate) Arc<NodeService>);
+#[derive(Debug)]
+pub(super) struct MembersService {
+    pub(super) node: Arc<Node>,
+    pub(super) subscribers: Arc<Subscribers>,
+}
 
 fn check_member<T>(request: &Request<T>) -> Result<(), Status> {
     let is_member = match request.extensions().get::<PeerIdentity>() {
@@ -44,7 +49,7 @@ impl Members for MembersService {
         request: Request<ObservedRequest>,
     ) -> Result<Response<ObservedReply>, Status> {
         check_member(&request)?;
-        let report = self.0.own_report();
+        let report = self.node.own_report();
         let observed = serde_json::to_vec(&report).expect("text keys only").into();
         Ok(Response::new(ObservedReply { observed, format: Format::CURRENT.into() }))
     }
@@ -60,7 +65,7 @@ impl Members for MembersService {
             .parse()
             .map_err(|_| Status::invalid_argument("the request names no cluster"))?;
         let gateway: Option<InstanceId> = relay.gateway.parse().ok();
-        match self.0.subscribers.explain(&cluster, gateway.as_ref(), relay.request).await {
+        match self.subscribers.explain(&cluster, gateway.as_ref(), relay.request).await {
             Some(response) => Ok(Response::new(response)),
             None => Err(Status::not_found("no such gateway is subscribed here")),
         }
@@ -71,7 +76,7 @@ impl Members for MembersService {
         request: Request<TrafficRequest>,
     ) -> Result<Response<TrafficReply>, Status> {
         check_member(&request)?;
-        Ok(Response::new(self.0.traffic.since(request.get_ref(), Instant::now())))
+        Ok(Response::new(self.subscribers.traffic.since(request.get_ref(), Instant::now())))
     }
 
     async fn dismiss(
@@ -80,11 +85,11 @@ impl Members for MembersService {
     ) -> Result<Response<DismissReply>, Status> {
         check_member(&request)?;
         let DismissRequest { member_id, epoch } = request.into_inner();
-        let is_target = self.0.raft.status().borrow().member.get() == member_id;
-        if !is_target || epoch <= self.0.store.read().revision().epoch {
+        let is_target = self.node.raft.status().borrow().member.get() == member_id;
+        if !is_target || epoch <= self.node.store.read().revision().epoch {
             return Err(Status::not_found("this is not the node that was lost"));
         }
-        self.0.raft.report_removed();
+        self.node.raft.report_removed();
         Ok(Response::new(DismissReply {}))
     }
 
@@ -95,14 +100,15 @@ impl Members for MembersService {
         check_member(&request)?;
         let key = request.into_inner().key[..].try_into();
         let key = key.map_err(|_| Status::invalid_argument("a sealing key has 32 bytes"))?;
-        let added = self.0.add_seal_key(SealKey::from_bytes(key)).await;
+        let added = add_seal_key(&self.node, SealKey::from_bytes(key)).await;
         added.map(|()| Response::new(AddSealKeyReply {})).map_err(|it| problem_status(&it))
     }
 
     async fn quota(&self, request: Request<QuotaRequest>) -> Result<Response<QuotaReply>, Status> {
         check_member(&request)?;
-        let term = self.0.raft.status().borrow().term;
-        let reply = self.0.quotas.handle_request(request.into_inner(), term, Instant::now());
+        let term = self.node.raft.status().borrow().term;
+        let reply =
+            self.subscribers.quotas.handle_request(request.into_inner(), term, Instant::now());
         Ok(Response::new(reply))
     }
 }

@@ -6,65 +6,63 @@ use rialto_types::id::{ClusterName, Revision};
 use rialto_wire::identity::now;
 use tokio::time::{sleep, timeout};
 
-use super::NodeService;
 use crate::limits;
+use crate::node::Node;
 
-impl NodeService {
-    /// Waits until it is safe to send the subscriber a snapshot: the state has adopted its
-    /// addresses, and the agents have reported their services again.
-    pub(super) async fn reconcile_after_restore(
-        &self,
-        cluster: &ClusterName,
-        current: Revision,
-        addresses: &[u8],
-    ) {
-        if current == Revision::default() || current.epoch >= self.store.read().revision().epoch {
-            return;
+/// Waits until it is safe to send the subscriber a snapshot: the state has adopted its
+/// addresses, and the agents have reported their services again.
+pub(super) async fn reconcile_after_restore(
+    node: &Node,
+    cluster: &ClusterName,
+    current: Revision,
+    addresses: &[u8],
+) {
+    if current == Revision::default() || current.epoch >= node.store.read().revision().epoch {
+        return;
+    }
+    let catching_up = async {
+        while node.store.read().has_lost(current) && !adopt(node, cluster, addresses).await {
+            sleep(limits::VACANCY_POLL_INTERVAL).await;
         }
-        let catching_up = async {
-            while self.store.read().has_lost(current) && !self.adopt(cluster, addresses).await {
-                sleep(limits::VACANCY_POLL_INTERVAL).await;
-            }
-            while !self.are_agents_back().await {
-                sleep(limits::HEARTBEAT_INTERVAL).await;
-            }
-            // An agent reports as soon as it is connected.
+        while !are_agents_back(node).await {
             sleep(limits::HEARTBEAT_INTERVAL).await;
-        };
-        if timeout(limits::RESTORE_HOLD_MAX, catching_up).await.is_err() {
-            tracing::warn!(%cluster, "not every agent has reported since the restore; continuing");
         }
+        // An agent reports as soon as it is connected.
+        sleep(limits::HEARTBEAT_INTERVAL).await;
+    };
+    if timeout(limits::RESTORE_HOLD_MAX, catching_up).await.is_err() {
+        tracing::warn!(%cluster, "not every agent has reported since the restore; continuing");
     }
+}
 
-    /// Adopts the subscriber's addresses. Returns `false` if the call should be retried.
-    async fn adopt(&self, cluster: &ClusterName, addresses: &[u8]) -> bool {
-        // Subscribers of earlier releases send none.
-        let Ok(addresses) = serde_json::from_slice(addresses) else { return true };
-        // Clients already use the addresses that another subscriber of the cluster got after the
-        // restore.
-        let gathered = self.gather().await;
-        let epoch = self.store.read().revision().epoch;
-        let mut acked =
-            gathered.merged.subscribers_of(cluster).filter_map(|subscriber| subscriber.acked);
-        if acked.any(|acked| acked.epoch == epoch) {
-            return true;
-        }
-        let action = Action::AdoptAddresses { cluster: cluster.clone(), addresses };
-        let actor = format!("member:{}", self.id);
-        let state = self.store.copy();
-        let command =
-            Command { now: now(), actor: actor.clone(), reason: None, action: action.clone() };
-        if state.preview(command).1.revision == state.revision() {
-            return true;
-        }
-        !self.commit(actor, None, action).await.is_err_and(|problem| problem.code.is_retryable())
+/// Adopts the subscriber's addresses. Returns `false` if the call should be retried.
+async fn adopt(node: &Node, cluster: &ClusterName, addresses: &[u8]) -> bool {
+    // Subscribers of earlier releases send none.
+    let Ok(addresses) = serde_json::from_slice(addresses) else { return true };
+    // Clients already use the addresses that another subscriber of the cluster got after the
+    // restore.
+    let gathered = node.gather().await;
+    let epoch = node.store.read().revision().epoch;
+    let mut acked =
+        gathered.merged.subscribers_of(cluster).filter_map(|subscriber| subscriber.acked);
+    if acked.any(|acked| acked.epoch == epoch) {
+        return true;
     }
+    let action = Action::AdoptAddresses { cluster: cluster.clone(), addresses };
+    let actor = node.actor();
+    let state = node.store.copy();
+    let command =
+        Command { now: now(), actor: actor.clone(), reason: None, action: action.clone() };
+    if state.preview(command).1.revision == state.revision() {
+        return true;
+    }
+    !node.commit(actor, None, action).await.is_err_and(|problem| problem.code.is_retryable())
+}
 
-    /// Ignores clusters that are drained or never had an agent.
-    async fn are_agents_back(&self) -> bool {
-        let gathered = self.members.gather_cached(|| self.own_report()).await;
-        let state = self.store.read();
-        let mut awaited = state.clusters().filter(|it| it.position.is_some() && !it.spec.drained);
-        awaited.all(|view| gathered.merged.agent(view.name).state == ContactState::Connected)
-    }
+/// Ignores clusters that are drained or never had an agent.
+async fn are_agents_back(node: &Node) -> bool {
+    let gathered = node.gather_cached().await;
+    let state = node.store.read();
+    let mut awaited = state.clusters().filter(|it| it.position.is_some() && !it.spec.drained);
+    awaited.all(|view| gathered.merged.agent(view.name).state == ContactState::Connected)
 }

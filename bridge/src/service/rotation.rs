@@ -1,8 +1,10 @@
 //! Rotates a CA or the sealing key. The rules are in `core::rotation` and `core::state`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rialto_core::rotation::RotationProgress;
@@ -18,36 +20,71 @@ use rialto_types::rotation::{
 };
 use rialto_wire::identity::bundle::TrustAnchor;
 use rialto_wire::identity::{ExpectedPeer, Issuer, KeyRequest, TrustBundle, now, peer};
-use rialto_wire::rest::WriteContext;
+use rialto_wire::rest::{ApiResult, RotationApi, WriteContext};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use super::{ApiResult, NodeService, authority_problem, not_bootstrapped};
+use super::write::write;
 use crate::authority::{SealKey, random_bytes};
+use crate::node::Node;
+use crate::problem::no_authority;
 use crate::trust::{self as trusted, domain_of};
 
-impl NodeService {
-    pub(super) async fn rotate(
+#[derive(Debug)]
+pub(super) struct RotationService {
+    pub(super) node: Arc<Node>,
+}
+
+#[async_trait]
+impl RotationApi for RotationService {
+    async fn rotate(
         &self,
         request: RotationRequest,
         context: WriteContext,
     ) -> ApiResult<RotationStatus> {
         let cluster = request.cluster.as_ref();
-        self.catch_up().await?;
-        let state = self.store.copy();
+        self.node.catch_up().await?;
+        let state = self.node.store.copy();
         let status = self.rotation_status(&state, cluster).await?;
         let Some(order) = self.rotation_order(&state, &request, &status)? else {
             return Ok(status);
         };
         let action = Action::Rotate { cluster: cluster.cloned(), order };
         if context.dry_run {
-            return self.write(action, context).await.map(|_| status);
+            return write(&self.node, action, context).await.map(|_| status);
         }
-        self.commit(context.actor, context.reason, action).await?;
-        self.catch_up().await?;
-        self.rotation_status(&self.store.copy(), cluster).await
+        self.node.commit(context.actor, context.reason, action).await?;
+        self.node.catch_up().await?;
+        self.rotation_status(&self.node.store.copy(), cluster).await
     }
 
+    /// Every node stores the new key first; then one command seals all CA keys with it.
+    async fn replace_seal_key(&self, context: WriteContext) -> ApiResult<SealKeyReplaced> {
+        self.node.catch_up().await?;
+        let state = self.node.store.copy();
+        let key = SealKey::from_bytes(random_bytes()?);
+        let members = state.members().map(|member| member.raft_id).collect();
+        let reseal = Reseal { seal: key.id(), members, keys: self.resealed(&state, &key)? };
+        let keys = u32::try_from(reseal.keys.len()).unwrap_or(u32::MAX);
+        let action = Action::Reseal(reseal);
+        upgrade::check_write(&action, self.node.store.format())?;
+        if !context.dry_run {
+            for (id, member) in self.node.members.others() {
+                self.node.members.add_seal_key(id, &key).await.map_err(|reason| {
+                    let text = format!("{} did not store the new key: {reason}", member.name);
+                    let hint = "nothing was changed; start that node or remove it, and try again";
+                    Problem::new(Code::MemberUnreachable, text).with_hint(hint)
+                })?;
+            }
+            add_seal_key(&self.node, key).await?;
+            self.node.commit(context.actor, context.reason, action).await?;
+            self.node.catch_up().await?;
+        }
+        Ok(SealKeyReplaced { revision: self.node.store.read().revision(), keys })
+    }
+}
+
+impl RotationService {
     fn rotation_order(
         &self,
         state: &State,
@@ -58,19 +95,20 @@ impl NodeService {
         let domain = domain_of(cluster);
         let rotation = authority(state, cluster)?.rotation;
         let requested = rotation.filter(|rotation| rotation.phase == RotationPhase::Requested);
-        let problem = |error| authority_problem(&error);
         Ok(match request.step {
             RotationStep::Show => None,
             RotationStep::Start => {
-                let new = self.authority.create_issuer(&domain, state.seal(), now());
-                Some(RotationAction::Distribute(new.map_err(problem)?))
+                let new = self.node.authority.create_issuer(&domain, state.seal(), now())?;
+                Some(RotationAction::Distribute(new))
             }
             RotationStep::Request if requested.is_some() => None,
             RotationStep::Request => {
                 let key = Issuer::new_key().map_err(|error| internal(&error))?;
-                Some(RotationAction::Request(
-                    self.authority.seal(&domain, &key, state.seal()).map_err(problem)?,
-                ))
+                Some(RotationAction::Request(self.node.authority.seal(
+                    &domain,
+                    &key,
+                    state.seal(),
+                )?))
             }
             RotationStep::Import => {
                 let requested = requested.ok_or_else(|| {
@@ -78,7 +116,7 @@ impl NodeService {
                         "a finished rotation needs nothing more; `--request FILE` begins one",
                     )
                 })?;
-                let key = self.authority.unseal_key(&domain, &requested.other).map_err(problem)?;
+                let key = self.node.authority.unseal_key(&domain, &requested.other)?;
                 let pem = request.certificate.as_deref().unwrap_or_default();
                 let certificate = STANDARD.encode(signed_certificate(pem, &key, &domain)?);
                 Some(RotationAction::Distribute(trust::SealedCa {
@@ -90,8 +128,8 @@ impl NodeService {
                 if let Some(rotation) =
                     rotation.filter(|it| it.phase == RotationPhase::Distributing)
                 {
-                    let successor = crate::authority::trust_anchor(&domain, &rotation.other);
-                    check_valid(&successor.map_err(problem)?).map_err(|refusal| {
+                    let successor = crate::authority::trust_anchor(&domain, &rotation.other)?;
+                    check_valid(&successor).map_err(|refusal| {
                         refusal.with_hint("check the clocks; `--abort` discards this CA")
                     })?;
                 }
@@ -122,56 +160,24 @@ impl NodeService {
         };
         let Some(rotation) = rotation else { return Ok(status) };
         if rotation.phase == RotationPhase::Requested {
-            let key = self.authority.unseal_key(&domain, &rotation.other);
-            let request = Issuer::request(&domain, &key.map_err(|it| authority_problem(&it))?);
+            let key = self.node.authority.unseal_key(&domain, &rotation.other)?;
+            let request = Issuer::request(&domain, &key);
             status.certificate_request = Some(request.map_err(|error| internal(&error))?);
             return Ok(status);
         }
-        let gathered = self.gather().await;
+        let gathered = self.node.gather().await;
         let expected = |cluster: Option<&ClusterName>| trusted::expected(&bundle, cluster);
-        let liveness = &gathered.merged;
-        let reports = &gathered.members;
-        let can_sign = signer.is_valid(now());
         let observed = RotationProgress {
             state,
-            liveness,
-            reports,
+            liveness: &gathered.merged,
+            reports: &gathered.members,
             expected: &expected,
-            can_sign,
+            can_sign: signer.is_valid(now()),
             now: now(),
         };
         status.waiting_for = observed.waiting_for(cluster, rotation.since);
         status.waiting_for.extend(gathered.warnings);
         Ok(status)
-    }
-
-    /// Every node stores the new key first; then one command seals all CA keys with it.
-    pub(super) async fn replace_seal_key(
-        &self,
-        context: WriteContext,
-    ) -> ApiResult<SealKeyReplaced> {
-        self.catch_up().await?;
-        let state = self.store.copy();
-        let key = random_bytes().map_err(|it| authority_problem(&it))?;
-        let key = SealKey::from_bytes(key);
-        let members = state.members().map(|member| member.raft_id).collect();
-        let reseal = Reseal { seal: key.id(), members, keys: self.resealed(&state, &key)? };
-        let keys = u32::try_from(reseal.keys.len()).unwrap_or(u32::MAX);
-        let action = Action::Reseal(reseal);
-        upgrade::check_write(&action, self.store.format())?;
-        if !context.dry_run {
-            for (id, member) in self.members.others() {
-                self.members.add_seal_key(id, &key).await.map_err(|reason| {
-                    let text = format!("{} did not store the new key: {reason}", member.name);
-                    let hint = "nothing was changed; start that node or remove it, and try again";
-                    Problem::new(Code::MemberUnreachable, text).with_hint(hint)
-                })?;
-            }
-            self.add_seal_key(key).await?;
-            self.commit(context.actor, context.reason, action).await?;
-            self.catch_up().await?;
-        }
-        Ok(SealKeyReplaced { revision: self.store.read().revision(), keys })
     }
 
     /// Maps each sealed CA key to the same key sealed with `key`.
@@ -181,29 +187,25 @@ impl NodeService {
         for (cluster, authority) in state.authorities() {
             let domain = domain_of(cluster);
             for issuer in authority.all() {
-                let opened = self.authority.unseal_key(&domain, issuer);
-                let sealed = opened.and_then(|opened| next.seal(&domain, &opened, None));
-                let sealed = sealed.map_err(|error| authority_problem(&error))?;
+                let opened = self.node.authority.unseal_key(&domain, issuer)?;
+                let sealed = next.seal(&domain, &opened, None)?;
                 keys.insert(issuer.sealed_key.clone(), sealed.sealed_key);
             }
         }
         Ok(keys)
     }
+}
 
-    pub(super) async fn add_seal_key(&self, key: SealKey) -> ApiResult<()> {
-        // Promoting a key deletes the others, so finish the previous rotation's promotion first.
-        self.catch_up().await?;
-        let keys = self.authority.keys();
-        let promoted = keys.promote(self.store.read().seal());
-        promoted.and_then(|()| keys.add(key)).map_err(|error| internal(&error))
-    }
+pub(super) async fn add_seal_key(node: &Node, key: SealKey) -> ApiResult<()> {
+    // Promoting a key deletes the others, so finish the previous rotation's promotion first.
+    node.catch_up().await?;
+    let keys = node.authority.keys();
+    let promoted = keys.promote(node.store.read().seal());
+    promoted.and_then(|()| keys.add(key)).map_err(|error| internal(&error))
 }
 
 fn authority<'a>(state: &'a State, cluster: Option<&ClusterName>) -> ApiResult<DomainCas<'a>> {
-    state.authority(cluster).ok_or_else(|| match cluster {
-        Some(name) => Problem::new(Code::ClusterUnknown, format!("no cluster `{name}`")),
-        None => not_bootstrapped(),
-    })
+    state.authority(cluster).ok_or_else(|| no_authority(cluster))
 }
 
 fn internal(error: &dyn std::error::Error) -> Problem {

@@ -14,11 +14,12 @@ use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::{Key, Kind};
 use tokio::sync::watch;
 
-use super::{NodeService, status};
+use super::status::{self, LiveStatus};
+use crate::node::Node;
 
 /// The filter and position of one watch.
 struct WatchCursor {
-    service: Arc<NodeService>,
+    node: Arc<Node>,
     revisions: watch::Receiver<Revision>,
     kind: Kind,
     namespace: Option<Namespace>,
@@ -28,14 +29,14 @@ struct WatchCursor {
 
 /// Streams the events of one kind after `since`.
 pub(super) fn events(
-    service: Arc<NodeService>,
+    node: Arc<Node>,
     kind: Kind,
     namespace: Option<Namespace>,
     since: Option<Revision>,
 ) -> BoxStream<'static, WatchEvent> {
-    let mut revisions = service.store.watch();
+    let mut revisions = node.store.watch();
     revisions.mark_changed();
-    let position = WatchCursor { service, revisions, kind, namespace, sent: since };
+    let position = WatchCursor { node, revisions, kind, namespace, sent: since };
     let batches = futures::stream::unfold(position, async |mut position| {
         position.revisions.changed().await.ok()?;
         position.revisions.borrow_and_update();
@@ -48,7 +49,7 @@ pub(super) fn events(
 
 impl WatchCursor {
     fn next(&mut self) -> Vec<WatchEvent> {
-        let state = self.service.store.read();
+        let state = self.node.store.read();
         let sent = self.sent.replace(state.revision());
         batch(&state, self.kind, self.namespace.as_ref(), sent)
     }
@@ -58,10 +59,10 @@ impl WatchCursor {
         if !status::has_live_status(self.kind) || !has_put {
             return;
         }
-        let gathered = self.service.gather().await;
+        let gathered = self.node.gather().await;
         for event in batch {
             if let WatchEvent::Put(document) = event {
-                self.service.add_status(document, &gathered);
+                LiveStatus(&self.node.store).add_status(document, &gathered);
             }
         }
     }

@@ -1,3 +1,5 @@
+use rialto_wire::identity::file;
+
 use super::*;
 
 #[tokio::test]

@@ -3,19 +3,18 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::limits;
 use futures::stream::{BoxStream, StreamExt};
-use rialto_types::error::{Code, Problem};
+use rialto_types::error::Problem;
 use rialto_wire::rest::{LiveEvent, Topic};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
-use crate::service::NodeService;
-use crate::views::Freshness;
+use super::{Freshness, Views};
+use crate::limits;
 
 /// One stream: its topics, and what was last sent for each.
 struct ViewStream {
-    service: Arc<NodeService>,
+    views: Arc<Views>,
     topics: Vec<TopicState>,
     waiting: VecDeque<LiveEvent>,
     interval: Interval,
@@ -39,24 +38,22 @@ enum ViewDigest {
     Problem(Box<Problem>),
 }
 
-pub(crate) fn live(
-    service: Arc<NodeService>,
+pub(super) fn stream(
+    views: Arc<Views>,
     topics: Vec<Topic>,
 ) -> Result<BoxStream<'static, LiveEvent>, Problem> {
-    let Some(permit) = service.metrics.acquire_watch() else {
-        let text = format!("{} watches are open already", limits::REST_WATCHES_MAX);
-        return Err(Problem::new(Code::Overloaded, text));
-    };
+    let permit = views.node.metrics.acquire_watch()?;
+    let stop = views.node.shutdown.stop.clone().cancelled_owned();
     let mut interval = tokio::time::interval(limits::LIVE_INTERVAL);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let topics = topics.into_iter().map(|topic| TopicState { topic, sent: None }).collect();
     let waiting = VecDeque::new();
-    let stream = ViewStream { service, topics, waiting, interval, _permit: permit };
+    let stream = ViewStream { views, topics, waiting, interval, _permit: permit };
     let events = futures::stream::unfold(stream, async |mut stream| {
         let event = stream.next().await;
         Some((event, stream))
     });
-    Ok(events.boxed())
+    Ok(events.take_until(stop).boxed())
 }
 
 impl ViewStream {
@@ -68,7 +65,7 @@ impl ViewStream {
             self.interval.tick().await;
             let now = Instant::now();
             for state in &mut self.topics {
-                let result = self.service.render(&state.topic.query, Freshness::Recent).await;
+                let result = self.views.render(&state.topic.query, Freshness::Recent).await;
                 let digest = match &result {
                     Ok(view) => ViewDigest::View(view.fingerprint()),
                     Err(problem) => ViewDigest::Problem(Box::new(problem.clone())),

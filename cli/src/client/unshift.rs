@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 
 use rialto_core::state::shift::{self, UnshiftScope};
-use rialto_types::api::Precondition;
+use rialto_types::api::{Precondition, UnshiftRequest};
+use rialto_types::error::{Code, Problem};
 use rialto_types::id::ServiceName;
-use rialto_types::object::Kind;
-use rialto_wire::client::WriteOptions;
+use rialto_types::object::{Document, Kind};
+use rialto_wire::client::{Error, RestClient, WriteOptions};
 
 use super::ApiOptions;
 use super::apply::{ChangeOptions, WriteBatch};
 use crate::failure::{CliError, Exit};
-use crate::print;
+use crate::print::{self, Printer};
 
 /// End a shift: the service itself serves its calls again, nearest cluster first
 #[derive(Debug, clap::Args)]
@@ -35,6 +36,35 @@ pub(crate) struct Arguments {
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let Arguments { service, header, options: change, api } = &arguments;
     let (client, printer) = api.open()?;
+    let request = UnshiftRequest { header: *header };
+    let result = match client.unshift(service, &request, &change.write_options()).await {
+        Ok(result) => result,
+        Err(Error::Refused(problem)) if problem.code == Code::PathUnknown => {
+            return unshift_in_client(&arguments, &client, &printer).await;
+        }
+        Err(Error::Refused(problem)) if problem.subject == Some(service.to_string()) => {
+            return Err(cannot_unshift(*problem));
+        }
+        Err(error) => return Err(error.into()),
+    };
+    print_notes(&arguments, &result.warnings, result.written.len());
+    let mut results = WriteBatch::default();
+    for written in result.written {
+        let key = written.before.as_ref().or(written.after.as_ref()).and_then(Document::key);
+        let key =
+            key.ok_or_else(|| CliError::failed("the control plane's response names no route"))?;
+        results.record(&printer, key, written, change.dry_run)?;
+    }
+    results.finish(&client, change, &printer).await
+}
+
+/// Lists, decides and writes here, for a control plane of a release without the `unshift` action.
+async fn unshift_in_client(
+    arguments: &Arguments,
+    client: &RestClient,
+    printer: &Printer,
+) -> Result<Exit, CliError> {
+    let Arguments { service, header, options: change, .. } = arguments;
     let mut versions = BTreeMap::new();
     let mut routes = Vec::new();
     for kind in Kind::ROUTES {
@@ -46,16 +76,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         }
     }
     let ending = if *header { UnshiftScope::ByHeader } else { UnshiftScope::All };
-    let unshift = shift::unshift(service, ending, &routes).map_err(|problem| {
-        CliError::failed(problem.detail).with_hint(problem.hint.unwrap_or_default())
-    })?;
-    for warning in &unshift.warnings {
-        print::note(&format!("{} {warning}", print::label("warning")));
-    }
-    if unshift.routes.is_empty() {
-        let what = if *header { "has no shift by header" } else { "is not shifted" };
-        print::note(&format!("{service} {what}; nothing was changed"));
-    }
+    let unshift = shift::unshift(service, ending, &routes).map_err(cannot_unshift)?;
+    print_notes(arguments, &unshift.warnings, unshift.routes.len());
     let mut results = WriteBatch::default();
     for (key, rest) in unshift.routes {
         let version = versions.get(&key).copied();
@@ -65,7 +87,21 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
             Some(route) => client.put(route, &options).await?,
             None => client.delete(&key, &options).await?,
         };
-        results.record(&printer, key, written, change.dry_run)?;
+        results.record(printer, key, written, change.dry_run)?;
     }
-    results.finish(&client, change, &printer).await
+    results.finish(client, change, printer).await
+}
+
+fn cannot_unshift(problem: Problem) -> CliError {
+    CliError::failed(problem.detail).with_hint(problem.hint.unwrap_or_default())
+}
+
+fn print_notes(arguments: &Arguments, warnings: &[String], route_count: usize) {
+    for warning in warnings {
+        print::note(&format!("{} {warning}", print::label("warning")));
+    }
+    if route_count == 0 {
+        let what = if arguments.header { "has no shift by header" } else { "is not shifted" };
+        print::note(&format!("{} {what}; nothing was changed", arguments.service));
+    }
 }

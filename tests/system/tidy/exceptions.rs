@@ -4,8 +4,7 @@
 pub(super) const LONG_FILES: &[(&str, &str)] = &[];
 
 /// Functions over 70 lines.
-pub(super) const LONG_FUNCTIONS: &[(&str, &str)] =
-    &[("api/wire/src/rest/routes.rs: action_routes", "a table of routes, one entry each")];
+pub(super) const LONG_FUNCTIONS: &[(&str, &str)] = &[];
 
 /// Files of tests that wait for a process or a kernel, which give no event to wait for.
 pub(super) const WAITS: &[(&str, &str)] =
@@ -30,7 +29,6 @@ pub(super) const GRPC: &[&str] = &[
     "bridge/src/raft/transport",
     "bridge/src/service",
     "bridge/src/members",
-    "bridge/src/run",
     "agent/src/check/grpc",
     "agent/src/feed",
     "agent/src/link",

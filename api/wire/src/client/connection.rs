@@ -1,29 +1,22 @@
-//! REST connections, one per request: plain HTTP on loopback, TLS elsewhere.
+//! The address of the REST API: plain HTTP on loopback, TLS elsewhere.
 
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use http::{Request, Response};
-use hyper::body::{Body, Incoming};
-use hyper_util::rt::TokioIo;
+use hyper::body::Incoming;
 use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::id::Role;
-use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
 
+use crate::http_client::{self, Origin};
 use crate::identity::tls::pinned_client_config;
 use crate::identity::{ExpectedPeer, TrustBundle};
 
 /// The API server's address and TLS configuration.
 #[derive(Clone)]
-pub struct RestEndpoint {
-    host: String,
-    port: u16,
-    tls: Option<Arc<rustls::ClientConfig>>,
-}
+pub struct RestEndpoint(Origin);
 
 /// Why no response arrived.
 #[derive(Debug, thiserror::Error)]
@@ -58,39 +51,35 @@ impl RestEndpoint {
         let port = port.parse().map_err(|_| invalid())?;
         let host = host.trim_start_matches('[').trim_end_matches(']').to_string();
         match (scheme, tls) {
-            ("http", _) if is_loopback(&host) => Ok(Self { host, port, tls: None }),
+            ("http", _) if is_loopback(&host) => Ok(Self(Origin { host, port, tls: None })),
             ("http", _) => Err(Error::PlainHttpNotLoopback(host)),
-            ("https", Some(tls)) => Ok(Self { host, port, tls: Some(tls) }),
+            ("https", Some(tls)) => Ok(Self(Origin { host, port, tls: Some(tls) })),
             _ => Err(invalid()),
         }
     }
 
     /// Updates the pinned CAs. A server that is verified by host name is not affected.
     pub(super) fn trust(&mut self, bundle: &TrustBundle) {
-        let pinned = self.tls.as_mut().filter(|tls| !tls.enable_sni);
+        let pinned = self.0.tls.as_mut().filter(|tls| !tls.enable_sni);
         if let (Some(tls), Some(newer)) = (pinned, tls_config(bundle)) {
             *tls = newer;
         }
     }
 
     pub(super) fn host(&self) -> String {
-        format!("{}:{}", self.host, self.port)
+        format!("{}:{}", self.0.host, self.0.port)
     }
 
-    pub(super) async fn send(&self, request: Request<String>) -> Result<Response<Incoming>, Error> {
-        let address = (self.host.as_str(), self.port);
-        let stream = TcpStream::connect(address).await.map_err(Error::Connect)?;
-        let Some(tls) = &self.tls else {
-            let failed = |error: hyper::Error| {
-                if error.is_parse() { Error::TlsRequired } else { Error::Exchange(error) }
-            };
-            return exchange(stream, request).await.map_err(failed);
-        };
-        let name = ServerName::try_from(self.host.clone())
-            .map_err(|_| Error::Address(self.host.clone()))?;
-        let connector = TlsConnector::from(tls.clone());
-        let stream = connector.connect(name, stream).await.map_err(Error::Tls)?;
-        exchange(stream, request).await.map_err(Error::Exchange)
+    pub(super) async fn send(&self, request: Request<Bytes>) -> Result<Response<Incoming>, Error> {
+        self.0.send(request).await.map_err(|error| match error {
+            http_client::Error::Connect(error) => Error::Connect(error),
+            http_client::Error::ServerName(_) => Error::Address(self.0.host.clone()),
+            http_client::Error::Tls(error) => Error::Tls(error),
+            http_client::Error::Exchange(error) if error.is_parse() && self.0.tls.is_none() => {
+                Error::TlsRequired
+            }
+            http_client::Error::Exchange(error) => Error::Exchange(error),
+        })
     }
 }
 
@@ -107,30 +96,10 @@ fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
-/// Sends one HTTP/1.1 request and returns its response.
-pub(crate) async fn exchange<S, B>(
-    stream: S,
-    request: Request<B>,
-) -> Result<Response<Incoming>, hyper::Error>
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    B: Body<Data: Send, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
-{
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    // Ends by itself when the response is read or dropped.
-    tokio::spawn(async move {
-        if let Err(error) = connection.await {
-            tracing::debug!(%error, "REST connection ended");
-        }
-    });
-    sender.send_request(request).await
-}
-
 impl fmt::Display for RestEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let scheme = if self.tls.is_some() { "https" } else { "http" };
-        write!(f, "{scheme}://{}:{}", self.host, self.port)
+        let scheme = if self.0.tls.is_some() { "https" } else { "http" };
+        write!(f, "{scheme}://{}:{}", self.0.host, self.0.port)
     }
 }
 

@@ -6,19 +6,23 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use flate2::write::GzEncoder;
+use http::Method;
 use http::uri::PathAndQuery;
 use prost::Message;
 use rialto_types::error::Chain;
+use socket2::SockRef;
+use tokio::net::TcpStream;
 use tonic::client::Grpc;
 use tonic::codec::CompressionEncoding;
 use tonic::metadata::MetadataMap;
-use tonic::transport::Channel;
+use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
+use tower::service_fn;
 
-use super::collector::{Compression, OtlpCollector, OtlpProtocol};
-use super::connect;
+use super::collector::{CollectorAddress, Compression, OtlpCollector, OtlpProtocol};
 use crate::web::{self, ExternalServer};
+use crate::{limits, transport};
 
 /// Where a kind of record is sent.
 #[derive(Debug, Clone, Copy)]
@@ -58,7 +62,7 @@ impl OtlpTransport {
         let OtlpCollector { endpoint, path_prefix, compression, headers_file, ca_file, .. } =
             collector.clone();
         // For either protocol, this finds a `caFile` that cannot be used.
-        let client = Grpc::new(connect::channel(collector)?);
+        let client = Grpc::new(channel(collector)?);
         Ok(match (collector.protocol, compression) {
             (OtlpProtocol::Grpc, Compression::None) => Self::Grpc { client, headers_file },
             (OtlpProtocol::Grpc, Compression::Gzip) => {
@@ -114,6 +118,28 @@ impl ExportFailure {
     }
 }
 
+/// Returns a channel that connects lazily and reconnects after a failure.
+fn channel(collector: &OtlpCollector) -> Result<Channel, web::Error> {
+    let (is_secure, host, port) = match &collector.endpoint {
+        CollectorAddress::Unix(path) => return Ok(transport::connect_local(path.clone())),
+        CollectorAddress::Tcp { is_secure, host, port } => (*is_secure, host, *port),
+    };
+    let server = web::origin(host, port, is_secure, collector.ca_file.as_deref(), transport::ALPN)?;
+    let origin = collector.endpoint.to_string().parse().expect("read from such an address");
+    // Scheme `http`: to tonic `https` would mean its own TLS.
+    let endpoint = Endpoint::from_shared(format!("http://{host}:{port}")).expect("the same");
+    let endpoint = endpoint.origin(origin).connect_timeout(limits::CONNECT_TIMEOUT);
+    Ok(endpoint.connect_with_connector_lazy(service_fn(move |_| {
+        let server = server.clone();
+        async move { server.connect(detect_dead_peer).await }
+    })))
+}
+
+/// gRPC servers close connections that ping often, so let the kernel detect a dead peer.
+fn detect_dead_peer(stream: &TcpStream) -> std::io::Result<()> {
+    SockRef::from(stream).set_tcp_user_timeout(Some(limits::OTLP_RETRY_TIME_MAX))
+}
+
 async fn post<R: Message + Default>(
     site: &ExternalServer,
     signal: Signal,
@@ -126,7 +152,8 @@ async fn post<R: Message + Default>(
         body = encoder.write_all(&body).and_then(|()| encoder.finish()).expect("written to memory");
         headers.push(("content-encoding", "gzip"));
     }
-    let response = site.post(&format!("/v1/{}", signal.name), &headers, body.into()).await;
+    let response =
+        site.send(Method::POST, format!("/v1/{}", signal.name), &headers, body.into()).await;
     let response =
         response.map_err(|error| ExportFailure::unreachable(Chain(&error).to_string()))?;
     let status = response.status();

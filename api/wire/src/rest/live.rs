@@ -5,32 +5,17 @@ use std::sync::Arc;
 use crate::limits;
 use axum::extract::{Query, State};
 use axum::http::Uri;
+use axum::response::IntoResponse;
 use axum::response::sse::{Event, KeepAlive, Sse};
-use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
 use rialto_types::error::{Code, Problem};
-use rialto_types::view;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::ControlPlane;
-use super::response::{ApiError, Principal};
-use super::views::{RenderedView, parse};
-
-/// A subscribed view, with the name by which the client requested it.
-#[derive(Debug, Clone)]
-pub struct Topic {
-    pub name: Arc<str>,
-    pub query: view::ViewQuery,
-}
-
-/// An update of one topic.
-#[derive(Debug, Clone)]
-pub struct LiveEvent {
-    pub name: Arc<str>,
-    pub result: Result<Arc<RenderedView>, Box<Problem>>,
-}
+use super::response::{ApiError, HandlerResult, Principal};
+use super::session::{self, SessionApi};
+use super::views::{LiveEvent, Topic, ViewApi, parse};
 
 /// The stream's query parameters. `view` may be repeated.
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -40,14 +25,15 @@ pub(super) struct LiveQuery {
     view: Vec<String>,
 }
 
-pub(super) async fn subscribe<C: ControlPlane>(
-    State(control_plane): State<Arc<C>>,
+pub(super) async fn subscribe(
+    State(api): State<Arc<dyn ViewApi>>,
+    State(sessions): State<Arc<dyn SessionApi>>,
     caller: Principal,
     uri: Uri,
-) -> Result<Response, ApiError> {
+) -> HandlerResult {
     let topics = topics(&uri)?;
-    let events = control_plane.live(topics)?.map(|event| encode(&event));
-    let events = events.take_until(caller.session_ended(&*control_plane));
+    let events = api.live(topics)?.map(|event| encode(&event));
+    let events = events.take_until(session::ended(sessions, caller));
     let keep_alive = KeepAlive::new().interval(limits::LIVE_HEARTBEAT);
     Ok(Sse::new(events).keep_alive(keep_alive).into_response())
 }

@@ -1,83 +1,133 @@
-//! Resources: get, list, put, delete. One handler serves every kind.
+//! Handlers for resources and their history. One handler serves every kind, which its route
+//! attaches as an extension.
 
+use std::fmt::Debug;
 use std::sync::Arc;
 
-use axum::Json;
+use async_trait::async_trait;
 use axum::body::Bytes;
-use axum::extract::rejection::JsonRejection;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::http::header::{IF_MATCH, IF_NONE_MATCH};
-use axum::response::{IntoResponse, Response};
-use rialto_types::api::{Precondition, WriteResponse};
+use axum::response::IntoResponse as _;
+use axum::{Extension, Json};
+use futures::StreamExt as _;
+use futures::stream::BoxStream;
+use rialto_types::api::{
+    DocumentList, History, HistoryEntry, Precondition, RevertResult, WatchEvent, WriteResponse,
+};
+use rialto_types::command;
 use rialto_types::error::{Code, Problem};
-use rialto_types::id::{Namespace, ResourceName};
+use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::{Document, Key, Kind, Resource, Spec};
+use serde::Deserialize;
 
-use super::query::{ListQuery, NoQuery, StrictQuery, WriteQuery};
-use super::response::{self, ApiError, Principal};
-use super::{ControlPlane, WriteContext, watch};
-use crate::limits;
+use super::query::{HistoryQuery, ListQuery, NoQuery, PageRequest, StrictQuery, WriteContext};
+use super::response::{self, ApiError, ApiResult, HandlerResult, Principal};
+use super::session::{self, SessionApi};
+use super::{path, watch};
+use crate::{diff, limits};
 
-type ObjectResult = Result<Response, ApiError>;
+/// The stored resources and their history.
+#[async_trait]
+pub trait ResourceApi: Debug + Send + Sync {
+    async fn get(&self, key: Key) -> ApiResult<Document>;
 
-/// Parses the key in a path. An invalid name is reported as not found.
-fn key(kind: Kind, namespace: Option<String>, name: &str) -> Result<Key, ApiError> {
-    let not_found =
-        |error: rialto_types::id::Error| ApiError(Problem::new(Code::NotFound, error.to_string()));
-    let namespace =
-        namespace.map(|text| text.parse::<Namespace>()).transpose().map_err(not_found)?;
-    let name: ResourceName = name.parse().map_err(not_found)?;
-    Ok(Key { kind, namespace, name })
+    async fn list(
+        &self,
+        kind: Kind,
+        namespace: Option<Namespace>,
+        page: PageRequest,
+    ) -> ApiResult<DocumentList>;
+
+    async fn put(
+        &self,
+        resource: Resource,
+        precondition: Precondition,
+        context: WriteContext,
+    ) -> ApiResult<WriteResponse>;
+
+    async fn delete(
+        &self,
+        key: Key,
+        precondition: Precondition,
+        context: WriteContext,
+    ) -> ApiResult<WriteResponse>;
+
+    /// Streams the changes after `since`. Without `since`, the whole list comes first.
+    async fn watch(
+        &self,
+        kind: Kind,
+        namespace: Option<Namespace>,
+        since: Option<Revision>,
+    ) -> ApiResult<BoxStream<'static, WatchEvent>>;
+
+    async fn history(&self, count: usize) -> ApiResult<History>;
+
+    async fn revert(&self, to: Revision, context: WriteContext) -> ApiResult<HistoryEntry>;
+
+    /// Reverts the changes of one revision only.
+    async fn undo(&self, revision: Revision, context: WriteContext) -> ApiResult<HistoryEntry>;
 }
 
-pub(super) async fn list<C: ControlPlane>(
-    kind: Kind,
-    namespace: Option<String>,
-    control_plane: Arc<C>,
-    query: ListQuery,
-    headers: HeaderMap,
-    caller: Principal,
-) -> ObjectResult {
-    let namespace = match namespace {
-        Some(text) => Some(
-            text.parse::<Namespace>()
-                .map_err(|error| ApiError(Problem::new(Code::NotFound, error.to_string())))?,
-        ),
-        None => query.namespace.clone(),
-    };
-    if query.watch {
-        return watch::serve(kind, namespace, &*control_plane, &query, &headers, caller).await;
-    }
-    let list = control_plane.list(kind, namespace, query.page()?).await?;
-    Ok(Json(list).into_response())
-}
+type Backend = State<Arc<dyn ResourceApi>>;
 
-pub(super) async fn get<C: ControlPlane>(
-    kind: Kind,
+/// The path parameters of one object.
+#[derive(Deserialize)]
+pub(super) struct ObjectPath {
     namespace: Option<String>,
     name: String,
-    control_plane: Arc<C>,
+}
+
+impl ObjectPath {
+    fn key(&self, kind: Kind) -> ApiResult<Key> {
+        let namespace = self.namespace.as_deref().map(path::name).transpose()?;
+        Ok(Key { kind, namespace, name: path::name(&self.name)? })
+    }
+}
+
+pub(super) async fn list(
+    api: Backend,
+    State(sessions): State<Arc<dyn SessionApi>>,
+    Extension(kind): Extension<Kind>,
+    namespace: Option<Path<String>>,
+    StrictQuery(query): StrictQuery<ListQuery>,
     headers: HeaderMap,
-) -> ObjectResult {
-    let document = control_plane.get(key(kind, namespace, &name)?).await?;
+    caller: Principal,
+) -> HandlerResult {
+    let namespace = match namespace {
+        Some(Path(text)) => Some(path::name(&text)?),
+        None => query.namespace.clone(),
+    };
+    if !query.watch {
+        return Ok(Json(api.list(kind, namespace, query.page()?).await?).into_response());
+    }
+    let since = watch::last_event_id(&headers)?.or(query.since);
+    let events = api.watch(kind, namespace, since).await?;
+    Ok(watch::sse_response(events.take_until(session::ended(sessions, caller))))
+}
+
+pub(super) async fn get(
+    api: Backend,
+    Extension(kind): Extension<Kind>,
+    Path(object): Path<ObjectPath>,
+    _: StrictQuery<NoQuery>,
+    headers: HeaderMap,
+) -> HandlerResult {
+    let document = api.get(object.key(kind)?).await?;
     Ok(response::object(&document, &headers))
 }
 
-/// The inputs of a write besides its path and body.
-pub(super) struct WriteRequest {
-    pub(super) caller: Principal,
-    pub(super) query: WriteQuery,
-    pub(super) headers: HeaderMap,
-}
-
-pub(super) async fn put<C: ControlPlane>(
-    key: Key,
-    control_plane: Arc<C>,
-    write: WriteRequest,
+pub(super) async fn put(
+    State(api): Backend,
+    Extension(kind): Extension<Kind>,
+    Path(object): Path<ObjectPath>,
+    context: WriteContext,
+    headers: HeaderMap,
     body: Bytes,
-) -> ObjectResult {
-    check_media_type(&write.headers)?;
+) -> HandlerResult {
+    let key = object.key(kind)?;
+    check_media_type(&headers)?;
     let refused = |error| ApiError(Problem::from(error));
     let document = Document::from_json(&body).map_err(refused)?;
     let keeps_drain = key.kind == Kind::Cluster && document.spec.get("drained").is_none();
@@ -89,25 +139,24 @@ pub(super) async fn put<C: ControlPlane>(
             .with_found(resource.key().to_string());
         return Err(ApiError(problem));
     }
-    let precondition = precondition(&key, &*control_plane, &write.headers).await?;
-    let context = write.query.context(write.caller);
+    let precondition = precondition(&key, &*api, &headers).await?;
     let written = match keeps_drain {
-        true => put_keeping_drain(resource, precondition, context, &*control_plane).await?,
-        false => control_plane.put(resource, precondition, context).await?,
+        true => put_keeping_drain(resource, precondition, context, &*api).await?,
+        false => api.put(resource, precondition, context).await?,
     };
-    Ok(response::written(&written))
+    Ok(response::written(&written, &written))
 }
 
 /// A document that does not mention `drained` neither starts nor ends a drain.
-async fn put_keeping_drain<C: ControlPlane>(
+async fn put_keeping_drain(
     mut resource: Resource,
     precondition: Precondition,
     context: WriteContext,
-    control_plane: &C,
+    api: &dyn ResourceApi,
 ) -> Result<WriteResponse, Problem> {
     let mut attempts = 1;
     loop {
-        let current = match control_plane.get(resource.key()).await {
+        let current = match api.get(resource.key()).await {
             Ok(current) => Some(current),
             Err(problem) if problem.code == Code::NotFound => None,
             Err(problem) => return Err(problem),
@@ -118,7 +167,7 @@ async fn put_keeping_drain<C: ControlPlane>(
         let version = current.and_then(|current| current.metadata.resource_version);
         let ours = version.filter(|_| precondition == Precondition::None);
         let guard = ours.map_or(precondition, Precondition::IfMatch);
-        let written = control_plane.put(resource.clone(), guard, context.clone()).await;
+        let written = api.put(resource.clone(), guard, context.clone()).await;
         let is_conflict = written.as_ref().is_err_and(|it| it.code == Code::Conflict);
         if !is_conflict || ours.is_none() || attempts == limits::REST_WRITE_ATTEMPTS_MAX {
             return written;
@@ -129,16 +178,16 @@ async fn put_keeping_drain<C: ControlPlane>(
 
 /// Returns the write's precondition. `If-Match: *` becomes a match on the current version, because
 /// the Raft log has no precondition for mere existence.
-async fn precondition<C: ControlPlane>(
+async fn precondition(
     key: &Key,
-    control_plane: &C,
+    api: &dyn ResourceApi,
     headers: &HeaderMap,
 ) -> Result<Precondition, ApiError> {
     let asks_for_any = headers.get(IF_MATCH).is_some_and(|tag| tag == "*");
     if !asks_for_any || headers.contains_key(IF_NONE_MATCH) {
         return response::precondition(headers);
     }
-    let current = control_plane.get(key.clone()).await.map_err(|problem| {
+    let current = api.get(key.clone()).await.map_err(|problem| {
         if problem.code != Code::NotFound {
             return problem;
         }
@@ -160,118 +209,39 @@ fn check_media_type(headers: &HeaderMap) -> Result<(), ApiError> {
     Err(ApiError(problem))
 }
 
-pub(super) async fn delete<C: ControlPlane>(
-    key: Key,
-    control_plane: Arc<C>,
-    write: WriteRequest,
-) -> ObjectResult {
-    let precondition = precondition(&key, &*control_plane, &write.headers).await?;
-    let context = write.query.context(write.caller);
-    let written = control_plane.delete(key, precondition, context).await?;
-    Ok(response::written(&written))
+pub(super) async fn delete(
+    State(api): Backend,
+    Extension(kind): Extension<Kind>,
+    Path(object): Path<ObjectPath>,
+    context: WriteContext,
+    headers: HeaderMap,
+) -> HandlerResult {
+    let key = object.key(kind)?;
+    let precondition = precondition(&key, &*api, &headers).await?;
+    let written = api.delete(key, precondition, context).await?;
+    Ok(response::written(&written, &written))
 }
 
-/// The routes of one kind, as axum handlers.
-pub(super) mod handlers {
-    use super::*;
-
-    pub(crate) fn list_all<C: ControlPlane>(kind: Kind) -> axum::routing::MethodRouter<Arc<C>> {
-        axum::routing::get(
-            async move |State(control_plane): State<Arc<C>>,
-                        StrictQuery(query): StrictQuery<ListQuery>,
-                        headers: HeaderMap,
-                        caller: Principal| {
-                list(kind, None, control_plane, query, headers, caller).await
-            },
-        )
-    }
-
-    pub(crate) fn list_in<C: ControlPlane>(kind: Kind) -> axum::routing::MethodRouter<Arc<C>> {
-        axum::routing::get(
-            async move |State(control_plane): State<Arc<C>>,
-                        Path(namespace): Path<String>,
-                        StrictQuery(query): StrictQuery<ListQuery>,
-                        headers: HeaderMap,
-                        caller: Principal| {
-                list(kind, Some(namespace), control_plane, query, headers, caller).await
-            },
-        )
-    }
-
-    pub(crate) fn get_one<C: ControlPlane>(kind: Kind) -> axum::routing::MethodRouter<Arc<C>> {
-        if kind.is_namespaced() {
-            return axum::routing::get(
-                async move |State(control_plane): State<Arc<C>>,
-                            Path((namespace, name)): Path<(String, String)>,
-                            StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
-                            headers: HeaderMap| {
-                    get(kind, Some(namespace), name, control_plane, headers).await
-                },
-            );
-        }
-        axum::routing::get(
-            async move |State(control_plane): State<Arc<C>>,
-                        Path(name): Path<String>,
-                        StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
-                        headers: HeaderMap| {
-                get(kind, None, name, control_plane, headers).await
-            },
-        )
-    }
-
-    pub(crate) fn put_one<C: ControlPlane>(kind: Kind) -> axum::routing::MethodRouter<Arc<C>> {
-        if kind.is_namespaced() {
-            return axum::routing::put(
-                async move |State(control_plane): State<Arc<C>>,
-                            Path((namespace, name)): Path<(String, String)>,
-                            caller: Principal,
-                            StrictQuery(query): StrictQuery<WriteQuery>,
-                            headers: HeaderMap,
-                            body: Bytes| {
-                    let key = key(kind, Some(namespace), &name)?;
-                    put(key, control_plane, WriteRequest { caller, query, headers }, body).await
-                },
-            );
-        }
-        axum::routing::put(
-            async move |State(control_plane): State<Arc<C>>,
-                        Path(name): Path<String>,
-                        caller: Principal,
-                        StrictQuery(query): StrictQuery<WriteQuery>,
-                        headers: HeaderMap,
-                        body: Bytes| {
-                let key = key(kind, None, &name)?;
-                put(key, control_plane, WriteRequest { caller, query, headers }, body).await
-            },
-        )
-    }
-
-    pub(crate) fn delete_one<C: ControlPlane>(kind: Kind) -> axum::routing::MethodRouter<Arc<C>> {
-        if kind.is_namespaced() {
-            return axum::routing::delete(
-                async move |State(control_plane): State<Arc<C>>,
-                            Path((namespace, name)): Path<(String, String)>,
-                            caller: Principal,
-                            StrictQuery(query): StrictQuery<WriteQuery>,
-                            headers: HeaderMap| {
-                    let key = key(kind, Some(namespace), &name)?;
-                    delete(key, control_plane, WriteRequest { caller, query, headers }).await
-                },
-            );
-        }
-        axum::routing::delete(
-            async move |State(control_plane): State<Arc<C>>,
-                        Path(name): Path<String>,
-                        caller: Principal,
-                        StrictQuery(query): StrictQuery<WriteQuery>,
-                        headers: HeaderMap| {
-                let key = key(kind, None, &name)?;
-                delete(key, control_plane, WriteRequest { caller, query, headers }).await
-            },
-        )
-    }
+pub(super) async fn history(
+    api: Backend,
+    StrictQuery(query): StrictQuery<HistoryQuery>,
+) -> HandlerResult<Json<History>> {
+    Ok(Json(api.history(query.limit.unwrap_or(limits::REST_HISTORY_DEFAULT)).await?))
 }
 
-pub(super) fn json<T>(body: Result<Json<T>, JsonRejection>) -> Result<T, ApiError> {
-    body.map(|Json(value)| value).map_err(ApiError::from)
+pub(super) async fn revision_action(
+    api: Backend,
+    Path(segment): Path<String>,
+    context: WriteContext,
+) -> HandlerResult<Json<RevertResult>> {
+    let (revision, verb) = path::action(&segment, &["revert", "undo"])?;
+    let revision: Revision = path::name(revision)?;
+    let reason = context.reason.clone();
+    let (entry, command) = if verb == "undo" {
+        (api.undo(revision, context).await?, command::undo(revision, reason.as_deref()))
+    } else {
+        (api.revert(revision, context).await?, command::revert(revision, reason.as_deref()))
+    };
+    let diff = entry.changes.iter().map(diff::of_change).collect();
+    Ok(Json(RevertResult { entry, diff, command }))
 }

@@ -2,6 +2,7 @@
 
 use crate::limits;
 use axum::extract::{FromRequestParts, Query};
+use axum::http::Uri;
 use axum::http::request::Parts;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{Namespace, Revision};
@@ -9,8 +10,26 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::response::{ApiError, Principal};
-use super::{PageRequest, WriteContext};
+use super::response::{ApiError, ApiResult, Principal};
+
+/// The actor and options of a write.
+#[derive(Debug, Clone, Default)]
+pub struct WriteContext {
+    /// `token:NAME`, as in the audit log.
+    pub actor: String,
+    /// The reason that the caller gave.
+    pub reason: Option<String>,
+    /// Whether to report the result without storing it.
+    pub dry_run: bool,
+}
+
+/// Which page of a list to return.
+#[derive(Debug, Clone)]
+pub struct PageRequest {
+    pub limit: usize,
+    /// The token from the previous page.
+    pub continue_token: Option<String>,
+}
 
 /// A query extractor that rejects invalid and unknown parameters with a problem.
 pub(super) struct StrictQuery<T>(pub(super) T);
@@ -18,10 +37,14 @@ pub(super) struct StrictQuery<T>(pub(super) T);
 impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for StrictQuery<T> {
     type Rejection = ApiError;
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
-        match Query::<T>::try_from_uri(&parts.uri) {
-            Ok(Query(query)) => Ok(Self(query)),
-            Err(rejection) => Err(ApiError(Problem::new(Code::BadQuery, rejection.body_text()))),
-        }
+        Ok(Self(parse(&parts.uri)?))
+    }
+}
+
+pub(super) fn parse<T: DeserializeOwned>(uri: &Uri) -> ApiResult<T> {
+    match Query::<T>::try_from_uri(uri) {
+        Ok(Query(query)) => Ok(query),
+        Err(rejection) => Err(Problem::new(Code::BadQuery, rejection.body_text())),
     }
 }
 
@@ -76,10 +99,12 @@ pub(super) enum DryRun {
     Server,
 }
 
-impl WriteQuery {
-    pub(super) fn context(&self, caller: Principal) -> WriteContext {
-        let dry_run = matches!(self.dry_run, Some(DryRun::Server));
-        WriteContext { actor: caller.actor, reason: self.reason.clone(), dry_run }
+impl<S: Sync> FromRequestParts<S> for WriteContext {
+    type Rejection = ApiError;
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
+        let Principal { actor, .. } = Principal::from_request_parts(parts, state).await?;
+        let WriteQuery { dry_run, reason } = parse(&parts.uri)?;
+        Ok(Self { actor, reason, dry_run: dry_run.is_some() })
     }
 }
 
@@ -101,6 +126,6 @@ pub(super) struct ConvergenceQuery {
 }
 
 /// No parameters.
-#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NoQuery {}

@@ -6,19 +6,23 @@ use axum::http::header::{CONTENT_TYPE, ETAG, IF_NONE_MATCH, RETRY_AFTER, WWW_AUT
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Json, Response};
-use futures::FutureExt as _;
-use futures::future::{self, BoxFuture};
-use rialto_types::api::{Precondition, ShiftResult, WriteOutcome, WriteResponse};
+use rialto_types::api::{Precondition, WriteOutcome, WriteResponse};
 use rialto_types::error::{Code, Problem};
 use rialto_types::object::Document;
 use rialto_types::session::BrowserSession;
+use serde::Serialize;
 
-use super::ControlPlane;
-use crate::identity::now;
+/// The result of a backend operation.
+pub type ApiResult<T> = Result<T, Problem>;
+
+pub(super) type HandlerResult<T = Response> = Result<T, ApiError>;
+
+/// A JSON request body. The handler reports its error, so that errors in the path come first.
+pub(super) type JsonBody<T> = Result<Json<T>, JsonRejection>;
 
 /// A problem as `application/problem+json` (RFC 9457).
 #[derive(Debug)]
-pub(super) struct ApiError(pub(super) Problem);
+pub struct ApiError(pub(super) Problem);
 
 impl From<Problem> for ApiError {
     fn from(problem: Problem) -> Self {
@@ -69,21 +73,10 @@ pub(super) enum AuthMethod {
 }
 
 impl Principal {
-    /// Resolves when the caller's session expires or is signed out, so that no stream outlives it.
-    /// The client then reconnects and learns that it must sign in.
-    pub(super) fn session_ended<C: ControlPlane>(
-        self,
-        control_plane: &C,
-    ) -> BoxFuture<'static, ()> {
-        match self.auth {
-            AuthMethod::Session(session) => {
-                let after = now().age(session.expires_at);
-                let ended = tokio::time::timeout(after, control_plane.signed_out(session));
-                // Either way it is over.
-                async move { ended.await.unwrap_or_default() }.boxed()
-            }
-            AuthMethod::Token => future::pending().boxed(),
-        }
+    /// Refuses a browser session, because a browser may run untrusted scripts.
+    pub(super) fn require_token(&self, operation: &str) -> ApiResult<()> {
+        let AuthMethod::Session(_) = self.auth else { return Ok(()) };
+        Err(Problem::new(Code::CrossSite, format!("a session cannot {operation}; use a token")))
     }
 }
 
@@ -124,24 +117,13 @@ fn matches_etag(value: &HeaderValue, tag: &str) -> bool {
     })
 }
 
-/// What a write did, with the object's new ETag.
-pub(super) fn written(written: &WriteResponse) -> Response {
-    with_new_etag((status(written.outcome), Json(written)).into_response(), written)
-}
-
-pub(super) fn shifted(shifted: &ShiftResult) -> Response {
-    let status = status(shifted.written.outcome);
-    with_new_etag((status, Json(shifted)).into_response(), &shifted.written)
-}
-
-fn status(outcome: WriteOutcome) -> StatusCode {
-    match outcome {
+/// Responds to a write with `body`, and with the write's status and new ETag.
+pub(super) fn written(written: &WriteResponse, body: &impl Serialize) -> Response {
+    let status = match written.outcome {
         WriteOutcome::Created => StatusCode::CREATED,
         WriteOutcome::Changed | WriteOutcome::Unchanged | WriteOutcome::Deleted => StatusCode::OK,
-    }
-}
-
-fn with_new_etag(mut response: Response, written: &WriteResponse) -> Response {
+    };
+    let mut response = (status, Json(body)).into_response();
     if let Some(tag) = written.after.as_ref().and_then(tag) {
         set_etag(&mut response, &tag);
     }

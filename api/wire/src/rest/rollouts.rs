@@ -1,51 +1,68 @@
 //! Handlers that start, control and list rollouts.
 
+use std::fmt::Debug;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use axum::Json;
 use axum::extract::{Path, State};
-use axum::response::IntoResponse;
+use rialto_types::api::WriteResponse;
 use rialto_types::id::ServiceName;
-use rialto_types::rollout::{RolloutControl, RolloutRequest};
+use rialto_types::rollout::{RolloutControl, RolloutRequest, Rollouts};
 
-use super::ControlPlane;
-use super::actions::{HandlerResult, JsonBody, action, not_found};
-use super::objects::json;
-use super::query::{NoQuery, StrictQuery, WriteQuery};
-use super::response::{self, Principal};
+use super::path;
+use super::query::{NoQuery, StrictQuery, WriteContext};
+use super::response::{self, ApiResult, HandlerResult, JsonBody};
 
-pub(super) async fn list<C: ControlPlane>(
-    State(control_plane): State<Arc<C>>,
-    StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
-) -> HandlerResult {
-    Ok(Json(control_plane.rollouts().await?).into_response())
+/// Rollouts, which move a service's traffic to a backend step by step.
+#[async_trait]
+pub trait RolloutApi: Debug + Send + Sync {
+    async fn begin(
+        &self,
+        parent: ServiceName,
+        request: RolloutRequest,
+        context: WriteContext,
+    ) -> ApiResult<WriteResponse>;
+
+    async fn steer(
+        &self,
+        parent: ServiceName,
+        steer: RolloutControl,
+        context: WriteContext,
+    ) -> ApiResult<WriteResponse>;
+
+    /// Lists all stored rollouts, and what the open ones are waiting for.
+    async fn list(&self) -> ApiResult<Rollouts>;
 }
 
-pub(super) async fn begin<C: ControlPlane>(
-    State(control_plane): State<Arc<C>>,
+type Backend = State<Arc<dyn RolloutApi>>;
+
+pub(super) async fn list(api: Backend, _: StrictQuery<NoQuery>) -> HandlerResult<Json<Rollouts>> {
+    Ok(Json(api.list().await?))
+}
+
+pub(super) async fn begin(
+    api: Backend,
     Path((namespace, name)): Path<(String, String)>,
-    caller: Principal,
-    StrictQuery(query): StrictQuery<WriteQuery>,
+    mut context: WriteContext,
     body: JsonBody<RolloutRequest>,
 ) -> HandlerResult {
-    let parent: ServiceName = format!("{namespace}/{name}").parse().map_err(not_found)?;
-    let request = json(body)?;
-    let mut context = query.context(caller);
+    let parent = path::service(&namespace, &name)?;
+    let Json(request) = body?;
     context.reason = context.reason.or_else(|| request.reason.clone());
-    let written = control_plane.begin_rollout(parent, request, context).await?;
-    Ok(response::written(&written))
+    let written = api.begin(parent, request, context).await?;
+    Ok(response::written(&written, &written))
 }
 
-pub(super) async fn steer<C: ControlPlane>(
-    State(control_plane): State<Arc<C>>,
+pub(super) async fn steer(
+    api: Backend,
     Path((namespace, segment)): Path<(String, String)>,
-    caller: Principal,
-    StrictQuery(query): StrictQuery<WriteQuery>,
+    context: WriteContext,
 ) -> HandlerResult {
-    let (name, verb) = action(&segment, &RolloutControl::ALL.map(RolloutControl::as_str))?;
-    let parent: ServiceName = format!("{namespace}/{name}").parse().map_err(not_found)?;
+    let (name, verb) = path::action(&segment, &RolloutControl::ALL.map(RolloutControl::as_str))?;
+    let parent = path::service(&namespace, name)?;
     let steer = RolloutControl::ALL.into_iter().find(|steer| steer.as_str() == verb);
     let steer = steer.expect("`action` knows these verbs only");
-    let written = control_plane.steer_rollout(parent, steer, query.context(caller)).await?;
-    Ok(response::written(&written))
+    let written = api.steer(parent, steer, context).await?;
+    Ok(response::written(&written, &written))
 }

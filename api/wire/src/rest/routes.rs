@@ -1,13 +1,15 @@
 //! Declares every route once, with its handler and its OpenAPI description.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
-use axum::Router;
-use axum::routing::{MethodRouter, delete, get, post, put};
+use axum::handler::Handler;
+use axum::routing::{MethodFilter, on};
+use axum::{Extension, Router};
+use http::Method;
 use rialto_types::api::{
     Convergence, DocumentList, DrainResult, ExplainRequest, Explanation, FederationStatus, History,
     MemberRemoved, ObjectStatus, RevertResult, ShiftRequest, ShiftResult, TokenReplaced,
-    TokenReplacement, WriteResponse,
+    TokenReplacement, UnshiftRequest, UnshiftResult, WriteResponse,
 };
 use rialto_types::backup::Backup;
 use rialto_types::check::CheckReport;
@@ -22,7 +24,7 @@ use rialto_types::rotation::{RotationRequest, RotationStatus, SealKeyReplaced};
 use rialto_types::route::{GrpcRouteSpec, HttpRouteSpec, TcpRouteSpec, TlsRouteSpec};
 use rialto_types::service::ServiceExportSpec;
 use rialto_types::session::{BrowserSession, SignIn, SignInCode};
-use rialto_types::traffic::{self, TrafficHistory, TrafficSummary};
+use rialto_types::traffic::{TrafficHistory, TrafficHistoryQuery, TrafficQuery, TrafficSummary};
 use rialto_types::upgrade::Upgrade;
 use rialto_types::view::changes::{self, ChangesView};
 use rialto_types::view::clusters::{self, ClusterPage, Clusters};
@@ -33,102 +35,60 @@ use rialto_types::view::topology::{self, Topology};
 use serde_json::Value;
 
 use super::live::LiveQuery;
-use super::objects::handlers;
-use super::query::{ConvergenceQuery, HistoryQuery, ListQuery, NoQuery, WriteQuery};
-use super::{ControlPlane, actions, faults, live, members, rollouts, session, trust, views, watch};
-use crate::openapi::{ApiOperation, BodySchema, Method, OpenApiBuilder};
+use super::query::{ConvergenceQuery, HistoryQuery, ListQuery, WriteQuery};
+use super::{
+    Backends, admin, live, objects, rollouts, rotation, session, status, traffic, views, watch,
+};
+use crate::openapi::{ApiOperation, BodySchema, OpenApiBuilder};
 
 /// Routes under `/api/v1`, with their description.
-pub(super) struct ApiRoutes<C> {
+pub(super) struct ApiRoutes {
     /// Routes that require authentication.
-    protected: Router<Arc<C>>,
+    pub(super) protected: Router<Backends>,
     /// Routes that do not.
-    public: Router<Arc<C>>,
+    pub(super) public: Router<Backends>,
     document: OpenApiBuilder,
 }
 
-impl<C: ControlPlane> ApiRoutes<C> {
-    fn add(mut self, description: ApiOperation, handler: MethodRouter<Arc<C>>) -> Self {
-        self.protected = self.protected.route(&description.path, handler);
-        self.document.add(description);
-        self
+impl ApiRoutes {
+    fn add<T: 'static>(&mut self, handler: impl Handler<T, Backends>, operation: ApiOperation) {
+        let method = MethodFilter::try_from(operation.method.clone()).expect("a standard method");
+        let router = if operation.is_public { &mut self.public } else { &mut self.protected };
+        *router = std::mem::take(router).route(&operation.path, on(method, handler));
+        self.document.add(operation);
     }
-
-    /// Describes another method of a handler that is already added.
-    fn describe(mut self, description: ApiOperation) -> Self {
-        self.document.add(description);
-        self
-    }
-
-    fn add_public(mut self, description: ApiOperation, handler: MethodRouter<Arc<C>>) -> Self {
-        self.public = self.public.route(&description.path, handler);
-        self.document.add(description.public());
-        self
-    }
-
-    pub(super) fn into_routers(self) -> Routers<C> {
-        Routers { protected: self.protected, public: self.public }
-    }
-}
-
-/// The routes without their description.
-pub(super) struct Routers<C> {
-    pub(super) protected: Router<Arc<C>>,
-    pub(super) public: Router<Arc<C>>,
 }
 
 /// The OpenAPI 3.1 document.
 pub fn openapi() -> Value {
-    static DOCUMENT: LazyLock<Value> =
-        LazyLock::new(|| routes::<NoControlPlane>().document.into_value());
+    static DOCUMENT: LazyLock<Value> = LazyLock::new(|| routes().document.into_value());
     DOCUMENT.clone()
 }
 
-pub(super) fn routes<C: ControlPlane>() -> ApiRoutes<C> {
-    let protected = Router::new();
-    let public = Router::new();
-    let mut routes = ApiRoutes { protected, public, document: OpenApiBuilder::new() };
+pub(super) fn routes() -> ApiRoutes {
+    let document = OpenApiBuilder::new();
+    let mut routes = ApiRoutes { protected: Router::new(), public: Router::new(), document };
     for kind in Kind::ALL {
-        routes = kind_routes(routes, kind);
+        kind_routes(&mut routes, kind);
     }
-    let routes = member_routes(fault_routes(rollout_routes(action_routes(routes))));
-    view_routes(session_routes(operation_routes(routes)))
+    action_routes(&mut routes);
+    status_routes(&mut routes);
+    rollout_routes(&mut routes);
+    fault_routes(&mut routes);
+    admin_routes(&mut routes);
+    operation_routes(&mut routes);
+    session_routes(&mut routes);
+    view_routes(&mut routes);
+    routes
 }
 
-fn operation_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
-    let describe = |method, path: &str, id: &str, summary: &str| {
-        ApiOperation::new(method, path, id.into(), summary.into())
-    };
-    routes
-        .add(
-            describe(Method::Get, "/api/v1/check", "check", "Lists problems and their fixes.")
-                .query::<NoQuery>()
-                .response::<CheckReport>(200),
-            get(actions::check::<C>),
-        )
-        .add(
-            describe(
-                Method::Post,
-                "/api/v1/rotations",
-                "rotateCa",
-                "Advances a CA rotation by one step.",
-            )
-            .query::<WriteQuery>()
-            .body(BodySchema::of::<RotationRequest>())
-            .response::<RotationStatus>(200),
-            post(trust::rotate::<C>),
-        )
-        .add(
-            describe(
-                Method::Post,
-                "/api/v1/sealing-key",
-                "replaceSealingKey",
-                "Seals the keys of all CAs with a new key; sessions of the web UI end.",
-            )
-            .query::<WriteQuery>()
-            .response::<SealKeyReplaced>(200),
-            post(trust::replace_seal_key::<C>),
-        )
+fn read(path: &str, id: &str) -> ApiOperation {
+    ApiOperation::new(Method::GET, path, id)
+}
+
+/// An operation that takes `dryRun` and `reason`.
+fn write(method: Method, path: &str, id: &str) -> ApiOperation {
+    ApiOperation::new(method, path, id).query::<WriteQuery>()
 }
 
 fn describe_spec(document: &mut OpenApiBuilder, kind: Kind) -> Value {
@@ -165,7 +125,7 @@ fn describe_status(document: &mut OpenApiBuilder, kind: Kind) -> Option<Value> {
     }
 }
 
-fn kind_routes<C: ControlPlane>(mut routes: ApiRoutes<C>, kind: Kind) -> ApiRoutes<C> {
+fn kind_routes(routes: &mut ApiRoutes, kind: Kind) {
     let spec = describe_spec(&mut routes.document, kind);
     let status = describe_status(&mut routes.document, kind);
     let object = routes.document.object_schema(kind, spec, status);
@@ -178,373 +138,319 @@ fn kind_routes<C: ControlPlane>(mut routes: ApiRoutes<C>, kind: Kind) -> ApiRout
         (all.clone(), format!("{all}/{{name}}"))
     };
     let list = |path: &str, id: String| {
-        ApiOperation::new(Method::Get, path, id, format!("Lists or watches {plural}."))
+        read(path, &id)
+            .summary(format!("Lists or watches {plural}."))
             .query::<ListQuery>()
             .response::<DocumentList>(200)
             .or_events(watch::EVENTS)
     };
-    routes = routes.add(list(&all, format!("list{kind}")), handlers::list_all(kind));
+    routes.add(objects::list.layer(Extension(kind)), list(&all, format!("list{kind}")));
     if kind.is_namespaced() {
         let id = format!("listNamespaced{kind}");
-        routes = routes.add(list(&collection, id), handlers::list_in(kind));
+        routes.add(objects::list.layer(Extension(kind)), list(&collection, id));
     }
-    let what = format!("Gets a {kind}, unless `If-None-Match` names its ETag.");
-    let read = ApiOperation::new(Method::Get, &one, format!("get{kind}"), what)
-        .query::<NoQuery>()
+    let get = read(&one, &format!("get{kind}"))
+        .summary(format!("Gets a {kind}, unless `If-None-Match` names its ETag."))
         .schema_response(200, object.clone())
         .empty_response(304);
-    routes = routes.add(read, handlers::get_one(kind));
+    routes.add(objects::get.layer(Extension(kind)), get);
     if kind.is_writable() {
         let what =
             format!("Creates or replaces a {kind}; supports `If-Match` and `If-None-Match: *`.");
-        let put = ApiOperation::new(Method::Put, &one, format!("put{kind}"), what)
-            .query::<WriteQuery>()
+        let put = write(Method::PUT, &one, &format!("put{kind}"))
+            .summary(what)
             .body(BodySchema::Schema(object))
             .response::<WriteResponse>(200)
             .response::<WriteResponse>(201);
-        let what = format!("Deletes a {kind}; supports `If-Match`.");
-        let delete = ApiOperation::new(Method::Delete, &one, format!("delete{kind}"), what)
-            .query::<WriteQuery>()
+        routes.add(objects::put.layer(Extension(kind)), put);
+        let delete = write(Method::DELETE, &one, &format!("delete{kind}"))
+            .summary(format!("Deletes a {kind}; supports `If-Match`."))
             .response::<WriteResponse>(200);
-        routes = routes.add(put, handlers::put_one(kind)).add(delete, handlers::delete_one(kind));
+        routes.add(objects::delete.layer(Extension(kind)), delete);
     }
-    routes
 }
 
-fn action_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
-    let post_to = |path: &str, id: &str, summary: &str| {
-        ApiOperation::new(Method::Post, path, id.into(), summary.into()).query::<WriteQuery>()
-    };
-    let get_from = |path: &str, id: &str, summary: &str| {
-        ApiOperation::new(Method::Get, path, id.into(), summary.into())
-    };
-    routes
-        .add(
-            post_to("/api/v1/jointokens", "createJoinToken", "Issues a one-use join token.")
-                .body(BodySchema::of::<JoinTokenRequest>())
-                .response::<JoinTokenIssued>(201),
-            post(actions::create_token::<C>),
-        )
-        .add(
-            post_to(
-                "/api/v1/clusters/{name}",
-                "drainCluster",
+fn action_routes(routes: &mut ApiRoutes) {
+    routes.add(
+        admin::create_token,
+        write(Method::POST, "/api/v1/jointokens", "createJoinToken")
+            .summary("Issues a one-use join token.")
+            .body(BodySchema::of::<JoinTokenRequest>())
+            .response::<JoinTokenIssued>(201),
+    );
+    routes.add(
+        traffic::cluster_action,
+        write(Method::POST, "/api/v1/clusters/{name}", "drainCluster")
+            .summary(
                 "`NAME:drain` moves a cluster's traffic elsewhere, `NAME:undrain` brings it back.",
             )
             .response::<DrainResult>(200),
-            post(actions::cluster_action::<C>),
-        )
-        .add(
-            post_to(
-                "/api/v1/namespaces/{namespace}/services/{name}",
-                "shiftService",
-                "`NAME:shift` divides a service's traffic between backends by weight.",
-            )
+    );
+    let service = "/api/v1/namespaces/{namespace}/services/{name}";
+    routes.add(
+        traffic::service_action,
+        write(Method::POST, service, "shiftService")
+            .summary("`NAME:shift` divides a service's traffic between backends by weight.")
             .body(BodySchema::of::<ShiftRequest>())
             .response::<ShiftResult>(200)
             .response::<ShiftResult>(201),
-            post(actions::service_action::<C>),
-        )
-        .add(
-            post_to(
-                "/api/v1/revisions/{name}",
-                "revertRevision",
+    );
+    // The same handler serves this action, which has another request and response.
+    routes.document.add(
+        write(Method::POST, &format!("{service}:unshift"), "unshiftService")
+            .summary("Ends a shift, so that the service itself serves its calls again.")
+            .body(BodySchema::of::<UnshiftRequest>())
+            .response::<UnshiftResult>(200),
+    );
+    routes.add(
+        objects::revision_action,
+        write(Method::POST, "/api/v1/revisions/{name}", "revertRevision")
+            .summary(
                 "`REVISION:revert` creates a revision with every object as it was then; \
                  `REVISION:undo` reverts only the changes of that revision.",
             )
             .response::<RevertResult>(200),
-            post(actions::revision_action::<C>),
-        )
-        .add(
-            get_from("/api/v1/history", "getHistory", "Lists changes, newest first.")
-                .query::<HistoryQuery>()
-                .response::<History>(200),
-            get(actions::history::<C>),
-        )
-        .add(
-            get_from("/api/v1/status", "getStatus", "The state of the whole federation.")
-                .query::<NoQuery>()
-                .response::<FederationStatus>(200),
-            get(actions::status::<C>),
-        )
-        .add(
-            get_from(
-                "/api/v1/convergence",
-                "getConvergence",
-                "Shows which components serve a revision.",
-            )
-            .query::<ConvergenceQuery>()
-            .response::<Convergence>(200),
-            get(actions::convergence::<C>),
-        )
-        .add(
-            ApiOperation::new(
-                Method::Post,
-                "/api/v1/explain",
-                "explainRequest".into(),
-                "Explains how a hypothetical request would be routed.".into(),
-            )
-            .query::<NoQuery>()
-            .body(BodySchema::of::<ExplainRequest>())
-            .response::<Explanation>(200),
-            post(actions::explain::<C>),
-        )
-        .add(
-            get_from(
-                "/api/v1/traffic",
-                "getTraffic",
-                "Current traffic: rates, errors, latencies, and the gateways that did not report.",
-            )
-            .query::<traffic::TrafficQuery>()
-            .response::<TrafficSummary>(200),
-            get(actions::traffic::<C>),
-        )
-        .add(
-            get_from(
-                "/api/v1/traffic/past",
-                "getPastTraffic",
-                "Traffic of the last hours or weeks, from Prometheus.",
-            )
-            .query::<traffic::TrafficHistoryQuery>()
-            .response::<TrafficHistory>(200),
-            get(actions::past::<C>),
-        )
+    );
+    routes.add(
+        objects::history,
+        read("/api/v1/history", "getHistory")
+            .summary("Lists changes, newest first.")
+            .query::<HistoryQuery>()
+            .response::<History>(200),
+    );
 }
 
-fn rollout_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
-    let describe = |method, path: &str, id: &str, summary: &str| {
-        ApiOperation::new(method, path, id.into(), summary.into())
-    };
-    let one = "/api/v1/namespaces/{namespace}/rollouts/{name}";
-    routes
-        .add(
-            describe(
-                Method::Get,
-                "/api/v1/rollouts",
-                "listRollouts",
-                "Lists rollouts with their progress, and why each is waiting or has ended.",
+fn status_routes(routes: &mut ApiRoutes) {
+    routes.add(
+        status::status,
+        read("/api/v1/status", "getStatus")
+            .summary("The state of the whole federation.")
+            .response::<FederationStatus>(200),
+    );
+    routes.add(
+        status::convergence,
+        read("/api/v1/convergence", "getConvergence")
+            .summary("Shows which components serve a revision.")
+            .query::<ConvergenceQuery>()
+            .response::<Convergence>(200),
+    );
+    routes.add(
+        status::explain,
+        ApiOperation::new(Method::POST, "/api/v1/explain", "explainRequest")
+            .summary("Explains how a hypothetical request would be routed.")
+            .body(BodySchema::of::<ExplainRequest>())
+            .response::<Explanation>(200),
+    );
+    routes.add(
+        status::traffic,
+        read("/api/v1/traffic", "getTraffic")
+            .summary(
+                "Current traffic: rates, errors, latencies, and the gateways that did not report.",
             )
-            .query::<NoQuery>()
+            .query::<TrafficQuery>()
+            .response::<TrafficSummary>(200),
+    );
+    routes.add(
+        status::traffic_history,
+        read("/api/v1/traffic/past", "getPastTraffic")
+            .summary("Traffic of the last hours or weeks, from Prometheus.")
+            .query::<TrafficHistoryQuery>()
+            .response::<TrafficHistory>(200),
+    );
+}
+
+fn rollout_routes(routes: &mut ApiRoutes) {
+    routes.add(
+        rollouts::list,
+        read("/api/v1/rollouts", "listRollouts")
+            .summary("Lists rollouts with their progress, and why each is waiting or has ended.")
             .response::<Rollouts>(200),
-            get(rollouts::list::<C>),
-        )
-        .add(
-            describe(
-                Method::Put,
-                one,
-                "beginRollout",
-                "Starts moving a service's traffic to a backend, step by step.",
-            )
-            .query::<WriteQuery>()
+    );
+    let one = "/api/v1/namespaces/{namespace}/rollouts/{name}";
+    routes.add(
+        rollouts::begin,
+        write(Method::PUT, one, "beginRollout")
+            .summary("Starts moving a service's traffic to a backend, step by step.")
             .body(BodySchema::of::<RolloutRequest>())
             .response::<WriteResponse>(200)
             .response::<WriteResponse>(201),
-            put(rollouts::begin::<C>).post(rollouts::steer::<C>),
-        )
-        .describe(
-            describe(
-                Method::Post,
-                one,
-                "steerRollout",
+    );
+    routes.add(
+        rollouts::steer,
+        write(Method::POST, one, "steerRollout")
+            .summary(
                 "`NAME:pause` and `NAME:resume` control a rollout; `NAME:stop` ends it with the \
                  original weights, and `NAME:keep` with the current ones.",
             )
-            .query::<WriteQuery>()
             .response::<WriteResponse>(200),
-        )
+    );
 }
 
-fn fault_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
-    let describe = |method, id: &str, summary: &str| {
-        let path = "/api/v1/namespaces/{namespace}/faults/{name}";
-        let description = ApiOperation::new(method, path, id.into(), summary.into());
-        description.query::<WriteQuery>().response::<FaultsChanged>(200)
-    };
-    routes
-        .add(
-            describe(
-                Method::Put,
-                "startFault",
-                "Injects errors or delays into a share of a service's calls.",
-            )
-            .body(BodySchema::of::<FaultRequest>()),
-            put(faults::start::<C>).delete(faults::stop::<C>),
-        )
-        .describe(describe(Method::Delete, "stopFaults", "Stops fault injection for a service."))
+fn fault_routes(routes: &mut ApiRoutes) {
+    let path = "/api/v1/namespaces/{namespace}/faults/{name}";
+    routes.add(
+        traffic::start_fault,
+        write(Method::PUT, path, "startFault")
+            .summary("Injects errors or delays into a share of a service's calls.")
+            .body(BodySchema::of::<FaultRequest>())
+            .response::<FaultsChanged>(200),
+    );
+    routes.add(
+        traffic::stop_faults,
+        write(Method::DELETE, path, "stopFaults")
+            .summary("Stops fault injection for a service.")
+            .response::<FaultsChanged>(200),
+    );
 }
 
-fn member_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
-    let describe = |method, path: &str, id: &str, summary: &str| {
-        ApiOperation::new(method, path, id.into(), summary.into())
-    };
-    routes
-        .add(
-            describe(
-                Method::Delete,
-                "/api/v1/members/{name}",
-                "removeMember",
-                "Permanently removes a control plane node and frees its name.",
-            )
-            .query::<WriteQuery>()
+fn admin_routes(routes: &mut ApiRoutes) {
+    routes.add(
+        admin::remove_member,
+        write(Method::DELETE, "/api/v1/members/{name}", "removeMember")
+            .summary("Permanently removes a control plane node and frees its name.")
             .response::<MemberRemoved>(200),
-            delete(members::remove::<C>),
-        )
-        .add(
-            describe(
-                Method::Get,
-                "/api/v1/upgrade",
-                "getUpgrade",
+    );
+    routes.add(
+        admin::upgrade,
+        read("/api/v1/upgrade", "getUpgrade")
+            .summary(
                 "Shows whether a downgrade is still possible, and the format that each node reads.",
             )
-            .query::<NoQuery>()
             .response::<Upgrade>(200),
-            get(members::upgrade::<C>),
-        )
-        .add(
-            describe(
-                Method::Post,
-                "/api/v1/upgrade/finish",
-                "finishUpgrade",
+    );
+    routes.add(
+        admin::finish_upgrade,
+        write(Method::POST, "/api/v1/upgrade/finish", "finishUpgrade")
+            .summary(
                 "Lets the nodes store this release's format, which makes a downgrade impossible.",
             )
-            .query::<WriteQuery>()
             .response::<Upgrade>(200),
-            post(members::finish_upgrade::<C>),
-        )
-        .add(
-            describe(
-                Method::Post,
-                "/api/v1/administrator/token",
-                "replaceToken",
-                "Replaces the administrator's token, which ends the old one and all sessions.",
-            )
-            .query::<WriteQuery>()
+    );
+    routes.add(
+        admin::replace_token,
+        write(Method::POST, "/api/v1/administrator/token", "replaceToken")
+            .summary("Replaces the administrator's token, which ends the old one and all sessions.")
             .body(BodySchema::of::<TokenReplacement>())
             .response::<TokenReplaced>(200),
-            post(members::replace_token::<C>),
-        )
-        .add(
-            describe(
-                Method::Post,
-                "/api/v1/backup",
-                "takeBackup",
-                "Returns the control plane's full state, including keys. Requires a token.",
-            )
-            .query::<NoQuery>()
+    );
+    routes.add(
+        admin::backup,
+        ApiOperation::new(Method::POST, "/api/v1/backup", "takeBackup")
+            .summary("Returns the control plane's full state, including keys. Requires a token.")
             .response::<Backup>(200),
-            post(members::backup::<C>),
-        )
+    );
 }
 
-fn session_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
-    let describe = |method, path: &str, id: &str, summary: &str| {
-        ApiOperation::new(method, path, id.into(), summary.into()).query::<NoQuery>()
-    };
+fn operation_routes(routes: &mut ApiRoutes) {
+    routes.add(
+        status::check,
+        read("/api/v1/check", "check")
+            .summary("Lists problems and their fixes.")
+            .response::<CheckReport>(200),
+    );
+    routes.add(
+        rotation::rotate,
+        write(Method::POST, "/api/v1/rotations", "rotateCa")
+            .summary("Advances a CA rotation by one step.")
+            .body(BodySchema::of::<RotationRequest>())
+            .response::<RotationStatus>(200),
+    );
+    routes.add(
+        rotation::replace_seal_key,
+        write(Method::POST, "/api/v1/sealing-key", "replaceSealingKey")
+            .summary("Seals the keys of all CAs with a new key; sessions of the web UI end.")
+            .response::<SealKeyReplaced>(200),
+    );
+}
+
+fn session_routes(routes: &mut ApiRoutes) {
     let path = "/api/v1/session";
-    routes
-        .add_public(
-            describe(Method::Post, path, "signIn", "Signs a browser in; the session is a cookie.")
-                .body(BodySchema::of::<SignIn>())
-                .response::<BrowserSession>(200),
-            post(session::sign_in::<C>),
-        )
-        .add(
-            describe(Method::Get, path, "getSession", "Returns the cookie's session.")
-                .response::<BrowserSession>(200),
-            get(session::get).delete(session::sign_out::<C>),
-        )
-        .describe(
-            describe(Method::Delete, path, "signOut", "Ends the session on every node.")
-                .empty_response(204),
-        )
-        .add(
-            describe(
-                Method::Post,
-                "/api/v1/session/codes",
-                "createSignInCode",
-                "Creates a one-use code to sign a browser in. Requires a token.",
-            )
+    routes.add(
+        session::sign_in,
+        ApiOperation::new(Method::POST, path, "signIn")
+            .summary("Signs a browser in; the session is a cookie.")
+            .public()
+            .body(BodySchema::of::<SignIn>())
+            .response::<BrowserSession>(200),
+    );
+    routes.add(
+        session::get,
+        read(path, "getSession")
+            .summary("Returns the cookie's session.")
+            .response::<BrowserSession>(200),
+    );
+    routes.add(
+        session::sign_out,
+        ApiOperation::new(Method::DELETE, path, "signOut")
+            .summary("Ends the session on every node.")
+            .empty_response(204),
+    );
+    routes.add(
+        session::create_code,
+        ApiOperation::new(Method::POST, "/api/v1/session/codes", "createSignInCode")
+            .summary("Creates a one-use code to sign a browser in. Requires a token.")
             .response::<SignInCode>(201),
-            post(session::create_code::<C>),
-        )
+    );
 }
 
-fn view_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
-    let view = |path: &str, id: &str, summary: &str| {
-        let path = format!("/api/v1/views/{path}");
-        ApiOperation::new(Method::Get, &path, id.into(), summary.into())
-    };
-    routes
-        .add(
-            view(
-                "overview",
-                "viewOverview",
-                "Overall health, and current problems with their age.",
-            )
+fn view_routes(routes: &mut ApiRoutes) {
+    routes.add(
+        views::overview,
+        read("/api/v1/views/overview", "viewOverview")
+            .summary("Overall health, and current problems with their age.")
             .query::<overview::OverviewQuery>()
             .response::<Overview>(200),
-            get(views::overview::<C>),
-        )
-        .add(
-            view("services", "viewServices", "Services with their health, searched and sorted.")
-                .query::<services::ServicesQuery>()
-                .response::<ServicesView>(200),
-            get(views::services::<C>),
-        )
-        .add(
-            view(
-                "namespaces/{namespace}/services/{name}",
-                "viewService",
-                "One service: its clusters, its traffic and its allowed callers.",
-            )
+    );
+    routes.add(
+        views::services,
+        read("/api/v1/views/services", "viewServices")
+            .summary("Services with their health, searched and sorted.")
+            .query::<services::ServicesQuery>()
+            .response::<ServicesView>(200),
+    );
+    routes.add(
+        views::service,
+        read("/api/v1/views/namespaces/{namespace}/services/{name}", "viewService")
+            .summary("One service: its clusters, its traffic and its allowed callers.")
             .query::<service::ServicePageQuery>()
             .response::<ServicePage>(200),
-            get(views::service::<C>),
-        )
-        .add(
-            view("clusters", "viewClusters", "Clusters with their agents and gateways.")
-                .query::<clusters::ClustersQuery>()
-                .response::<Clusters>(200),
-            get(views::clusters::<C>),
-        )
-        .add(
-            view("clusters/{name}", "viewCluster", "One cluster in detail.")
-                .query::<clusters::ClustersQuery>()
-                .response::<ClusterPage>(200),
-            get(views::cluster::<C>),
-        )
-        .add(
-            view(
-                "topology",
-                "viewTopology",
-                "Clusters, their contents, and the calls between them.",
-            )
+    );
+    routes.add(
+        views::clusters,
+        read("/api/v1/views/clusters", "viewClusters")
+            .summary("Clusters with their agents and gateways.")
+            .query::<clusters::ClustersQuery>()
+            .response::<Clusters>(200),
+    );
+    routes.add(
+        views::cluster,
+        read("/api/v1/views/clusters/{name}", "viewCluster")
+            .summary("One cluster in detail.")
+            .query::<clusters::ClustersQuery>()
+            .response::<ClusterPage>(200),
+    );
+    routes.add(
+        views::topology,
+        read("/api/v1/views/topology", "viewTopology")
+            .summary("Clusters, their contents, and the calls between them.")
             .query::<topology::TopologyQuery>()
             .response::<Topology>(200),
-            get(views::topology::<C>),
-        )
-        .add(
-            view("changes", "viewChanges", "The history with diffs, newest first.")
-                .query::<changes::ChangesQuery>()
-                .response::<ChangesView>(200),
-            get(views::changes::<C>),
-        )
-        .add(
-            ApiOperation::new(
-                Method::Get,
-                "/api/v1/live",
-                "followViews".into(),
+    );
+    routes.add(
+        views::changes,
+        read("/api/v1/views/changes", "viewChanges")
+            .summary("The history with diffs, newest first.")
+            .query::<changes::ChangesQuery>()
+            .response::<ChangesView>(200),
+    );
+    routes.add(
+        live::subscribe,
+        read("/api/v1/live", "followViews")
+            .summary(
                 "Several views as server-sent events: `view` with `{view, data}` at once and at \
-                 every change, `problem` with `{view, problem}`."
-                    .into(),
+                 every change, `problem` with `{view, problem}`.",
             )
             .query::<LiveQuery>()
             .text_response(200, "text/event-stream"),
-            get(live::subscribe::<C>),
-        )
+    );
 }
-
-/// The type parameter to use when only the description is needed.
-enum NoControlPlane {}
-
-mod stub;

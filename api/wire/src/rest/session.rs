@@ -4,33 +4,59 @@
 //! carry a value that only the web UI knows (`X-Rialto-CSRF`), and must not come from another
 //! origin.
 
+use std::fmt::Debug;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-use crate::limits;
+use async_trait::async_trait;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use axum::extract::{Extension, State};
 use axum::http::header::{COOKIE, HOST, ORIGIN, SET_COOKIE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::{IntoResponse, Json, Response};
 use rialto_types::error::{Code, Problem};
-use rialto_types::session::{BrowserSession, SignIn};
+use rialto_types::session::{BrowserSession, SignIn, SignInCode};
 
-use super::ControlPlane;
-use super::actions::JsonBody;
-use super::objects::json;
 use super::query::{NoQuery, StrictQuery};
-use super::response::{ApiError, AuthMethod, Principal};
+use super::response::{ApiError, ApiResult, AuthMethod, HandlerResult, JsonBody, Principal};
+use crate::identity::now;
+use crate::limits;
 
 const COOKIE_NAME: &str = "rialto_session";
 const CSRF_HEADER: &str = "x-rialto-csrf";
 
+/// Authentication, and the sessions of browsers.
+#[async_trait]
+pub trait SessionApi: Debug + Send + Sync {
+    /// The actor that a bearer token stands for.
+    fn authenticate(&self, token: &str) -> Option<String>;
+
+    /// Whether this node has the replicated state, which it needs to authenticate requests.
+    fn has_state(&self) -> bool;
+
+    /// Decodes a session cookie, if it is still valid.
+    fn session(&self, sealed: &str) -> Option<BrowserSession>;
+
+    fn sign_in(&self, proof: &SignIn, from: IpAddr) -> ApiResult<NewSession>;
+
+    /// Ends the session on every node.
+    async fn sign_out(&self, session: &BrowserSession) -> ApiResult<()>;
+
+    /// Resolves when the session is signed out on any node.
+    async fn signed_out(&self, session: &BrowserSession);
+
+    /// A one-use code that signs in as the actor.
+    fn create_code(&self, actor: String) -> ApiResult<SignInCode>;
+}
+
+type Backend = State<Arc<dyn SessionApi>>;
+
 /// The connection that a request arrived on.
 #[derive(Debug, Clone, Copy)]
-pub struct RestPeer {
-    pub address: IpAddr,
+pub(super) struct RestPeer {
+    pub(super) address: IpAddr,
     /// Whether the connection is encrypted; a plain one is on loopback.
-    pub is_encrypted: bool,
+    pub(super) is_encrypted: bool,
 }
 
 impl Default for RestPeer {
@@ -88,20 +114,28 @@ fn is_own_origin(headers: &HeaderMap, uri: &Uri) -> bool {
     }
 }
 
-pub(super) async fn sign_in<C: ControlPlane>(
-    State(control_plane): State<Arc<C>>,
+/// Resolves when the caller's session expires or is signed out, so that no stream outlives it. The
+/// client then reconnects and learns that it must sign in.
+pub(super) async fn ended(api: Arc<dyn SessionApi>, caller: Principal) {
+    let AuthMethod::Session(session) = caller.auth else { return std::future::pending().await };
+    let expires_in = now().age(session.expires_at);
+    tokio::time::timeout(expires_in, api.signed_out(&session)).await.unwrap_or_default();
+}
+
+pub(super) async fn sign_in(
+    api: Backend,
     peer: Option<Extension<RestPeer>>,
-    StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
+    _: StrictQuery<NoQuery>,
     uri: Uri,
     headers: HeaderMap,
     body: JsonBody<SignIn>,
-) -> Result<Response, ApiError> {
+) -> HandlerResult {
     let Extension(peer) = peer.unwrap_or_default();
     if !is_own_origin(&headers, &uri) {
         let detail = "a page of another origin cannot sign anybody in";
         return Err(ApiError(Problem::new(Code::CrossSite, detail)));
     }
-    let opened = control_plane.sign_in(&json(body)?, peer.address)?;
+    let opened = api.sign_in(&body?.0, peer.address)?;
     let value = cookie_text(&opened.sealed, limits::SESSION_TTL.as_secs(), peer);
     let mut response = Json(opened.session).into_response();
     let value = HeaderValue::from_str(&value).expect("base64 is valid in a header");
@@ -111,8 +145,8 @@ pub(super) async fn sign_in<C: ControlPlane>(
 
 pub(super) async fn get(
     caller: Principal,
-    StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
-) -> Result<Json<BrowserSession>, ApiError> {
+    _: StrictQuery<NoQuery>,
+) -> HandlerResult<Json<BrowserSession>> {
     match caller.auth {
         AuthMethod::Session(session) => Ok(Json(session)),
         AuthMethod::Token => {
@@ -124,15 +158,15 @@ pub(super) async fn get(
 
 /// Clears the cookie even if the sign-out cannot be replicated now. The response is then that
 /// error.
-pub(super) async fn sign_out<C: ControlPlane>(
-    State(control_plane): State<Arc<C>>,
+pub(super) async fn sign_out(
+    api: Backend,
     caller: Principal,
     peer: Option<Extension<RestPeer>>,
-    StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
+    _: StrictQuery<NoQuery>,
 ) -> Response {
     let Extension(peer) = peer.unwrap_or_default();
     let ended = match &caller.auth {
-        AuthMethod::Session(session) => control_plane.sign_out(session).await,
+        AuthMethod::Session(session) => api.sign_out(session).await,
         AuthMethod::Token => Ok(()),
     };
     let mut response = match ended {
@@ -144,20 +178,17 @@ pub(super) async fn sign_out<C: ControlPlane>(
     response
 }
 
-pub(super) async fn create_code<C: ControlPlane>(
-    State(control_plane): State<Arc<C>>,
+pub(super) async fn create_code(
+    api: Backend,
     caller: Principal,
-    StrictQuery(NoQuery {}): StrictQuery<NoQuery>,
-) -> Result<Response, ApiError> {
-    let AuthMethod::Token = caller.auth else {
-        let detail = "a session cannot create sign-in codes; use a token";
-        return Err(ApiError(Problem::new(Code::CrossSite, detail)));
-    };
-    let code = control_plane.create_code(caller.actor)?;
+    _: StrictQuery<NoQuery>,
+) -> HandlerResult {
+    caller.require_token("create sign-in codes")?;
+    let code = api.create_code(caller.actor)?;
     Ok((StatusCode::CREATED, Json(code)).into_response())
 }
 
-/// Omits `DotClient` on a plain connection, which is on loopback, because browsers would drop the
+/// Omits `Secure` on a plain connection, which is on loopback, because browsers would drop the
 /// cookie.
 fn cookie_text(sealed: &str, seconds: u64, peer: RestPeer) -> String {
     let secure = if peer.is_encrypted { "; Secure" } else { "" };

@@ -1,24 +1,50 @@
 //! Handlers for the web UI's views. Each has its own path, and all are available on the live
 //! stream.
 
+use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{Arc, OnceLock};
 
-use crate::limits;
-use axum::extract::{Path, Query, State};
+use async_trait::async_trait;
+use axum::extract::{Path, State};
+use axum::http::Uri;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderValue, Uri};
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse as _;
 use bytes::Bytes;
+use futures::stream::BoxStream;
 use rialto_types::error::{Code, Problem};
-use rialto_types::id::ServiceName;
-use rialto_types::view::{self, changes, clusters, overview, service, services, topology};
-use serde::de::DeserializeOwned;
+use rialto_types::view::{
+    self, ViewQuery, changes, clusters, overview, service, services, topology,
+};
 use serde_json::Value;
 
-use super::ControlPlane;
-use super::query::StrictQuery;
-use super::response::ApiError;
+use super::path;
+use super::query::{self, StrictQuery};
+use super::response::{ApiResult, HandlerResult};
+use crate::limits;
+
+/// The web UI's views.
+#[async_trait]
+pub trait ViewApi: Debug + Send + Sync {
+    async fn view(self: Arc<Self>, query: ViewQuery) -> ApiResult<Arc<RenderedView>>;
+
+    /// Streams each view immediately and whenever it changes.
+    fn live(self: Arc<Self>, topics: Vec<Topic>) -> ApiResult<BoxStream<'static, LiveEvent>>;
+}
+
+/// A subscribed view, with the name by which the client requested it.
+#[derive(Debug, Clone)]
+pub struct Topic {
+    pub name: Arc<str>,
+    pub query: ViewQuery,
+}
+
+/// An update of one topic.
+#[derive(Debug, Clone)]
+pub struct LiveEvent {
+    pub name: Arc<str>,
+    pub result: Result<Arc<RenderedView>, Box<Problem>>,
+}
 
 /// A view encoded as JSON once and shared by all clients.
 #[derive(Debug)]
@@ -68,69 +94,66 @@ fn hash(value: &Value, hasher: &mut DefaultHasher) {
     }
 }
 
-type ViewResult = Result<Response, ApiError>;
+type Backend = State<Arc<dyn ViewApi>>;
 
-async fn respond<C: ControlPlane>(control_plane: Arc<C>, query: view::ViewQuery) -> ViewResult {
-    let view = control_plane.view(query).await?;
-    let mut response = view.json().clone().into_response();
-    let json = HeaderValue::from_static("application/json");
-    response.headers_mut().insert(CONTENT_TYPE, json);
-    Ok(response)
+async fn respond(State(api): Backend, query: ViewQuery) -> HandlerResult {
+    let view = api.view(query).await?;
+    Ok(([(CONTENT_TYPE, "application/json")], view.json().clone()).into_response())
 }
 
-pub(super) async fn overview<C: ControlPlane>(
-    State(control_plane): State<Arc<C>>,
+pub(super) async fn overview(
+    api: Backend,
     StrictQuery(query): StrictQuery<overview::OverviewQuery>,
-) -> ViewResult {
-    respond(control_plane, view::ViewQuery::Overview(query)).await
+) -> HandlerResult {
+    respond(api, ViewQuery::Overview(query)).await
 }
 
-pub(super) async fn services<C: ControlPlane>(
-    State(control_plane): State<Arc<C>>,
+pub(super) async fn services(
+    api: Backend,
     StrictQuery(query): StrictQuery<services::ServicesQuery>,
-) -> ViewResult {
-    respond(control_plane, view::ViewQuery::Services(query)).await
+) -> HandlerResult {
+    respond(api, ViewQuery::Services(query)).await
 }
 
-pub(super) async fn service<C: ControlPlane>(
-    State(control_plane): State<Arc<C>>,
+pub(super) async fn service(
+    api: Backend,
     Path((namespace, name)): Path<(String, String)>,
     StrictQuery(query): StrictQuery<service::ServicePageQuery>,
-) -> ViewResult {
-    respond(control_plane, view::ViewQuery::Service(service_name(&namespace, &name)?, query)).await
+) -> HandlerResult {
+    respond(api, ViewQuery::Service(path::service(&namespace, &name)?, query)).await
 }
 
-pub(super) async fn clusters<C: ControlPlane>(
-    State(control_plane): State<Arc<C>>,
+pub(super) async fn clusters(
+    api: Backend,
     StrictQuery(query): StrictQuery<clusters::ClustersQuery>,
-) -> ViewResult {
-    respond(control_plane, view::ViewQuery::Clusters(query)).await
+) -> HandlerResult {
+    respond(api, ViewQuery::Clusters(query)).await
 }
 
-pub(super) async fn cluster<C: ControlPlane>(
-    State(control_plane): State<Arc<C>>,
+pub(super) async fn cluster(
+    api: Backend,
     Path(name): Path<String>,
     StrictQuery(query): StrictQuery<clusters::ClustersQuery>,
-) -> ViewResult {
-    respond(control_plane, view::ViewQuery::Cluster(name.parse().map_err(not_found)?, query)).await
+) -> HandlerResult {
+    respond(api, ViewQuery::Cluster(path::name(&name)?, query)).await
 }
 
-pub(super) async fn topology<C: ControlPlane>(
-    State(control_plane): State<Arc<C>>,
+pub(super) async fn topology(
+    api: Backend,
     StrictQuery(query): StrictQuery<topology::TopologyQuery>,
-) -> ViewResult {
-    respond(control_plane, view::ViewQuery::Topology(query)).await
+) -> HandlerResult {
+    respond(api, ViewQuery::Topology(query)).await
 }
 
-pub(super) async fn changes<C: ControlPlane>(
-    State(control_plane): State<Arc<C>>,
+pub(super) async fn changes(
+    api: Backend,
     StrictQuery(query): StrictQuery<changes::ChangesQuery>,
-) -> ViewResult {
-    respond(control_plane, view::ViewQuery::Changes(query)).await
+) -> HandlerResult {
+    respond(api, ViewQuery::Changes(query)).await
 }
 
 /// Parses a view's path and query, relative to `/api/v1/views/`.
-pub(super) fn parse(text: &str) -> Result<view::ViewQuery, Problem> {
+pub(super) fn parse(text: &str) -> Result<ViewQuery, Problem> {
     let unknown = || {
         let shown: String = text.chars().take(limits::ERROR_TEXT_CHARS_MAX).collect();
         Problem::new(Code::BadQuery, format!("`{shown}` is not a view"))
@@ -138,40 +161,24 @@ pub(super) fn parse(text: &str) -> Result<view::ViewQuery, Problem> {
             .with_expected("a path below /api/v1/views/, with its query")
     };
     let uri: Uri = format!("/{text}").parse().map_err(|_| unknown())?;
-    let path = uri.path().to_string();
-    let segments: Vec<&str> = path[1..].split('/').collect();
+    let segments: Vec<&str> = uri.path()[1..].split('/').collect();
     let query = match segments[..] {
-        ["overview"] => parameters(&uri).map(view::ViewQuery::Overview),
-        ["services"] => parameters(&uri).map(view::ViewQuery::Services),
+        ["overview"] => query::parse(&uri).map(ViewQuery::Overview),
+        ["services"] => query::parse(&uri).map(ViewQuery::Services),
         ["namespaces", namespace, "services", name] => {
-            let service = service_name(namespace, name).map_err(|ApiError(problem)| problem)?;
-            parameters(&uri).map(|query| view::ViewQuery::Service(service, query))
+            let service = path::service(namespace, name)?;
+            query::parse(&uri).map(|query| ViewQuery::Service(service, query))
         }
-        ["clusters"] => parameters(&uri).map(view::ViewQuery::Clusters),
+        ["clusters"] => query::parse(&uri).map(ViewQuery::Clusters),
         ["clusters", name] => {
-            let name = name.parse().map_err(|error| not_found(error).0)?;
-            parameters(&uri).map(|query| view::ViewQuery::Cluster(name, query))
+            let name = path::name(name)?;
+            query::parse(&uri).map(|query| ViewQuery::Cluster(name, query))
         }
-        ["topology"] => parameters(&uri).map(view::ViewQuery::Topology),
-        ["changes"] => parameters(&uri).map(view::ViewQuery::Changes),
+        ["topology"] => query::parse(&uri).map(ViewQuery::Topology),
+        ["changes"] => query::parse(&uri).map(ViewQuery::Changes),
         _ => return Err(unknown()),
     };
     query.map_err(|problem| problem.with_subject(text))
-}
-
-fn parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
-    match Query::<T>::try_from_uri(uri) {
-        Ok(Query(query)) => Ok(query),
-        Err(rejection) => Err(Problem::new(Code::BadQuery, rejection.body_text())),
-    }
-}
-
-fn service_name(namespace: &str, name: &str) -> Result<ServiceName, ApiError> {
-    format!("{namespace}/{name}").parse().map_err(not_found)
-}
-
-fn not_found(error: rialto_types::id::Error) -> ApiError {
-    ApiError(Problem::new(Code::NotFound, error.to_string()))
 }
 
 #[cfg(test)]

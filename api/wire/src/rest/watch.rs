@@ -10,12 +10,9 @@ use axum::response::{IntoResponse, Response};
 use futures::{Stream, StreamExt};
 use rialto_types::api::WatchEvent;
 use rialto_types::error::{Code, Problem};
-use rialto_types::id::{Namespace, Revision};
-use rialto_types::object::Kind;
+use rialto_types::id::Revision;
 
-use super::ControlPlane;
-use super::query::ListQuery;
-use super::response::{ApiError, Principal};
+use super::response::ApiResult;
 
 /// The stream's OpenAPI description.
 pub(super) const EVENTS: &str = "With `watch=true`. `put` carries an object and `delete` the key \
@@ -25,26 +22,16 @@ pub(super) const EVENTS: &str = "With `watch=true`. `put` carries an object and 
      is no longer available and that the whole list follows. Without a position, the whole list \
      comes first.";
 
-pub(super) async fn serve<C: ControlPlane>(
-    kind: Kind,
-    namespace: Option<Namespace>,
-    control_plane: &C,
-    query: &ListQuery,
-    headers: &HeaderMap,
-    caller: Principal,
-) -> Result<Response, ApiError> {
-    let since = match headers.get("last-event-id").map(|value| value.to_str().unwrap_or("")) {
-        Some(text) => Some(text.parse::<Revision>().map_err(|error| {
-            let problem = Problem::new(Code::BadQuery, error.to_string());
-            ApiError(problem.with_field("Last-Event-ID"))
-        })?),
-        None => query.since,
-    };
-    let events = control_plane.watch(kind, namespace, since).await?;
-    Ok(sse_response(events.take_until(caller.session_ended(control_plane))))
+/// The revision at which a reconnecting client resumes.
+pub(super) fn last_event_id(headers: &HeaderMap) -> ApiResult<Option<Revision>> {
+    let text = headers.get("last-event-id").map(|value| value.to_str().unwrap_or(""));
+    let revision = text.map(str::parse::<Revision>).transpose();
+    revision.map_err(|error| {
+        Problem::new(Code::BadQuery, error.to_string()).with_field("Last-Event-ID")
+    })
 }
 
-fn sse_response(events: impl Stream<Item = WatchEvent> + Send + 'static) -> Response {
+pub(super) fn sse_response(events: impl Stream<Item = WatchEvent> + Send + 'static) -> Response {
     let keep_alive = KeepAlive::new().interval(limits::REST_WATCH_KEEPALIVE);
     Sse::new(events.map(|event| encode(&event))).keep_alive(keep_alive).into_response()
 }

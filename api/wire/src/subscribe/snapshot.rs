@@ -1,5 +1,6 @@
 //! Subscribes to the control plane's snapshot stream and persists the last good snapshot.
 
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -14,6 +15,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
+use super::error::StreamError;
 use super::journal::{Journal, JournalContents};
 use super::{AgentLink, AssembledSnapshot, Assembler, Backoff, ConfigHandler};
 use crate::control_plane::ControlPlaneNodes;
@@ -27,6 +29,7 @@ use crate::grpc::{
 use crate::heartbeat::{HeartbeatTick, HeartbeatTimer};
 
 const SNAPSHOT: &str = "snapshot";
+const PEER: &str = "the control plane";
 
 /// Opens a mutually authenticated channel.
 pub type Dial = Arc<dyn Fn() -> BoxFuture<'static, Result<Channel, Problem>> + Send + Sync>;
@@ -82,7 +85,8 @@ pub async fn watch_snapshot<R: ConfigHandler>(
                     state: &state,
                     backoff: &mut backoff,
                 };
-                session.run(channel, &mut assembly).await
+                let Err(error) = session.run(channel, &mut assembly).await;
+                error.to_string()
             }
             Err(problem) => problem.to_string(),
         };
@@ -149,12 +153,13 @@ struct SnapshotSession<'a, R> {
 }
 
 impl<R: ConfigHandler> SnapshotSession<'_, R> {
-    /// Runs one stream to its end; returns why it ended.
-    async fn run(&mut self, channel: Channel, assembly: &mut Assembler) -> String {
-        let (sender, mut incoming) = match open(channel, assembly).await {
-            Ok(opened) => opened,
-            Err(reason) => return reason,
-        };
+    /// Runs one stream to its end.
+    async fn run(
+        &mut self,
+        channel: Channel,
+        assembly: &mut Assembler,
+    ) -> Result<Infallible, StreamError> {
+        let (sender, mut incoming) = open(channel, assembly).await?;
         let mut beat = HeartbeatTimer::default();
         let mut takes_traffic = false;
         let mut bridge_reads = Format::FIRST;
@@ -163,60 +168,41 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
                 message = incoming.message() => message,
                 report = self.receiver.next_traffic(), if takes_traffic => {
                     let report = report.for_reader(bridge_reads).to_json().into();
-                    if send(&sender, ToBridge::Traffic(report)).await.is_err() {
-                        return "the stream was closed".into();
-                    }
+                    send(&sender, ToBridge::Traffic(report)).await?;
                     continue;
                 }
                 demands = self.receiver.next_demands(), if bridge_reads >= Format::SIXTH => {
                     let demands = serde_json::to_vec(&demands).expect("text keys only").into();
-                    if send(&sender, ToBridge::Demands(demands)).await.is_err() {
-                        return "the stream was closed".into();
-                    }
+                    send(&sender, ToBridge::Demands(demands)).await?;
                     continue;
                 }
                 due = beat.next() => {
                     if due == HeartbeatTick::TimedOut {
-                        let silence_s = limits::STREAM_IDLE_TIMEOUT.as_secs();
-                        return format!("the control plane sent nothing for {silence_s} s");
+                        return Err(StreamError::Idle { peer: PEER });
                     }
-                    if send(&sender, ToBridge::Heartbeat(self.heartbeat())).await.is_err() {
-                        return "the stream was closed".into();
-                    }
+                    send(&sender, ToBridge::Heartbeat(self.heartbeat())).await?;
                     continue;
                 }
             };
             beat.record_activity();
-            let message = match message {
-                Ok(Some(message)) => message.message,
-                Ok(None) => return "the control plane ended the stream".into(),
-                Err(status) => return crate::grpc::status_problem(&status).to_string(),
-            };
+            let message = message?.ok_or(StreamError::Ended { peer: PEER })?.message;
             self.state.send_modify(|state| {
                 state.connected = true;
                 state.last_seen = Some(tokio::time::Instant::now());
             });
-            let handled = match message {
-                Some(FromBridge::Delta(delta)) => self.handle_delta(delta, assembly, &sender).await,
-                Some(FromBridge::Explain(question)) => {
-                    self.explain(question, &sender);
-                    Ok(())
+            match message {
+                Some(FromBridge::Delta(delta)) => {
+                    self.handle_delta(delta, assembly, &sender).await?
                 }
-                Some(FromBridge::Shares(shares)) => {
-                    self.handle_shares(&shares);
-                    Ok(())
-                }
+                Some(FromBridge::Explain(question)) => self.explain(question, &sender),
+                Some(FromBridge::Shares(shares)) => self.handle_shares(&shares),
                 Some(FromBridge::Heartbeat(heartbeat)) => {
                     takes_traffic = heartbeat.takes_traffic;
                     bridge_reads = heartbeat.format.into();
                     self.handle_heartbeat(&heartbeat, assembly).await;
-                    Ok(())
                 }
                 // An unknown message from a newer control plane.
-                None => Ok(()),
-            };
-            if let Err(reason) = handled {
-                return reason;
+                None => {}
             }
         }
     }
@@ -241,7 +227,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         delta: Delta,
         assembly: &mut Assembler,
         sender: &mpsc::Sender<SubscriberMessage>,
-    ) -> Result<(), String> {
+    ) -> Result<(), StreamError> {
         let revision = delta.revision;
         let reason = match assembly.receive(delta) {
             Ok(None) => return Ok(()),
@@ -333,7 +319,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
 type SnapshotStream = (mpsc::Sender<SubscriberMessage>, Streaming<BridgeMessage>);
 
 /// Opens the stream and announces the current entries.
-async fn open(channel: Channel, assembly: &Assembler) -> Result<SnapshotStream, String> {
+async fn open(channel: Channel, assembly: &Assembler) -> Result<SnapshotStream, StreamError> {
     let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
     let addresses = assembly.snapshot().assigned_addresses();
     let hello = SubscriberHello {
@@ -349,13 +335,15 @@ async fn open(channel: Channel, assembly: &Assembler) -> Result<SnapshotStream, 
         .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
     match client.subscribe(ReceiverStream::new(outgoing)).await {
         Ok(response) => Ok((sender, response.into_inner())),
-        Err(status) => Err(crate::grpc::status_problem(&status).message_with_hint()),
+        Err(status) => Err(StreamError::Refused(crate::grpc::status_problem(&status).into())),
     }
 }
 
-async fn send(sender: &mpsc::Sender<SubscriberMessage>, message: ToBridge) -> Result<(), String> {
-    let message = SubscriberMessage { message: Some(message) };
-    sender.send(message).await.map_err(|_| "the stream was closed".to_string())
+async fn send(
+    sender: &mpsc::Sender<SubscriberMessage>,
+    message: ToBridge,
+) -> Result<(), StreamError> {
+    Ok(sender.send(SubscriberMessage { message: Some(message) }).await?)
 }
 
 #[cfg(test)]

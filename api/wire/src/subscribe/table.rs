@@ -1,12 +1,12 @@
 //! Subscribes to the agent's local table and persists the last good table.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::limits;
 use prost::Message;
-use rialto_types::error::Chain;
 use rialto_types::finding::Finding;
 use rialto_types::format::Format;
 use rialto_types::local::LocalTable;
@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
+use super::error::StreamError;
 use super::snapshot::Dial;
 use super::{Backoff, ConfigHandler, DiskCache};
 use crate::grpc::local_client::LocalClient;
@@ -23,6 +24,8 @@ use crate::grpc::local_reply::Message as FromAgent;
 use crate::grpc::{Heartbeat, LocalHello, LocalMessage, Table, TablePosition};
 use crate::heartbeat::{HeartbeatTick, HeartbeatTimer};
 use crate::identity::{self, Identity};
+
+const PEER: &str = "the agent";
 
 /// The configuration of a local table subscription.
 #[derive(Clone)]
@@ -112,7 +115,8 @@ async fn subscribe<R: ConfigHandler>(
                     connected: &connected,
                     backoff: &mut backoff,
                 };
-                session.run(channel, &mut current).await
+                let Err(error) = session.run(channel, &mut current).await;
+                error.to_string()
             }
             Err(problem) => problem.to_string(),
         };
@@ -195,18 +199,17 @@ impl<R: ConfigHandler> TableSession<'_, R> {
         self.config.link.heartbeat.send_replace(heartbeat);
     }
 
-    async fn run(&mut self, channel: Channel, current: &mut CurrentTable) -> String {
+    async fn run(
+        &mut self,
+        channel: Channel,
+        current: &mut CurrentTable,
+    ) -> Result<Infallible, StreamError> {
         let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
-        if send(&sender, ToAgent::Hello(self.hello(current))).await.is_err() {
-            return "the stream closed before it began".into();
-        }
+        send(&sender, ToAgent::Hello(self.hello(current))).await?;
         let mut client = LocalClient::new(channel)
             .max_decoding_message_size(limits::LOCAL_TABLE_BYTES_MAX)
             .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
-        let mut incoming = match client.table(ReceiverStream::new(outgoing)).await {
-            Ok(response) => response.into_inner(),
-            Err(status) => return crate::grpc::status_problem(&status).to_string(),
-        };
+        let mut incoming = client.table(ReceiverStream::new(outgoing)).await?.into_inner();
         self.connected.send_replace(true);
         self.config.link.down_since.send_replace(None);
         let mut findings = self.receiver.findings();
@@ -220,48 +223,32 @@ impl<R: ConfigHandler> TableSession<'_, R> {
                 message = incoming.message() => message,
                 found = next(&mut findings) => {
                     reporter.findings = found;
-                    if reporter.report(&sender).await.is_err() {
-                        return "the stream was closed".into();
-                    }
+                    reporter.report(&sender).await?;
                     continue;
                 }
                 due = beat.next() => {
                     if due == HeartbeatTick::TimedOut {
-                        let silence_s = limits::STREAM_IDLE_TIMEOUT.as_secs();
-                        return format!("the agent sent nothing for {silence_s} s");
+                        return Err(StreamError::Idle { peer: PEER });
                     }
                     let warnings = self.config.identity.findings(identity::now());
-                    if reporter.heartbeat(&sender, warnings).await.is_err() {
-                        return "the stream was closed".into();
-                    }
+                    reporter.heartbeat(&sender, warnings).await?;
                     continue;
                 }
             };
             beat.record_activity();
-            let message = match message {
-                Ok(Some(message)) => message.message,
-                Ok(None) => return "the agent ended the stream".into(),
-                Err(status) => return crate::grpc::status_problem(&status).to_string(),
-            };
+            let message = message?.ok_or(StreamError::Ended { peer: PEER })?.message;
             let offered = match (message, &*current) {
                 (Some(FromAgent::Table(table)), _) => table.to_table(),
                 (Some(FromAgent::Change(change)), Some(current)) => change.apply(current),
-                (Some(FromAgent::Change(_)), None) => {
-                    return "received a delta without a base table".into();
-                }
+                (Some(FromAgent::Change(_)), None) => return Err(StreamError::NoBaseTable),
                 (Some(FromAgent::Heartbeat(heartbeat)), _) => {
                     self.handle_heartbeat(heartbeat);
                     continue;
                 }
                 (None, _) => continue,
             };
-            let taken = match offered {
-                Ok(table) => self.handle_table(table, current, &sender).await,
-                Err(error) => Err(Chain(&error).to_string()),
-            };
-            if let Err(reason) = taken {
-                return reason;
-            }
+            self.handle_table(offered.map_err(StreamError::InvalidTable)?, current, &sender)
+                .await?;
         }
     }
 
@@ -270,11 +257,11 @@ impl<R: ConfigHandler> TableSession<'_, R> {
         table: LocalTable,
         current: &mut CurrentTable,
         sender: &mpsc::Sender<LocalMessage>,
-    ) -> Result<(), String> {
+    ) -> Result<(), StreamError> {
         let offered = (table.epoch, table.revision);
         let position = position(current);
         if offered < position {
-            return Err(format!("local table {offered:?} is older than {position:?}; refused"));
+            return Err(StreamError::OlderTable { offered, current: position });
         }
         let table = Arc::new(table);
         self.receiver.apply_table(table.clone()).await;
@@ -304,7 +291,7 @@ struct FindingReporter {
 }
 
 impl FindingReporter {
-    async fn report(&self, sender: &mpsc::Sender<LocalMessage>) -> Result<(), String> {
+    async fn report(&self, sender: &mpsc::Sender<LocalMessage>) -> Result<(), StreamError> {
         let findings: Vec<&Finding> = self.findings.iter().chain(&self.warnings).collect();
         let bytes = serde_json::to_vec(&findings).expect("findings are JSON");
         send(sender, ToAgent::Findings(bytes.into())).await
@@ -315,7 +302,7 @@ impl FindingReporter {
         &mut self,
         sender: &mpsc::Sender<LocalMessage>,
         warnings: Vec<Finding>,
-    ) -> Result<(), String> {
+    ) -> Result<(), StreamError> {
         if self.warnings == warnings {
             return send(sender, ToAgent::Heartbeat(Heartbeat::default())).await;
         }
@@ -328,7 +315,6 @@ fn address_text(address: Option<SocketAddr>) -> String {
     address.map(|address| address.to_string()).unwrap_or_default()
 }
 
-async fn send(sender: &mpsc::Sender<LocalMessage>, message: ToAgent) -> Result<(), String> {
-    let message = LocalMessage { message: Some(message) };
-    sender.send(message).await.map_err(|_| "the stream was closed".to_string())
+async fn send(sender: &mpsc::Sender<LocalMessage>, message: ToAgent) -> Result<(), StreamError> {
+    Ok(sender.send(LocalMessage { message: Some(message) }).await?)
 }

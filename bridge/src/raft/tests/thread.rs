@@ -72,12 +72,11 @@ async fn a_change_in_the_hands_of_a_member_that_ends_may_yet_come() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let (raft, inbox) = played(&start(folder.path(), StartMode::Bootstrap));
     let forward = LeaderForwarder::new(raft, Arc::new(|_| None));
-    let ends = async {
-        while inbox.try_recv().is_err() {
-            tokio::task::yield_now().await;
-        }
-    };
-    let (answer, ()) = tokio::join!(forward.propose(Bytes::from("last")), ends);
+    // Takes the proposal and drops it without a response.
+    let ends = tokio::task::spawn_blocking(move || inbox.recv().map(drop));
+    let answer = forward.propose(Bytes::from("last")).await;
+    drop(forward);
+    ends.await.expect("no panic").expect("a proposal");
     assert_eq!(answer, Err(Error::Timeout), "`Shutdown` would say that nothing happened");
 }
 

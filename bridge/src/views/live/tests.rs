@@ -1,3 +1,5 @@
+use rialto_types::error::Code;
+
 use super::*;
 
 #[tokio::test]

@@ -1,5 +1,5 @@
 use axum::body::to_bytes;
-use rialto_types::object::{Document, Metadata};
+use rialto_types::object::{Document, Kind, Metadata};
 use serde_json::Value;
 
 use super::*;

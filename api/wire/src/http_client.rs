@@ -1,0 +1,87 @@
+//! The HTTP client under the REST client, [`crate::web`] and the OTLP exporter.
+//!
+//! Each request has its own connection and is never sent again, so a write cannot happen twice.
+//! Callers set the timeouts. hyper-util's pooling client is not used: with the pool off, it only
+//! wraps the errors, and its TLS connector has one error type for TCP and TLS failures.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::{Request, Response};
+use http_body_util::Full;
+use hyper::body::Incoming;
+use hyper_util::rt::TokioIo;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use rustls::ClientConfig;
+use rustls::pki_types::{InvalidDnsNameError, ServerName};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
+
+/// Everything but the unreserved characters (RFC 3986, 2.3).
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// A server's address and TLS configuration.
+#[derive(Clone)]
+pub(crate) struct Origin {
+    /// A name or an IP address, without brackets.
+    pub(crate) host: String,
+    pub(crate) port: u16,
+    pub(crate) tls: Option<Arc<ClientConfig>>,
+}
+
+/// The step at which a request failed. Callers choose the words.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error(transparent)]
+    Connect(io::Error),
+    #[error(transparent)]
+    ServerName(InvalidDnsNameError),
+    #[error(transparent)]
+    Tls(io::Error),
+    #[error(transparent)]
+    Exchange(hyper::Error),
+}
+
+type Connection = TokioIo<Either<TcpStream, TlsStream<TcpStream>>>;
+
+impl Origin {
+    /// Sends one HTTP/1.1 request, and returns when the response headers have arrived.
+    pub(crate) async fn send(&self, request: Request<Bytes>) -> Result<Response<Incoming>, Error> {
+        let connection = self.connect(|_| Ok(())).await?;
+        let handshake = hyper::client::conn::http1::handshake(connection);
+        let (mut sender, connection) = handshake.await.map_err(Error::Exchange)?;
+        // Ends by itself when the response is read or dropped.
+        tokio::spawn(async move {
+            if let Err(error) = connection.await {
+                tracing::debug!(%error, "REST connection ended");
+            }
+        });
+        sender.send_request(request.map(Full::new)).await.map_err(Error::Exchange)
+    }
+
+    /// Opens a connection. `configure` sets socket options before the TLS handshake.
+    pub(crate) async fn connect(
+        &self,
+        configure: fn(&TcpStream) -> io::Result<()>,
+    ) -> Result<Connection, Error> {
+        let address = (self.host.as_str(), self.port);
+        let stream = TcpStream::connect(address).await.map_err(Error::Connect)?;
+        configure(&stream).map_err(Error::Connect)?;
+        let Some(tls) = self.tls.clone() else { return Ok(TokioIo::new(Either::Left(stream))) };
+        let name = ServerName::try_from(self.host.clone()).map_err(Error::ServerName)?;
+        let stream = TlsConnector::from(tls).connect(name, stream).await.map_err(Error::Tls)?;
+        Ok(TokioIo::new(Either::Right(stream)))
+    }
+}
+
+pub(crate) fn with_query(path: &str, query: &[(&str, String)]) -> String {
+    let mut whole = path.to_string();
+    for (at, (name, value)) in query.iter().enumerate() {
+        let separator = if at == 0 { '?' } else { '&' };
+        whole += &format!("{separator}{name}={}", utf8_percent_encode(value, ESCAPED));
+    }
+    whole
+}

@@ -1,0 +1,39 @@
+//! Why a snapshot or local table stream ended.
+
+use rialto_types::error::{Chain, Problem};
+use tokio::sync::mpsc::error::SendError;
+
+use crate::grpc::{MessageError, status_problem};
+use crate::limits;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum StreamError {
+    #[error("{0}")]
+    Failed(Box<Problem>),
+    #[error("{}", .0.message_with_hint())]
+    Refused(Box<Problem>),
+    #[error("the stream was closed")]
+    Closed,
+    #[error("{peer} ended the stream")]
+    Ended { peer: &'static str },
+    #[error("{peer} sent nothing for {} s", limits::STREAM_IDLE_TIMEOUT.as_secs())]
+    Idle { peer: &'static str },
+    #[error("received a delta without a base table")]
+    NoBaseTable,
+    #[error("{}", Chain(.0))]
+    InvalidTable(MessageError),
+    #[error("local table {offered:?} is older than {current:?}; refused")]
+    OlderTable { offered: (u64, u64), current: (u64, u64) },
+}
+
+impl From<tonic::Status> for StreamError {
+    fn from(status: tonic::Status) -> Self {
+        Self::Failed(status_problem(&status).into())
+    }
+}
+
+impl<T> From<SendError<T>> for StreamError {
+    fn from(_: SendError<T>) -> Self {
+        Self::Closed
+    }
+}

@@ -1,0 +1,188 @@
+//! What every service of a control plane node builds on: committing commands, linearizable reads,
+//! and the liveness reports of all nodes.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use rialto_core::liveness::{self, LivenessReport, MemberReport, NodeDiagnostics};
+use rialto_core::state::command::{Action, Command};
+use rialto_core::upgrade;
+use rialto_types::api::{MemberRole, MemberStatus};
+use rialto_types::cluster::ContactState;
+use rialto_types::error::{Code, Problem};
+use rialto_types::finding::Finding;
+use rialto_types::id::InstanceId;
+use rialto_types::upgrade::Upgrade;
+use rialto_wire::identity::now;
+use rialto_wire::rest::ApiResult;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use crate::authority::CertAuthority;
+use crate::liveness::SharedLiveness;
+use crate::members::{LivenessReports, Members};
+use crate::metrics::Metrics;
+use crate::raft::transport::forward::LeaderForwarder;
+use crate::raft::{self, Raft, RaftRole};
+use crate::store::{CommandOutcome, Store};
+
+/// This node's place in the control plane; one per process. It knows none of the services.
+#[derive(Debug)]
+pub(crate) struct Node {
+    pub(crate) id: InstanceId,
+    /// The address at which clusters reach any node, if there is one.
+    pub(crate) shared_address: Option<String>,
+    pub(crate) store: Store,
+    pub(crate) raft: Raft,
+    pub(crate) forward: LeaderForwarder,
+    pub(crate) members: Arc<Members>,
+    pub(crate) liveness: SharedLiveness,
+    pub(crate) authority: Arc<CertAuthority>,
+    /// Set while `givenTokenFile` does not hold the current admin token.
+    pub(crate) token_finding: watch::Sender<Option<Finding>>,
+    pub(crate) metrics: Metrics,
+    pub(crate) shutdown: ShutdownTokens,
+}
+
+/// Cancellation tokens that end long-lived streams at shutdown.
+#[derive(Debug, Clone)]
+pub(crate) struct ShutdownTokens {
+    /// Cancelled first: ends REST streams and stops accepting REST requests.
+    pub(crate) stop: CancellationToken,
+    /// Cancelled last: ends the streams of agents, gateways and DNS proxies.
+    pub(crate) close: CancellationToken,
+}
+
+impl Node {
+    /// Commits one command. Returns a `Problem` if the state machine rejects it.
+    pub(crate) async fn commit(
+        &self,
+        actor: String,
+        reason: Option<String>,
+        action: Action,
+    ) -> ApiResult<CommandOutcome> {
+        let action = action.for_reader(self.store.format());
+        self.check_format(&action).await?;
+        self.commit_unchecked(actor, reason, action).await
+    }
+
+    /// Commits one command without converting it or checking its format. Every node must be able to
+    /// read it.
+    pub(crate) async fn commit_unchecked(
+        &self,
+        actor: String,
+        reason: Option<String>,
+        action: Action,
+    ) -> ApiResult<CommandOutcome> {
+        let started = Instant::now();
+        let command = Command { now: now(), actor, reason, action };
+        let applied = self.forward.propose(command.encode().into()).await;
+        self.metrics.proposed(applied.is_ok(), started.elapsed());
+        let outcome = serde_json::from_slice(&applied?.result).map_err(|error| {
+            Problem::new(Code::Internal, format!("the leader's response cannot be read: {error}"))
+        })?;
+        if let CommandOutcome::Refused(problem) = outcome {
+            return Err(*problem);
+        }
+        Ok(outcome)
+    }
+
+    pub(crate) async fn check_format(&self, action: &Action) -> ApiResult<()> {
+        if action.format() > self.store.format() {
+            // The upgrade may just have been finished at another node.
+            self.catch_up().await?;
+        }
+        upgrade::check_write(action, self.store.format())
+    }
+
+    pub(crate) async fn upgrade_status(&self) -> ApiResult<Upgrade> {
+        self.catch_up().await?;
+        let members = self.members.formats().await;
+        Ok(upgrade::status(&self.store.read(), self.store.format(), members))
+    }
+
+    /// Waits until this node has applied every acknowledged write, so that the next read is
+    /// linearizable.
+    pub(crate) async fn catch_up(&self) -> ApiResult<()> {
+        match self.raft.read_index().await {
+            Ok(_) => Ok(()),
+            Err(raft::Error::Timeout) => Err(self.no_quorum_problem().await),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Builds the error for a lost quorum, naming the unreachable nodes.
+    async fn no_quorum_problem(&self) -> Problem {
+        let gathered = self.gather().await;
+        let members = self.member_statuses(&gathered);
+        let is_unreachable = |member: &&MemberStatus| member.state != ContactState::Connected;
+        let unreachable = members.iter().filter(is_unreachable).map(|member| member.id.to_string());
+        let unreachable = unreachable.collect::<Vec<_>>().join(", ");
+        let text = "no quorum of control plane nodes responds, so the latest state is unknown";
+        if unreachable.is_empty() {
+            return Problem::new(Code::NoLeader, text);
+        }
+        Problem::new(Code::NoLeader, format!("{text}; unreachable: {unreachable}"))
+            .with_hint("start them again; use `rialto recover` only if they are permanently lost")
+    }
+
+    /// Where clusters reach the control plane.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        match &self.shared_address {
+            Some(address) => vec![address.clone()],
+            None => self.members.all().into_iter().map(|known| known.address).collect(),
+        }
+    }
+
+    /// Returns this node's own liveness report.
+    pub(crate) fn own_report(&self) -> LivenessReport {
+        let status = self.raft.status().borrow().clone();
+        let role = match status.role {
+            RaftRole::Leader => MemberRole::Leader,
+            RaftRole::Follower => MemberRole::Follower,
+            RaftRole::Candidate => MemberRole::Candidate,
+            RaftRole::Learner => MemberRole::Learner,
+        };
+        let identity = self.members.identity();
+        let clock = now();
+        let mut findings = identity.findings(clock);
+        findings.extend(self.token_finding.borrow().clone());
+        let liveness = self.liveness.lock();
+        let now = Instant::now();
+        findings.extend(liveness.duplicate_agent_findings(now));
+        let own = NodeDiagnostics { trust: identity.trust(), clock: Some(clock), findings };
+        let member = MemberReport {
+            raft_id: status.member.get(),
+            role,
+            term: status.term,
+            applied: status.applied,
+            commit: status.commit,
+            again_ms: liveness.since_restart_ms(now),
+            own,
+        };
+        liveness.report(Some(member), now)
+    }
+
+    /// Returns the liveness reports of all nodes.
+    pub(crate) async fn gather(&self) -> LivenessReports {
+        self.members.gather(self.own_report()).await
+    }
+
+    /// Like [`Self::gather`], but briefly cached.
+    pub(crate) async fn gather_cached(&self) -> Arc<LivenessReports> {
+        self.members.gather_cached(|| self.own_report()).await
+    }
+
+    pub(crate) fn member_statuses(&self, gathered: &LivenessReports) -> Vec<MemberStatus> {
+        liveness::member_statuses(&self.members.all(), &gathered.members)
+    }
+
+    pub(crate) fn is_leader(&self) -> bool {
+        self.raft.status().borrow().role == RaftRole::Leader
+    }
+
+    /// The actor of the commands that this node proposes on its own.
+    pub(crate) fn actor(&self) -> String {
+        format!("member:{}", self.id)
+    }
+}

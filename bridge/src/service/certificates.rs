@@ -1,0 +1,113 @@
+//! Issues certificates to components, and authenticates components by their certificates.
+
+use rialto_types::cluster::trust_domain;
+use rialto_types::error::{Code, Problem};
+use rialto_types::id::{ClusterName, InstanceId, Role, SpiffeId};
+use rialto_wire::grpc::{Anchor, Credentials, IssueRequest};
+use rialto_wire::identity::now;
+use rialto_wire::rest::ApiResult;
+use rialto_wire::transport::PeerIdentity;
+use tonic::Request;
+
+use crate::authority;
+use crate::node::Node;
+use crate::problem::no_authority;
+use crate::trust::domain_of;
+
+/// Issues a certificate to the caller, or at an agent's request to a component of its cluster.
+pub(super) fn issue(node: &Node, request: Request<IssueRequest>) -> ApiResult<Credentials> {
+    let Some(PeerIdentity(Some(caller))) = request.extensions().get().cloned() else {
+        return Err(Problem::new(Code::IdentityRefused, "the caller presented no certificate"));
+    };
+    let request = request.into_inner();
+    let id = if request.role.is_empty() { caller } else { delegated_id(&caller, &request)? };
+    if id.as_component().is_none() {
+        return Err(Problem::new(
+            Code::IdentityRefused,
+            format!("`{id}` is not a Rialto component"),
+        ));
+    }
+    certify(node, &id, &request.certificate_request)
+}
+
+fn delegated_id(caller: &SpiffeId, request: &IssueRequest) -> ApiResult<SpiffeId> {
+    let refuse = |text: String| Problem::new(Code::IdentityRefused, text);
+    let is_agent = caller.as_component().is_some_and(|(role, _)| role == Role::Agent);
+    let cluster = cluster_of(caller).filter(|_| is_agent);
+    let Some(cluster) = cluster else {
+        return Err(refuse(format!(
+            "only an agent may request certificates for others, and `{caller}` is not an agent"
+        )));
+    };
+    let role: Role = request.role.parse().map_err(|error| malformed(&error))?;
+    if !matches!(role, Role::Gateway | Role::Dns) {
+        return Err(refuse(format!("an agent may not ask for a certificate of a {role}")));
+    }
+    let instance: InstanceId = request.id.parse().map_err(|error| malformed(&error))?;
+    Ok(SpiffeId::component(&trust_domain(&cluster), role, &instance))
+}
+
+pub(crate) fn certify(node: &Node, id: &SpiffeId, csr: &[u8]) -> ApiResult<Credentials> {
+    let cluster = cluster_of(id);
+    let issuer = node.store.read().authority(cluster.as_ref()).map(|ca| ca.issuer.clone());
+    let issuer = issuer.ok_or_else(|| no_authority(cluster.as_ref()))?;
+    let chain = node.authority.certify(csr, id, &issuer, now());
+    let chain = chain.map_err(|error| Problem::from(error).with_subject(id))?;
+    Ok(Credentials {
+        spiffe_id: id.to_string(),
+        chain: chain.into_iter().map(Into::into).collect(),
+        anchors: anchors(node, cluster.as_ref())?,
+        bridges: node.addresses(),
+        member: None,
+    })
+}
+
+/// Returns the trust anchors for a component: those of the control plane and of its own
+/// cluster. Gateways get the other clusters' anchors from their snapshot. Control plane nodes
+/// get all of them.
+fn anchors(node: &Node, cluster: Option<&ClusterName>) -> ApiResult<Vec<Anchor>> {
+    let state = node.store.read();
+    let mut anchors = Vec::new();
+    for (of, authority) in state.authorities() {
+        if cluster.is_none() || of.is_none() || of == cluster {
+            let domain = domain_of(of);
+            for issuer in authority.trusted() {
+                let certificate = authority::trust_anchor(&domain, issuer)?.into();
+                anchors.push(Anchor { trust_domain: domain.to_string(), certificate });
+            }
+        }
+    }
+    Ok(anchors)
+}
+
+/// Authenticates the caller as a cluster component with one of these roles.
+pub(super) fn authenticate_component(
+    extensions: &tonic::Extensions,
+    roles: &[Role],
+) -> Result<(ClusterName, Role, InstanceId), tonic::Status> {
+    let refuse = |text: String| {
+        let roles: Vec<&str> = roles.iter().map(|role| role.as_str()).collect();
+        let problem = Problem::new(Code::IdentityRefused, text)
+            .with_expected(format!("a certificate of: {}", roles.join(", ")));
+        rialto_wire::grpc::problem_status(&problem)
+    };
+    let Some(PeerIdentity(Some(id))) = extensions.get::<PeerIdentity>() else {
+        return Err(refuse("the caller presented no certificate".into()));
+    };
+    let component = id.as_component().filter(|(role, _)| roles.contains(role));
+    let Some(((role, instance), cluster)) = component.zip(cluster_of(id)) else {
+        return Err(refuse(format!("`{id}` may not call this")));
+    };
+    Ok((cluster, role, instance))
+}
+
+/// Returns the cluster whose trust domain contains the identity.
+fn cluster_of(id: &SpiffeId) -> Option<ClusterName> {
+    let domain = id.trust_domain();
+    let cluster: ClusterName = domain.as_str().strip_suffix(".rialto")?.parse().ok()?;
+    (trust_domain(&cluster) == domain).then_some(cluster)
+}
+
+pub(super) fn malformed(error: &rialto_types::id::Error) -> Problem {
+    Problem::new(Code::TokenMalformed, error.to_string())
+}

@@ -1,0 +1,197 @@
+//! The REST backend that reports on the federation: status, checks, convergence, explain and
+//! traffic. It also runs the checks periodically, for the web UI and metrics.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use async_trait::async_trait;
+use rialto_core::check::{CaStatus, CheckInput, InternalStatus, StoredObjects};
+use rialto_core::compile::compile;
+use rialto_core::explain::explain;
+use rialto_core::state::State;
+use rialto_core::status;
+use rialto_types::api::{Convergence, ExplainRequest, Explanation, FederationStatus};
+use rialto_types::check::{CheckOutcome, CheckReport};
+use rialto_types::error::{Code, Problem};
+use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::id::Revision;
+use rialto_types::snapshot::Snapshot;
+use rialto_types::traffic::{TrafficHistory, TrafficHistoryQuery, TrafficQuery, TrafficSummary};
+use rialto_wire::grpc::{ExplainAnswer, ExplainRelay};
+use rialto_wire::identity::bundle::TrustAnchor;
+use rialto_wire::identity::now;
+use rialto_wire::rest::{ApiResult, StatusApi};
+use tokio::sync::watch;
+
+use super::control::Subscribers;
+use crate::authority::{self, TokenSecret};
+use crate::blocking::run_blocking;
+use crate::config::Config;
+use crate::members::LivenessReports;
+use crate::node::Node;
+use crate::problem::unknown_cluster;
+use crate::views::Views;
+use crate::{limits, prometheus, trust};
+
+#[derive(Debug)]
+pub(super) struct DiagnosticsService {
+    pub(super) node: Arc<Node>,
+    pub(super) subscribers: Arc<Subscribers>,
+    pub(super) views: Arc<Views>,
+    pub(super) config: Config,
+    /// The failures and warnings of the last check.
+    pub(super) problems: watch::Sender<Vec<CheckOutcome>>,
+}
+
+#[async_trait]
+impl StatusApi for DiagnosticsService {
+    /// Works without a leader, which is when the status is needed most.
+    async fn status(&self) -> FederationStatus {
+        let gathered = self.node.gather().await;
+        self.federation_status(&self.node.store.copy(), &gathered)
+    }
+
+    async fn check(&self) -> ApiResult<CheckReport> {
+        // Fails without a quorum.
+        let upgrade = self.node.upgrade_status().await.ok();
+        let state = self.node.store.copy();
+        let (gathered, window, failing) = tokio::join!(
+            self.node.gather(),
+            self.subscribers.traffic.merged(&self.node.store),
+            self.views.failing_services()
+        );
+        let status = self.federation_status(&state, &gathered);
+        let now = now();
+        let query = TrafficQuery::default();
+        let group_size = self.config.group.as_ref().map(|group| group.peers.len() + 1);
+        let over = query.over()?;
+        let items = run_blocking(move || {
+            let seen = CheckInput {
+                status,
+                stored: upgrade
+                    .is_some()
+                    .then(|| StoredObjects::from_state(&state, &gathered.merged)),
+                upgrade,
+                traffic: Some(window.query(&query, over)),
+                failing_services: failing,
+                internal: InternalStatus { group_size, ..internal(&state, gathered) },
+            };
+            seen.check(env!("CARGO_PKG_VERSION"), now)
+        });
+        Ok(CheckReport { items: items.await })
+    }
+
+    async fn convergence(&self, revision: Option<Revision>) -> Convergence {
+        let revision = revision.unwrap_or_else(|| self.node.store.read().revision());
+        let gathered = self.node.gather().await;
+        let state = self.node.store.read();
+        status::convergence(&state, &gathered.merged, revision, gathered.warnings)
+    }
+
+    async fn explain(&self, request: ExplainRequest) -> ApiResult<Explanation> {
+        if self.node.store.read().cluster(&request.from_cluster).is_none() {
+            return Err(unknown_cluster(&request.from_cluster).with_field("fromCluster"));
+        }
+        if let Some(response) = self.explain_at_gateway(&request).await {
+            let unreadable = |error: serde_json::Error| {
+                Problem::new(Code::Internal, format!("the gateway's response: {error}"))
+            };
+            if response.failed {
+                let problem: Problem =
+                    serde_json::from_slice(&response.answer).map_err(unreadable)?;
+                return Err(problem);
+            }
+            return serde_json::from_slice(&response.answer).map_err(unreadable);
+        }
+        if let Some(gateway) = &request.gateway {
+            let text = format!("gateway `{gateway}` of {} does not respond", request.from_cluster);
+            return Err(Problem::new(Code::GatewaySilent, text));
+        }
+        let state = self.node.store.copy();
+        let (entries, _) = compile(&state, &request.from_cluster);
+        let snapshot = Snapshot::from_entries(state.revision(), entries);
+        let now = (Instant::now(), now());
+        Ok(explain(&snapshot, None, &request, now, rand::random()))
+    }
+
+    async fn traffic(&self, query: TrafficQuery) -> ApiResult<TrafficSummary> {
+        // Like the status, this works without a leader.
+        let over = query.over()?;
+        let window = self.subscribers.traffic.merged(&self.node.store).await;
+        Ok(run_blocking(move || window.query(&query, over)).await)
+    }
+
+    async fn traffic_history(&self, query: TrafficHistoryQuery) -> ApiResult<TrafficHistory> {
+        prometheus::history(self.config.prometheus.as_ref(), &query).await
+    }
+}
+
+impl DiagnosticsService {
+    /// Runs the checks periodically until dropped.
+    pub(super) async fn watch_checks(&self) {
+        let mut pause = limits::CHECK_INTERVAL;
+        loop {
+            tokio::time::sleep(pause).await;
+            self.node.token_finding.send_replace(self.check_token_file());
+            let began = Instant::now();
+            let checks = self.check().await.unwrap_or_default();
+            let problems = checks.problems().take(limits::CHECKS_SHOWN_MAX).cloned().collect();
+            self.problems.send_replace(problems);
+            // Time spent waiting for an unreachable node does not count as work.
+            let work = began.elapsed().min(limits::MEMBER_RPC_TIMEOUT);
+            pause = limits::CHECK_INTERVAL.max(work * limits::CHECK_DUTY_DIVISOR);
+        }
+    }
+
+    fn check_token_file(&self) -> Option<Finding> {
+        let path = self.config.given_token_file.as_deref()?;
+        let given = TokenSecret::read(path).ok().map(|secret| secret.hash());
+        if given.as_ref() == Some(&self.node.store.read().federation()?.admin_token_hash) {
+            return None;
+        }
+        let text = format!("`{}` does not hold the current one", path.display());
+        let fix = "put the token there, or into its Secret: new nodes and backups need it";
+        Some(Finding::new("administrator's token", FindingLevel::Warning, text).with_fix(fix))
+    }
+
+    /// Sends an `explain` request to a gateway of the cluster, at whichever node it is subscribed.
+    async fn explain_at_gateway(&self, request: &ExplainRequest) -> Option<ExplainAnswer> {
+        let bytes = bytes::Bytes::from(serde_json::to_vec(request).expect("text keys only"));
+        let cluster = &request.from_cluster;
+        let gateway = request.gateway.as_ref();
+        if let Some(response) = self.subscribers.explain(cluster, gateway, bytes.clone()).await {
+            return Some(response);
+        }
+        let gateway = gateway.map(ToString::to_string).unwrap_or_default();
+        let relay = ExplainRelay { cluster: cluster.to_string(), gateway, request: bytes };
+        self.node.members.explain(relay).await
+    }
+
+    fn federation_status(&self, state: &State, gathered: &LivenessReports) -> FederationStatus {
+        let members = self.node.member_statuses(gathered);
+        status::federation(state, &gathered.merged, members, &gathered.warnings)
+    }
+}
+
+fn internal(state: &State, gathered: LivenessReports) -> InternalStatus {
+    let nodes = gathered
+        .members
+        .into_iter()
+        .filter_map(|report| Some((state.member(report.raft_id)?.name.clone(), report.own)));
+    let authorities = state.authorities().filter_map(|(cluster, ca)| {
+        let certificate = authority::trust_anchor(&trust::domain_of(cluster), ca.issuer).ok()?;
+        let anchor = TrustAnchor::parse(&certificate).ok()?;
+        Some(CaStatus {
+            cluster: cluster.cloned(),
+            not_before: anchor.not_before(),
+            not_after: anchor.not_after(),
+            rotation: ca.rotation.map(|rotation| rotation.phase),
+        })
+    });
+    InternalStatus {
+        nodes: nodes.collect(),
+        group_size: None,
+        authorities: authorities.collect(),
+        heartbeats: gathered.merged.standings,
+    }
+}

@@ -1,0 +1,202 @@
+//! The REST backend for resources: reads, writes, watches and the history.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use futures::stream::{BoxStream, StreamExt};
+use rialto_core::compile::problems;
+use rialto_core::state::command::{Action, Put};
+use rialto_core::state::{Command, Success};
+use rialto_types::api::{
+    DocumentList, History, HistoryEntry, ObjectChange, Precondition, WatchEvent, WriteResponse,
+};
+use rialto_types::cluster::trust_domain;
+use rialto_types::error::{Code, Problem};
+use rialto_types::id::{ClusterName, Namespace, Revision};
+use rialto_types::object::{Document, Key, Kind, Resource};
+use rialto_wire::identity::now;
+use rialto_wire::rest::{ApiResult, PageRequest, ResourceApi, WriteContext};
+
+use super::status::{self, LiveStatus};
+use super::watch;
+use super::write::write;
+use crate::node::Node;
+use crate::problem::unexpected;
+use crate::store::CommandOutcome;
+
+#[derive(Debug)]
+pub(super) struct ResourceService {
+    pub(super) node: Arc<Node>,
+}
+
+#[async_trait]
+impl ResourceApi for ResourceService {
+    async fn get(&self, key: Key) -> ApiResult<Document> {
+        self.node.catch_up().await?;
+        let found = problems::document(&self.node.store.copy(), &key);
+        let mut document = found.ok_or_else(|| not_found(&key))?;
+        if status::has_live_status(key.kind) {
+            let gathered = self.node.gather().await;
+            LiveStatus(&self.node.store).add_status(&mut document, &gathered);
+        }
+        Ok(document)
+    }
+
+    async fn list(
+        &self,
+        kind: Kind,
+        namespace: Option<Namespace>,
+        page: PageRequest,
+    ) -> ApiResult<DocumentList> {
+        self.node.catch_up().await?;
+        let after =
+            page.continue_token.as_deref().map(|text| decode_continue(text, kind)).transpose()?;
+        let (mut items, remaining, revision, last) = {
+            let state = self.node.store.copy();
+            let mut keys: Vec<Key> = state
+                .keys(kind, namespace.as_ref())
+                .filter(|key| after.as_ref().is_none_or(|after| key > after))
+                .collect();
+            keys.sort();
+            let remaining = keys.len().saturating_sub(page.limit);
+            keys.truncate(page.limit);
+            let items: Vec<Document> =
+                keys.iter().filter_map(|key| problems::document(&state, key)).collect();
+            (items, remaining, state.revision(), keys.pop())
+        };
+        let mut warnings = Vec::new();
+        if status::has_live_status(kind) {
+            let gathered = self.node.gather().await;
+            for document in &mut items {
+                LiveStatus(&self.node.store).add_status(document, &gathered);
+            }
+            warnings = gathered.warnings;
+        }
+        let last = last.filter(|_| remaining > 0);
+        let continue_token = last.map(|key| encode_continue(revision, &key));
+        let remaining = u64::try_from(remaining).unwrap_or(u64::MAX);
+        Ok(DocumentList { items, revision, continue_token, remaining, warnings })
+    }
+
+    async fn put(
+        &self,
+        resource: Resource,
+        precondition: Precondition,
+        context: WriteContext,
+    ) -> ApiResult<WriteResponse> {
+        let key = resource.key();
+        let mut fresh_issuer = None;
+        if key.kind == Kind::Cluster {
+            let name: ClusterName = key.name.as_str().parse().map_err(|error| {
+                Problem::new(Code::Invalid, format!("{error}")).with_field("metadata.name")
+            })?;
+            let state = self.node.store.copy();
+            if state.cluster(&name).is_none() {
+                let domain = trust_domain(&name);
+                fresh_issuer =
+                    Some(self.node.authority.create_issuer(&domain, state.seal(), now())?);
+            }
+        }
+        let put = Put { resource, precondition, fresh_issuer };
+        write(&self.node, Action::Put(Box::new(put)), context).await
+    }
+
+    async fn delete(
+        &self,
+        key: Key,
+        precondition: Precondition,
+        context: WriteContext,
+    ) -> ApiResult<WriteResponse> {
+        write(&self.node, Action::Delete { key, precondition }, context).await
+    }
+
+    async fn watch(
+        &self,
+        kind: Kind,
+        namespace: Option<Namespace>,
+        since: Option<Revision>,
+    ) -> ApiResult<BoxStream<'static, WatchEvent>> {
+        self.node.catch_up().await?;
+        let permit = self.node.metrics.acquire_watch()?;
+        let events = watch::events(self.node.clone(), kind, namespace, since);
+        let events = events.take_until(self.node.shutdown.stop.clone().cancelled_owned());
+        Ok(events
+            .map(move |event| {
+                let _permit = &permit;
+                event
+            })
+            .boxed())
+    }
+
+    async fn history(&self, count: usize) -> ApiResult<History> {
+        self.node.catch_up().await?;
+        Ok(self.node.store.read().history(count))
+    }
+
+    async fn revert(&self, to: Revision, context: WriteContext) -> ApiResult<HistoryEntry> {
+        let WriteContext { actor, reason, dry_run } = context;
+        let action = Action::Revert { to };
+        let (revision, changes) = if dry_run {
+            self.node.catch_up().await?;
+            let command =
+                Command { now: now(), actor: actor.clone(), reason: reason.clone(), action };
+            let (_, applied) = self.node.store.copy().preview(command);
+            let changes = match applied.outcome? {
+                Success::Reverted(changes) => changes,
+                Success::Written(_) | Success::Redeemed(_) | Success::Accepted => Vec::new(),
+            };
+            (applied.revision, changes)
+        } else {
+            let outcome = self.node.commit(actor.clone(), reason.clone(), action).await?;
+            let CommandOutcome::Reverted { revision, changes } = outcome else {
+                return Err(unexpected(&outcome));
+            };
+            (revision, changes)
+        };
+        let summary = format!("revert to {to}");
+        Ok(HistoryEntry { revision, time: now(), actor, reason, summary, changes, refused: None })
+    }
+
+    async fn undo(&self, revision: Revision, context: WriteContext) -> ApiResult<HistoryEntry> {
+        self.node.catch_up().await?;
+        let action = self.node.store.read().undo(revision)?;
+        let summary = format!("undo {revision}");
+        let reason = context.reason.clone().unwrap_or_else(|| summary.clone());
+        let context = WriteContext { reason: Some(reason), ..context };
+        let actor = context.actor.clone();
+        let reason = context.reason.clone();
+        let written = write(&self.node, action, context).await?;
+        let key = written.before.as_ref().or(written.after.as_ref()).and_then(Document::key);
+        let WriteResponse { revision, before, after, .. } = written;
+        let changes = key.map(|key| ObjectChange { key, before, after }).into_iter().collect();
+        Ok(HistoryEntry { revision, time: now(), actor, reason, summary, changes, refused: None })
+    }
+}
+
+fn not_found(key: &Key) -> Problem {
+    let hint = format!("`rialto get {}` lists what exists", key.kind.plural());
+    Problem::new(Code::NotFound, format!("{key} does not exist")).with_subject(key).with_hint(hint)
+}
+
+/// Encodes a pagination token: the revision of the list, and the last key sent.
+fn encode_continue(revision: Revision, key: &Key) -> String {
+    let namespace = key.namespace.as_ref().map(ToString::to_string).unwrap_or_default();
+    URL_SAFE_NO_PAD.encode(format!("{revision} {namespace} {}", key.name))
+}
+
+fn decode_continue(text: &str, kind: Kind) -> ApiResult<Key> {
+    let parsed = URL_SAFE_NO_PAD.decode(text).ok().and_then(|bytes| {
+        let text = String::from_utf8(bytes).ok()?;
+        let (_, key) = text.split_once(' ')?;
+        let (namespace, name) = key.split_once(' ')?;
+        let namespace = if namespace.is_empty() { None } else { Some(namespace.parse().ok()?) };
+        Some(Key { kind, namespace, name: name.parse().ok()? })
+    });
+    parsed.ok_or_else(|| {
+        Problem::new(Code::BadQuery, "`continue` is not from a page of this list")
+            .with_field("continue")
+            .with_hint("start again without it")
+    })
+}

@@ -1,0 +1,137 @@
+//! The REST backend that steers traffic: drain, shift, unshift and fault injection.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use rialto_core::state::State;
+use rialto_core::state::command::{Action, Put};
+use rialto_core::state::shift::{self, UnshiftScope};
+use rialto_types::api::{
+    DrainResult, Precondition, ShiftRequest, UnshiftRequest, WriteOutcome, WriteResponse,
+};
+use rialto_types::command;
+use rialto_types::error::Problem;
+use rialto_types::fault::FaultRequest;
+use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::object::{Key, Kind, Resource};
+use rialto_wire::identity::now;
+use rialto_wire::rest::{ActionWrites, ApiResult, TrafficApi, WriteContext};
+
+use super::write::{preview, write, write_proposal};
+use crate::node::Node;
+
+#[derive(Debug)]
+pub(super) struct SteeringService {
+    pub(super) node: Arc<Node>,
+}
+
+#[async_trait]
+impl TrafficApi for SteeringService {
+    async fn drain(
+        &self,
+        cluster: ClusterName,
+        drained: bool,
+        context: WriteContext,
+    ) -> ApiResult<DrainResult> {
+        let command = command::drain(&cluster, drained, context.reason.as_deref());
+        let written =
+            write(&self.node, Action::SetDrained { cluster: cluster.clone(), drained }, context)
+                .await?;
+        let (moved, kept) = self.node.store.copy().drain_effect(&cluster);
+        let unchanged = written.outcome == WriteOutcome::Unchanged;
+        let revision = written.revision;
+        Ok(DrainResult { cluster, drained, revision, moved, kept, unchanged, command })
+    }
+
+    async fn shift(
+        &self,
+        parent: ServiceName,
+        request: ShiftRequest,
+        context: WriteContext,
+    ) -> ApiResult<WriteResponse> {
+        self.node.catch_up().await?;
+        let ShiftRequest { weights, header, force, reason: _ } = request;
+        let is_moving =
+            self.node.store.read().rollout(&parent).is_some_and(|it| it.phase.is_active());
+        let names_clusters = self.node.store.read().names_clusters(&parent, &weights);
+        if !names_clusters && !force {
+            self.node.store.read().check_shift(&parent, &weights)?;
+        }
+        if let Some(header) = header {
+            let state = self.node.store.copy();
+            let proposal = state.propose_shift_by_header(&parent, &weights, header);
+            return write_proposal(&self.node, proposal?, context).await;
+        }
+        let proposal =
+            self.node.store.read().propose_shift(&parent, &weights, self.node.store.format());
+        let mut written = write_proposal(&self.node, proposal, context).await?;
+        if is_moving && written.outcome != WriteOutcome::Unchanged {
+            written.warnings.push("this ends the rollout that is in progress".into());
+        }
+        Ok(written)
+    }
+
+    /// Commits one ordinary put or delete for each route, so it needs no new storage format.
+    async fn unshift(
+        &self,
+        service: ServiceName,
+        request: UnshiftRequest,
+        context: WriteContext,
+    ) -> ApiResult<ActionWrites> {
+        self.node.catch_up().await?;
+        let state = self.node.store.copy();
+        let documents = Kind::ROUTES.map(|kind| state.list(kind, Some(&service.namespace)));
+        let routes: Vec<Resource> =
+            documents.into_iter().flatten().filter_map(|it| it.into_resource().ok()).collect();
+        let scope = if request.header { UnshiftScope::ByHeader } else { UnshiftScope::All };
+        let unshift = shift::unshift(&service, scope, &routes);
+        let unshift = unshift.map_err(|problem| problem.with_subject(&service))?;
+        let mut written = Vec::new();
+        for (key, route) in unshift.routes {
+            let action = replace_route(&state, key, route)?;
+            let result = write(&self.node, action, context.clone()).await;
+            let is_partial = !written.is_empty() && !context.dry_run;
+            written.push(result.map_err(|problem: Problem| match is_partial {
+                true => problem.with_hint("some routes are changed already; unshift again"),
+                false => problem,
+            })?);
+        }
+        let revision = written.last().map_or(state.revision(), |it| it.revision);
+        Ok(ActionWrites { written, revision, warnings: unshift.warnings })
+    }
+
+    async fn set_fault(
+        &self,
+        service: ServiceName,
+        request: Option<FaultRequest>,
+        context: WriteContext,
+    ) -> ApiResult<ActionWrites> {
+        self.node.catch_up().await?;
+        let mut state = self.node.store.copy();
+        let read = state.revision();
+        let actions = match request {
+            Some(request) => state.start_fault(&service, &request, now())?,
+            None => state.stop_faults(&service)?,
+        };
+        let mut written = Vec::new();
+        for action in actions {
+            written.push(match context.dry_run {
+                true => preview(&self.node, action, context.clone(), &mut state).await?,
+                false => write(&self.node, action, context.clone()).await?,
+            });
+        }
+        let revision = written.last().filter(|_| !context.dry_run).map_or(read, |it| it.revision);
+        let warnings = written.iter().flat_map(|it| it.warnings.clone()).collect();
+        Ok(ActionWrites { written, revision, warnings })
+    }
+}
+
+/// The put or delete of a route, which fails if the route has changed since `state`.
+fn replace_route(state: &State, key: Key, route: Option<Resource>) -> ApiResult<Action> {
+    let version = state.resource(&key).and_then(|stored| stored.metadata.resource_version);
+    let precondition = version.map_or(Precondition::None, Precondition::IfMatch);
+    let Some(route) = route else { return Ok(Action::Delete { key, precondition }) };
+    // Validate it as if a user had sent it.
+    let resource = route.to_document(None).into_resource()?;
+    Ok(Action::Put(Box::new(Put { resource, precondition, fresh_issuer: None })))
+}

@@ -1,0 +1,85 @@
+//! Commits or previews a write of one object, and adds warnings to its response.
+
+use rialto_core::compile::problems;
+use rialto_core::liveness;
+use rialto_core::state::shift::ShiftProposal;
+use rialto_core::state::{Action, Command, State};
+use rialto_types::api::WriteResponse;
+use rialto_types::error::Problem;
+use rialto_types::format::Format;
+use rialto_types::object::{Document, Resource};
+use rialto_wire::identity::now;
+use rialto_wire::rest::{ApiResult, WriteContext};
+
+use crate::node::Node;
+use crate::problem::unexpected;
+use crate::store::CommandOutcome;
+
+pub(super) async fn write(
+    node: &Node,
+    action: Action,
+    context: WriteContext,
+) -> ApiResult<WriteResponse> {
+    if context.dry_run {
+        node.catch_up().await?;
+        return preview(node, action, context, &mut node.store.copy()).await;
+    }
+    let outcome = node.commit(context.actor, context.reason, action).await?;
+    let CommandOutcome::Written(written) = outcome else { return Err(unexpected(&outcome)) };
+    Ok(with_warnings(node, *written, &node.store.copy()).await)
+}
+
+/// Writes a shift, and adds warnings about traffic that it does not move.
+pub(super) async fn write_proposal(
+    node: &Node,
+    proposal: ShiftProposal,
+    context: WriteContext,
+) -> ApiResult<WriteResponse> {
+    let mut written = write(node, proposal.action, context).await?;
+    written.warnings.extend(proposal.warnings);
+    Ok(written)
+}
+
+/// Performs a dry run, and applies it to `copy`.
+pub(super) async fn preview(
+    node: &Node,
+    action: Action,
+    context: WriteContext,
+    copy: &mut State,
+) -> ApiResult<WriteResponse> {
+    node.check_format(&action).await?;
+    let command = Command { now: now(), actor: context.actor, reason: context.reason, action };
+    let (after, applied) = copy.preview(command);
+    *copy = after;
+    Ok(with_warnings(node, applied.into_written()?, copy).await)
+}
+
+/// Adds warnings for settings that cannot take effect, and for gateways too old to apply the
+/// object.
+async fn with_warnings(node: &Node, written: WriteResponse, state: &State) -> WriteResponse {
+    let mut written = with_problems(written, state);
+    let key = written.after.as_ref().and_then(Document::key);
+    let format = key.and_then(|key| state.resource(&key)).map(Resource::format);
+    if let Some(format) = format.filter(|format| *format > Format::FIRST) {
+        let gathered = node.gather_cached().await;
+        written.warnings.extend(liveness::outdated(&gathered.merged.subscribers, format));
+    }
+    written
+}
+
+/// Adds a warning for each part of the written object that cannot take effect.
+fn with_problems(written: WriteResponse, state: &State) -> WriteResponse {
+    let key = written.after.as_ref().and_then(Document::key);
+    let Some(resource) = key.as_ref().and_then(|key| state.resource(key)) else { return written };
+    let warnings = problems::of(state, resource).into_iter().map(|problem| {
+        let Problem { detail, field, hint, .. } = problem;
+        let field = field.map(|field| format!("`{field}`: ")).unwrap_or_default();
+        let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
+        format!("{field}{detail}{hint}")
+    });
+    let warnings: Vec<String> = warnings.collect();
+    WriteResponse {
+        warnings: if warnings.is_empty() { written.warnings } else { warnings },
+        ..written
+    }
+}
