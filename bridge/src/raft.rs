@@ -65,16 +65,14 @@ impl fmt::Display for MemberId {
     }
 }
 
+pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
+
 /// The replicated state machine. It runs on the Raft thread, so it must not block. It must behave
 /// the same on every node.
 pub trait StateMachine: Send {
     /// Must be deterministic: the same commands in the same order give the same state and results.
     /// An error means that this node cannot read a command that others can, and must stop.
-    fn apply(
-        &mut self,
-        index: u64,
-        command: &[u8],
-    ) -> Result<Vec<u8>, Box<dyn std::error::Error + Send + Sync>>;
+    fn apply(&mut self, index: u64, command: &[u8]) -> Result<Vec<u8>, BoxError>;
 
     fn snapshot(&self) -> Vec<u8>;
 
@@ -84,16 +82,10 @@ pub trait StateMachine: Send {
     }
 
     /// Replaces the state with one that `snapshot` produced at `index`.
-    fn restore(
-        &mut self,
-        index: u64,
-        state: &[u8],
-    ) -> Result<(), Box<dyn std::error::Error + Send + Sync>>;
+    fn restore(&mut self, index: u64, state: &[u8]) -> Result<(), BoxError>;
 
     /// Called after a batch has been applied up to `index`. This is the time to publish.
-    fn batch_applied(&mut self, index: u64) {
-        let _ = index;
-    }
+    fn batch_applied(&mut self, _index: u64) {}
 }
 
 #[derive(Debug, Clone)]
@@ -219,7 +211,7 @@ pub enum RaftRole {
     Learner,
 }
 
-/// This node's Raft status. What it knows about other members may be stale; see `last_contact`.
+/// This node's Raft status. What it knows about other members may be stale.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaftStatus {
     pub member: MemberId,
@@ -242,10 +234,8 @@ impl RaftStatus {
 pub struct MemberProgress {
     pub member: MemberId,
     pub voter: bool,
-    /// Known to the leader only.
+    /// The last index that is durable there. Known to the leader only.
     pub matched: Option<u64>,
-    /// When its last message arrived. `None` for this node, and before the first message.
-    pub last_contact: Option<Instant>,
 }
 
 /// Every input of the Raft thread except ticks.
@@ -504,7 +494,7 @@ fn run(
             if let RaftEvent::Stop = event {
                 stopping = true;
             } else {
-                member.handle(event, now)?;
+                member.handle(event)?;
             }
         }
         if now >= next_tick {

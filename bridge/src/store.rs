@@ -13,7 +13,7 @@ use rialto_types::id::Revision;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::raft::StateMachine;
+use crate::raft::{BoxError, StateMachine};
 
 /// The result of a command, as the leader sends it to the proposing node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -90,11 +90,7 @@ impl Store {
 }
 
 impl StateMachine for StoreWriter {
-    fn apply(
-        &mut self,
-        index: u64,
-        command: &[u8],
-    ) -> Result<Vec<u8>, Box<dyn std::error::Error + Send + Sync>> {
+    fn apply(&mut self, index: u64, command: &[u8]) -> Result<Vec<u8>, BoxError> {
         let outcome = match Command::decode(command) {
             Ok(command) => {
                 let replaces_keys =
@@ -129,11 +125,7 @@ impl StateMachine for StoreWriter {
         std::mem::take(&mut self.needs_snapshot)
     }
 
-    fn restore(
-        &mut self,
-        _index: u64,
-        state: &[u8],
-    ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    fn restore(&mut self, _index: u64, state: &[u8]) -> Result<(), BoxError> {
         let restored = codec::decode(state)?;
         self.record_format(restored.stored_format());
         *self.state.write().unwrap_or_else(PoisonError::into_inner) = restored;

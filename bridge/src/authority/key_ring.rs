@@ -4,11 +4,12 @@
 //! key, it becomes `seal.key` and the others are deleted.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use rialto_wire::identity::file;
 
 use super::seal::{Error, SealKey};
+use crate::mutex::lock;
 
 const CURRENT: &str = "seal.key";
 
@@ -45,16 +46,16 @@ impl KeyRing {
 
     /// Returns the key with this ID, or the current key if `id` is `None`.
     pub fn get(&self, id: Option<&str>) -> Result<SealKey, Error> {
-        let found = self.keys().iter().find(|key| id.is_none_or(|id| key.id() == id)).cloned();
+        let found = lock(&self.keys).iter().find(|key| id.is_none_or(|id| key.id() == id)).cloned();
         found.ok_or_else(|| Error::Missing { id: id.unwrap_or_default().into() })
     }
 
     pub fn current(&self) -> SealKey {
-        self.keys()[0].clone()
+        lock(&self.keys)[0].clone()
     }
 
     pub(crate) fn add(&self, key: SealKey) -> Result<(), Error> {
-        let mut keys = self.keys();
+        let mut keys = lock(&self.keys);
         if let Some(directory) = &self.directory {
             key.store(&directory.join(format!("seal.{}.key", key.id())))?;
         }
@@ -64,7 +65,7 @@ impl KeyRing {
 
     /// If `id` is a pending key, makes it current and deletes all others.
     pub(crate) fn promote(&self, id: Option<&str>) -> Result<(), Error> {
-        let mut keys = self.keys();
+        let mut keys = lock(&self.keys);
         let Some(next) = keys[1..].iter().find(|key| Some(&*key.id()) == id).cloned() else {
             return Ok(());
         };
@@ -75,10 +76,6 @@ impl KeyRing {
         }
         *keys = vec![next];
         Ok(())
-    }
-
-    fn keys(&self) -> MutexGuard<'_, Vec<SealKey>> {
-        self.keys.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

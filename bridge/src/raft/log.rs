@@ -319,8 +319,11 @@ impl Checkpoint {
     }
 }
 
+/// An entry's index does not follow the entries before it.
+struct EntryGap;
+
 impl Recovered {
-    fn apply(&mut self, record: WalRecord) -> Result<(), &'static str> {
+    fn apply(&mut self, record: WalRecord) -> Result<(), EntryGap> {
         match record {
             WalRecord::Owner(owner) => self.owner = owner,
             WalRecord::HardState(state) => self.hard_state = state,
@@ -333,7 +336,7 @@ impl Recovered {
                 let first = self.entries.first().map_or(entry.index, |first| first.index);
                 let known = self.entries.len() as u64;
                 if entry.index > first + known {
-                    return Err("an entry leaves a gap to the one before it");
+                    return Err(EntryGap);
                 }
                 // An index below the first entry replaces a tail that started in a deleted segment.
                 self.entries.truncate(entry.index.saturating_sub(first) as usize);

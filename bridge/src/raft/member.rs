@@ -1,9 +1,7 @@
 //! One Raft replica: its node, log, snapshots, state machine and pending requests. It is driven by
 //! events and reads no clock.
 
-use std::collections::BTreeMap;
 use std::io;
-use std::time::Instant;
 
 use crate::limits::{RAFT_SNAPSHOT_INTERVAL_BYTES, RAFT_TRAILING_BYTES, RAFT_TRAILING_ENTRIES};
 use bytes::Bytes;
@@ -15,17 +13,14 @@ use super::disk::Disk;
 use super::log::{
     self, InitialState, LogBatch, LogPosition, Membership, Recovered, SnapshotMark, Wal,
 };
-use super::node::{
-    Committed, CommittedKind, Config, OutgoingRaftMessage, ProposeError, RaftNode, ReadyBatch,
-    StepError,
-};
+use super::node::{Committed, CommittedKind, OutgoingRaftMessage, RaftNode, ReadyBatch, StepError};
 use super::requests::{PendingRequests, ProposalOutcome, ProposalReply};
 use super::snapshot::{self, RaftSnapshot};
 use super::storage::{DurableState, SnapshotInfo};
 use super::transport::{NoPeers, Peers};
 use super::{
-    Error, MemberId, MemberProgress, MembershipChange, MembershipError, RaftEvent, RaftOptions,
-    RaftStatus, ReceivedSnapshot, SnapshotError, StartMode, StateMachine,
+    BoxError, Error, MemberId, MemberProgress, MembershipChange, MembershipError, RaftEvent,
+    RaftOptions, RaftStatus, ReceivedSnapshot, SnapshotError, StartMode, StateMachine,
 };
 
 /// A fatal error: the state on disk or in memory can no longer be trusted, so the process must
@@ -44,9 +39,9 @@ pub enum FatalError {
     )]
     Removed(MemberId),
     #[error("the state of a snapshot at entry {index} cannot be restored; start a newer version")]
-    Restore { index: u64, source: Box<dyn std::error::Error + Send + Sync> },
+    Restore { index: u64, source: BoxError },
     #[error("the command at entry {index} cannot be applied")]
-    Apply { index: u64, source: Box<dyn std::error::Error + Send + Sync> },
+    Apply { index: u64, source: BoxError },
     #[error("raft panicked: {0}")]
     Panic(String),
 }
@@ -78,9 +73,9 @@ pub enum RaftStartError {
     )]
     LogLost,
     #[error("the state of the last snapshot cannot be restored; start a newer version")]
-    Restore { index: u64, source: Box<dyn std::error::Error + Send + Sync> },
+    Restore { index: u64, source: BoxError },
     #[error("raft rejected its configuration")]
-    Raft(#[source] Box<dyn std::error::Error + Send + Sync>),
+    Raft(#[source] BoxError),
     #[error("cannot start the raft thread")]
     Thread(#[source] io::Error),
 }
@@ -98,7 +93,6 @@ pub(super) struct Replica {
     bytes_since_snapshot: usize,
     /// A received snapshot whose message raft is about to process.
     received: Option<PendingSnapshot>,
-    last_contact: BTreeMap<MemberId, Instant>,
 }
 
 struct PendingSnapshot {
@@ -138,15 +132,8 @@ impl Replica {
         } else {
             recovered.membership.clone()
         };
-        let config = Config {
-            member: id,
-            election_ticks_min: options.timing.election_ticks.start,
-            election_ticks_max: options.timing.election_ticks.end,
-            heartbeat_ticks: options.timing.heartbeat_ticks,
-            applied,
-        };
         let state = DurableState::new(recovered, info, members.conf_state.clone());
-        let node = RaftNode::new(&config, state, members)
+        let node = RaftNode::new(options, applied, state, members)
             .map_err(|error| RaftStartError::Raft(error.into()))?;
         if node.is_removed() {
             return Err(RaftStartError::Removed(id));
@@ -163,7 +150,6 @@ impl Replica {
             snapshot_interval: options.snapshot_interval_entries,
             bytes_since_snapshot: 0,
             received: None,
-            last_contact: BTreeMap::new(),
         })
     }
 
@@ -184,22 +170,18 @@ impl Replica {
         Ok(())
     }
 
-    pub(super) fn handle(&mut self, event: RaftEvent, now: Instant) -> Result<(), FatalError> {
+    pub(super) fn handle(&mut self, event: RaftEvent) -> Result<(), FatalError> {
         match event {
             RaftEvent::Propose { command, reply } => self.propose(command, reply),
             RaftEvent::Read { reply } => self.requests.read(reply),
             RaftEvent::Change { change, reply } => self.change_members(&change, reply),
             RaftEvent::Removed => return Err(FatalError::Removed(self.id)),
             RaftEvent::Message { from, message } => {
-                self.last_contact.insert(from, now);
                 if let Err(error) = self.node.step(from, &message, None) {
                     return handle_step_error(from, error);
                 }
             }
-            RaftEvent::Snapshot(received) => {
-                self.last_contact.insert(received.from, now);
-                return self.receive_snapshot(received);
-            }
+            RaftEvent::Snapshot(received) => return self.receive_snapshot(received),
             RaftEvent::Unreachable { member } => self.node.report_unreachable(member),
             RaftEvent::SnapshotSent { member, delivered } => {
                 self.node.report_snapshot(member, delivered);
@@ -249,12 +231,7 @@ impl Replica {
             .chain(learners.iter().map(|id| (id, false)))
             .filter_map(|(id, voter)| {
                 let member = MemberId::new(*id)?;
-                Some(MemberProgress {
-                    member,
-                    voter,
-                    matched: self.node.matched(member),
-                    last_contact: self.last_contact.get(&member).copied(),
-                })
+                Some(MemberProgress { member, voter, matched: self.node.matched(member) })
             })
             .collect();
         members.sort_by_key(|member| member.member);
@@ -279,14 +256,8 @@ impl Replica {
         let reply = ProposalReply::Command(reply);
         match self.node.propose(id, command) {
             Ok(index) => self.requests.proposed(index, self.node.term(), id, reply),
-            Err(ProposeError::NotLeader) => reply.fail(self.not_leader()),
-            Err(_) => reply.fail(Error::Overloaded),
+            Err(error) => reply.fail(error),
         }
-    }
-
-    /// A leader that is transferring leadership rejects requests, and must not name itself.
-    fn not_leader(&self) -> Error {
-        Error::NotLeader { leader: self.node.leader().filter(|leader| *leader != self.id) }
     }
 
     fn change_members(
@@ -301,15 +272,7 @@ impl Replica {
                 let reply = ProposalReply::Membership(reply);
                 return self.requests.proposed(index, term, id, reply);
             }
-            Err(ProposeError::NotLeader) => self.not_leader().into(),
-            Err(ProposeError::Overloaded) => Error::Overloaded.into(),
-            Err(ProposeError::ChangePending) => MembershipError::ChangePending,
-            Err(ProposeError::AlreadyMember(member)) => MembershipError::AlreadyMember(member),
-            Err(ProposeError::NotLearner(member)) => MembershipError::NotLearner(member),
-            Err(ProposeError::NotMember(member)) => MembershipError::NotMember(member),
-            Err(ProposeError::Behind { member, entries }) => {
-                MembershipError::Behind { member, entries }
-            }
+            Err(error) => error,
         };
         // The caller may have given up.
         let _ = reply.send(Err(error));

@@ -23,18 +23,7 @@ use raft::{RawNode, ReadOnlyOption, Ready, SnapshotStatus, StateRole, Storage};
 use super::log::{LogPosition, Membership};
 use super::logger::logger;
 use super::storage::{DurableState, SnapshotInfo};
-use super::{MemberId, MembershipChange, RaftRole};
-
-#[derive(Debug, Clone)]
-pub(super) struct Config {
-    pub(super) member: MemberId,
-    /// Tests set the maximum to the minimum plus one, for a deterministic timeout.
-    pub(super) election_ticks_min: usize,
-    pub(super) election_ticks_max: usize,
-    pub(super) heartbeat_ticks: usize,
-    /// The state machine starts from here.
-    pub(super) applied: u64,
-}
+use super::{Error, MemberId, MembershipChange, MembershipError, RaftOptions, RaftRole};
 
 /// Unique across members and restarts, because `boot` increases each time the log is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -108,21 +97,6 @@ pub(super) enum StepError {
     DataLost { member: MemberId, known: u64, last: u64 },
 }
 
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum ProposeError {
-    NotLeader,
-    /// Too much is uncommitted, or leadership is moving.
-    Overloaded,
-    ChangePending,
-    AlreadyMember(MemberId),
-    NotLearner(MemberId),
-    NotMember(MemberId),
-    Behind {
-        member: MemberId,
-        entries: u64,
-    },
-}
-
 pub(super) struct RaftNode {
     raw: RawNode<DurableState>,
     member: MemberId,
@@ -131,18 +105,21 @@ pub(super) struct RaftNode {
 }
 
 impl RaftNode {
+    /// `applied` is the index at which the state machine starts.
     pub(super) fn new(
-        config: &Config,
+        options: &RaftOptions,
+        applied: u64,
         state: DurableState,
         members: Membership,
     ) -> raft::Result<RaftNode> {
+        let timing = &options.timing;
         let raft_config = raft::Config {
-            id: config.member.get(),
-            election_tick: config.election_ticks_min,
-            min_election_tick: config.election_ticks_min,
-            max_election_tick: config.election_ticks_max,
-            heartbeat_tick: config.heartbeat_ticks,
-            applied: config.applied,
+            id: options.member.get(),
+            election_tick: timing.election_ticks.start,
+            min_election_tick: timing.election_ticks.start,
+            max_election_tick: timing.election_ticks.end,
+            heartbeat_tick: timing.heartbeat_ticks,
+            applied,
             max_size_per_msg: RAFT_APPEND_BYTES_MAX,
             max_inflight_msgs: RAFT_INFLIGHT_APPENDS_MAX,
             max_uncommitted_size: RAFT_UNCOMMITTED_BYTES_MAX,
@@ -155,12 +132,12 @@ impl RaftNode {
         };
         let mut raw = RawNode::new(&raft_config, state, &logger())?;
         // A sole voter always wins, so skip the election timeout.
-        let alone = members.conf_state.voters == [config.member.get()]
+        let alone = members.conf_state.voters == [options.member.get()]
             && members.conf_state.voters_outgoing.is_empty();
         if alone {
             raw.campaign()?;
         }
-        Ok(RaftNode { raw, member: config.member, members, ready: None })
+        Ok(RaftNode { raw, member: options.member, members, ready: None })
     }
 
     pub(super) fn tick(&mut self) {
@@ -186,11 +163,11 @@ impl RaftNode {
     }
 
     /// Returns the index that the command will have if it is committed under this leader.
-    pub(super) fn propose(&mut self, id: RequestId, command: Bytes) -> Result<u64, ProposeError> {
+    pub(super) fn propose(&mut self, id: RequestId, command: Bytes) -> Result<u64, Error> {
         if !self.is_leader() || self.raw.raft.lead_transferee.is_some() {
-            return Err(ProposeError::NotLeader);
+            return Err(self.not_leader());
         }
-        self.raw.propose(id.to_bytes(), command.into()).map_err(|_| ProposeError::Overloaded)?;
+        self.raw.propose(id.to_bytes(), command.into()).map_err(|_| Error::Overloaded)?;
         Ok(self.raw.raft.raft_log.last_index())
     }
 
@@ -198,13 +175,13 @@ impl RaftNode {
         &mut self,
         id: RequestId,
         change: &MembershipChange,
-    ) -> Result<u64, ProposeError> {
+    ) -> Result<u64, MembershipError> {
         if !self.is_leader() {
-            return Err(ProposeError::NotLeader);
+            return Err(self.not_leader().into());
         }
         // raft would silently replace the proposal with an empty entry.
         if self.raw.raft.has_pending_conf() || !self.members.conf_state.voters_outgoing.is_empty() {
-            return Err(ProposeError::ChangePending);
+            return Err(MembershipError::ChangePending);
         }
         let mut proposal = ConfChangeV2::default();
         // A single-member change takes one step, so a failure cannot leave it half done.
@@ -212,7 +189,7 @@ impl RaftNode {
         match change {
             MembershipChange::AddLearner(member) => {
                 if is_member(&self.members.conf_state, *member) {
-                    return Err(ProposeError::AlreadyMember(*member));
+                    return Err(MembershipError::AlreadyMember(*member));
                 }
                 proposal.mut_changes().push(single(*member, ConfChangeType::AddLearnerNode));
             }
@@ -223,21 +200,24 @@ impl RaftNode {
                 }
             }
             MembershipChange::Remove(member) if !is_member(&self.members.conf_state, *member) => {
-                return Err(ProposeError::NotMember(*member));
+                return Err(MembershipError::NotMember(*member));
             }
             // Transfer leadership first. The caller retries the change at the new leader.
             MembershipChange::Remove(member) if *member == self.member => {
                 self.transfer_leadership();
-                return Err(ProposeError::NotLeader);
+                return Err(self.not_leader().into());
             }
             MembershipChange::Remove(member) => {
                 proposal.mut_changes().push(single(*member, ConfChangeType::RemoveNode));
             }
         }
-        self.raw
-            .propose_conf_change(id.to_bytes(), proposal)
-            .map_err(|_| ProposeError::Overloaded)?;
+        self.raw.propose_conf_change(id.to_bytes(), proposal).map_err(|_| Error::Overloaded)?;
         Ok(self.raw.raft.raft_log.last_index())
+    }
+
+    /// A leader that is transferring leadership rejects requests, and must not name itself.
+    fn not_leader(&self) -> Error {
+        Error::NotLeader { leader: self.leader().filter(|leader| *leader != self.member) }
     }
 
     /// Transfers leadership to the most up-to-date other voter, if there is one.
@@ -480,16 +460,16 @@ impl RaftNode {
         Ok(())
     }
 
-    fn check_promotable(&self, member: MemberId) -> Result<(), ProposeError> {
+    fn check_promotable(&self, member: MemberId) -> Result<(), MembershipError> {
         if !self.members.conf_state.learners.contains(&member.get()) {
-            return Err(ProposeError::NotLearner(member));
+            return Err(MembershipError::NotLearner(member));
         }
         let Some(progress) = self.raw.raft.prs().get(member.get()) else {
-            return Err(ProposeError::NotLearner(member));
+            return Err(MembershipError::NotLearner(member));
         };
         let behind = self.commit().saturating_sub(progress.matched);
         if behind > RAFT_PROMOTE_LAG_MAX || progress.matched == 0 {
-            return Err(ProposeError::Behind { member, entries: behind });
+            return Err(MembershipError::Behind { member, entries: behind });
         }
         Ok(())
     }

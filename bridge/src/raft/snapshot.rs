@@ -127,11 +127,8 @@ impl RaftSnapshot {
 /// Durable on return.
 pub(super) fn save(disk: &mut dyn Disk, position: LogPosition, file: &[u8]) -> Result<(), Error> {
     let name = name(position);
-    disk.create(&name, file, file.len() as u64).map_err(|source| Error::Io {
-        action: "write",
-        path: disk.path(&name),
-        source,
-    })
+    disk.create(&name, file, file.len() as u64)
+        .map_err(|source| io_error(disk, "write", &name, source))
 }
 
 pub(super) fn load(disk: &dyn Disk, position: LogPosition) -> Result<RaftSnapshot, Error> {
@@ -163,19 +160,14 @@ pub(super) fn remove_old(disk: &mut dyn Disk, newest: LogPosition) -> Result<(),
     let unreferenced = found.iter().filter(|position| position.index > newest.index);
     for position in superseded.skip(RAFT_SNAPSHOTS_KEPT).chain(unreferenced) {
         let name = name(*position);
-        disk.remove(&name).map_err(|source| Error::Io {
-            action: "remove",
-            path: disk.path(&name),
-            source,
-        })?;
+        disk.remove(&name).map_err(|source| io_error(disk, "remove", &name, source))?;
     }
     Ok(())
 }
 
 /// All snapshot files, oldest first.
 pub(super) fn list(disk: &dyn Disk) -> Result<Vec<LogPosition>, Error> {
-    let names =
-        disk.list().map_err(|source| Error::Io { action: "list", path: disk.path(""), source })?;
+    let names = disk.list().map_err(|source| io_error(disk, "list", "", source))?;
     let mut found: Vec<LogPosition> = names.iter().filter_map(|name| parse_name(name)).collect();
     found.sort_unstable_by_key(|position| (position.index, position.term));
     Ok(found)
@@ -183,6 +175,10 @@ pub(super) fn list(disk: &dyn Disk) -> Result<Vec<LogPosition>, Error> {
 
 pub(super) fn file_path(disk: &dyn Disk, position: LogPosition) -> PathBuf {
     disk.path(&name(position))
+}
+
+fn io_error(disk: &dyn Disk, action: &'static str, name: &str, source: io::Error) -> Error {
+    Error::Io { action, path: disk.path(name), source }
 }
 
 fn name(position: LogPosition) -> String {

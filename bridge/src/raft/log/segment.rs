@@ -102,7 +102,9 @@ impl Scan {
                         if let WalRecord::Entry(entry) = &record {
                             segment.last_index = segment.last_index.max(entry.index);
                         }
-                        self.recovered.apply(record).map_err(|what| damaged(position, what))?;
+                        let gap =
+                            |_| damaged(position, "an entry leaves a gap to the one before it");
+                        self.recovered.apply(record).map_err(gap)?;
                     }
                     self.sequence += 1;
                     position = next;

@@ -1,4 +1,4 @@
-//! Random kills, cuts, failing disks and lost messages from a seed; what was acknowledged stays.
+//! Seeded random crashes, partitions, disk errors and message loss. Acknowledged writes survive.
 
 use super::super::{RaftRole, StartMode};
 use super::cluster::{Answer, Cluster, Random};

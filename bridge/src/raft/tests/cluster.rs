@@ -1,9 +1,8 @@
-//! Members in one thread over a network in memory; time is a number of ticks.
+//! A simulated Raft cluster: one thread, an in-memory network, and ticks in place of time.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
@@ -31,7 +30,6 @@ pub(super) struct Cluster {
     /// One message in so many is lost; zero for none.
     loss: u64,
     random: Random,
-    now: Instant,
 }
 
 /// Linear congruential, so that a seed repeats a run.
@@ -74,7 +72,6 @@ impl Cluster {
             isolated: BTreeSet::new(),
             loss: 0,
             random: Random::default(),
-            now: Instant::now(),
         }
     }
 
@@ -148,9 +145,8 @@ impl Cluster {
     }
 
     pub(super) fn event(&mut self, member: u64, event: RaftEvent) {
-        let now = self.now;
         let Some(running) = self.members.get_mut(&member) else { return };
-        if let Err(failure) = running.handle(event, now) {
+        if let Err(failure) = running.handle(event) {
             self.fail(member, failure);
         }
     }

@@ -1,4 +1,4 @@
-//! The handle and its thread, with one member on a real folder.
+//! Tests the `Raft` handle and its thread, with one node in a real directory.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -70,7 +70,7 @@ async fn a_failed_flush_is_reported_once_and_nothing_is_answered() {
 #[tokio::test]
 async fn a_change_in_the_hands_of_a_member_that_ends_may_yet_come() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let (raft, inbox) = played(&start(folder.path(), StartMode::Bootstrap));
+    let (raft, inbox) = with_test_queue(&start(folder.path(), StartMode::Bootstrap));
     let forward = LeaderForwarder::new(raft, Arc::new(|_| None));
     // Takes the proposal and drops it without a response.
     let ends = tokio::task::spawn_blocking(move || inbox.recv().map(drop));
@@ -83,7 +83,7 @@ async fn a_change_in_the_hands_of_a_member_that_ends_may_yet_come() {
 #[tokio::test]
 async fn the_report_of_a_failed_snapshot_waits_for_room_in_the_queue() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let (raft, inbox) = played(&start(folder.path(), StartMode::Bootstrap));
+    let (raft, inbox) = with_test_queue(&start(folder.path(), StartMode::Bootstrap));
     raft.step(id(2), Bytes::new());
     let mut reported = std::pin::pin!(raft.report_snapshot(id(2), false));
     assert!(futures::poll!(reported.as_mut()).is_pending(), "the queue is full");
@@ -92,8 +92,8 @@ async fn the_report_of_a_failed_snapshot_waits_for_room_in_the_queue() {
     assert!(matches!(inbox.try_recv(), Ok(RaftEvent::SnapshotSent { delivered: false, .. })));
 }
 
-/// The same handle with a queue of one event, whose thread the test plays.
-fn played(raft: &Raft) -> (Raft, Receiver<RaftEvent>) {
+/// The same handle with a queue of one event, which the test reads in place of the thread.
+fn with_test_queue(raft: &Raft) -> (Raft, Receiver<RaftEvent>) {
     let (events, inbox) = sync_channel(1);
     (Raft { events, ..raft.clone() }, inbox)
 }

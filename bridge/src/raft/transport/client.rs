@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use crate::limits::{
     RAFT_CONNECTION_QUEUE_MAX, RAFT_PEER_QUEUE_MAX, RAFT_RECONNECT_DELAY, RAFT_SNAPSHOT_BYTES_MAX,
@@ -23,6 +23,7 @@ use tonic::transport::Channel;
 
 use super::super::{MemberId, Raft};
 use super::{MEMBER_HEADER, Peers, Unreachable};
+use crate::mutex::lock;
 
 /// Returns a lazily connected channel to a member, or `None` if its address is unknown.
 pub type Dial = Arc<dyn Fn(MemberId) -> Option<Channel> + Send + Sync>;
@@ -64,7 +65,7 @@ impl GrpcPeers {
 
 impl Peers for GrpcPeers {
     fn send(&self, to: MemberId, message: Bytes) -> Result<(), Unreachable> {
-        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tasks = lock(&self.tasks);
         let Tasks { queues, running } = &mut *tasks;
         let queue = match queues.entry(to) {
             Entry::Occupied(queue) => queue.into_mut(),
@@ -94,7 +95,7 @@ impl Peers for GrpcPeers {
             }
             raft.report_snapshot(to, result.is_ok()).await;
         };
-        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tasks = lock(&self.tasks);
         while tasks.running.try_join_next().is_some() {}
         tasks.running.spawn_on(transfer, &self.runtime);
     }

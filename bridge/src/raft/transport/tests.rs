@@ -1,5 +1,5 @@
-//! Members in one process, over gRPC on Unix sockets: one per pair, so that the socket tells who
-//! calls.
+//! Raft nodes in one process, connected by gRPC. Each pair has its own Unix socket, which
+//! identifies the caller.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
