@@ -20,7 +20,7 @@ use rialto_types::snapshot::Snapshot;
 use rialto_wire::client::{RestClient, RestEndpoint as Rest, WriteOptions};
 use rialto_wire::enroll::{self, BootstrapSource};
 use rialto_wire::identity::{ExpectedPeer, Identity};
-use rialto_wire::subscribe::{ConfigHandler, TableConfig, watch_table};
+use rialto_wire::subscribe::{ApplyError, ConfigHandler, TableConfig, watch_table};
 use rialto_wire::transport;
 use serde_json::json;
 use tokio::sync::watch;
@@ -164,10 +164,7 @@ impl Federation {
         let kept = tempfile::tempdir_in(self.folder.path())?;
         let config = TableConfig {
             link: Default::default(),
-            dial: Arc::new(move || {
-                let channel = channel.clone();
-                Box::pin(async move { Ok(channel) })
-            }),
+            channel,
             identity,
             dir: kept.path().to_owned(),
             advertise: Some("192.0.2.1:7000".parse()?),
@@ -185,7 +182,7 @@ impl Federation {
 struct Gateway(watch::Sender<Arc<LocalTable>>);
 
 impl ConfigHandler for Gateway {
-    async fn apply(&self, _: Arc<Snapshot>) -> Result<(), String> {
+    async fn apply(&self, _: Arc<Snapshot>) -> Result<(), ApplyError> {
         Ok(())
     }
 

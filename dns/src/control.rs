@@ -22,7 +22,7 @@ use rialto_wire::admin::{self, Admin};
 use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::{self, IdentityDir};
 use rialto_wire::identity::Identity;
-use rialto_wire::subscribe::{self, ConfigHandler};
+use rialto_wire::subscribe::{self, ApplyError, ConfigHandler};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -275,7 +275,7 @@ struct DnsProxyState {
 }
 
 impl ConfigHandler for DnsProxyState {
-    async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), String> {
+    async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), ApplyError> {
         self.zone.set_snapshot(snapshot);
         Ok(())
     }

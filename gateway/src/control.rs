@@ -34,7 +34,7 @@ use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::{self, IdentityDir};
 use rialto_wire::grpc::Routing;
 use rialto_wire::identity::{Identity, TrustBundle};
-use rialto_wire::subscribe::{self, ConfigHandler};
+use rialto_wire::subscribe::{self, ApplyError, ConfigHandler};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -212,7 +212,7 @@ struct GatewayControl {
 }
 
 impl ConfigHandler for GatewayControl {
-    async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), String> {
+    async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), ApplyError> {
         let anchors = read_anchors(&snapshot, &self.local_domain)?;
         let index = i64::try_from(snapshot.revision.index).unwrap_or(i64::MAX);
         self.anchors.send_replace(anchors);

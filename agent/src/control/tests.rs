@@ -23,7 +23,7 @@ use rialto_wire::grpc::{
     ReportPosition, SubscriberMessage, problem_status,
 };
 use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle, token};
-use rialto_wire::subscribe::{self, ConfigHandler, TableConfig};
+use rialto_wire::subscribe::{self, ApplyError, ConfigHandler, TableConfig};
 use rialto_wire::transport::PeerIdentity;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
@@ -166,7 +166,7 @@ struct Sink {
 }
 
 impl ConfigHandler for Sink {
-    async fn apply(&self, _: Arc<Snapshot>) -> Result<(), String> {
+    async fn apply(&self, _: Arc<Snapshot>) -> Result<(), ApplyError> {
         Ok(())
     }
 
@@ -279,10 +279,7 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
     let sink = Arc::new(Sink::default());
     let table = TableConfig {
         link: Default::default(),
-        dial: Arc::new(move || {
-            let channel = channel.clone();
-            Box::pin(async move { Ok(channel) })
-        }),
+        channel,
         identity,
         dir: folder.join("gateway"),
         advertise: Some("192.0.2.1:7000".parse().expect("an address")),

@@ -25,7 +25,7 @@ use rialto_types::local::LocalTable;
 use rialto_types::report::VirtualIps;
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
 use rialto_wire::digest::{hex, sha256};
-use rialto_wire::subscribe::{Backoff, ConfigHandler};
+use rialto_wire::subscribe::{ApplyError, Backoff, ConfigHandler};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -224,7 +224,7 @@ pub struct SnapshotForwarder {
 }
 
 impl ConfigHandler for SnapshotForwarder {
-    async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), String> {
+    async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), ApplyError> {
         self.snapshot.send_replace(Some(snapshot));
         Ok(())
     }

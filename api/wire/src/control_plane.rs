@@ -6,7 +6,6 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use futures::FutureExt as _;
 use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::error::Chain;
 use rialto_types::id::Role;
@@ -17,7 +16,6 @@ use crate::enroll::{IdentityDir, PeerAddresses};
 use crate::grpc::LeaveRequest;
 use crate::grpc::control_client::ControlClient;
 use crate::identity::{ExpectedPeer, Identity};
-use crate::subscribe::Dial;
 use crate::{limits, transport};
 
 /// The control plane's addresses and a channel to them, shared by clones.
@@ -68,12 +66,6 @@ impl ControlPlaneNodes {
         self.current().channel.clone()
     }
 
-    /// Returns a dialer for subscriptions, which uses the current channel for each attempt.
-    pub fn dial(&self) -> Dial {
-        let bridges = self.clone();
-        Arc::new(move || std::future::ready(Ok(bridges.channel())).boxed())
-    }
-
     /// Notifies the control plane of a graceful shutdown. If the message is lost or reaches an
     /// older release, the component shows as unreachable for a while.
     pub async fn leave(&self) {
@@ -115,7 +107,9 @@ fn channel(identity: &Identity, contacts: &PeerAddresses, start: usize) -> Chann
 
 impl std::fmt::Debug for ControlPlaneNodes {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Bridges").field("addresses", &self.current().contacts.bridges).finish()
+        f.debug_struct("ControlPlaneNodes")
+            .field("addresses", &self.current().contacts.bridges)
+            .finish()
     }
 }
 

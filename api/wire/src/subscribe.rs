@@ -34,14 +34,18 @@ pub use assembly::{AssembledSnapshot, Assembler, DeltaError, EncodedSnapshot};
 pub use backoff::Backoff;
 pub use component::JoinedComponent;
 pub use disk::{DiskCache, Error as DiskError};
-pub use snapshot::{Config, Dial, SubscriptionStatus, watch_snapshot};
+pub use snapshot::{Config, SubscriptionStatus, watch_snapshot};
 pub use table::{AgentLink, TableConfig, restore_table, watch_table};
+
+/// Why a component cannot serve a snapshot. Each component has its own error types.
+pub type ApplyError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The callbacks through which a gateway or DNS proxy receives configuration and sends reports.
 pub trait ConfigHandler: Send + Sync + 'static {
     /// Applies the snapshot and returns when every worker serves it. An error is sent to the
     /// control plane as a rejection, and the previous snapshot stays in use.
-    fn apply(&self, snapshot: Arc<Snapshot>) -> impl Future<Output = Result<(), String>> + Send;
+    fn apply(&self, snapshot: Arc<Snapshot>)
+    -> impl Future<Output = Result<(), ApplyError>> + Send;
 
     /// Applies the local table.
     fn apply_table(&self, table: Arc<LocalTable>) -> impl Future<Output = ()> + Send;

@@ -1,5 +1,5 @@
-//! What parts of the first release said to each other, recorded from a federation of two clusters
-//! with calls, a drain and its end: `testdata/messages-1`, one file for each direction of a stream.
+//! Decodes messages of the first release. `testdata/messages-1` has one file for each direction of
+//! a stream, recorded from two clusters with traffic, a drain and an undrain.
 
 use std::path::Path;
 

@@ -60,7 +60,7 @@ impl PartialEq for TrustAnchor {
 impl TrustAnchor {
     pub fn parse(der: &[u8]) -> Result<Self, Error> {
         let malformed = |what| Error::Malformed { what };
-        let certificate = x509::decode(der).map_err(malformed)?;
+        let certificate = x509::decode(der, malformed)?;
         let extension = |_| malformed("an extension is broken or there twice");
         let is_ca =
             certificate.basic_constraints().map_err(extension)?.is_some_and(|it| it.value.ca);

@@ -146,7 +146,7 @@ impl Leaf {
     /// X.509-SVID section 4 and 5: one URI name, not an issuer, usages.
     fn parse(der: &[u8]) -> Result<Self, Error> {
         let malformed = |what| Error::Malformed { what };
-        let certificate = x509::decode(der).map_err(malformed)?;
+        let certificate = x509::decode(der, malformed)?;
         let extension = |_| malformed("an extension is broken or there twice");
         let uris = x509::uri_names(&certificate).map_err(extension)?;
         let [uri] = uris[..] else { return Err(Error::UriNames { count: uris.len() }) };

@@ -7,11 +7,14 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
 
 /// Decodes exactly one certificate and rejects trailing bytes.
-pub(super) fn decode(der: &[u8]) -> Result<X509Certificate<'_>, &'static str> {
+pub(super) fn decode<E>(
+    der: &[u8],
+    malformed: impl Fn(&'static str) -> E,
+) -> Result<X509Certificate<'_>, E> {
     match X509Certificate::from_der(der) {
         Ok(([], x509)) => Ok(x509),
-        Ok(_) => Err("bytes follow it"),
-        Err(_) => Err("it cannot be decoded"),
+        Ok(_) => Err(malformed("bytes follow it")),
+        Err(_) => Err(malformed("it cannot be decoded")),
     }
 }
 

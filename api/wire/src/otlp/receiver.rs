@@ -2,7 +2,6 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -13,6 +12,7 @@ use tonic::transport::Server;
 use tonic::{Request, Response, Status};
 
 use super::generated::opentelemetry::proto;
+use crate::digest::hex;
 
 use proto::collector::logs::v1::logs_service_server::{LogsService, LogsServiceServer};
 use proto::collector::logs::v1::{ExportLogsServiceRequest, ExportLogsServiceResponse};
@@ -54,10 +54,9 @@ impl ReceivedRecord {
 
 #[derive(Debug, Clone, Default)]
 struct Received {
-    records: Arc<Mutex<Vec<ReceivedRecord>>>,
+    records: watch::Sender<Vec<ReceivedRecord>>,
     /// The `authorization` headers received.
-    headers: Arc<Mutex<Vec<String>>>,
-    count: watch::Sender<usize>,
+    headers: watch::Sender<Vec<String>>,
 }
 
 impl TestCollector {
@@ -78,14 +77,14 @@ impl TestCollector {
 
     /// Waits until `count` records have arrived, and returns all of them.
     pub async fn records(&self, count: usize) -> Vec<ReceivedRecord> {
-        let mut counted = self.received.count.subscribe();
-        counted.wait_for(|len| *len >= count).await.expect("the sender is in `self`");
-        self.received.records.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        let mut records = self.received.records.subscribe();
+        let arrived = records.wait_for(|records| records.len() >= count).await;
+        arrived.expect("the sender is in `self`").clone()
     }
 
     /// The `authorization` of each message that had one.
     pub fn authorizations(&self) -> Vec<String> {
-        self.received.headers.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.received.headers.borrow().clone()
     }
 }
 
@@ -98,12 +97,9 @@ impl Drop for TestCollector {
 impl Received {
     fn store<T>(&self, request: Request<T>, read: impl Fn(T) -> Vec<ReceivedRecord>) {
         if let Some(Ok(header)) = request.metadata().get("authorization").map(|it| it.to_str()) {
-            let mut headers = self.headers.lock().unwrap_or_else(PoisonError::into_inner);
-            headers.push(header.to_owned());
+            self.headers.send_modify(|headers| headers.push(header.to_owned()));
         }
-        let mut records = self.records.lock().unwrap_or_else(PoisonError::into_inner);
-        records.extend(read(request.into_inner()));
-        self.count.send_replace(records.len());
+        self.records.send_modify(|records| records.extend(read(request.into_inner())));
     }
 }
 
@@ -172,8 +168,4 @@ fn text(value: AnyValue) -> String {
         // We send no others.
         Some(_) | None => String::new(),
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    crate::digest::hex(bytes)
 }

@@ -1,7 +1,6 @@
 //! The background tasks that gateways and DNS proxies share: subscriptions, certificate renewal and
 //! rejoining.
 
-use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,8 +13,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::{
-    AgentLink, Config, ConfigHandler, Dial, SubscriptionStatus, TableConfig, watch_snapshot,
-    watch_table,
+    AgentLink, Config, ConfigHandler, SubscriptionStatus, TableConfig, watch_snapshot, watch_table,
 };
 use crate::control_plane::ControlPlaneNodes;
 use crate::enroll::{self, BootstrapSource, IdentityDir, PeerAddresses};
@@ -23,6 +21,7 @@ use crate::identity::{ExpectedPeer, Identity};
 use crate::{limits, transport};
 
 /// A gateway or DNS proxy that has its identity.
+#[derive(Debug)]
 pub struct JoinedComponent {
     pub identity: Identity,
     pub contacts: PeerAddresses,
@@ -42,12 +41,6 @@ pub struct JoinedComponent {
     pub agent: watch::Sender<bool>,
 }
 
-impl fmt::Debug for JoinedComponent {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Part").field("id", &self.identity.id()).finish_non_exhaustive()
-    }
-}
-
 impl JoinedComponent {
     /// Spawns the subscriptions and certificate renewal. Each task runs forever, and returns its
     /// name if it exits. Use the result to notify the control plane at shutdown.
@@ -64,10 +57,6 @@ impl JoinedComponent {
             ControlPlaneNodes::new(identity.clone(), dir.clone(), contacts.clone(), first);
         // The channel connects lazily and moves to the next address after each failure.
         let local = transport::connect(contacts.agent.iter().cloned().collect(), &identity, agent);
-        let renewing = local.clone();
-        let channel = local;
-        let dial: Dial = Arc::new(move || std::future::ready(Ok(channel.clone())).boxed());
-
         let link = AgentLink::default();
         let moving = rediscover(link.clone(), self.snapshot.subscribe(), bridges.clone());
         tasks.spawn(moving.map(|()| "control plane discovery"));
@@ -75,25 +64,20 @@ impl JoinedComponent {
         tasks.spawn(rejoining.map(|()| "the replacement of an untrusted certificate"));
         let snapshot =
             Config { bridges: bridges.clone(), dir: data_dir.clone(), agent: link.clone() };
-        let served = receiver.clone();
-        let state = self.snapshot;
+        let snapshots = watch_snapshot(snapshot, receiver.clone(), self.snapshot);
+        tasks.spawn(snapshots.map(|()| "the snapshot subscription"));
+        let table = TableConfig {
+            channel: local.clone(),
+            identity: identity.clone(),
+            dir: data_dir,
+            advertise: self.advertise,
+            advertise_tcp: self.advertise_tcp,
+            link,
+        };
+        let tables = watch_table(table, restored, receiver.clone(), self.agent);
+        tasks.spawn(tables.map(|()| "the local table's subscription"));
         tasks.spawn(async move {
-            watch_snapshot(snapshot, served, state).await;
-            "the snapshot subscription"
-        });
-        let advertise = self.advertise;
-        let advertise_tcp = self.advertise_tcp;
-        let own = identity.clone();
-        let table =
-            TableConfig { dial, identity: own, dir: data_dir, advertise, advertise_tcp, link };
-        let served = receiver.clone();
-        let connected = self.agent;
-        tasks.spawn(async move {
-            watch_table(table, restored, served, connected).await;
-            "the local table's subscription"
-        });
-        tasks.spawn(async move {
-            let issue = |csr| enroll::renew_at_agent(renewing.clone(), csr);
+            let issue = |csr| enroll::renew_at_agent(local.clone(), csr);
             enroll::keep_renewed(identity, dir, contacts, issue).await;
             "certificate renewal"
         });

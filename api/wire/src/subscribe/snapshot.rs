@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::limits;
-use futures::future::BoxFuture;
 use prost::Message;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
@@ -17,7 +16,7 @@ use tonic::transport::Channel;
 
 use super::error::StreamError;
 use super::journal::{Journal, JournalContents};
-use super::{AgentLink, AssembledSnapshot, Assembler, Backoff, ConfigHandler};
+use super::{AgentLink, ApplyError, AssembledSnapshot, Assembler, Backoff, ConfigHandler};
 use crate::control_plane::ControlPlaneNodes;
 use crate::grpc::bridge_message::Message as FromBridge;
 use crate::grpc::control_client::ControlClient;
@@ -31,23 +30,14 @@ use crate::heartbeat::{HeartbeatTick, HeartbeatTimer};
 const SNAPSHOT: &str = "snapshot";
 const PEER: &str = "the control plane";
 
-/// Opens a mutually authenticated channel.
-pub type Dial = Arc<dyn Fn() -> BoxFuture<'static, Result<Channel, Problem>> + Send + Sync>;
-
 /// The configuration of a snapshot subscription.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct Config {
     /// The control plane nodes, which heartbeats keep up to date.
     pub bridges: ControlPlaneNodes,
     /// Where the last good snapshot is persisted.
     pub dir: PathBuf,
     pub agent: AgentLink,
-}
-
-impl std::fmt::Debug for Config {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Config").field("folder", &self.dir).finish_non_exhaustive()
-    }
 }
 
 /// The subscription's status, for `/readyz`, metrics and logs.
@@ -75,26 +65,20 @@ pub async fn watch_snapshot<R: ConfigHandler>(
     let mut assembly = restore(&journal, &*receiver, &state).await;
     let mut backoff = Backoff::default();
     loop {
-        let ended = match (config.bridges.dial())().await {
-            Ok(channel) => {
-                let mut session = SnapshotSession {
-                    journal: &journal,
-                    receiver: &receiver,
-                    bridges: &config.bridges,
-                    agent: &config.agent,
-                    state: &state,
-                    backoff: &mut backoff,
-                };
-                let Err(error) = session.run(channel, &mut assembly).await;
-                error.to_string()
-            }
-            Err(problem) => problem.to_string(),
+        let mut session = SnapshotSession {
+            journal: &journal,
+            receiver: &receiver,
+            bridges: &config.bridges,
+            agent: &config.agent,
+            state: &state,
+            backoff: &mut backoff,
         };
+        let Err(ended) = session.run(config.bridges.channel(), &mut assembly).await;
         assembly.discard_pending();
         tracing::info!(reason = %ended, "snapshot stream is down; serving the last good snapshot");
         state.send_modify(|state| {
             state.connected = false;
-            state.problem = Some(ended);
+            state.problem = Some(ended.to_string());
         });
         tokio::time::sleep(backoff.next(rand::random())).await;
     }
@@ -238,7 +222,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
                     tracing::debug!(%revision, "snapshot is in service");
                     return send(sender, ToBridge::Ack(revision.into())).await;
                 }
-                Err(reason) => reason,
+                Err(error) => error.to_string(),
             },
             Err(refusal) => refusal.to_string(),
         };
@@ -252,7 +236,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         &mut self,
         assembled: AssembledSnapshot,
         assembly: &Assembler,
-    ) -> Result<(), String> {
+    ) -> Result<(), ApplyError> {
         let revision = assembled.snapshot.revision;
         self.receiver.apply(Arc::new(assembled.snapshot)).await?;
         self.persist(assembled.delta.encode_to_vec(), assembly).await;
@@ -261,13 +245,12 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
             state.from_disk = false;
             state.problem = None;
         });
-        match assembled.unreadable.first() {
-            None => Ok(()),
-            Some(first) => Err(format!(
-                "{} access entries cannot be read, their services are denied: {first}; upgrade",
-                assembled.unreadable.len()
-            )),
-        }
+        let Some(first) = assembled.unreadable.first() else { return Ok(()) };
+        let count = assembled.unreadable.len();
+        let text = format!(
+            "{count} access entries cannot be read, their services are denied: {first}; upgrade"
+        );
+        Err(text.into())
     }
 
     async fn persist(&self, delta: Vec<u8>, assembly: &Assembler) {

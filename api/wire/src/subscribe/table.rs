@@ -16,7 +16,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
 use super::error::StreamError;
-use super::snapshot::Dial;
 use super::{Backoff, ConfigHandler, DiskCache};
 use crate::grpc::local_client::LocalClient;
 use crate::grpc::local_message::Message as ToAgent;
@@ -28,10 +27,10 @@ use crate::identity::{self, Identity};
 const PEER: &str = "the agent";
 
 /// The configuration of a local table subscription.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct TableConfig {
-    /// Makes one connection to the cluster's agent.
-    pub dial: Dial,
+    /// The channel to the cluster's agent, which reconnects by itself.
+    pub channel: Channel,
     /// The identity whose warnings, such as upcoming expiry, are reported to the agent.
     pub identity: Identity,
     /// Where the last good table is persisted.
@@ -77,12 +76,6 @@ impl AgentLink {
     }
 }
 
-impl std::fmt::Debug for TableConfig {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("TableConfig").field("folder", &self.dir).finish_non_exhaustive()
-    }
-}
-
 /// Subscribes until the future is dropped. `current` is the table in use; `connected` publishes
 /// whether the agent is connected.
 pub async fn watch_table<R: ConfigHandler>(
@@ -106,20 +99,14 @@ async fn subscribe<R: ConfigHandler>(
 ) {
     let mut backoff = Backoff::default();
     loop {
-        let ended = match (config.dial)().await {
-            Ok(channel) => {
-                let mut session = TableSession {
-                    config,
-                    to_persist: &to_persist,
-                    receiver: &receiver,
-                    connected: &connected,
-                    backoff: &mut backoff,
-                };
-                let Err(error) = session.run(channel, &mut current).await;
-                error.to_string()
-            }
-            Err(problem) => problem.to_string(),
+        let mut session = TableSession {
+            config,
+            to_persist: &to_persist,
+            receiver: &receiver,
+            connected: &connected,
+            backoff: &mut backoff,
         };
+        let Err(ended) = session.run(config.channel.clone(), &mut current).await;
         connected.send_replace(false);
         let wait = backoff.next(rand::random());
         if config.link.set_down() || config.link.is_lost() {

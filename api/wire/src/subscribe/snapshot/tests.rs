@@ -1,6 +1,6 @@
-//! `testdata/format-N` are folders of gateways: 1 of the first release, 2 with changes beside the
-//! whole snapshot, 3 with a caller whose account has a dot, 4 with a port that speaks HTTP/2, 5
-//! with ports of UDP and policies of traffic.
+//! Loads gateway data directories of every format from `testdata/format-N`. Format 1 is the first
+//! release's, 2 adds deltas, 3 service accounts with a dot, 4 HTTP/2 ports, and 5 UDP ports and
+//! traffic policies.
 
 use std::path::Path;
 
