@@ -35,7 +35,7 @@ use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::{self, IdentityDir};
 use rialto_wire::grpc::Routing;
 use rialto_wire::identity::{Identity, TrustBundle};
-use rialto_wire::subscribe::{self, ConfigHandler};
+use rialto_wire::subscribe::{self, HandlerError, ConfigHandler};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -213,15 +213,15 @@ struct GatewayControl {
 }
 
 impl ConfigHandler for GatewayControl {
-    async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), String> {
-        let anchors = read_anchors(&snapshot, &self.local_domain).map_err(|it| it.to_string())?;
+    async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), HandlerError> {
+        let anchors = read_anchors(&snapshot, &self.local_domain)?;
         let index = i64::try_from(snapshot.revision.index).unwrap_or(i64::MAX);
         self.anchors.send_replace(anchors);
         self.merge_anchors();
         let runtime = self.runtime.borrow().for_snapshot(&snapshot);
         self.runtime.send_replace(runtime.clone());
         self.quotas.apply_snapshot(&snapshot, &runtime);
-        self.workers.apply_snapshot(&snapshot, &runtime).await.map_err(|it| it.to_string())?;
+        self.workers.apply_snapshot(&snapshot, &runtime).await?;
         self.metrics.snapshot_index.set(index);
         Ok(())
     }

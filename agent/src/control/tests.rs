@@ -22,7 +22,7 @@ use rialto_wire::grpc::{
     SubscriberMessage, problem_status,
 };
 use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle, token};
-use rialto_wire::subscribe::{self, ConfigHandler, TableConfig};
+use rialto_wire::subscribe::{self, HandlerError, ConfigHandler, TableConfig};
 use rialto_wire::transport::PeerIdentity;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
@@ -165,7 +165,7 @@ struct RecordingHandler {
 }
 
 impl ConfigHandler for RecordingHandler {
-    async fn apply(&self, _: Arc<Snapshot>) -> Result<(), String> {
+    async fn apply(&self, _: Arc<Snapshot>) -> Result<(), HandlerError> {
         Ok(())
     }
 
@@ -281,10 +281,7 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
     let sink = Arc::new(RecordingHandler::default());
     let table = TableConfig {
         link: Default::default(),
-        dial: Arc::new(move || {
-            let channel = channel.clone();
-            Box::pin(async move { Ok(channel) })
-        }),
+        channel,
         identity,
         dir: folder.join("gateway"),
         advertise: Some("192.0.2.1:7000".parse().expect("an address")),

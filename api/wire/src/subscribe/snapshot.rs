@@ -1,10 +1,10 @@
 //! Subscribes to the control plane's snapshot stream and persists the last good snapshot.
 
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::limits;
-use futures::future::BoxFuture;
 use prost::Message;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
@@ -14,8 +14,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
+use super::error::StreamError;
 use super::journal::{Journal, JournalContents};
-use super::{AgentLink, AssembledSnapshot, Assembler, Backoff, ConfigHandler};
+use super::{AgentLink, HandlerError, AssembledSnapshot, Assembler, Backoff, ConfigHandler};
 use crate::control_plane::ControlPlaneNodes;
 use crate::grpc::bridge_message::Message as FromBridge;
 use crate::grpc::control_client::ControlClient;
@@ -27,24 +28,16 @@ use crate::grpc::{
 use crate::heartbeat::{HeartbeatTick, HeartbeatTimer};
 
 const SNAPSHOT: &str = "snapshot";
-
-/// Opens a mutually authenticated channel.
-pub type Dial = Arc<dyn Fn() -> BoxFuture<'static, Result<Channel, Problem>> + Send + Sync>;
+const PEER: &str = "the control plane";
 
 /// The configuration of a snapshot subscription.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct Config {
     /// The control plane nodes, which heartbeats keep up to date.
     pub bridges: ControlPlaneNodes,
     /// Where the last good snapshot is persisted.
     pub dir: PathBuf,
     pub agent: AgentLink,
-}
-
-impl std::fmt::Debug for Config {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Config").field("folder", &self.dir).finish_non_exhaustive()
-    }
 }
 
 /// The subscription's status, for `/readyz`, metrics and logs.
@@ -72,25 +65,20 @@ pub async fn watch_snapshot<R: ConfigHandler>(
     let mut assembly = restore(&journal, &*receiver, &state).await;
     let mut backoff = Backoff::default();
     loop {
-        let ended = match (config.bridges.dial())().await {
-            Ok(channel) => {
-                let mut session = SnapshotSession {
-                    journal: &journal,
-                    receiver: &receiver,
-                    bridges: &config.bridges,
-                    agent: &config.agent,
-                    state: &state,
-                    backoff: &mut backoff,
-                };
-                session.run(channel, &mut assembly).await
-            }
-            Err(problem) => problem.to_string(),
+        let mut session = SnapshotSession {
+            journal: &journal,
+            receiver: &receiver,
+            bridges: &config.bridges,
+            agent: &config.agent,
+            state: &state,
+            backoff: &mut backoff,
         };
+        let Err(ended) = session.run(config.bridges.channel(), &mut assembly).await;
         assembly.discard_pending();
         tracing::info!(reason = %ended, "snapshot stream is down; serving the last good snapshot");
         state.send_modify(|state| {
             state.connected = false;
-            state.problem = Some(ended);
+            state.problem = Some(ended.to_string());
         });
         tokio::time::sleep(backoff.next(rand::random())).await;
     }
@@ -149,12 +137,13 @@ struct SnapshotSession<'a, R> {
 }
 
 impl<R: ConfigHandler> SnapshotSession<'_, R> {
-    /// Runs one stream to its end; returns why it ended.
-    async fn run(&mut self, channel: Channel, assembly: &mut Assembler) -> String {
-        let (sender, mut incoming) = match open(channel, assembly).await {
-            Ok(opened) => opened,
-            Err(reason) => return reason,
-        };
+    /// Runs one stream to its end.
+    async fn run(
+        &mut self,
+        channel: Channel,
+        assembly: &mut Assembler,
+    ) -> Result<Infallible, StreamError> {
+        let (sender, mut incoming) = open(channel, assembly).await?;
         let mut beat = HeartbeatTimer::default();
         let mut takes_traffic = false;
         let mut bridge_reads = Format::FIRST;
@@ -163,60 +152,41 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
                 message = incoming.message() => message,
                 report = self.receiver.next_traffic(), if takes_traffic => {
                     let report = report.for_reader(bridge_reads).to_json().into();
-                    if send(&sender, ToBridge::Traffic(report)).await.is_err() {
-                        return "the stream was closed".into();
-                    }
+                    send(&sender, ToBridge::Traffic(report)).await?;
                     continue;
                 }
                 demands = self.receiver.next_demands(), if bridge_reads >= Format::SIXTH => {
                     let demands = serde_json::to_vec(&demands).expect("text keys only").into();
-                    if send(&sender, ToBridge::Demands(demands)).await.is_err() {
-                        return "the stream was closed".into();
-                    }
+                    send(&sender, ToBridge::Demands(demands)).await?;
                     continue;
                 }
                 due = beat.next() => {
                     if due == HeartbeatTick::TimedOut {
-                        let silence_s = limits::STREAM_IDLE_TIMEOUT.as_secs();
-                        return format!("the control plane sent nothing for {silence_s} s");
+                        return Err(StreamError::Idle { peer: PEER });
                     }
-                    if send(&sender, ToBridge::Heartbeat(self.heartbeat())).await.is_err() {
-                        return "the stream was closed".into();
-                    }
+                    send(&sender, ToBridge::Heartbeat(self.heartbeat())).await?;
                     continue;
                 }
             };
             beat.record_activity();
-            let message = match message {
-                Ok(Some(message)) => message.message,
-                Ok(None) => return "the control plane ended the stream".into(),
-                Err(status) => return crate::grpc::status_problem(&status).to_string(),
-            };
+            let message = message?.ok_or(StreamError::Ended { peer: PEER })?.message;
             self.state.send_modify(|state| {
                 state.connected = true;
                 state.last_seen = Some(tokio::time::Instant::now());
             });
-            let handled = match message {
-                Some(FromBridge::Delta(delta)) => self.handle_delta(delta, assembly, &sender).await,
-                Some(FromBridge::Explain(question)) => {
-                    self.explain(question, &sender);
-                    Ok(())
+            match message {
+                Some(FromBridge::Delta(delta)) => {
+                    self.handle_delta(delta, assembly, &sender).await?
                 }
-                Some(FromBridge::Shares(shares)) => {
-                    self.handle_shares(&shares);
-                    Ok(())
-                }
+                Some(FromBridge::Explain(question)) => self.explain(question, &sender),
+                Some(FromBridge::Shares(shares)) => self.handle_shares(&shares),
                 Some(FromBridge::Heartbeat(heartbeat)) => {
                     takes_traffic = heartbeat.takes_traffic;
                     bridge_reads = heartbeat.format.into();
                     self.handle_heartbeat(&heartbeat, assembly).await;
-                    Ok(())
                 }
                 // An unknown message from a newer control plane.
-                None => Ok(()),
-            };
-            if let Err(reason) = handled {
-                return reason;
+                None => {}
             }
         }
     }
@@ -241,7 +211,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         delta: Delta,
         assembly: &mut Assembler,
         sender: &mpsc::Sender<SubscriberMessage>,
-    ) -> Result<(), String> {
+    ) -> Result<(), StreamError> {
         let revision = delta.revision;
         let reason = match assembly.receive(delta) {
             Ok(None) => return Ok(()),
@@ -252,7 +222,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
                     tracing::debug!(%revision, "snapshot is in service");
                     return send(sender, ToBridge::Ack(revision.into())).await;
                 }
-                Err(reason) => reason,
+                Err(error) => error.to_string(),
             },
             Err(refusal) => refusal.to_string(),
         };
@@ -266,7 +236,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         &mut self,
         assembled: AssembledSnapshot,
         assembly: &Assembler,
-    ) -> Result<(), String> {
+    ) -> Result<(), HandlerError> {
         let revision = assembled.snapshot.revision;
         self.receiver.apply(Arc::new(assembled.snapshot)).await?;
         self.persist(assembled.delta.encode_to_vec(), assembly).await;
@@ -275,13 +245,12 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
             state.from_disk = false;
             state.problem = None;
         });
-        match assembled.unreadable.first() {
-            None => Ok(()),
-            Some(first) => Err(format!(
-                "{} access entries cannot be read, their services are denied: {first}; upgrade",
-                assembled.unreadable.len()
-            )),
-        }
+        let Some(first) = assembled.unreadable.first() else { return Ok(()) };
+        let count = assembled.unreadable.len();
+        let text = format!(
+            "{count} access entries cannot be read, their services are denied: {first}; upgrade"
+        );
+        Err(text.into())
     }
 
     async fn persist(&self, delta: Vec<u8>, assembly: &Assembler) {
@@ -333,7 +302,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
 type SnapshotStream = (mpsc::Sender<SubscriberMessage>, Streaming<BridgeMessage>);
 
 /// Opens the stream and announces the current entries.
-async fn open(channel: Channel, assembly: &Assembler) -> Result<SnapshotStream, String> {
+async fn open(channel: Channel, assembly: &Assembler) -> Result<SnapshotStream, StreamError> {
     let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
     let addresses = assembly.snapshot().assigned_addresses();
     let hello = SubscriberHello {
@@ -349,13 +318,15 @@ async fn open(channel: Channel, assembly: &Assembler) -> Result<SnapshotStream, 
         .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
     match client.subscribe(ReceiverStream::new(outgoing)).await {
         Ok(response) => Ok((sender, response.into_inner())),
-        Err(status) => Err(crate::grpc::status_problem(&status).message_with_hint()),
+        Err(status) => Err(StreamError::Refused(crate::grpc::status_problem(&status).into())),
     }
 }
 
-async fn send(sender: &mpsc::Sender<SubscriberMessage>, message: ToBridge) -> Result<(), String> {
-    let message = SubscriberMessage { message: Some(message) };
-    sender.send(message).await.map_err(|_| "the stream was closed".to_string())
+async fn send(
+    sender: &mpsc::Sender<SubscriberMessage>,
+    message: ToBridge,
+) -> Result<(), StreamError> {
+    Ok(sender.send(SubscriberMessage { message: Some(message) }).await?)
 }
 
 #[cfg(test)]
