@@ -13,6 +13,7 @@ use crate::finding::AgentDiagnostics;
 use crate::format::Format;
 use crate::id::{ClusterName, InstanceId, Revision, Role, Timestamp, TrustDomain};
 use crate::limits;
+use crate::validate::{FieldError, invalid};
 
 /// A cluster or VM fleet of the federation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -52,14 +53,14 @@ impl Default for ClusterSpec {
 }
 
 impl ClusterSpec {
-    pub(crate) fn check(&self) -> Result<(), (String, String)> {
+    pub(crate) fn check(&self) -> Result<(), FieldError> {
         if !(8..=28).contains(&self.vip_range.prefix_len()) {
             let reason = format!("`{}` must be between /8 and /28", self.vip_range);
-            return Err(("spec.vipRange".into(), reason));
+            return invalid("spec.vipRange", reason);
         }
         if !(48..=112).contains(&self.vip_range6.prefix_len()) {
             let reason = format!("`{}` must be between /48 and /112", self.vip_range6);
-            return Err(("spec.vipRange6".into(), reason));
+            return invalid("spec.vipRange6", reason);
         }
         let v4 = IpNet::V4(self.vip_range);
         let v6 = IpNet::V6(self.vip_range6);
@@ -67,7 +68,7 @@ impl ClusterSpec {
             let overlaps = |vip: &IpNet| vip.contains(range) || range.contains(vip);
             if overlaps(&v4) || overlaps(&v6) {
                 let reason = format!("`{range}` overlaps the range of virtual IPs; choose another");
-                return Err((format!("spec.reservedRanges[{at}]"), reason));
+                return invalid(format!("spec.reservedRanges[{at}]"), reason);
             }
         }
         Ok(())

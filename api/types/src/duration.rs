@@ -26,9 +26,14 @@ pub struct LongWindow(pub String);
 const LONG_WINDOW: &str = "^(([3-9][0-9]{2}|[1-9][0-9]{3,5})s|([5-9]|[1-9][0-9]{1,3})m\
                            |([1-9][0-9]?|[1-6][0-9]{2}|7[0-3][0-9]|74[0-4])h)$";
 
+/// The text is not a duration.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("`{0}` is not a duration: expected numbers with ms, s, m or h")]
+pub struct InvalidDuration(String);
+
 /// Parses whole numbers, each with one of the units `ms`, `s`, `m`, `h`, such as `1m30s`.
-pub fn parse(text: &str) -> Result<Duration, String> {
-    let invalid = || format!("`{text}` is not a duration: expected numbers with ms, s, m or h");
+pub fn parse(text: &str) -> Result<Duration, InvalidDuration> {
+    let invalid = || InvalidDuration(text.into());
     let mut rest = text;
     let mut whole_ms = 0_u64;
     while let Some((part_ms, after)) = part(rest) {

@@ -35,6 +35,27 @@ fn is_label(text: &str) -> bool {
     bytes.len() <= 63 && end(bytes.first()) && end(bytes.last()) && bytes.iter().all(inner)
 }
 
+/// Implements the conversions that `#[serde(try_from = "String", into = "String")]` needs, by
+/// `FromStr` and `Display`.
+macro_rules! serde_as_text {
+    ($name:ty) => {
+        impl TryFrom<String> for $name {
+            type Error = <Self as std::str::FromStr>::Err;
+            fn try_from(text: String) -> Result<Self, Self::Error> {
+                text.parse()
+            }
+        }
+
+        impl From<$name> for String {
+            fn from(value: $name) -> String {
+                value.to_string()
+            }
+        }
+    };
+}
+
+pub(crate) use serde_as_text;
+
 /// Defines a validated string type. Clones share the text: a gateway clones names per request.
 macro_rules! text_id {
     (
@@ -66,18 +87,7 @@ macro_rules! text_id {
             }
         }
 
-        impl TryFrom<String> for $name {
-            type Error = Error;
-            fn try_from(text: String) -> Result<Self, Error> {
-                text.parse()
-            }
-        }
-
-        impl From<$name> for String {
-            fn from(name: $name) -> String {
-                name.as_str().to_owned()
-            }
-        }
+        serde_as_text!($name);
 
         impl Borrow<str> for $name {
             fn borrow(&self) -> &str {
@@ -295,18 +305,7 @@ impl FromStr for ServiceName {
     }
 }
 
-impl TryFrom<String> for ServiceName {
-    type Error = Error;
-    fn try_from(text: String) -> Result<Self, Error> {
-        text.parse()
-    }
-}
-
-impl From<ServiceName> for String {
-    fn from(name: ServiceName) -> String {
-        name.to_string()
-    }
-}
+serde_as_text!(ServiceName);
 
 impl fmt::Display for ServiceName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -367,18 +366,7 @@ impl FromStr for Revision {
     }
 }
 
-impl TryFrom<String> for Revision {
-    type Error = Error;
-    fn try_from(text: String) -> Result<Self, Error> {
-        text.parse()
-    }
-}
-
-impl From<Revision> for String {
-    fn from(revision: Revision) -> String {
-        revision.to_string()
-    }
-}
+serde_as_text!(Revision);
 
 /// A point in wall-clock time, in milliseconds since the Unix epoch; JSON form is RFC 3339, UTC.
 #[derive(
@@ -507,18 +495,7 @@ fn parse_timestamp(text: &str) -> Option<Timestamp> {
     Some(Timestamp { unix_ms: seconds * 1000 + ms })
 }
 
-impl TryFrom<String> for Timestamp {
-    type Error = Error;
-    fn try_from(text: String) -> Result<Self, Error> {
-        text.parse()
-    }
-}
-
-impl From<Timestamp> for String {
-    fn from(time: Timestamp) -> String {
-        time.to_string()
-    }
-}
+serde_as_text!(Timestamp);
 
 #[cfg(test)]
 mod tests;

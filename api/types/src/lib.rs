@@ -2,6 +2,7 @@
 //!
 //! - [`id`]: validated names and identifiers
 //! - [`object`]: the common shape of resources, and their kinds
+//! - [`validate`]: field errors, and the checks that several specs share
 //! - [`owner`]: who may change a resource
 //! - [`cluster`], [`service`], [`route`], [`policy`]: specs and status, by subject
 //! - [`api`]: REST types other than resources
@@ -60,5 +61,6 @@ pub mod token;
 pub mod traffic;
 pub mod upgrade;
 pub mod usage;
+pub mod validate;
 pub mod validity;
 pub mod view;

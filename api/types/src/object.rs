@@ -24,6 +24,7 @@ use crate::route::{
 };
 use crate::service::ServiceExportSpec;
 use crate::text;
+use crate::validate::FieldError;
 
 mod kind;
 mod selectors;
@@ -353,7 +354,7 @@ impl Document {
             Kind::Service | Kind::JoinToken => return Err(Error::ReadOnly(kind)),
         };
         let checked = selectors.and_then(|()| check_spec(&spec));
-        checked.map_err(|(field, reason)| Error::Field { subject, field, reason })?;
+        checked.map_err(|FieldError { field, reason }| Error::Field { subject, field, reason })?;
         let metadata = Metadata {
             labels: self.metadata.labels,
             annotations: self.metadata.annotations,
@@ -392,7 +393,7 @@ fn check_metadata(kind: Kind, metadata: &Metadata, subject: &str) -> Result<(), 
 }
 
 /// Validates what the types cannot express. Returns the field and reason of the first error.
-fn check_spec(spec: &Spec) -> Result<(), (String, String)> {
+fn check_spec(spec: &Spec) -> Result<(), FieldError> {
     match spec {
         Spec::Cluster(spec) => spec.check(),
         Spec::Workspace(spec) => spec.check(),

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{ClusterName, Namespace, ResourceName, SpiffeId};
 use crate::limits;
-use crate::route::{RefGroup, RefKind, check_count, check_method, is_normal_path};
+use crate::route::{RefGroup, RefKind, check_method, is_normal_path};
+use crate::validate::{FieldError, check_count, check_list, check_number, invalid, is_token};
 
 mod adaptive;
 mod balancing;
@@ -155,15 +156,18 @@ impl IdentityPattern {
     }
 }
 
+/// The text is not an identity pattern.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "`{0}` is not an identity: expected `spiffe://TRUST-DOMAIN/PATH`, where the trust domain may \
+     be `*` and the path may end with `/*`"
+)]
+pub struct InvalidIdentity(String);
+
 impl TryFrom<String> for IdentityPattern {
-    type Error = String;
-    fn try_from(text: String) -> Result<Self, String> {
-        let invalid = || {
-            format!(
-                "`{text}` is not an identity: expected `spiffe://TRUST-DOMAIN/PATH`, where the \
-                 trust domain may be `*` and the path may end with `/*`"
-            )
-        };
+    type Error = InvalidIdentity;
+    fn try_from(text: String) -> Result<Self, InvalidIdentity> {
+        let invalid = || InvalidIdentity(text.clone());
         let rest = text.strip_prefix("spiffe://").ok_or_else(invalid)?;
         let (domain, path) = rest.split_once('/').ok_or_else(invalid)?;
         let domain = if domain == "*" { "any" } else { domain };
@@ -187,47 +191,38 @@ impl fmt::Debug for IdentityPattern {
     }
 }
 
-type SpecError = (String, String);
-
 impl WorkspaceSpec {
-    pub(crate) fn check(&self) -> Result<(), SpecError> {
+    pub(crate) fn check(&self) -> Result<(), FieldError> {
         check_count("spec.namespaces", self.namespaces.len(), 0, limits::WORKSPACE_NAMESPACES_MAX)
     }
 }
 
 impl FailoverPolicySpec {
-    pub(crate) fn check(&self) -> Result<(), SpecError> {
+    pub(crate) fn check(&self) -> Result<(), FieldError> {
         check_count("spec.targetRefs", self.target_refs.len(), 1, limits::POLICY_TARGETS_MAX)?;
         check_count("spec.order", self.order.len(), 0, limits::CLUSTERS_MAX)?;
         for (at, cluster) in self.order.iter().enumerate() {
             if self.order[..at].contains(cluster) {
-                return Err((format!("spec.order[{at}]"), format!("`{cluster}` is named twice")));
+                return invalid(format!("spec.order[{at}]"), format!("`{cluster}` is named twice"));
             }
         }
-        if !(100..=1000).contains(&self.overprovisioning_percent) {
-            let reason = format!("{} is not between 100 and 1000", self.overprovisioning_percent);
-            return Err(("spec.overprovisioningPercent".into(), reason));
-        }
-        Ok(())
+        check_number("spec.overprovisioningPercent", self.overprovisioning_percent, 100, 1000)
     }
 }
 
 impl AccessPolicySpec {
-    pub(crate) fn check(&self) -> Result<(), SpecError> {
+    pub(crate) fn check(&self) -> Result<(), FieldError> {
         check_count("spec.targetRefs", self.target_refs.len(), 1, limits::POLICY_TARGETS_MAX)?;
         check_count("spec.rules", self.rules.len(), 0, limits::POLICY_RULES_MAX)?;
         if self.action == AccessAction::Deny && self.rules.is_empty() {
             let reason = "a DENY policy without rules denies nobody; add a rule (`{}` matches all)";
-            return Err(("spec.rules".into(), reason.into()));
+            return invalid("spec.rules", reason);
         }
         for (at, rule) in self.rules.iter().enumerate() {
             let field = format!("spec.rules[{at}]");
             let max = limits::POLICY_RULES_MAX;
             check_count(&format!("{field}.from"), rule.from.len(), 0, max)?;
-            check_count(&format!("{field}.to"), rule.to.len(), 0, max)?;
-            for (at, operation) in rule.to.iter().enumerate() {
-                operation.check(&format!("{field}.to[{at}]"))?;
-            }
+            check_list(&format!("{field}.to"), &rule.to, max, AccessOperation::check)?;
         }
         Ok(())
     }
@@ -239,22 +234,33 @@ impl AccessOperation {
         self.methods.is_empty() && self.paths.is_empty()
     }
 
-    fn check(&self, field: &str) -> Result<(), SpecError> {
+    fn check(&self, field: &str) -> Result<(), FieldError> {
         for (at, method) in self.methods.iter().enumerate() {
-            check_method(method).map_err(|reason| (format!("{field}.methods[{at}]"), reason))?;
+            check_method(&format!("{field}.methods[{at}]"), method)?;
         }
         for (at, path) in self.paths.iter().enumerate() {
-            check_path(path).map_err(|reason| (format!("{field}.paths[{at}]"), reason))?;
+            check_path(&format!("{field}.paths[{at}]"), path)?;
         }
         Ok(())
     }
 }
 
 /// A path, or a prefix of whole segments that ends with `/*`.
-fn check_path(path: &str) -> Result<(), String> {
+fn check_path(field: &str, path: &str) -> Result<(), FieldError> {
     let plain = path.strip_suffix("/*").unwrap_or(path);
     if path.starts_with('/') && is_normal_path(plain) && !plain.contains('*') {
         return Ok(());
     }
-    Err(format!("`{path}` is not a path: expected `/a/b` or `/a/*`"))
+    invalid(field, format!("`{path}` is not a path: expected `/a/b` or `/a/*`"))
+}
+
+/// Validates the `from` and `paths` by which a rule of a TrafficPolicy selects requests.
+fn check_selection(field: &str, from: &[AccessSource], paths: &[String]) -> Result<(), FieldError> {
+    let max = limits::POLICY_RULES_MAX;
+    check_count(&format!("{field}.from"), from.len(), 0, max)?;
+    check_list(&format!("{field}.paths"), paths, max, |path, field| check_path(field, path))
+}
+
+fn is_header(name: &str) -> bool {
+    name.len() <= limits::SESSION_NAME_BYTES_MAX && is_token(name)
 }

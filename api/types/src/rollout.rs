@@ -14,9 +14,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::duration;
-use crate::id::{ResourceName, Revision, ServiceName, Timestamp};
+use crate::id::{ResourceName, Revision, ServiceName, Timestamp, serde_as_text};
 use crate::limits;
 use crate::traffic::Rates;
+use crate::validate::{FieldError, invalid};
 
 /// How traffic moves to another backend.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -44,26 +45,23 @@ fn requests_default() -> u64 {
 }
 
 impl RolloutPlan {
-    /// The field and reason of the first validation error.
-    pub fn validation_error(&self) -> Option<(&'static str, String)> {
+    /// Returns the first validation error.
+    pub fn check(&self) -> Result<(), FieldError> {
         let is_percent = |percent: &u8| (1..=100).contains(percent);
         let grows = self.steps.windows(2).all(|pair| pair[0] < pair[1]);
         if self.steps.is_empty() || !grows || !self.steps.iter().all(is_percent) {
-            let text = "expected increasing percentages from 1 to 100, such as 1,10,50,100";
-            return Some(("steps", text.into()));
+            let reason = "expected increasing percentages from 1 to 100, such as 1,10,50,100";
+            return invalid("steps", reason);
         }
-        let bounds = limits::ROLLOUT_STEP_MIN..=limits::ROLLOUT_STEP_MAX;
-        if !bounds.contains(&self.every) {
-            let min = bounds.start();
-            let max = bounds.end();
-            let min = duration::format(*min);
-            let max = duration::format(*max);
-            return Some(("every", format!("expected {min} to {max}")));
+        if !(limits::ROLLOUT_STEP_MIN..=limits::ROLLOUT_STEP_MAX).contains(&self.every) {
+            let min = duration::format(limits::ROLLOUT_STEP_MIN);
+            let max = duration::format(limits::ROLLOUT_STEP_MAX);
+            return invalid("every", format!("expected {min} to {max}"));
         }
         if self.guards.len() > limits::ROLLOUT_GUARDS_MAX {
-            return Some(("guards", format!("expected at most {}", limits::ROLLOUT_GUARDS_MAX)));
+            return invalid("guards", format!("expected at most {}", limits::ROLLOUT_GUARDS_MAX));
         }
-        (self.requests == 0).then(|| ("requests", "expected at least 1".into()))
+        if self.requests == 0 { invalid("requests", "expected at least 1") } else { Ok(()) }
     }
 }
 
@@ -110,15 +108,16 @@ impl Quantile {
 #[schemars(inline, extend("pattern" = "^(errors<[0-9.]+%|p(50|95|99)<[0-9]+(ms|s|m|h))$"))]
 pub struct GuardText(pub String);
 
-impl FromStr for Guard {
-    type Err = String;
+/// The text is not a guard.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("`{0}` is not a guard: expected such as `errors<1%`, `p95<50ms`, `p99<200ms`")]
+pub struct InvalidGuard(String);
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = || {
-            format!(
-                "`{text}` is not a guard: expected such as `errors<1%`, `p95<50ms`, `p99<200ms`"
-            )
-        };
+impl FromStr for Guard {
+    type Err = InvalidGuard;
+
+    fn from_str(text: &str) -> Result<Self, InvalidGuard> {
+        let invalid = || InvalidGuard(text.into());
         let (metric, limit) = text.split_once('<').ok_or_else(invalid)?;
         let metric = metric.trim();
         let limit = limit.trim();
@@ -160,19 +159,7 @@ impl fmt::Display for Guard {
     }
 }
 
-impl TryFrom<String> for Guard {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        text.parse()
-    }
-}
-
-impl From<Guard> for String {
-    fn from(guard: Guard) -> Self {
-        guard.to_string()
-    }
-}
+serde_as_text!(Guard);
 
 /// Starts a rollout.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::format::Format;
 use crate::id::{ClusterName, Namespace, ResourceName, ServiceName};
 use crate::limits;
+use crate::validate::{FieldError, check_count, check_list, invalid};
 
 mod cors;
 mod filter;
@@ -243,31 +244,13 @@ impl BackendRef {
     }
 }
 
-type FieldError = (String, String);
-
-/// Checks that a list's length is in range.
-pub(crate) fn check_count(
-    field: &str,
-    count: usize,
-    at_least: usize,
-    at_most: usize,
-) -> Result<(), FieldError> {
-    if (at_least..=at_most).contains(&count) {
-        return Ok(());
-    }
-    Err((field.into(), format!("has {count} items, expected {at_least} to {at_most}")))
-}
-
 fn check_backends(field: &str, backends: &[BackendRef], at_least: usize) -> Result<(), FieldError> {
     check_count(field, backends.len(), at_least, limits::ROUTE_BACKENDS_MAX)?;
     for (at, backend) in backends.iter().enumerate() {
         if backend.weight > limits::ROUTE_WEIGHT_MAX {
-            let reason = format!(
-                "{} is above the largest weight {}",
-                backend.weight,
-                limits::ROUTE_WEIGHT_MAX
-            );
-            return Err((format!("{field}[{at}].weight"), reason));
+            let max = limits::ROUTE_WEIGHT_MAX;
+            let reason = format!("{} is above the largest weight {max}", backend.weight);
+            return invalid(format!("{field}[{at}].weight"), reason);
         }
     }
     Ok(())
@@ -327,10 +310,7 @@ impl HttpRouteSpec {
             let field = format!("spec.rules[{at}]");
             check_backends(&format!("{field}.backendRefs"), &rule.backend_refs, 0)?;
             let matches = format!("{field}.matches");
-            check_count(&matches, rule.matches.len(), 0, limits::ROUTE_MATCHES_MAX)?;
-            for (at, condition) in rule.matches.iter().enumerate() {
-                condition.check(&format!("{matches}[{at}]"))?;
-            }
+            check_list(&matches, &rule.matches, limits::ROUTE_MATCHES_MAX, HttpMatch::check)?;
             filter::check(&format!("{field}.filters"), rule)?;
             if let Some(timeouts) = &rule.timeouts {
                 timeouts.check(&format!("{field}.timeouts"))?;
@@ -369,7 +349,7 @@ impl HttpMatch {
             }
         }
         if let Some(method) = &self.method {
-            check_method(method).map_err(|reason| (format!("{field}.method"), reason))?;
+            check_method(&format!("{field}.method"), method)?;
         }
         Ok(())
     }
@@ -377,26 +357,28 @@ impl HttpMatch {
 
 impl PathMatch {
     fn check(&self, field: &str) -> Result<(), FieldError> {
-        let reason = match self.kind {
-            PathMatchKind::RegularExpression => return pattern::check(field, &self.value),
-            PathMatchKind::Exact | PathMatchKind::PathPrefix if !self.value.starts_with('/') => {
-                format!("`{}` must start with `/`", self.value)
-            }
-            PathMatchKind::Exact | PathMatchKind::PathPrefix if !is_normal_path(&self.value) => {
-                "must not contain `//`, `.` or `..` segments, `%2F`, `?` or `#`".into()
-            }
-            PathMatchKind::Exact | PathMatchKind::PathPrefix => return Ok(()),
-        };
-        Err((field.into(), reason))
+        if self.is_pattern() {
+            return pattern::check(field, &self.value);
+        }
+        if !self.value.starts_with('/') {
+            return invalid(field, format!("`{}` must start with `/`", self.value));
+        }
+        if !is_normal_path(&self.value) {
+            return invalid(
+                field,
+                "must not contain `//`, `.` or `..` segments, `%2F`, `?` or `#`",
+            );
+        }
+        Ok(())
     }
 }
 
 /// RFC 9110, section 9.1: methods are case-sensitive tokens; the registered ones are upper-case.
-pub(crate) fn check_method(method: &str) -> Result<(), String> {
+pub(crate) fn check_method(field: &str, method: &str) -> Result<(), FieldError> {
     if !method.is_empty() && method.len() <= 32 && method.bytes().all(|b| b.is_ascii_uppercase()) {
         return Ok(());
     }
-    Err(format!("`{method}` is not a method: expected upper-case letters, as `GET`"))
+    invalid(field, format!("`{method}` is not a method: expected upper-case letters, as `GET`"))
 }
 
 /// Whether a path is unambiguous: no empty or dot segment, and no encoded slash.
@@ -440,7 +422,7 @@ impl TlsRouteSpec {
                     "`{hostname}` is not a TLS server name: expected one such as `db.example.com` \
                      or `*.example.com`"
                 );
-                return Err((format!("spec.hostnames[{at}]"), reason));
+                return invalid(format!("spec.hostnames[{at}]"), reason);
             }
         }
         check_count("spec.rules", self.rules.len(), 1, 1)?;

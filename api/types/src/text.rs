@@ -5,8 +5,17 @@ mod parse_errors;
 
 pub use parse_errors::humanize_error;
 
-/// Decodes UTF-8 or UTF-16. The error names the bad line and says how to fix it.
-pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
+/// Why a file is not text.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum EncodingError {
+    #[error("line {line} is not UTF-8 (byte 0x{byte:02X}); save it as UTF-8")]
+    Utf8 { line: usize, byte: u8 },
+    #[error("it has a UTF-16 byte order mark but is not valid UTF-16; save it as UTF-8")]
+    Utf16,
+}
+
+/// Decodes UTF-8 or UTF-16.
+pub fn decode(bytes: Vec<u8>) -> Result<String, EncodingError> {
     let unit = match bytes.get(..2) {
         Some([0xff, 0xfe]) => u16::from_le_bytes,
         Some([0xfe, 0xff]) => u16::from_be_bytes,
@@ -14,20 +23,17 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
     };
     let (pairs, rest) = bytes[2..].as_chunks::<2>();
     let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-    let text = text.ok().filter(|_| rest.is_empty());
-    text.ok_or_else(|| {
-        "it has a UTF-16 byte order mark but is not valid UTF-16; save it as UTF-8".into()
-    })
+    text.ok().filter(|_| rest.is_empty()).ok_or(EncodingError::Utf16)
 }
 
-fn decode_utf8(bytes: Vec<u8>) -> Result<String, String> {
+fn decode_utf8(bytes: Vec<u8>) -> Result<String, EncodingError> {
     match String::from_utf8(bytes) {
         Ok(text) => Ok(text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text)),
         Err(error) => {
             let at = error.utf8_error().valid_up_to();
             let bytes = error.as_bytes();
             let line = 1 + bytes[..at].iter().filter(|byte| **byte == b'\n').count();
-            Err(format!("line {line} is not UTF-8 (byte 0x{:02X}); save it as UTF-8", bytes[at]))
+            Err(EncodingError::Utf8 { line, byte: bytes[at] })
         }
     }
 }

@@ -122,7 +122,7 @@ fn read_text(path: &Path) -> Result<String, CliError> {
         let text = format!("`{}` is larger than {max} bytes", path.display());
         return Err(CliError::failed(text).with_hint("divide it into several files"));
     }
-    text::decode(bytes).map_err(unreadable)
+    text::decode(bytes).map_err(|error| unreadable(error.to_string()))
 }
 
 /// Parses the resources in a text. Errors have the form `FILE:LINE:COLUMN: …`.

@@ -246,6 +246,6 @@ impl RotationDriver {
 fn read(path: &Path) -> Result<String, CliError> {
     let bytes = std::fs::read(path).map_err(|error| error.to_string());
     bytes
-        .and_then(text::decode)
+        .and_then(|bytes| text::decode(bytes).map_err(|error| error.to_string()))
         .map_err(|error| CliError::usage(format!("cannot read `{}`: {error}", path.display())))
 }

@@ -196,9 +196,9 @@ impl State {
         parent: &ServiceName,
         plan: &RolloutPlan,
     ) -> Result<(), ApplyError> {
-        if let Some((field, why)) = plan.validation_error() {
+        if let Err(error) = plan.check() {
             let hint = "`rialto shift --help` has examples";
-            return Err(shift_error(parent, format!("`{field}`: {why}"), hint));
+            return Err(shift_error(parent, error.to_string(), hint));
         }
         if self.rollouts.get(parent).is_some_and(|current| current.phase.is_active()) {
             let reason = "a rollout of it is under way".into();

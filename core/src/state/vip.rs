@@ -132,14 +132,18 @@ impl From<PortKey> for String {
     }
 }
 
-impl TryFrom<String> for PortKey {
-    type Error = String;
+#[derive(Debug, thiserror::Error)]
+#[error("`{0}` is not NAMESPACE/NAME:PORT")]
+pub(super) struct InvalidPortKey(String);
 
-    fn try_from(text: String) -> Result<Self, String> {
+impl TryFrom<String> for PortKey {
+    type Error = InvalidPortKey;
+
+    fn try_from(text: String) -> Result<Self, InvalidPortKey> {
         let parsed = text.rsplit_once(':').and_then(|(service, port)| {
             Some(Self { service: service.parse().ok()?, port: port.parse().ok()? })
         });
-        parsed.ok_or_else(|| format!("`{text}` is not NAMESPACE/NAME:PORT"))
+        parsed.ok_or(InvalidPortKey(text))
     }
 }
 

@@ -8,6 +8,8 @@
 
 use serde_json::Value;
 
+use crate::validate::{FieldError, invalid};
+
 /// Each list that selects callers, requests or clusters, and what its absence matches.
 const SELECTORS: [(&str, &str); 8] = [
     ("from", "every caller"),
@@ -21,7 +23,7 @@ const SELECTORS: [(&str, &str); 8] = [
 ];
 
 /// The field and reason of the first empty selector below `field`.
-pub(super) fn check(field: &str, value: &Value) -> Result<(), (String, String)> {
+pub(super) fn check(field: &str, value: &Value) -> Result<(), FieldError> {
     match value {
         Value::Object(fields) => fields.iter().try_for_each(|(name, value)| {
             let field = format!("{field}.{name}");
@@ -34,7 +36,7 @@ pub(super) fn check(field: &str, value: &Value) -> Result<(), (String, String)> 
                         "is an empty list; to match nothing, remove the rule or object that \
                          contains it; to match {all}, leave `{name}` out"
                     );
-                    Err((field, reason))
+                    invalid(field, reason)
                 }
                 Some(_) | None => check(&field, value),
             }
@@ -43,7 +45,7 @@ pub(super) fn check(field: &str, value: &Value) -> Result<(), (String, String)> 
             let field = format!("{field}[{at}]");
             // serde reads `[]` as a struct whose fields all have their defaults.
             if item.is_array() {
-                return Err((field, "is a list inside a list; remove the inner brackets".into()));
+                return invalid(field, "is a list inside a list; remove the inner brackets");
             }
             check(&field, item)
         }),

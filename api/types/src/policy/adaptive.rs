@@ -5,11 +5,11 @@ use std::num::NonZeroU32;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::limit::is_header;
-use super::{AccessSource, SpecError, check_path};
+use super::{AccessSource, check_selection, is_header};
 use crate::format::Format;
 use crate::limits;
-use crate::route::{HeaderMatch, ValueMatchKind, check_count};
+use crate::route::{HeaderMatch, ValueMatchKind};
+use crate::validate::{FieldError, check_list, invalid};
 
 /// An adaptive limit on concurrent requests, in each gateway that connects to the endpoints. It
 /// admits as many as the endpoints can serve in about twice their usual latency. `{}` enables it.
@@ -57,12 +57,12 @@ pub enum ImportanceClass {
 }
 
 impl AdaptiveConcurrency {
-    pub(super) fn check(&self) -> Result<(), SpecError> {
+    pub(super) fn check(&self) -> Result<(), FieldError> {
         if self.min_requests <= self.max_requests {
             return Ok(());
         }
         let reason = format!("{} is more than `maxRequests`", self.min_requests);
-        Err(("spec.adaptive.minRequests".into(), reason))
+        invalid("spec.adaptive.minRequests", reason)
     }
 }
 
@@ -72,29 +72,23 @@ impl Importance {
         if self.headers.is_empty() { Format::SIXTH } else { Format::SEVENTH }
     }
 
-    pub(super) fn check(&self, field: &str) -> Result<(), SpecError> {
+    pub(super) fn check(&self, field: &str) -> Result<(), FieldError> {
+        check_selection(field, &self.from, &self.paths)?;
         let max = limits::POLICY_RULES_MAX;
-        check_count(&format!("{field}.from"), self.from.len(), 0, max)?;
-        check_count(&format!("{field}.paths"), self.paths.len(), 0, max)?;
-        for (at, path) in self.paths.iter().enumerate() {
-            check_path(path).map_err(|reason| (format!("{field}.paths[{at}]"), reason))?;
-        }
-        check_count(&format!("{field}.headers"), self.headers.len(), 0, max)?;
-        let mut headers = self.headers.iter().enumerate();
-        headers.try_for_each(|(at, header)| check_header(&format!("{field}.headers[{at}]"), header))
+        check_list(&format!("{field}.headers"), &self.headers, max, check_header)
     }
 }
 
-fn check_header(field: &str, header: &HeaderMatch) -> Result<(), SpecError> {
+fn check_header(header: &HeaderMatch, field: &str) -> Result<(), FieldError> {
     let HeaderMatch { kind, name, value: _ } = header;
     if !is_header(name) {
-        return Err((format!("{field}.name"), format!("`{name}` is not the name of a header")));
+        return invalid(format!("{field}.name"), format!("`{name}` is not the name of a header"));
     }
     match kind {
         ValueMatchKind::Exact => Ok(()),
         ValueMatchKind::RegularExpression => {
             let reason = "must be `Exact`; importance matches whole header values only";
-            Err((format!("{field}.type"), reason.into()))
+            invalid(format!("{field}.type"), reason)
         }
     }
 }

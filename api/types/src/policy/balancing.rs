@@ -8,10 +8,9 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::SpecError;
-use super::limit::is_header;
+use super::is_header;
 use crate::id::ClusterName;
-use crate::route::check_count;
+use crate::validate::{FieldError, check_at_most, check_count, invalid};
 use crate::{duration, limits};
 
 /// How calls are balanced over a service's endpoints in one cluster.
@@ -76,35 +75,25 @@ impl LoadBalancing {
         }
     }
 
-    pub(super) fn check(&self) -> Result<(), SpecError> {
+    pub(super) fn check(&self) -> Result<(), FieldError> {
         let is_hash = self.algorithm == Algorithm::ConsistentHash;
         for (field, name) in [("header", &self.header), ("cookie", &self.cookie)] {
             let Some(name) = name else { continue };
             let field = format!("spec.balancing.{field}");
             if !is_hash {
-                return Err((field, "does nothing without `algorithm: ConsistentHash`".into()));
+                return invalid(field, "does nothing without `algorithm: ConsistentHash`");
             }
             if !is_header(name) {
-                return Err((field, format!("`{name}` is not the name of a header or cookie")));
+                return invalid(field, format!("`{name}` is not the name of a header or cookie"));
             }
         }
         if self.header.is_some() && self.cookie.is_some() {
             let reason = "cannot be combined with `header`; remove one of them";
-            return Err(("spec.balancing.cookie".into(), reason.into()));
+            return invalid("spec.balancing.cookie", reason);
         }
-        check_ramp("spec.balancing.slowStart", self.slow_start)?;
-        check_ramp("spec.balancing.failback", self.failback)
+        check_at_most("spec.balancing.slowStart", self.slow_start, limits::RAMP_MAX)?;
+        check_at_most("spec.balancing.failback", self.failback, limits::RAMP_MAX)
     }
-}
-
-fn check_ramp(field: &str, value: Duration) -> Result<(), SpecError> {
-    let max = limits::RAMP_MAX;
-    if value <= max {
-        return Ok(());
-    }
-    let value = duration::format(value);
-    let max = duration::format(max);
-    Err((field.into(), format!("{value} is longer than {max}")))
 }
 
 /// The load that a service's endpoints in one cluster accept, from all callers together.
@@ -131,11 +120,11 @@ impl fmt::Display for Capacity {
 
 pub(super) fn check_capacity(
     capacities: &BTreeMap<ClusterName, Capacity>,
-) -> Result<(), SpecError> {
+) -> Result<(), FieldError> {
     check_count("spec.capacity", capacities.len(), 0, limits::CLUSTERS_MAX)?;
     let nothing = capacities.iter().find(|(_, capacity)| **capacity == Capacity::default());
     nothing.map_or(Ok(()), |(cluster, _)| {
         let reason = "sets no limit; set `requestsPerSecond` or `requestsInFlight`";
-        Err((format!("spec.capacity.{cluster}"), reason.into()))
+        invalid(format!("spec.capacity.{cluster}"), reason)
     })
 }

@@ -6,9 +6,8 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::SpecError;
-use super::traffic::{check_duration, check_number};
 use crate::format::Format;
+use crate::validate::{FieldError, check_duration, check_number, invalid};
 use crate::{duration, limits};
 
 /// A circuit breaker: concurrency limits for a service, in each gateway that connects to its
@@ -47,10 +46,10 @@ impl CircuitBreakerSpec {
         }
     }
 
-    pub(super) fn check(&self) -> Result<(), SpecError> {
+    pub(super) fn check(&self) -> Result<(), FieldError> {
         if *self == Self::default() {
             let reason = "sets no limit; set `maxRequests`, `maxConnections` or `idleTimeout`";
-            return Err(("spec.breaker".into(), reason.into()));
+            return invalid("spec.breaker", reason);
         }
         if let Some(pending) = self.max_pending {
             let field = "spec.breaker.maxPending";
@@ -117,7 +116,7 @@ impl OutlierDetection {
         self.success_percent.is_some() || self.latency.is_some()
     }
 
-    pub(super) fn check(&self) -> Result<(), SpecError> {
+    pub(super) fn check(&self) -> Result<(), FieldError> {
         let max = limits::OUTLIER_FAILURES_MAX;
         check_number("spec.ejection.errors", self.errors, 1, max)?;
         check_number("spec.ejection.breaks", self.breaks, 1, max)?;
@@ -154,12 +153,12 @@ impl Default for RetryBudget {
 }
 
 impl RetryBudget {
-    pub(super) fn check(&self) -> Result<(), SpecError> {
+    pub(super) fn check(&self) -> Result<(), FieldError> {
         check_number("spec.retryBudget.percent", self.percent, 1, 100)?;
         check_number("spec.retryBudget.burst", self.burst, 0, limits::RETRY_BURST_MAX)
     }
 }
 
-fn needs(field: &str, other: &str, is_set: bool) -> Result<(), SpecError> {
-    if is_set { Ok(()) } else { Err((field.into(), format!("does nothing without {other}"))) }
+fn needs(field: &str, other: &str, is_set: bool) -> Result<(), FieldError> {
+    if is_set { Ok(()) } else { invalid(field, format!("does nothing without {other}")) }
 }

@@ -3,9 +3,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::traffic::check_number;
-use super::{SpecError, TargetRef};
+use super::TargetRef;
 use crate::limits;
+use crate::validate::{FieldError, check_number, invalid};
 
 /// What callers get while no cluster can serve the service. Set exactly one field.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -38,33 +38,33 @@ impl Default for FixedResponse {
 }
 
 impl Fallback {
-    pub(super) fn check(&self, targets: &[TargetRef]) -> Result<(), SpecError> {
+    pub(super) fn check(&self, targets: &[TargetRef]) -> Result<(), FieldError> {
         let at = |field: &str| format!("spec.fallback{field}");
         let answer = match (&self.backend_ref, &self.answer) {
             (None, Some(answer)) => answer,
             (Some(backend), None) if targets.contains(backend) => {
-                return Err((at(".backendRef"), "must not be one of the policy's targets".into()));
+                return invalid(at(".backendRef"), "must not be one of the policy's targets");
             }
             (Some(_), None) => return Ok(()),
             (Some(_), Some(_)) | (None, None) => {
-                return Err((at(""), "needs exactly one of `answer` and `backendRef`".into()));
+                return invalid(at(""), "needs exactly one of `answer` and `backendRef`");
             }
         };
         check_number(&at(".answer.status"), answer.status.into(), 200, 599)?;
         if matches!(answer.status, 204 | 205 | 304) {
             let reason = format!("a response with status {} has no body", answer.status);
-            return Err((at(".answer.status"), reason));
+            return invalid(at(".answer.status"), reason);
         }
         if answer.body.len() > limits::FALLBACK_BYTES_MAX {
             let count = answer.body.len();
             let most = limits::FALLBACK_BYTES_MAX;
-            return Err((at(".answer.body"), format!("has {count} bytes, at most {most}")));
+            return invalid(at(".answer.body"), format!("has {count} bytes, at most {most}"));
         }
         let kind = &answer.content_type;
         let is_value = kind.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic());
         if kind.trim() != kind || !is_value || !(1..=128).contains(&kind.len()) {
             let reason = format!("`{kind}` is not a media type, such as `application/json`");
-            return Err((at(".answer.contentType"), reason));
+            return invalid(at(".answer.contentType"), reason);
         }
         Ok(())
     }

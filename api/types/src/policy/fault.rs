@@ -5,10 +5,9 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::traffic::{check_duration, check_number};
-use super::{AccessSource, SpecError};
+use super::AccessSource;
 use crate::id::Timestamp;
-use crate::route::check_count;
+use crate::validate::{FieldError, check_count, check_duration, check_number, invalid};
 use crate::{duration, limits};
 
 /// A fault that the source gateway injects into a percentage of calls until it expires.
@@ -45,7 +44,7 @@ fn all() -> u32 {
 }
 
 impl FaultInjection {
-    pub(super) fn check(&self, field: &str) -> Result<(), SpecError> {
+    pub(super) fn check(&self, field: &str) -> Result<(), FieldError> {
         check_number(&format!("{field}.percent"), self.percent, 1, 100)?;
         check_count(&format!("{field}.from"), self.from.len(), 0, limits::POLICY_RULES_MAX)?;
         if let Some(delay) = self.delay {
@@ -54,17 +53,15 @@ impl FaultInjection {
         if self.loss && (self.delay.is_some() || self.abort.is_some() || self.reset) {
             let reason =
                 "cannot be combined with `delay`, `abort` or `reset`; use a separate fault";
-            return Err((format!("{field}.loss"), reason.into()));
+            return invalid(format!("{field}.loss"), reason);
         }
         match (self.abort, self.reset) {
-            (Some(_), true) => {
-                Err((format!("{field}.reset"), "cannot be combined with `abort`".into()))
-            }
+            (Some(_), true) => invalid(format!("{field}.reset"), "cannot be combined with `abort`"),
             (Some(status), false) => {
                 check_number(&format!("{field}.abort"), status.into(), 400, 599)
             }
             (None, false) if self.delay.is_none() && !self.loss => {
-                Err((field.into(), "does nothing; set `delay`, `abort`, `reset` or `loss`".into()))
+                invalid(field, "does nothing; set `delay`, `abort`, `reset` or `loss`")
             }
             (None, _) => Ok(()),
         }

@@ -6,11 +6,10 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::traffic::{check_duration, check_number};
-use super::{AccessSource, SpecError, check_path};
+use super::{AccessSource, check_selection, is_header};
 use crate::format::Format;
-use crate::route::check_count;
 use crate::usage::EndpointUsage;
+use crate::validate::{FieldError, check_duration, check_number, invalid};
 use crate::{duration, limits};
 
 /// A rate limit on requests, connections or bytes.
@@ -136,61 +135,51 @@ impl RateLimit {
         if self.scope.is_cluster() { Format::FIFTH } else { Format::SIXTH }
     }
 
-    pub(super) fn check(&self, field: &str) -> Result<(), SpecError> {
+    pub(super) fn check(&self, field: &str) -> Result<(), FieldError> {
         if self.amount().is_none() {
             let reason = "needs exactly one of `requests`, `connections` and `bytes`";
-            return Err((field.into(), reason.into()));
+            return invalid(field, reason);
         }
         if self.connections.is_some() && self.needs_http() {
             let reason = "cannot be combined with `paths` or `header`; limit `requests` instead";
-            return Err((format!("{field}.connections"), reason.into()));
+            return invalid(format!("{field}.connections"), reason);
         }
         check_duration(&format!("{field}.per"), self.per, limits::RATE_TIME_MAX)?;
-        let max = limits::POLICY_RULES_MAX;
-        check_count(&format!("{field}.from"), self.from.len(), 0, max)?;
-        check_count(&format!("{field}.paths"), self.paths.len(), 0, max)?;
-        for (at, path) in self.paths.iter().enumerate() {
-            check_path(path).map_err(|reason| (format!("{field}.paths[{at}]"), reason))?;
-        }
+        check_selection(field, &self.from, &self.paths)?;
         self.check_usage(field)?;
         match (self.each, &self.header) {
             (Some(LimitBy::Header), None) => {
-                Err((format!("{field}.header"), "is needed with `each: Header`".into()))
+                invalid(format!("{field}.header"), "is needed with `each: Header`")
             }
             (Some(LimitBy::Header), Some(name)) if !is_header(name) => {
-                Err((format!("{field}.header"), format!("`{name}` is not the name of a header")))
+                invalid(format!("{field}.header"), format!("`{name}` is not the name of a header"))
             }
             (Some(LimitBy::Header), Some(_)) | (_, None) => Ok(()),
             (
                 Some(LimitBy::Identity | LimitBy::Workspace | LimitBy::Cluster | LimitBy::Endpoint)
                 | None,
                 Some(_),
-            ) => Err((format!("{field}.header"), "does nothing without `each: Header`".into())),
+            ) => invalid(format!("{field}.header"), "does nothing without `each: Header`"),
         }
     }
 
     /// Validates `above` and `each: Endpoint`, which refer to the endpoints of one cluster.
-    fn check_usage(&self, field: &str) -> Result<(), SpecError> {
+    fn check_usage(&self, field: &str) -> Result<(), FieldError> {
         let has_endpoints = self.above.is_some() || self.each == Some(LimitBy::Endpoint);
         if has_endpoints && !self.scope.is_cluster() {
             let reason = "cannot be `Federation` with `above` or `each: Endpoint`, which are about \
                           the endpoints of one cluster";
-            return Err((format!("{field}.scope"), reason.into()));
+            return invalid(format!("{field}.scope"), reason);
         }
         let Some(above) = self.above else { return Ok(()) };
         let bounds = [("cpuPercent", above.cpu_percent), ("memoryPercent", above.memory_percent)];
         let mut stated = bounds.into_iter().filter_map(|(name, bound)| Some((name, bound?)));
         if above == EndpointUsage::default() {
             let reason = "is never exceeded; set `cpuPercent` or `memoryPercent`";
-            return Err((format!("{field}.above"), reason.into()));
+            return invalid(format!("{field}.above"), reason);
         }
         stated.try_for_each(|(name, bound)| {
             check_number(&format!("{field}.above.{name}"), bound, 1, 100)
         })
     }
-}
-
-pub(super) fn is_header(name: &str) -> bool {
-    let is_token = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
-    (1..=limits::SESSION_NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_token)
 }

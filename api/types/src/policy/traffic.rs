@@ -1,20 +1,19 @@
 //! The TrafficPolicy resource.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
     AccessSource, AdaptiveConcurrency, Capacity, CircuitBreakerSpec, Fallback, FaultInjection,
-    Importance, LoadBalancing, OutlierDetection, RateLimit, RetryBudget, SpecError, TargetRef,
-    balancing,
+    Importance, LoadBalancing, OutlierDetection, RateLimit, RetryBudget, TargetRef, balancing,
 };
 use crate::format::Format;
 use crate::id::{ClusterName, ResourceName};
-use crate::route::{RefGroup, RefKind, check_count};
-use crate::{duration, limits};
+use crate::limits;
+use crate::route::{RefGroup, RefKind};
+use crate::validate::{FieldError, check_count, check_list};
 
 /// Resilience and load balancing for a service. Unset fields keep their defaults. If several
 /// policies set the same field for one service, the oldest wins.
@@ -87,21 +86,16 @@ impl TrafficPolicySpec {
         of_parts.chain(self.breaker.iter().map(CircuitBreakerSpec::format)).fold(least, Format::max)
     }
 
-    pub(crate) fn check(&self) -> Result<(), SpecError> {
+    pub(crate) fn check(&self) -> Result<(), FieldError> {
         check_count("spec.targetRefs", self.target_refs.len(), 1, limits::POLICY_TARGETS_MAX)?;
         self.breaker.as_ref().map_or(Ok(()), CircuitBreakerSpec::check)?;
         self.ejection.as_ref().map_or(Ok(()), OutlierDetection::check)?;
         self.retry_budget.as_ref().map_or(Ok(()), RetryBudget::check)?;
-        check_count("spec.limits", self.limits.len(), 0, limits::RATE_LIMITS_MAX)?;
-        let mut limits = self.limits.iter().enumerate();
-        limits.try_for_each(|(at, limit)| limit.check(&format!("spec.limits[{at}]")))?;
+        check_list("spec.limits", &self.limits, limits::RATE_LIMITS_MAX, RateLimit::check)?;
         self.adaptive.as_ref().map_or(Ok(()), AdaptiveConcurrency::check)?;
-        check_count("spec.importance", self.importance.len(), 0, limits::POLICY_RULES_MAX)?;
-        let mut importance = self.importance.iter().enumerate();
-        importance.try_for_each(|(at, rule)| rule.check(&format!("spec.importance[{at}]")))?;
-        check_count("spec.faults", self.faults.len(), 0, limits::FAULTS_MAX)?;
-        let mut faults = self.faults.iter().enumerate();
-        faults.try_for_each(|(at, fault)| fault.check(&format!("spec.faults[{at}]")))?;
+        let max = limits::POLICY_RULES_MAX;
+        check_list("spec.importance", &self.importance, max, Importance::check)?;
+        check_list("spec.faults", &self.faults, limits::FAULTS_MAX, FaultInjection::check)?;
         self.balancing.as_ref().map_or(Ok(()), |balancing| balancing.check())?;
         balancing::check_capacity(&self.capacity)?;
         self.fallback.as_ref().map_or(Ok(()), |fallback| fallback.check(&self.target_refs))
@@ -122,22 +116,6 @@ impl TrafficPolicySpec {
         });
         sources.collect()
     }
-}
-
-pub(super) fn check_number(field: &str, number: u32, min: u32, max: u32) -> Result<(), SpecError> {
-    if (min..=max).contains(&number) {
-        return Ok(());
-    }
-    Err((field.into(), format!("{number} is not between {min} and {max}")))
-}
-
-pub(super) fn check_duration(field: &str, value: Duration, max: Duration) -> Result<(), SpecError> {
-    if !value.is_zero() && value <= max {
-        return Ok(());
-    }
-    let value = duration::format(value);
-    let max = duration::format(max);
-    Err((field.into(), format!("{value} is not between 1ms and {max}")))
 }
 
 #[cfg(test)]

@@ -29,7 +29,7 @@ fn what_is_no_guard_is_refused_with_examples() {
         "errors<.5%",
     ];
     for text in wrong {
-        let refused = text.parse::<Guard>().expect_err(text);
+        let refused = text.parse::<Guard>().expect_err(text).to_string();
         assert!(refused.contains("`p99<200ms`"), "{refused}");
     }
 }
@@ -37,13 +37,13 @@ fn what_is_no_guard_is_refused_with_examples() {
 #[test]
 fn a_plan_says_which_field_is_wrong() {
     let plan = |text: &str| serde_json::from_str::<RolloutPlan>(text).expect("a plan");
-    let fault = |text: &str| plan(text).validation_error().map(|(field, _)| field);
+    let fault = |text: &str| plan(text).check().err().map(|error| error.field);
     assert_eq!(fault(r#"{"steps": [1, 10, 100], "every": "5m", "guards": ["errors<1%"]}"#), None);
     assert_eq!(fault(r#"{"steps": [100], "every": "5m"}"#), None);
-    assert_eq!(fault(r#"{"steps": [], "every": "5m"}"#), Some("steps"));
-    assert_eq!(fault(r#"{"steps": [10, 10], "every": "5m"}"#), Some("steps"));
-    assert_eq!(fault(r#"{"steps": [0, 10], "every": "5m"}"#), Some("steps"));
-    assert_eq!(fault(r#"{"steps": [101], "every": "5m"}"#), Some("steps"));
-    assert_eq!(fault(r#"{"steps": [1], "every": "1s"}"#), Some("every"));
-    assert_eq!(fault(r#"{"steps": [1], "every": "5m", "requests": 0}"#), Some("requests"));
+    assert_eq!(fault(r#"{"steps": [], "every": "5m"}"#), Some("steps".into()));
+    assert_eq!(fault(r#"{"steps": [10, 10], "every": "5m"}"#), Some("steps".into()));
+    assert_eq!(fault(r#"{"steps": [0, 10], "every": "5m"}"#), Some("steps".into()));
+    assert_eq!(fault(r#"{"steps": [101], "every": "5m"}"#), Some("steps".into()));
+    assert_eq!(fault(r#"{"steps": [1], "every": "1s"}"#), Some("every".into()));
+    assert_eq!(fault(r#"{"steps": [1], "every": "5m", "requests": 0}"#), Some("requests".into()));
 }

@@ -3,9 +3,10 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::check_method;
 use super::filter::check_header_name;
-use super::{FieldError, check_count, check_method};
 use crate::limits;
+use crate::validate::{FieldError, check_count, invalid};
 
 /// A CORS policy. `*` is a wildcard: alone in a list, or as an origin's host or its first labels.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -36,7 +37,7 @@ fn max_age_default() -> u32 {
 impl Cors {
     pub(super) fn check(&self, field: &str) -> Result<(), FieldError> {
         for (name, list, check) in [
-            ("allowOrigins", &self.allow_origins, check_origin as fn(&str) -> Result<(), String>),
+            ("allowOrigins", &self.allow_origins, check_origin as fn(&str, &str) -> _),
             ("allowMethods", &self.allow_methods, check_method),
             ("allowHeaders", &self.allow_headers, check_header_name),
             ("exposeHeaders", &self.expose_headers, check_header_name),
@@ -44,20 +45,20 @@ impl Cors {
             let field = format!("{field}.{name}");
             check_count(&field, list.len(), 0, limits::ROUTE_MATCHES_MAX)?;
             if list.len() > 1 && list.iter().any(|it| it == "*") {
-                return Err((field, "`*` must be the only entry".into()));
+                return invalid(field, "`*` must be the only entry");
             }
             for (at, item) in list.iter().enumerate().filter(|(_, item)| *item != "*") {
-                check(item).map_err(|reason| (format!("{field}[{at}]"), reason))?;
+                check(&format!("{field}[{at}]"), item)?;
             }
         }
         if self.max_age == 0 {
-            return Err((format!("{field}.maxAge"), "must be at least 1 second".into()));
+            return invalid(format!("{field}.maxAge"), "must be at least 1 second");
         }
         Ok(())
     }
 }
 
-fn check_origin(text: &str) -> Result<(), String> {
+fn check_origin(field: &str, text: &str) -> Result<(), FieldError> {
     let is_label = |label: &str| {
         !label.is_empty() && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-')
     };
@@ -68,7 +69,8 @@ fn check_origin(text: &str) -> Result<(), String> {
     if CorsOrigin::parse(text).is_some_and(|origin| is_host(origin.host)) {
         return Ok(());
     }
-    Err(format!("`{text}` is not an origin: expected one such as `https://*.example.com` or `*`"))
+    let expected = "one such as `https://*.example.com` or `*`";
+    invalid(field, format!("`{text}` is not an origin: expected {expected}"))
 }
 
 /// A parsed origin. The port defaults to the scheme's.

@@ -6,11 +6,10 @@ use std::num::NonZeroU16;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    Cors, FieldError, HttpRule, PathMatchKind, RequestMirror, check_count, is_normal_path,
-};
+use super::{Cors, HttpRule, PathMatchKind, RequestMirror, is_normal_path};
 use crate::format::Format;
 use crate::limits;
+use crate::validate::{FieldError, check_count, invalid, is_token};
 
 /// One filter. Only the field that `type` names may be set.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -156,12 +155,12 @@ impl HeaderModifier {
         check_count(field, count, 1, limits::ROUTE_MATCHES_MAX)?;
         let fields = self.set.iter().chain(&self.add).map(|it| (&it.name, Some(&it.value)));
         for (name, value) in fields.chain(self.remove.iter().map(|name| (name, None))) {
-            check_changed_name(name).map_err(|reason| (field.into(), reason))?;
+            check_changed_name(field, name)?;
             let is_text =
                 |value: &String| value.bytes().all(|b| b == b'\t' || (b' '..=b'~').contains(&b));
             if !value.is_none_or(is_text) {
                 let reason = format!("the value of `{name}` must be printable ASCII");
-                return Err((field.into(), reason));
+                return invalid(field, reason);
             }
         }
         Ok(())
@@ -169,7 +168,7 @@ impl HeaderModifier {
 }
 
 /// Rejects framing and routing headers, which only gateways may change.
-pub(super) fn check_changed_name(name: &str) -> Result<(), String> {
+pub(super) fn check_changed_name(field: &str, name: &str) -> Result<(), FieldError> {
     const RESERVED: [&str; 9] = [
         "connection",
         "content-length",
@@ -181,18 +180,16 @@ pub(super) fn check_changed_name(name: &str) -> Result<(), String> {
         "transfer-encoding",
         "upgrade",
     ];
-    check_header_name(name)?;
+    check_header_name(field, name)?;
     if RESERVED.iter().any(|own| own.eq_ignore_ascii_case(name)) {
-        return Err(format!("`{name}` cannot be changed by a route"));
+        return invalid(field, format!("`{name}` cannot be changed by a route"));
     }
     Ok(())
 }
 
-/// RFC 9110, section 5.6.2.
-pub(super) fn check_header_name(name: &str) -> Result<(), String> {
-    let is_token = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
-    if name.is_empty() || !name.bytes().all(is_token) {
-        return Err(format!("`{name}` is not a valid header name"));
+pub(super) fn check_header_name(field: &str, name: &str) -> Result<(), FieldError> {
+    if !is_token(name) {
+        return invalid(field, format!("`{name}` is not a valid header name"));
     }
     Ok(())
 }
@@ -207,13 +204,12 @@ impl PathModifier {
         let has_start = path.starts_with('/') || (is_prefix && path.is_empty());
         if !has_start || !path.bytes().all(is_plain) || !is_normal_path(path) {
             let reason = format!("`{path}` must start with `/` and be a normalized path");
-            return Err((field.into(), reason));
+            return invalid(field, reason);
         }
         let mut paths = rule.matches.iter().filter_map(|it| it.path.as_ref());
         if is_prefix && paths.any(|path| path.kind != PathMatchKind::PathPrefix) {
-            let reason =
-                "replaces a prefix, but the rule has a match that is not `PathPrefix`".into();
-            return Err((field.into(), reason));
+            let reason = "replaces a prefix, but the rule has a match that is not `PathPrefix`";
+            return invalid(field, reason);
         }
         Ok(())
     }
@@ -225,7 +221,7 @@ fn check_hostname(field: &str, hostname: Option<&String>) -> Result<(), FieldErr
     };
     match hostname {
         Some(name) if name.len() > 253 || !name.split('.').all(is_label) => {
-            Err((format!("{field}.hostname"), format!("`{name}` is not a valid host name")))
+            invalid(format!("{field}.hostname"), format!("`{name}` is not a valid host name"))
         }
         Some(_) | None => Ok(()),
     }
@@ -244,7 +240,7 @@ impl HttpFilter {
         let wanted = self.kind as usize;
         if present.iter().enumerate().any(|(at, is_set)| *is_set != (at == wanted)) {
             let reason = format!("`type` is {}: set its field, and no other", self.kind);
-            return Err((field.into(), reason));
+            return invalid(field, reason);
         }
         for headers in [&self.request_header_modifier, &self.response_header_modifier] {
             headers.iter().try_for_each(|headers| headers.check(field))?;
@@ -256,10 +252,10 @@ impl HttpFilter {
                 let reason = format!(
                     "{status_code} is not a redirect status: expected 301, 302, 303, 307 or 308"
                 );
-                return Err((format!("{field}.requestRedirect.statusCode"), reason));
+                return invalid(format!("{field}.requestRedirect.statusCode"), reason);
             }
             if !rule.backend_refs.is_empty() {
-                return Err((field.into(), "a rule that redirects has no backendRefs".into()));
+                return invalid(field, "a rule that redirects has no backendRefs");
             }
         }
         if let Some(Rewrite { hostname, path }) = &self.url_rewrite {
@@ -349,7 +345,7 @@ pub(super) fn check(field: &str, rule: &HttpRule) -> Result<(), FieldError> {
         if let Some(other) = rule.filters[..at].iter().find(|other| excludes(other)) {
             let reason =
                 format!("{} cannot be combined with the earlier {}", filter.kind, other.kind);
-            return Err((field, reason));
+            return invalid(field, reason);
         }
     }
     Ok(())

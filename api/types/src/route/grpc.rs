@@ -5,10 +5,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    BackendRef, FieldError, HeaderMatch, HttpFilter, HttpFilterKind, HttpMatch, HttpRouteSpec,
-    HttpRule, ParentRef, PathMatch, PathMatchKind, SessionPersistence, ValueMatchKind, pattern,
+    BackendRef, HeaderMatch, HttpFilter, HttpFilterKind, HttpMatch, HttpRouteSpec, HttpRule,
+    ParentRef, PathMatch, PathMatchKind, SessionPersistence, ValueMatchKind, pattern,
 };
 use crate::id::ResourceName;
+use crate::validate::{FieldError, invalid};
 
 /// Routes gRPC calls to services, by weight and match.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -76,7 +77,7 @@ impl GrpcRouteSpec {
             for (at, filter) in rule.filters.iter().enumerate() {
                 if !is_grpc_filter(filter.kind) {
                     let reason = format!("a GRPCRoute has no filter {}", filter.kind);
-                    return Err((format!("spec.rules[{number}].filters[{at}].type"), reason));
+                    return invalid(format!("spec.rules[{number}].filters[{at}].type"), reason);
                 }
             }
         }
@@ -147,7 +148,7 @@ impl GrpcMethodMatch {
         let parts = [("service", &self.service), ("method", &self.method)];
         let parts = parts.map(|(name, value)| (name, value.as_deref()));
         if parts.iter().all(|(_, value)| value.is_none()) {
-            return Err((field.into(), "set `service`, `method` or both".into()));
+            return invalid(field, "set `service`, `method` or both");
         }
         for (name, value) in parts {
             let Some(value) = value else { continue };
@@ -164,7 +165,7 @@ impl GrpcMethodMatch {
             let is_name =
                 if name == "service" { value.split('.').all(is_word) } else { is_word(value) };
             if !is_name {
-                return Err((field, format!("`{value}` is not a valid gRPC {name} name")));
+                return invalid(field, format!("`{value}` is not a valid gRPC {name} name"));
             }
         }
         // Together they may be too large.

@@ -5,8 +5,9 @@ use std::num::NonZeroU16;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{FieldError, HttpFilter, RefGroup, RefKind};
+use super::{HttpFilter, RefGroup, RefKind};
 use crate::id::{Namespace, ResourceName, ServiceName};
+use crate::validate::{FieldError, invalid};
 
 /// Mirrors all requests, or a share of them, to another service. Its responses are discarded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -78,14 +79,14 @@ impl RequestMirror {
 
     pub(super) fn check(&self, field: &str) -> Result<(), FieldError> {
         if self.percent.is_some() && self.fraction.is_some() {
-            return Err((field.into(), "set `percent` or `fraction`, not both".into()));
+            return invalid(field, "set `percent` or `fraction`, not both");
         }
         let Fraction { numerator, denominator } = self.share();
         if denominator == 0 || numerator > denominator {
             let name = if self.percent.is_some() { "percent" } else { "fraction" };
             let reason =
                 format!("{numerator} of {denominator} is not a valid fraction of the requests");
-            return Err((format!("{field}.{name}"), reason));
+            return invalid(format!("{field}.{name}"), reason);
         }
         Ok(())
     }

@@ -7,10 +7,9 @@ use std::sync::Arc;
 
 use regex::bytes::{Regex, RegexBuilder};
 
-use super::{
-    FieldError, HeaderMatch, HttpMatch, HttpRule, PathMatch, PathMatchKind, ValueMatchKind,
-};
+use super::{HeaderMatch, HttpMatch, HttpRule, PathMatch, PathMatchKind, ValueMatchKind};
 use crate::limits;
+use crate::validate::{FieldError, check_count, invalid};
 
 /// The compiled regular expressions of one match. They are derived from the match, so `PartialEq`
 /// ignores them. The default matches nothing.
@@ -100,7 +99,7 @@ pub(super) fn check(field: &str, text: &str) -> Result<(), FieldError> {
         let cause = cause.strip_prefix("error: ").unwrap_or(cause);
         format!("`{text}` is not a valid regular expression: {cause}")
     };
-    Err((field.into(), reason))
+    invalid(field, reason)
 }
 
 /// Limits the number of expressions in a whole route.
@@ -112,7 +111,7 @@ pub(super) fn check_count(rules: &[HttpRule]) -> Result<(), FieldError> {
     }
     let max = limits::ROUTE_PATTERNS_MAX;
     let reason = format!("have {count} regular expressions, at most {max} are allowed");
-    Err(("spec.rules".into(), reason))
+    invalid("spec.rules", reason)
 }
 
 impl PathMatch {

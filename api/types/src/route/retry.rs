@@ -5,7 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{FieldError, check_count};
+use crate::validate::{FieldError, check_at_most, check_count, invalid};
 use crate::{duration, limits};
 
 /// The timeouts of a rule; `0s` disables one.
@@ -46,7 +46,7 @@ impl HttpTimeouts {
                 let per_try = duration::format(per_try);
                 let total = duration::format(total);
                 let reason = format!("{per_try} is longer than `request`, which is {total}");
-                Err((format!("{field}.backendRequest"), reason))
+                invalid(format!("{field}.backendRequest"), reason)
             }
             (Some(_) | None, Some(_) | None) => Ok(()),
         }
@@ -59,22 +59,16 @@ impl HttpRetry {
         for (at, code) in self.codes.iter().enumerate() {
             if !(400..=599).contains(code) {
                 let reason = format!("{code} is not an error status: expected 400 to 599");
-                return Err((format!("{field}.codes[{at}]"), reason));
+                return invalid(format!("{field}.codes[{at}]"), reason);
             }
         }
         if let Some(attempts) = self.attempts
             && attempts > limits::ROUTE_RETRIES_MAX
         {
             let reason = format!("{attempts} is more than {}", limits::ROUTE_RETRIES_MAX);
-            return Err((format!("{field}.attempts"), reason));
+            return invalid(format!("{field}.attempts"), reason);
         }
-        match self.backoff {
-            Some(backoff) if backoff > limits::ROUTE_BACKOFF_MAX => {
-                let value = duration::format(backoff);
-                let max = duration::format(limits::ROUTE_BACKOFF_MAX);
-                Err((format!("{field}.backoff"), format!("{value} is longer than {max}")))
-            }
-            Some(_) | None => Ok(()),
-        }
+        let backoff = self.backoff.unwrap_or_default();
+        check_at_most(&format!("{field}.backoff"), backoff, limits::ROUTE_BACKOFF_MAX)
     }
 }

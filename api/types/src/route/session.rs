@@ -5,8 +5,8 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::FieldError;
 use super::filter::{check_changed_name, check_header_name};
+use crate::validate::{FieldError, invalid};
 use crate::{duration, limits};
 
 /// Keeps a client on one endpoint, using a cookie or header.
@@ -64,29 +64,29 @@ impl SessionPersistence {
     }
 
     pub(super) fn check(&self, field: &str) -> Result<(), FieldError> {
-        let checked = match self.kind {
-            SessionKind::Cookie => check_header_name(self.name()),
-            SessionKind::Header => check_changed_name(self.name()),
-        };
-        checked.map_err(|reason| (format!("{field}.sessionName"), reason))?;
+        let name_field = format!("{field}.sessionName");
+        match self.kind {
+            SessionKind::Cookie => check_header_name(&name_field, self.name())?,
+            SessionKind::Header => check_changed_name(&name_field, self.name())?,
+        }
         if self.name().len() > limits::SESSION_NAME_BYTES_MAX {
             let reason = format!("has more than {} characters", limits::SESSION_NAME_BYTES_MAX);
-            return Err((format!("{field}.sessionName"), reason));
+            return invalid(name_field, reason);
         }
         let times =
             [("absoluteTimeout", self.absolute_timeout), ("idleTimeout", self.idle_timeout)];
         for (name, time) in times {
             if time.is_some_and(|time| time < Duration::from_secs(1)) {
-                return Err((format!("{field}.{name}"), "is shorter than 1s".into()));
+                return invalid(format!("{field}.{name}"), "is shorter than 1s");
             }
         }
         if self.cookie_config.is_some() && self.kind == SessionKind::Header {
-            let reason = "is for `type: Cookie` only".into();
-            return Err((format!("{field}.cookieConfig"), reason));
+            let reason = "is for `type: Cookie` only";
+            return invalid(format!("{field}.cookieConfig"), reason);
         }
         if self.is_permanent() && self.absolute_timeout.is_none() {
-            let reason = "is required where `lifetimeType` is Permanent".into();
-            return Err((format!("{field}.absoluteTimeout"), reason));
+            let reason = "is required where `lifetimeType` is Permanent";
+            return invalid(format!("{field}.absoluteTimeout"), reason);
         }
         Ok(())
     }

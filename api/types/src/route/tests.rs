@@ -9,7 +9,7 @@ pub(super) fn route(rule: Value) -> Result<HttpRouteSpec, String> {
     let parent = json!({ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "a" });
     let spec = json!({ "parentRefs": [parent], "rules": [rule] });
     let spec: HttpRouteSpec = serde_json::from_value(spec).map_err(|error| error.to_string())?;
-    spec.check().map_err(|(field, reason)| format!("{field}: {reason}"))?;
+    spec.check().map_err(|error| format!("{}: {}", error.field, error.reason))?;
     Ok(spec)
 }
 
@@ -170,7 +170,7 @@ fn a_route_of_grpc_is_refused_by_its_own_fields() {
             json!({ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "a" });
         let spec = json!({ "parentRefs": [parent], "rules": [rule] });
         let spec: GrpcRouteSpec = serde_json::from_value(spec).expect("Gateway API's shape");
-        spec.check().err().map(|(field, reason)| format!("{field}: {reason}"))
+        spec.check().err().map(|error| format!("{}: {}", error.field, error.reason))
     };
     let method = |method: Value| json!({ "matches": [{ "method": method }] });
     let named = json!({ "service": "shop.v1.Cart", "method": "Add_2" });

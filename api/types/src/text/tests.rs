@@ -18,7 +18,7 @@ fn what_editors_write_is_the_same_text() {
 
 #[test]
 fn what_is_no_text_is_told_by_its_line() {
-    let told = decode(b"a: 1\nb: Zo\xeb\n".to_vec()).expect_err("Latin-1");
+    let told = decode(b"a: 1\nb: Zo\xeb\n".to_vec()).expect_err("Latin-1").to_string();
     assert_eq!(told, "line 2 is not UTF-8 (byte 0xEB); save it as UTF-8");
     assert!(decode(b"\xff\xfea".to_vec()).is_err());
     assert_eq!(find_nbsp_indent("a:\n \u{a0}b: 1\n"), Some(2));

@@ -6,7 +6,7 @@ fn fault(rule: Value) -> Option<String> {
     let parent = json!({ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "a" });
     let spec = json!({ "parentRefs": [parent], "rules": [rule] });
     let spec: HttpRouteSpec = serde_json::from_value(spec).expect("of Gateway API's shape");
-    spec.check().err().map(|(field, reason)| format!("{field}: {reason}"))
+    spec.check().err().map(|error| format!("{}: {}", error.field, error.reason))
 }
 
 fn headers(name: &str, value: &str) -> Value {
