@@ -50,13 +50,6 @@ pub struct StoredObjects {
 }
 
 impl StoredObjects {
-    /// The kinds in `rules`.
-    pub fn rule_kinds() -> impl Iterator<Item = Kind> {
-        let others =
-            [Kind::ServiceExport, Kind::FailoverPolicy, Kind::AccessPolicy, Kind::TrafficPolicy];
-        Kind::ROUTES.into_iter().chain(others)
-    }
-
     pub fn from_state(state: &State, liveness: &LivenessReport) -> Self {
         let documents = |kind| {
             state.keys(kind, None).filter_map(|key| problems::document(state, &key)).collect()
@@ -68,7 +61,7 @@ impl StoredObjects {
             document.status = status.and_then(|status| serde_json::to_value(status).ok());
         }
         services.iter_mut().for_each(|document| status::add_health(document, liveness));
-        Self { clusters, services, rules: Self::rule_kinds().flat_map(documents).collect() }
+        Self { clusters, services, rules: Kind::with_problems().flat_map(documents).collect() }
     }
 }
 

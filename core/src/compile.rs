@@ -108,10 +108,7 @@ fn default_failover() -> FailoverEntry {
 
 /// Collects the problems that can be found in each object on its own.
 fn check_objects(state: &State, problems: &mut Vec<Problem>) {
-    let others =
-        [Kind::ServiceExport, Kind::FailoverPolicy, Kind::AccessPolicy, Kind::TrafficPolicy];
-    let kinds = Kind::ROUTES.into_iter().chain(others);
-    for resource in kinds.flat_map(|kind| state.resources(kind)) {
+    for resource in Kind::with_problems().flat_map(|kind| state.resources(kind)) {
         problems::check_references(state, resource, problems);
         routes::check_weights(resource, problems);
         access::check_operations(state, resource, problems);

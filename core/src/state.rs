@@ -22,7 +22,7 @@ use rialto_types::cluster::JoinTokenSpec;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Namespace, ResourceName, Revision, ServiceName, Timestamp};
 use rialto_types::map::Map;
-use rialto_types::object::{Document, Key, Kind, Resource};
+use rialto_types::object::{Category, Document, Key, Kind, Resource};
 use rialto_types::owner::Owner;
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +40,7 @@ pub(crate) mod display;
 mod error;
 mod faults;
 mod history;
+mod kinds;
 pub(crate) mod merge;
 mod object;
 mod objects;
@@ -60,9 +61,9 @@ pub use report::check_reported;
 
 use copy_on_write::CowArc;
 use history::HistoryLog;
+pub(crate) use kinds::{Affects, KindRules};
 use objects::Objects;
-pub(crate) use objects::Reference;
-pub(crate) use policy::service_refs;
+pub(crate) use rialto_types::spec::Reference;
 use sessions::RevokedSessions;
 use trust::{FederationRecord, Member};
 
@@ -158,7 +159,7 @@ impl ApplyResult {
         };
         let shown = after.as_ref().or(before.as_ref()).and_then(Document::key);
         let is_other_route = |key: &Key| {
-            Kind::ROUTES.contains(&key.kind) && shown.as_ref().is_some_and(|it| it != key)
+            key.kind.category() == Category::Route && shown.as_ref().is_some_and(|it| it != key)
         };
         Ok(api::WriteResponse {
             other_routes: self.changed.into_iter().filter(is_other_route).collect(),
@@ -327,7 +328,7 @@ impl State {
         let changed: Vec<Key> = effect.touched.into_iter().collect();
         self.kinds = changed.iter().map(|key| key.kind.format()).fold(self.kinds, Format::max);
         self.history.record_keys(at.revision, changed.clone());
-        let is_revertible = effect.changes.iter().any(|change| revert::is_revertible(&change.key));
+        let is_revertible = effect.changes.iter().any(|change| change.key.kind.is_writable());
         let is_audited = effect.audited || !effect.changes.is_empty();
         let entry = HistoryEntry { summary: effect.summary, changes: effect.changes, ..entry };
         if is_revertible {
@@ -424,11 +425,6 @@ impl State {
     /// The oldest revision that a revert can restore.
     pub fn oldest_revision(&self) -> Revision {
         self.history.floor()
-    }
-
-    /// Whether a revert applies to this object.
-    pub fn is_revertible(key: &Key) -> bool {
-        revert::is_revertible(key)
     }
 
     /// Rebuilds the derived indexes.

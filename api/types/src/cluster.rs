@@ -13,6 +13,7 @@ use crate::finding::AgentDiagnostics;
 use crate::format::Format;
 use crate::id::{ClusterName, InstanceId, Revision, Role, Timestamp, TrustDomain};
 use crate::limits;
+use crate::spec::{Reference, References, ResourceSpec};
 use crate::validate::{FieldError, invalid};
 
 /// A cluster or VM fleet of the federation.
@@ -52,8 +53,8 @@ impl Default for ClusterSpec {
     }
 }
 
-impl ClusterSpec {
-    pub(crate) fn check(&self) -> Result<(), FieldError> {
+impl ResourceSpec for ClusterSpec {
+    fn check(&self) -> Result<(), FieldError> {
         if !(8..=28).contains(&self.vip_range.prefix_len()) {
             let reason = format!("`{}` must be between /8 and /28", self.vip_range);
             return invalid("spec.vipRange", reason);
@@ -73,6 +74,12 @@ impl ClusterSpec {
         }
         Ok(())
     }
+
+    fn format(&self) -> Format {
+        Format::FIRST
+    }
+
+    fn references(&self, _: &mut References<'_>) {}
 }
 
 /// The trust domain of a cluster.
@@ -218,6 +225,23 @@ pub struct JoinTokenSpec {
     /// When the token was redeemed. A used token is rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_at: Option<Timestamp>,
+}
+
+impl ResourceSpec for JoinTokenSpec {
+    fn check(&self) -> Result<(), FieldError> {
+        Ok(())
+    }
+
+    fn format(&self) -> Format {
+        Format::FIRST
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        found.add("spec.expiresAt", Reference::Expiry(self.expires_at));
+        if let Some(cluster) = &self.cluster {
+            found.add("spec.cluster", Reference::Cluster(cluster.clone()));
+        }
+    }
 }
 
 /// A request for a join token.

@@ -1,7 +1,8 @@
 //! The types that all Rialto components and API clients share.
 //!
 //! - [`id`]: validated names and identifiers
-//! - [`object`]: the common shape of resources, and their kinds
+//! - [`object`]: the common shape of resources, and the table of their kinds
+//! - [`spec`]: the trait that the spec of every kind implements
 //! - [`validate`]: field errors, and the checks that several specs share
 //! - [`owner`]: who may change a resource
 //! - [`cluster`], [`service`], [`route`], [`policy`]: specs and status, by subject
@@ -56,6 +57,7 @@ pub mod route;
 pub mod service;
 pub mod session;
 pub mod snapshot;
+pub mod spec;
 pub mod text;
 pub mod token;
 pub mod traffic;

@@ -3,6 +3,7 @@
 //! REST bodies, files and custom resources all use this document. Unknown fields are always
 //! rejected, with the field's path.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -12,24 +13,19 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::error::Category;
 
-use crate::cluster::{ClusterSpec, JoinTokenSpec};
 use crate::format::Format;
-use crate::id::{Namespace, ResourceName, Revision, Timestamp};
+use crate::id::{Namespace, ResourceName, Revision, ServiceName, Timestamp};
 use crate::limits;
 use crate::owner::Owner;
-use crate::policy::{AccessPolicySpec, FailoverPolicySpec, TrafficPolicySpec, WorkspaceSpec};
-use crate::route::{
-    self, BackendRef, GrpcRouteSpec, HttpRouteSpec, MirrorRef, ParentRef, TcpRouteSpec,
-    TlsRouteSpec,
-};
-use crate::service::ServiceExportSpec;
+use crate::route::{HttpRouteSpec, ParentRef};
+use crate::spec::{Reference, References, ResourceSpec};
 use crate::text;
-use crate::validate::FieldError;
+use crate::validate::{FieldError, invalid};
 
 mod kind;
 mod selectors;
 
-pub use kind::Kind;
+pub use kind::{Category, Kind, Spec};
 
 /// Identifies a resource by kind, namespace (if the kind has one) and name.
 #[derive(
@@ -91,117 +87,14 @@ impl Metadata {
     }
 }
 
-/// The desired state of a resource, by kind.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(tag = "kind", content = "spec")]
-pub enum Spec {
-    Cluster(ClusterSpec),
-    JoinToken(JoinTokenSpec),
-    Workspace(WorkspaceSpec),
-    ServiceExport(ServiceExportSpec),
-    #[serde(rename = "HTTPRoute")]
-    HttpRoute(HttpRouteSpec),
-    #[serde(rename = "GRPCRoute")]
-    GrpcRoute(GrpcRouteSpec),
-    #[serde(rename = "TCPRoute")]
-    TcpRoute(TcpRouteSpec),
-    #[serde(rename = "TLSRoute")]
-    TlsRoute(TlsRouteSpec),
-    #[serde(rename = "UDPRoute")]
-    UdpRoute(TcpRouteSpec),
-    FailoverPolicy(FailoverPolicySpec),
-    AccessPolicy(AccessPolicySpec),
-    TrafficPolicy(Box<TrafficPolicySpec>),
-}
-
 impl Spec {
-    pub fn kind(&self) -> Kind {
-        match self {
-            Spec::Cluster(_) => Kind::Cluster,
-            Spec::JoinToken(_) => Kind::JoinToken,
-            Spec::Workspace(_) => Kind::Workspace,
-            Spec::ServiceExport(_) => Kind::ServiceExport,
-            Spec::HttpRoute(_) => Kind::HttpRoute,
-            Spec::GrpcRoute(_) => Kind::GrpcRoute,
-            Spec::TcpRoute(_) => Kind::TcpRoute,
-            Spec::TlsRoute(_) => Kind::TlsRoute,
-            Spec::UdpRoute(_) => Kind::UdpRoute,
-            Spec::FailoverPolicy(_) => Kind::FailoverPolicy,
-            Spec::AccessPolicy(_) => Kind::AccessPolicy,
-            Spec::TrafficPolicy(_) => Kind::TrafficPolicy,
+    /// The spec of an HTTPRoute, or of a GRPCRoute converted to one. `None` for other kinds.
+    pub fn as_http_route(&self) -> Option<Cow<'_, HttpRouteSpec>> {
+        if let Spec::GrpcRoute(spec) = self {
+            return Some(Cow::Owned(spec.to_http()));
         }
-    }
-
-    /// The services that a route is for; none for other objects.
-    pub fn parents(&self) -> &[ParentRef] {
-        match self {
-            Spec::HttpRoute(spec) => &spec.parent_refs,
-            Spec::GrpcRoute(spec) => &spec.parent_refs,
-            Spec::TcpRoute(spec) | Spec::UdpRoute(spec) => &spec.parent_refs,
-            Spec::TlsRoute(spec) => &spec.parent_refs,
-            Spec::Cluster(_)
-            | Spec::JoinToken(_)
-            | Spec::Workspace(_)
-            | Spec::ServiceExport(_)
-            | Spec::FailoverPolicy(_)
-            | Spec::AccessPolicy(_)
-            | Spec::TrafficPolicy(_) => &[],
-        }
-    }
-
-    /// The backends of a route, by rule; none of other objects.
-    pub fn backends(&self) -> Vec<&[BackendRef]> {
-        match self {
-            Spec::HttpRoute(spec) => spec.rules.iter().map(|it| &*it.backend_refs).collect(),
-            Spec::GrpcRoute(spec) => spec.rules.iter().map(|it| &*it.backend_refs).collect(),
-            Spec::TcpRoute(spec) | Spec::UdpRoute(spec) => {
-                spec.rules.iter().map(|it| &*it.backend_refs).collect()
-            }
-            Spec::TlsRoute(spec) => spec.rules.iter().map(|it| &*it.backend_refs).collect(),
-            Spec::Cluster(_)
-            | Spec::JoinToken(_)
-            | Spec::Workspace(_)
-            | Spec::ServiceExport(_)
-            | Spec::FailoverPolicy(_)
-            | Spec::AccessPolicy(_)
-            | Spec::TrafficPolicy(_) => Vec::new(),
-        }
-    }
-
-    /// The services that a route mirrors requests to, each with its field path.
-    pub fn mirrors(&self) -> Vec<(String, &MirrorRef)> {
-        match self {
-            Spec::HttpRoute(spec) => route::mirrors(spec.rules.iter().map(|it| &*it.filters)),
-            Spec::GrpcRoute(spec) => route::mirrors(spec.rules.iter().map(|it| &*it.filters)),
-            Spec::TcpRoute(_)
-            | Spec::TlsRoute(_)
-            | Spec::UdpRoute(_)
-            | Spec::Cluster(_)
-            | Spec::JoinToken(_)
-            | Spec::Workspace(_)
-            | Spec::ServiceExport(_)
-            | Spec::FailoverPolicy(_)
-            | Spec::AccessPolicy(_)
-            | Spec::TrafficPolicy(_) => Vec::new(),
-        }
-    }
-
-    /// The spec alone, as it appears in a document.
-    pub fn to_value(&self) -> Value {
-        let value = match self {
-            Spec::Cluster(spec) => serde_json::to_value(spec),
-            Spec::JoinToken(spec) => serde_json::to_value(spec),
-            Spec::Workspace(spec) => serde_json::to_value(spec),
-            Spec::ServiceExport(spec) => serde_json::to_value(spec),
-            Spec::HttpRoute(spec) => serde_json::to_value(spec),
-            Spec::GrpcRoute(spec) => serde_json::to_value(spec),
-            Spec::TcpRoute(spec) | Spec::UdpRoute(spec) => serde_json::to_value(spec),
-            Spec::TlsRoute(spec) => serde_json::to_value(spec),
-            Spec::FailoverPolicy(spec) => serde_json::to_value(spec),
-            Spec::AccessPolicy(spec) => serde_json::to_value(spec),
-            Spec::TrafficPolicy(spec) => serde_json::to_value(spec),
-        };
-        value.expect("a spec has text keys only")
+        let Spec::HttpRoute(spec) = self else { return None };
+        Some(Cow::Borrowed(spec))
     }
 }
 
@@ -228,16 +121,22 @@ impl Resource {
 
     /// The oldest format that can represent this resource.
     pub fn format(&self) -> Format {
-        if let Spec::HttpRoute(spec) = &self.spec {
-            return spec.format();
-        }
-        if let Spec::TcpRoute(spec) = &self.spec {
-            return spec.format();
-        }
-        if let Spec::TrafficPolicy(spec) = &self.spec {
-            return spec.format();
-        }
-        self.spec.kind().format()
+        self.spec.kind().format().max(self.spec.format())
+    }
+
+    /// Everything that the resource refers to, each with its field path.
+    pub fn references(&self) -> Vec<(String, Reference)> {
+        let namespace = self.metadata.namespace.as_ref();
+        let mut found = References { namespace, fields: Vec::new() };
+        self.spec.references(&mut found);
+        found.fields
+    }
+
+    /// The services that the resource refers to, such as parents, backends and targets.
+    pub fn services(&self) -> impl Iterator<Item = ServiceName> + use<> {
+        self.references().into_iter().filter_map(|(_, reference)| {
+            if let Reference::Service(service) = reference { Some(service) } else { None }
+        })
     }
 
     /// The document of the resource, with the status that the caller adds.
@@ -334,27 +233,18 @@ impl Document {
             });
         }
         let subject = self.subject();
-        check_metadata(kind, &self.metadata, &subject)?;
+        let to_error =
+            |FieldError { field, reason }| Error::Field { subject: subject.clone(), field, reason };
+        check_metadata(kind, &self.metadata).map_err(to_error)?;
+        if !kind.is_writable() {
+            return Err(Error::ReadOnly(kind));
+        }
         let spec = if self.spec.is_null() { Value::Object(Default::default()) } else { self.spec };
         // The REST API defines an export's empty `clusters` as all of them; only files are checked.
         let is_export = kind == Kind::ServiceExport;
         let selectors = if is_export { Ok(()) } else { selectors::check("spec", &spec) };
-        let spec = match kind {
-            Kind::Cluster => Spec::Cluster(parse(&subject, spec)?),
-            Kind::Workspace => Spec::Workspace(parse(&subject, spec)?),
-            Kind::ServiceExport => Spec::ServiceExport(parse(&subject, spec)?),
-            Kind::HttpRoute => Spec::HttpRoute(parse(&subject, spec)?),
-            Kind::GrpcRoute => Spec::GrpcRoute(parse(&subject, spec)?),
-            Kind::TcpRoute => Spec::TcpRoute(parse(&subject, spec)?),
-            Kind::TlsRoute => Spec::TlsRoute(parse(&subject, spec)?),
-            Kind::UdpRoute => Spec::UdpRoute(parse(&subject, spec)?),
-            Kind::FailoverPolicy => Spec::FailoverPolicy(parse(&subject, spec)?),
-            Kind::AccessPolicy => Spec::AccessPolicy(parse(&subject, spec)?),
-            Kind::TrafficPolicy => Spec::TrafficPolicy(parse(&subject, spec)?),
-            Kind::Service | Kind::JoinToken => return Err(Error::ReadOnly(kind)),
-        };
-        let checked = selectors.and_then(|()| check_spec(&spec));
-        checked.map_err(|FieldError { field, reason }| Error::Field { subject, field, reason })?;
+        let spec = kind.parse_spec(&subject, spec)?;
+        selectors.and_then(|()| spec.check()).map_err(to_error)?;
         let metadata = Metadata {
             labels: self.metadata.labels,
             annotations: self.metadata.annotations,
@@ -364,21 +254,13 @@ impl Document {
     }
 }
 
-fn check_metadata(kind: Kind, metadata: &Metadata, subject: &str) -> Result<(), Error> {
-    let refuse = |field: &str, reason: String| {
-        Err(Error::Field { subject: subject.into(), field: field.into(), reason })
-    };
-    match (kind.is_namespaced(), &metadata.namespace) {
-        (true, None) => {
-            return refuse(
-                "metadata.namespace",
-                "is required for this kind; add it, or pass `-n` to the command line".into(),
-            );
-        }
-        (false, Some(_)) => {
-            return refuse("metadata.namespace", "this kind has no namespace; remove it".into());
-        }
-        (true, Some(_)) | (false, None) => {}
+fn check_metadata(kind: Kind, metadata: &Metadata) -> Result<(), FieldError> {
+    if kind.is_namespaced() != metadata.namespace.is_some() {
+        let reason = match kind.is_namespaced() {
+            true => "is required for this kind; add it, or pass `-n` to the command line",
+            false => "this kind has no namespace; remove it",
+        };
+        return invalid("metadata.namespace", reason);
     }
     for (field, map) in
         [("metadata.labels", &metadata.labels), ("metadata.annotations", &metadata.annotations)]
@@ -386,26 +268,10 @@ fn check_metadata(kind: Kind, metadata: &Metadata, subject: &str) -> Result<(), 
         let bytes: usize = map.iter().map(|(key, value)| key.len() + value.len()).sum();
         if bytes > limits::METADATA_BYTES_MAX {
             let max = limits::METADATA_BYTES_MAX;
-            return refuse(field, format!("holds {bytes} bytes, at most {max} are allowed"));
+            return invalid(field, format!("holds {bytes} bytes, at most {max} are allowed"));
         }
     }
     Ok(())
-}
-
-/// Validates what the types cannot express. Returns the field and reason of the first error.
-fn check_spec(spec: &Spec) -> Result<(), FieldError> {
-    match spec {
-        Spec::Cluster(spec) => spec.check(),
-        Spec::Workspace(spec) => spec.check(),
-        Spec::HttpRoute(spec) => spec.check(),
-        Spec::GrpcRoute(spec) => spec.check(),
-        Spec::TcpRoute(spec) | Spec::UdpRoute(spec) => spec.check(),
-        Spec::TlsRoute(spec) => spec.check(),
-        Spec::FailoverPolicy(spec) => spec.check(),
-        Spec::AccessPolicy(spec) => spec.check(),
-        Spec::TrafficPolicy(spec) => spec.check(),
-        Spec::ServiceExport(_) | Spec::JoinToken(_) => Ok(()),
-    }
 }
 
 fn parse<T: DeserializeOwned>(subject: &str, spec: Value) -> Result<T, Error> {

@@ -5,9 +5,11 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::format::Format;
 use crate::id::{ClusterName, Namespace, ResourceName, SpiffeId};
 use crate::limits;
 use crate::route::{RefGroup, RefKind, check_method, is_normal_path};
+use crate::spec::{Reference, References, ResourceSpec};
 use crate::validate::{FieldError, check_count, check_list, check_number, invalid, is_token};
 
 mod adaptive;
@@ -191,14 +193,22 @@ impl fmt::Debug for IdentityPattern {
     }
 }
 
-impl WorkspaceSpec {
-    pub(crate) fn check(&self) -> Result<(), FieldError> {
+impl ResourceSpec for WorkspaceSpec {
+    fn check(&self) -> Result<(), FieldError> {
         check_count("spec.namespaces", self.namespaces.len(), 0, limits::WORKSPACE_NAMESPACES_MAX)
+    }
+
+    fn format(&self) -> Format {
+        Format::FIRST
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        found.list("spec.namespaces", &self.namespaces, Reference::Namespace);
     }
 }
 
-impl FailoverPolicySpec {
-    pub(crate) fn check(&self) -> Result<(), FieldError> {
+impl ResourceSpec for FailoverPolicySpec {
+    fn check(&self) -> Result<(), FieldError> {
         check_count("spec.targetRefs", self.target_refs.len(), 1, limits::POLICY_TARGETS_MAX)?;
         check_count("spec.order", self.order.len(), 0, limits::CLUSTERS_MAX)?;
         for (at, cluster) in self.order.iter().enumerate() {
@@ -208,10 +218,19 @@ impl FailoverPolicySpec {
         }
         check_number("spec.overprovisioningPercent", self.overprovisioning_percent, 100, 1000)
     }
+
+    fn format(&self) -> Format {
+        Format::FIRST
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        add_targets(found, &self.target_refs);
+        found.list("spec.order", &self.order, Reference::Cluster);
+    }
 }
 
-impl AccessPolicySpec {
-    pub(crate) fn check(&self) -> Result<(), FieldError> {
+impl ResourceSpec for AccessPolicySpec {
+    fn check(&self) -> Result<(), FieldError> {
         check_count("spec.targetRefs", self.target_refs.len(), 1, limits::POLICY_TARGETS_MAX)?;
         check_count("spec.rules", self.rules.len(), 0, limits::POLICY_RULES_MAX)?;
         if self.action == AccessAction::Deny && self.rules.is_empty() {
@@ -226,6 +245,43 @@ impl AccessPolicySpec {
         }
         Ok(())
     }
+
+    fn format(&self) -> Format {
+        Format::FIRST
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        add_targets(found, &self.target_refs);
+        let sources: Vec<_> = sources("spec.rules", &self.rules, |rule| &rule.from).collect();
+        add_sources(found, &sources);
+    }
+}
+
+fn add_targets(found: &mut References<'_>, targets: &[TargetRef]) {
+    for (at, target) in targets.iter().enumerate() {
+        found.service(format!("spec.targetRefs[{at}]"), None, &target.name);
+    }
+}
+
+fn add_sources(found: &mut References<'_>, sources: &[(String, &AccessSource)]) {
+    for (field, source) in sources {
+        found.list(&format!("{field}.clusters"), &source.clusters, Reference::Cluster);
+    }
+    for (field, source) in sources {
+        found.list(&format!("{field}.workspaces"), &source.workspaces, Reference::Workspace);
+    }
+}
+
+/// The `from` entries of a list of rules, each with its field path.
+fn sources<'a, T>(
+    field: &'static str,
+    rules: &'a [T],
+    from: fn(&T) -> &Vec<AccessSource>,
+) -> impl Iterator<Item = (String, &'a AccessSource)> {
+    rules.iter().enumerate().flat_map(move |(number, rule)| {
+        let sources = from(rule).iter().enumerate();
+        sources.map(move |(at, source)| (format!("{field}[{number}].from[{at}]"), source))
+    })
 }
 
 impl AccessOperation {

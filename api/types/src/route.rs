@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::format::Format;
 use crate::id::{ClusterName, Namespace, ResourceName, ServiceName};
 use crate::limits;
+use crate::spec::{Reference, References, ResourceSpec};
 use crate::validate::{FieldError, check_count, check_list, invalid};
 
 mod cors;
@@ -25,7 +26,6 @@ pub use filter::{
     Scheme,
 };
 pub use grpc::{GrpcMatch, GrpcMethodMatch, GrpcRouteSpec, GrpcRule};
-pub(crate) use mirror::mirrors;
 pub use mirror::{Fraction, MirrorRef, RequestMirror};
 pub use pattern::Patterns;
 pub use retry::{HttpRetry, HttpTimeouts};
@@ -204,6 +204,12 @@ pub struct TlsRouteSpec {
 }
 
 impl ParentRef {
+    /// A reference to a service of the route's own namespace.
+    pub fn new(name: ResourceName, port: Option<NonZeroU16>) -> Self {
+        let group = RefGroup::Multicluster;
+        Self { group, kind: RefKind::ServiceImport, name, namespace: None, port }
+    }
+
     /// The referenced service, for a route in `namespace`.
     pub fn service(&self, namespace: &Namespace) -> ServiceName {
         let namespace = self.namespace.as_ref().unwrap_or(namespace);
@@ -256,6 +262,36 @@ fn check_backends(field: &str, backends: &[BackendRef], at_least: usize) -> Resu
     Ok(())
 }
 
+/// Adds a route's parents, backends, mirrors and clusters. `rules` are their backends and filters.
+fn add_references<'a>(
+    found: &mut References<'_>,
+    parents: &[ParentRef],
+    rules: impl Iterator<Item = (&'a [BackendRef], &'a [HttpFilter])> + Clone,
+) {
+    for (at, parent) in parents.iter().enumerate() {
+        found.service(format!("spec.parentRefs[{at}]"), parent.namespace.as_ref(), &parent.name);
+    }
+    let backends = rules.clone().enumerate().flat_map(|(rule, (backends, _))| {
+        let field = move |at| format!("spec.rules[{rule}].backendRefs[{at}]");
+        backends.iter().enumerate().map(move |(at, backend)| (field(at), backend))
+    });
+    for (field, backend) in backends.clone() {
+        found.service(field, backend.namespace.as_ref(), &backend.name);
+    }
+    for (rule, (_, filters)) in rules.enumerate() {
+        for (at, filter) in filters.iter().enumerate() {
+            let Some(RequestMirror { backend_ref, .. }) = &filter.request_mirror else { continue };
+            let field = format!("spec.rules[{rule}].filters[{at}].requestMirror.backendRef");
+            found.service(field, backend_ref.namespace.as_ref(), &backend_ref.name);
+        }
+    }
+    for (field, backend) in backends {
+        if let Some(cluster) = &backend.cluster {
+            found.add(format!("{field}.cluster"), Reference::Cluster(cluster.clone()));
+        }
+    }
+}
+
 impl HttpRule {
     /// Whether the rule only picks a backend: no filters, timeouts, retries or session persistence.
     pub fn is_plain(&self) -> bool {
@@ -277,32 +313,30 @@ impl HttpRule {
     }
 
     fn format(&self) -> Format {
+        // No `..`: a new field must be given its format.
+        let Self { name: _, matches, filters, backend_refs, timeouts, retry, session_persistence } =
+            self;
         // Earlier gateways apply it, but earlier control plane nodes reject it in a revert.
-        if self.filters.iter().any(HttpFilter::strips_prefix) {
+        if filters.iter().any(HttpFilter::strips_prefix) {
             return Format::EIGHTH;
         }
         let bounds_attempts =
-            self.timeouts.as_ref().is_some_and(|timeouts| timeouts.backend_request.is_some());
+            timeouts.as_ref().is_some_and(|timeouts| timeouts.backend_request.is_some());
         if bounds_attempts
-            || self.retry.is_some()
-            || self.session_persistence.is_some()
-            || self.matches.iter().any(HttpMatch::has_pattern)
+            || retry.is_some()
+            || session_persistence.is_some()
+            || matches.iter().any(HttpMatch::has_pattern)
         {
             return Format::FIFTH;
         }
-        let of_filters = self.filters.iter().map(HttpFilter::format).max().unwrap_or_default();
-        let divided = if has_cluster(&self.backend_refs) { Format::FOURTH } else { Format::FIRST };
+        let of_filters = filters.iter().map(HttpFilter::format).max().unwrap_or_default();
+        let divided = if has_cluster(backend_refs) { Format::FOURTH } else { Format::FIRST };
         of_filters.max(divided)
     }
 }
 
-impl HttpRouteSpec {
-    /// The oldest format that can represent this route.
-    pub fn format(&self) -> Format {
-        self.rules.iter().map(HttpRule::format).max().unwrap_or_default()
-    }
-
-    pub(crate) fn check(&self) -> Result<(), FieldError> {
+impl ResourceSpec for HttpRouteSpec {
+    fn check(&self) -> Result<(), FieldError> {
         check_count("spec.parentRefs", self.parent_refs.len(), 1, limits::ROUTE_PARENTS_MAX)?;
         check_count("spec.rules", self.rules.len(), 1, limits::ROUTE_RULES_MAX)?;
         pattern::check_count(&self.rules)?;
@@ -323,6 +357,15 @@ impl HttpRouteSpec {
             }
         }
         Ok(())
+    }
+
+    fn format(&self) -> Format {
+        self.rules.iter().map(HttpRule::format).max().unwrap_or_default()
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        let rules = self.rules.iter().map(|rule| (&rule.backend_refs[..], &rule.filters[..]));
+        add_references(found, &self.parent_refs, rules);
     }
 }
 
@@ -397,22 +440,26 @@ fn has_cluster(backends: &[BackendRef]) -> bool {
     backends.iter().any(|backend| backend.cluster.is_some())
 }
 
-impl TcpRouteSpec {
-    /// The oldest format that can represent this route.
-    pub fn format(&self) -> Format {
-        let is_new = self.rules.iter().any(|rule| has_cluster(&rule.backend_refs));
-        if is_new { Format::FOURTH } else { Format::FIRST }
-    }
-
-    pub(crate) fn check(&self) -> Result<(), FieldError> {
+impl ResourceSpec for TcpRouteSpec {
+    fn check(&self) -> Result<(), FieldError> {
         check_count("spec.parentRefs", self.parent_refs.len(), 1, limits::ROUTE_PARENTS_MAX)?;
         check_count("spec.rules", self.rules.len(), 1, 1)?;
         check_backends("spec.rules[0].backendRefs", &self.rules[0].backend_refs, 1)
     }
+
+    fn format(&self) -> Format {
+        let is_new = self.rules.iter().any(|rule| has_cluster(&rule.backend_refs));
+        if is_new { Format::FOURTH } else { Format::FIRST }
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        let rules = self.rules.iter().map(|rule| (&rule.backend_refs[..], &[][..]));
+        add_references(found, &self.parent_refs, rules);
+    }
 }
 
-impl TlsRouteSpec {
-    pub(crate) fn check(&self) -> Result<(), FieldError> {
+impl ResourceSpec for TlsRouteSpec {
+    fn check(&self) -> Result<(), FieldError> {
         check_count("spec.parentRefs", self.parent_refs.len(), 1, limits::ROUTE_PARENTS_MAX)?;
         check_count("spec.hostnames", self.hostnames.len(), 1, limits::ROUTE_HOSTNAMES_MAX)?;
         for (at, hostname) in self.hostnames.iter().enumerate() {
@@ -427,6 +474,15 @@ impl TlsRouteSpec {
         }
         check_count("spec.rules", self.rules.len(), 1, 1)?;
         check_backends("spec.rules[0].backendRefs", &self.rules[0].backend_refs, 1)
+    }
+
+    fn format(&self) -> Format {
+        Format::FIFTH
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        let rules = self.rules.iter().map(|rule| (&rule.backend_refs[..], &[][..]));
+        add_references(found, &self.parent_refs, rules);
     }
 }
 

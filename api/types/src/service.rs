@@ -12,6 +12,8 @@ use crate::id::{ClusterName, PortName, ServiceName};
 use crate::import::{ImportPort, PortProtocol};
 use crate::owner::Owner;
 use crate::snapshot::UdpServicePort;
+use crate::spec::{Reference, References, ResourceSpec};
+use crate::validate::FieldError;
 
 /// How a port's traffic is treated.
 #[derive(
@@ -155,6 +157,39 @@ pub struct ServiceExportSpec {
     /// The clusters that export the service; without the field, every cluster that has it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<ClusterName>,
+}
+
+impl ResourceSpec for ServiceExportSpec {
+    fn check(&self) -> Result<(), FieldError> {
+        Ok(())
+    }
+
+    fn format(&self) -> Format {
+        Format::FIRST
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        found.list("spec.clusters", &self.clusters, Reference::Cluster);
+    }
+}
+
+// A Service is derived from the clusters' reports, so its spec is empty. A doc comment would
+// become part of the OpenAPI document.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(inline)]
+pub struct ServiceSpec {}
+
+impl ResourceSpec for ServiceSpec {
+    fn check(&self) -> Result<(), FieldError> {
+        Ok(())
+    }
+
+    fn format(&self) -> Format {
+        Format::FIRST
+    }
+
+    fn references(&self, _: &mut References<'_>) {}
 }
 
 /// A service aggregated across all clusters; the `status` of kind Service.

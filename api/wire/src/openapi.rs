@@ -1,7 +1,10 @@
 //! Builds the OpenAPI 3.1 document from the descriptions declared with the routes.
 
+use rialto_types::api::ObjectStatus;
+use rialto_types::cluster::ClusterStatus;
 use rialto_types::error::Problem;
-use rialto_types::object::{Kind, Metadata};
+use rialto_types::object::{Category, Kind, Metadata};
+use rialto_types::service::ServiceStatus;
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
@@ -142,12 +145,16 @@ impl OpenApiBuilder {
     }
 
     /// Adds the object schema of a kind, with its spec and status, and returns a reference to it.
-    pub(crate) fn object_schema(
-        &mut self,
-        kind: Kind,
-        spec: Value,
-        status: Option<Value>,
-    ) -> Value {
+    pub(crate) fn object_schema(&mut self, kind: Kind) -> Value {
+        let spec = kind.spec_schema(&mut self.generator).to_value();
+        let status = match kind.category() {
+            Category::Cluster => Some(self.schema::<ClusterStatus>()),
+            Category::Service => Some(self.schema::<ServiceStatus>()),
+            Category::Export | Category::Route | Category::Policy => {
+                Some(self.schema::<ObjectStatus>())
+            }
+            Category::Plain => None,
+        };
         let mut metadata = self.schema::<Metadata>();
         if kind.is_namespaced() {
             metadata["required"] = json!(["namespace"]);

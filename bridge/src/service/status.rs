@@ -8,7 +8,7 @@ use rialto_core::status;
 use rialto_types::api::{FederationStatus, MemberRole};
 use rialto_types::cluster::{ClusterStatus, trust_domain};
 use rialto_types::id::{ClusterName, ResourceName};
-use rialto_types::object::{Document, Kind};
+use rialto_types::object::{Category, Document, Kind};
 use rialto_wire::identity::{self, Fingerprint};
 
 use super::NodeService;
@@ -18,19 +18,9 @@ use crate::raft;
 
 /// Whether the status of this kind includes liveness data.
 pub(super) fn has_live_status(kind: Kind) -> bool {
-    match kind {
-        Kind::Cluster | Kind::Service => true,
-        Kind::JoinToken
-        | Kind::Workspace
-        | Kind::ServiceExport
-        | Kind::HttpRoute
-        | Kind::GrpcRoute
-        | Kind::TcpRoute
-        | Kind::TlsRoute
-        | Kind::UdpRoute
-        | Kind::FailoverPolicy
-        | Kind::AccessPolicy
-        | Kind::TrafficPolicy => false,
+    match kind.category() {
+        Category::Cluster | Category::Service => true,
+        Category::Export | Category::Route | Category::Policy | Category::Plain => false,
     }
 }
 
@@ -70,26 +60,14 @@ impl NodeService {
 
     /// Adds liveness data to a document's status.
     pub(super) fn add_status(&self, document: &mut Document, gathered: &LivenessReports) {
-        match document.kind.parse() {
-            Ok(Kind::Cluster) => {
+        let Ok(kind) = document.kind.parse::<Kind>() else { return };
+        match kind.category() {
+            Category::Cluster => {
                 let status = self.cluster_status(&document.metadata.name, gathered);
                 document.status = status.and_then(|status| serde_json::to_value(status).ok());
             }
-            Ok(Kind::Service) => status::add_health(document, &gathered.merged),
-            Ok(
-                Kind::JoinToken
-                | Kind::Workspace
-                | Kind::ServiceExport
-                | Kind::HttpRoute
-                | Kind::GrpcRoute
-                | Kind::TcpRoute
-                | Kind::TlsRoute
-                | Kind::UdpRoute
-                | Kind::FailoverPolicy
-                | Kind::AccessPolicy
-                | Kind::TrafficPolicy,
-            )
-            | Err(_) => {}
+            Category::Service => status::add_health(document, &gathered.merged),
+            Category::Export | Category::Route | Category::Policy | Category::Plain => {}
         }
     }
 

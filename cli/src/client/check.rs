@@ -80,7 +80,7 @@ async fn stored(client: &RestClient) -> Result<StoredObjects, Error> {
         services: client.list(Kind::Service, None).await?.items,
         rules: Vec::new(),
     };
-    for kind in StoredObjects::rule_kinds() {
+    for kind in Kind::with_problems() {
         stored.rules.extend(client.list(kind, None).await?.items);
     }
     Ok(stored)

@@ -8,7 +8,7 @@ use rialto_types::cluster::{ClusterStatus, SubscriberStatus};
 use rialto_types::error::Problem;
 use rialto_types::finding::{AgentDiagnostics, FindingLevel};
 use rialto_types::id::{ClusterName, Namespace, ResourceName};
-use rialto_types::object::{Document, Key, Kind};
+use rialto_types::object::{Category, Document, Key, Kind};
 use rialto_types::rollout::Rollout;
 use rialto_types::service::ServiceStatus;
 use rialto_types::traffic::{LinkRates, TrafficQuery};
@@ -108,8 +108,8 @@ fn render(key: &Key, described: &ObjectDetails, style: Style) -> Result<String, 
         changes,
     } = described;
     let mut text = overview(key, object, style)?;
-    match key.kind {
-        Kind::Service => {
+    match key.kind.category() {
+        Category::Service => {
             text.push_str(&service(object, style));
             text.push_str(&failing(failing_in, style));
             text.extend(requests.iter().map(|requests| requests.render(style)));
@@ -120,23 +120,17 @@ fn render(key: &Key, described: &ObjectDetails, style: Style) -> Result<String, 
                 text.push_str(&rollout::render(rollout, style));
             }
         }
-        Kind::Cluster => {
+        Category::Cluster => {
             text.push_str(&cluster(object, style));
             if !links.is_empty() {
                 let heading = style.heading("between gateways");
                 text.push_str(&format!("\n{heading}\n{}", top::links(links)));
             }
         }
-        Kind::ServiceExport
-        | Kind::HttpRoute
-        | Kind::GrpcRoute
-        | Kind::TcpRoute
-        | Kind::TlsRoute
-        | Kind::UdpRoute
-        | Kind::FailoverPolicy
-        | Kind::AccessPolicy
-        | Kind::TrafficPolicy => text.push_str(&problems(object, style)),
-        Kind::JoinToken | Kind::Workspace => {}
+        Category::Export | Category::Route | Category::Policy => {
+            text.push_str(&problems(object, style))
+        }
+        Category::Plain => {}
     }
     text.push_str(&history(changes, style));
     Ok(text)
@@ -245,10 +239,8 @@ async fn links(client: &RestClient, key: &Key) -> Vec<LinkRates> {
 
 /// Routes and policies that refer to the service.
 async fn related(client: &RestClient, key: &Key) -> Result<Vec<Document>, CliError> {
-    let policies = [Kind::FailoverPolicy, Kind::AccessPolicy, Kind::TrafficPolicy];
-    let kinds = Kind::ROUTES.into_iter().chain(policies);
     let mut related = Vec::new();
-    for kind in kinds {
+    for kind in Kind::of(Category::Route).chain(Kind::of(Category::Policy)) {
         let list = client.list(kind, key.namespace.as_ref()).await?;
         related.extend(list.items.into_iter().filter(|item| refers_to_service(&item.spec, key)));
     }

@@ -4,7 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use rialto_types::api::DocumentList;
 use rialto_types::id::{Namespace, Timestamp};
-use rialto_types::object::{Document, Kind};
+use rialto_types::object::{Category, Document, Kind};
 use rialto_wire::client::RestClient;
 
 use super::ApiOptions;
@@ -114,21 +114,23 @@ pub(super) fn now() -> Timestamp {
 /// The message for an empty list, with a next step.
 pub(super) fn empty(kind: Kind, namespace: Option<&Namespace>) -> String {
     let place = namespace.map(|n| format!(" in namespace {n}")).unwrap_or_default();
-    let next = match kind {
-        Kind::Cluster => {
+    let next = match kind.category() {
+        Category::Cluster => {
             "`rialto apply -f FILE` makes one, then `rialto join token --cluster NAME` lets it join"
         }
-        Kind::JoinToken => "`rialto join token --cluster NAME` issues one",
-        Kind::Service => "clusters report services when their agents have joined: `rialto status`",
-        Kind::ServiceExport => {
+        Category::Service => {
+            "clusters report services when their agents have joined: `rialto status`"
+        }
+        Category::Export => {
             "`rialto get services` shows what could be exported, `rialto apply -f FILE` exports it"
         }
-        Kind::HttpRoute | Kind::GrpcRoute | Kind::TcpRoute | Kind::TlsRoute | Kind::UdpRoute => {
+        Category::Route => {
             "`rialto shift NAMESPACE/SERVICE BACKEND=WEIGHT` or `rialto apply -f FILE` makes one"
         }
-        Kind::Workspace | Kind::FailoverPolicy | Kind::AccessPolicy | Kind::TrafficPolicy => {
-            "`rialto apply -f FILE` makes one"
+        Category::Plain if kind == Kind::JoinToken => {
+            "`rialto join token --cluster NAME` issues one"
         }
+        Category::Policy | Category::Plain => "`rialto apply -f FILE` makes one",
     };
     format!("no {}{place}; {next}", kind.plural())
 }

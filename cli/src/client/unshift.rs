@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rialto_core::state::shift::{self, UnshiftScope};
 use rialto_types::api::Precondition;
 use rialto_types::id::ServiceName;
-use rialto_types::object::Kind;
+use rialto_types::object::{Category, Kind};
 use rialto_wire::client::WriteOptions;
 
 use super::ApiOptions;
@@ -37,7 +37,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = api.open()?;
     let mut versions = BTreeMap::new();
     let mut routes = Vec::new();
-    for kind in Kind::ROUTES {
+    for kind in Kind::of(Category::Route) {
         for document in client.list(kind, Some(&service.namespace)).await?.items {
             let version = document.metadata.resource_version;
             let Ok(route) = document.into_resource() else { continue };

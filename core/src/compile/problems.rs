@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use rialto_types::api::ObjectStatus;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::ServiceName;
-use rialto_types::object::{Document, Key, Resource, Spec};
+use rialto_types::object::{Document, Key, Resource};
+use rialto_types::validate::FieldError;
 
 use super::{Compilation, access, failover, routes, traffic};
-use crate::state::{State, service_refs};
+use crate::state::{Affects, KindRules, State};
 
 /// An object as the API returns it, with its problems in its status.
 pub fn document(state: &State, key: &Key) -> Option<Document> {
@@ -29,36 +30,31 @@ pub fn of(state: &State, resource: &Resource) -> Vec<Problem> {
     access::check_operations(state, resource, &mut problems);
     access::check_empty_rules(resource, &mut problems);
     traffic::check_applicable(state, resource, &mut problems);
-    let Some(namespace) = &resource.metadata.namespace else { return problems };
-    let named = service_refs(&resource.spec, namespace).into_iter().map(|(_, service)| service);
-    let named: Vec<ServiceName> = named.collect();
+    let named: Vec<ServiceName> = resource.services().collect();
     let mut found = Vec::new();
-    match &resource.spec {
-        Spec::HttpRoute(_)
-        | Spec::GrpcRoute(_)
-        | Spec::TcpRoute(_)
-        | Spec::TlsRoute(_)
-        | Spec::UdpRoute(_) => {
+    match KindRules::of(resource.spec.kind()).affects {
+        Affects::Routes => {
             let common = Compilation::for_services(state, &named);
             for service in &named {
                 routes::compile(state, service, common.services(), &mut found);
             }
         }
-        Spec::FailoverPolicy(_) => {
+        Affects::Failover => {
             for service in &named {
                 failover(state, service, &mut found);
             }
         }
-        Spec::TrafficPolicy(_) => {
+        Affects::Traffic => {
             for service in &named {
                 traffic::compile(state, service, &mut found);
             }
         }
-        Spec::Cluster(_)
-        | Spec::JoinToken(_)
-        | Spec::Workspace(_)
-        | Spec::ServiceExport(_)
-        | Spec::AccessPolicy(_) => {}
+        // Objects of these kinds cannot shadow each other.
+        Affects::Nothing
+        | Affects::Cluster
+        | Affects::Service
+        | Affects::Owners
+        | Affects::Access => {}
     }
     // Drop the problems of other objects that refer to the same services.
     let own = resource.key().to_string();
@@ -83,8 +79,8 @@ fn failures_first(problems: Vec<Problem>) -> Vec<Problem> {
 
 /// Reports references to services, clusters and workspaces that do not exist.
 pub(super) fn check_references(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
-    for (field, what) in state.field_warnings(resource) {
-        let problem = Problem::new(Code::Dangling, what).with_subject(resource.key());
+    for FieldError { field, reason } in state.field_warnings(resource) {
+        let problem = Problem::new(Code::Dangling, reason).with_subject(resource.key());
         let hint = "correct the name, or wait until it exists";
         problems.push(problem.with_field(field).with_hint(hint));
     }

@@ -5,7 +5,6 @@
 //! the order within the route. The first rule that matches therefore wins. Gateway API leaves the
 //! precedence of path regular expressions open; here they follow every prefix except `/`.
 
-use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -47,7 +46,8 @@ pub(super) fn compile(
         of_http.sort_by_key(|resource| age(resource));
     }
     for resource in of_http {
-        let (Some(spec), Some(namespace)) = (as_http(&resource.spec), &resource.metadata.namespace)
+        let (Some(spec), Some(namespace)) =
+            (resource.spec.as_http_route(), &resource.metadata.namespace)
         else {
             continue;
         };
@@ -127,24 +127,6 @@ fn parents<'a>(
 
 fn definition<'a>(services: &'a Services, service: &ServiceName) -> Option<&'a Definition> {
     services.get(service).map(|service| &service.definition)
-}
-
-/// The spec of an HTTPRoute, or of a GRPCRoute converted to one. `None` for other kinds.
-fn as_http(spec: &Spec) -> Option<Cow<'_, HttpRouteSpec>> {
-    match spec {
-        Spec::HttpRoute(spec) => Some(Cow::Borrowed(spec)),
-        Spec::GrpcRoute(spec) => Some(Cow::Owned(spec.to_http())),
-        Spec::TcpRoute(_)
-        | Spec::TlsRoute(_)
-        | Spec::UdpRoute(_)
-        | Spec::Cluster(_)
-        | Spec::JoinToken(_)
-        | Spec::Workspace(_)
-        | Spec::ServiceExport(_)
-        | Spec::FailoverPolicy(_)
-        | Spec::AccessPolicy(_)
-        | Spec::TrafficPolicy(_) => None,
-    }
 }
 
 /// The ports to compile rules for; `None` means all ports. A GRPCRoute skips HTTP/1.1 ports.

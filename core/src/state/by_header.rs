@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use rialto_types::api::Precondition;
 use rialto_types::id::{ResourceName, ServiceName};
 use rialto_types::object::{Kind, Resource, Spec};
-use rialto_types::route::{
-    BY_HEADER, BackendRef, HeaderMatch, HttpMatch, HttpRule, ValueMatchKind,
-};
+use rialto_types::route::{BY_HEADER, HeaderMatch, HttpMatch, HttpRule, ValueMatchKind};
 
 use super::command::Put;
 use super::shift::{ShiftProposal, check_weights, shift_error, with_weights};
@@ -75,9 +73,6 @@ impl State {
         if let (Some(route), None) = (of_http.next(), of_http.next()) {
             return Ok((*route).clone());
         }
-        match self.only_route(parent)? {
-            Some(route) => Ok(route.clone()),
-            None => self.default_route(parent, vec![BackendRef::new(parent.name.clone(), 1)]),
-        }
+        self.route_to_shift(parent)
     }
 }

@@ -8,9 +8,9 @@ use rialto_types::id::{ClusterName, Namespace, ResourceName, Revision, ServiceNa
 use rialto_types::map::Map;
 use rialto_types::object::{Key, Kind, Resource, Spec};
 use rialto_types::report::ReportedService;
+use rialto_types::spec::Reference;
 use serde::{Deserialize, Serialize};
 
-use super::objects::Reference;
 use super::rotation::{CaRotation, DomainCas};
 use super::trust::SealedCa;
 use super::{ApplyContext, ApplyError, Effect, State, Success, cluster_key, service_key};
@@ -85,12 +85,8 @@ impl State {
             let services = record.services.values().map(|current| current.service.format());
             record.gateways.iter().map(GatewayAddress::format).chain(services)
         });
-        let objects = Kind::ROUTES
-            .into_iter()
-            .chain([Kind::TrafficPolicy])
-            .flat_map(|kind| self.objects.of_kind(kind))
-            .map(Resource::format);
-        clusters.chain(objects).fold(members.max(self.kinds), Format::max)
+        let objects = Kind::ALL.into_iter().flat_map(|kind| self.resources(kind));
+        clusters.chain(objects.map(Resource::format)).fold(members.max(self.kinds), Format::max)
     }
 
     pub fn cluster(&self, name: &ClusterName) -> Option<ClusterView<'_>> {
@@ -175,8 +171,9 @@ impl State {
     }
 
     /// Rejects a change to a virtual IP range that is in use: a service keeps its address for life.
-    pub(super) fn check_cluster(&self, key: &Key, spec: &ClusterSpec) -> Result<(), ApplyError> {
-        let name = super::cluster_name(&key.name);
+    pub(super) fn check_cluster(&self, cluster: &Resource) -> Result<(), ApplyError> {
+        let Spec::Cluster(spec) = &cluster.spec else { return Ok(()) };
+        let name = super::cluster_name(&cluster.metadata.name);
         let Some(current) = self.cluster_spec(&name) else { return Ok(()) };
         let in_use = self.vips.get(&name).is_some_and(|table| !table.is_empty());
         let changed = if current.vip_range != spec.vip_range {
@@ -191,7 +188,7 @@ impl State {
         }
         let reason = "services have virtual IPs in this range, and those are for life; make a new \
                       cluster with the new range instead";
-        Err(ApplyError::Field { key: key.clone(), field: changed.into(), reason: reason.into() })
+        Err(ApplyError::Field { key: cluster.key(), field: changed.into(), reason: reason.into() })
     }
 
     pub(super) fn put_cluster(
@@ -227,12 +224,12 @@ impl State {
         Ok(effect)
     }
 
-    pub(super) fn check_cluster_unused(
-        &self,
-        key: &Key,
-        name: &ClusterName,
-    ) -> Result<(), ApplyError> {
-        let by = self.cluster_referrers(name);
+    pub(super) fn check_cluster_unused(&self, key: &Key) -> Result<(), ApplyError> {
+        let name = &super::cluster_name(&key.name);
+        let referrers = self.referrers(&Reference::Cluster(name.clone())).map(Resource::key);
+        // Join tokens are deleted with their cluster.
+        let referrers = referrers.filter(|key| key.kind != Kind::JoinToken);
+        let by: Vec<String> = referrers.map(|key| key.to_string()).collect();
         if !by.is_empty() {
             let hint = "remove the cluster's name from these objects first";
             return Err(ApplyError::InUse { key: key.clone(), by, hint });

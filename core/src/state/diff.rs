@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::map::{Difference, Map};
-use rialto_types::object::{Kind, Resource, Spec};
+use rialto_types::object::{Kind, Metadata, Resource, Spec};
 use rialto_types::policy::LimitBy;
+use rialto_types::spec::Reference;
 
 use super::cluster::ClusterRecord;
-use super::objects::Reference;
-use super::policy::service_refs;
+use super::kinds::{Affects, KindRules};
 use super::{State, cluster_name};
 
 /// The names of what may have changed, including what was deleted.
@@ -43,35 +43,41 @@ impl State {
             let after = services(after);
             diff.services.extend(after.since(&before).into_iter().map(|it| it.key.clone()));
         }
-        for resource in self.changed(before, Kind::Cluster) {
-            diff.clusters.insert(cluster_name(&resource.metadata.name));
-        }
-        for resource in self.changed(before, Kind::ServiceExport) {
-            let Some(namespace) = resource.metadata.namespace.clone() else { continue };
-            diff.services.insert(ServiceName::new(namespace, resource.metadata.name.clone()));
-        }
-        let routes = Kind::ROUTES.into_iter().flat_map(|kind| self.changed(before, kind));
-        diff.routes.extend(routes.flat_map(targets));
-        let policies = self.changed(before, Kind::FailoverPolicy);
-        diff.failover.extend(policies.flat_map(targets));
-        let policies = self.changed(before, Kind::AccessPolicy);
-        diff.access.extend(policies.flat_map(targets));
-        let policies = self.changed(before, Kind::TrafficPolicy);
-        diff.traffic.extend(policies.flat_map(targets));
-        for workspace in self.changed(before, Kind::Workspace) {
-            diff.owners = true;
-            let referrers =
-                self.objects.referrers(&Reference::Workspace(workspace.metadata.name.clone()));
-            let named: Vec<ServiceName> = referrers.flat_map(targets).collect();
-            diff.traffic.extend(named.iter().cloned());
-            diff.access.extend(named);
+        for kind in Kind::ALL {
+            for (old, new) in self.objects.since(&before.objects, kind) {
+                old.into_iter().chain(new).for_each(|it| self.add_affected(it, &mut diff));
+            }
         }
         if diff.owners {
             let by_owner =
                 self.resources(Kind::TrafficPolicy).filter(|it| limits_per_workspace(it));
-            diff.traffic.extend(by_owner.flat_map(targets));
+            diff.traffic.extend(by_owner.flat_map(Resource::services));
         }
         diff
+    }
+
+    /// Adds what depends on the old or the new version of a changed object.
+    fn add_affected(&self, resource: &Resource, diff: &mut StateDiff) {
+        let Metadata { namespace, name, .. } = &resource.metadata;
+        match KindRules::of(resource.spec.kind()).affects {
+            Affects::Nothing => {}
+            Affects::Cluster => diff.clusters.extend([cluster_name(name)]),
+            Affects::Service => {
+                diff.services
+                    .extend(namespace.clone().map(|it| ServiceName::new(it, name.clone())));
+            }
+            Affects::Owners => {
+                diff.owners = true;
+                for policy in self.referrers(&Reference::Workspace(name.clone())) {
+                    diff.traffic.extend(policy.services());
+                    diff.access.extend(policy.services());
+                }
+            }
+            Affects::Routes => diff.routes.extend(resource.services()),
+            Affects::Failover => diff.failover.extend(resource.services()),
+            Affects::Access => diff.access.extend(resource.services()),
+            Affects::Traffic => diff.traffic.extend(resource.services()),
+        }
     }
 
     /// The services whose addresses in a cluster may have changed; `None` if all may have.
@@ -104,22 +110,10 @@ impl State {
         }
         Some(changed)
     }
-
-    /// The old and new versions of the changed objects of a kind.
-    fn changed<'a>(&'a self, before: &'a Self, kind: Kind) -> impl Iterator<Item = &'a Resource> {
-        let changes = self.objects.since(&before.objects, kind);
-        changes.flat_map(|(before, after)| before.into_iter().chain(after))
-    }
 }
 
 /// Whether the policy has a per-workspace rate limit, which depends on all workspaces' namespaces.
 fn limits_per_workspace(resource: &Resource) -> bool {
     let Spec::TrafficPolicy(spec) = &resource.spec else { return false };
     spec.limits.iter().any(|limit| limit.each == Some(LimitBy::Workspace))
-}
-
-/// The services that an object refers to as parents, targets or backends.
-fn targets(resource: &Resource) -> Vec<ServiceName> {
-    let Some(namespace) = &resource.metadata.namespace else { return Vec::new() };
-    service_refs(&resource.spec, namespace).into_iter().map(|(_, service)| service).collect()
 }

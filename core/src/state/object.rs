@@ -1,11 +1,11 @@
 //! Writes and deletes of objects of any kind: preconditions, ownership, quotas and generations.
 
-use crate::limits;
 use rialto_types::api::{self, ObjectChange};
 use rialto_types::id::Revision;
 use rialto_types::object::{Document, Key, Kind, Resource, Spec};
 
 use super::command::Put;
+use super::kinds::KindRules;
 use super::{ApplyContext, ApplyError, Effect, OWNER, ObjectWrite, Precondition, State, Success};
 
 impl State {
@@ -25,8 +25,9 @@ impl State {
         if current.is_none() {
             self.check_quota(key.kind)?;
         }
-        self.check_rules(&put.resource)?;
-        super::policy::check_fault_expiry(&put.resource, at.proposed_at)?;
+        let rules = KindRules::of(key.kind);
+        (rules.check_write)(self, &put.resource)?;
+        (rules.check_put)(self, &put.resource, at.proposed_at)?;
         let warnings = self.warnings(&put.resource);
         let mut effect = if let Spec::Cluster(_) = put.resource.spec {
             self.put_cluster(put.resource, put.fresh_issuer, at)?
@@ -50,7 +51,7 @@ impl State {
             return Err(ApplyError::NotFound { key: key.clone() });
         }
         self.check_precondition(key, precondition)?;
-        self.check_unused(key)?;
+        (KindRules::of(key.kind).check_delete)(self, key)?;
         let mut effect = self.remove(key);
         effect.warnings = self.warnings_of_removal(key);
         Ok(effect)
@@ -74,42 +75,8 @@ impl State {
     }
 
     pub(super) fn check_quota(&self, kind: Kind) -> Result<(), ApplyError> {
-        let max = match kind {
-            Kind::Cluster => limits::CLUSTERS_MAX,
-            Kind::JoinToken
-            | Kind::Workspace
-            | Kind::Service
-            | Kind::ServiceExport
-            | Kind::HttpRoute
-            | Kind::GrpcRoute
-            | Kind::TcpRoute
-            | Kind::TlsRoute
-            | Kind::UdpRoute
-            | Kind::FailoverPolicy
-            | Kind::AccessPolicy
-            | Kind::TrafficPolicy => limits::OBJECTS_PER_KIND_MAX,
-        };
+        let max = KindRules::of(kind).count_max;
         if self.objects.count(kind) < max { Ok(()) } else { Err(ApplyError::Quota { kind, max }) }
-    }
-
-    /// Validates a write against the current state. Dangling references are only warnings, so that
-    /// documents can be applied in any order.
-    pub(super) fn check_rules(&self, resource: &Resource) -> Result<(), ApplyError> {
-        let key = resource.key();
-        match &resource.spec {
-            Spec::Workspace(spec) => self.check_workspace(&key, spec),
-            Spec::ServiceExport(spec) => self.check_agent_exports(&key, &spec.clusters),
-            Spec::HttpRoute(_)
-            | Spec::GrpcRoute(_)
-            | Spec::TcpRoute(_)
-            | Spec::TlsRoute(_)
-            | Spec::UdpRoute(_) => super::policy::check_route(resource),
-            Spec::Cluster(spec) => self.check_cluster(&key, spec),
-            Spec::JoinToken(_)
-            | Spec::FailoverPolicy(_)
-            | Spec::AccessPolicy(_)
-            | Spec::TrafficPolicy(_) => Ok(()),
-        }
     }
 
     /// Stores the object, sets its server-managed metadata, and returns the effect. The caller must

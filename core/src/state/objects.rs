@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rialto_types::id::{ClusterName, Namespace, ResourceName, ServiceName, Timestamp};
+use rialto_types::id::{Namespace, ResourceName, Timestamp};
 use rialto_types::map::Map;
-use rialto_types::object::{Key, Kind, Resource, Spec};
+use rialto_types::object::{Key, Kind, Resource};
+use rialto_types::spec::Reference;
 use serde::{Deserialize, Serialize, Serializer};
-
-use super::policy::{cluster_refs, service_refs, workspace_refs};
 
 type Name = (Option<Namespace>, ResourceName);
 
@@ -19,20 +18,7 @@ pub(super) struct Objects {
     /// Has an entry for every kind.
     by_kind: BTreeMap<Kind, Map<Name, Resource>>,
     /// A derived index, so that no command has to scan all objects.
-    by_term: Map<Reference, Map<Key, ()>>,
-}
-
-/// A key of the secondary index: something that an object refers to.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Reference {
-    /// When a join token expires.
-    Expiry(Timestamp),
-    /// A namespace that a workspace owns.
-    Namespace(Namespace),
-    Cluster(ClusterName),
-    Workspace(ResourceName),
-    /// A parent, a backend or a target.
-    Service(ServiceName),
+    by_reference: Map<Reference, Map<Key, ()>>,
 }
 
 impl Objects {
@@ -50,18 +36,15 @@ impl Objects {
         &'a self,
         reference: &Reference,
     ) -> impl Iterator<Item = &'a Resource> + use<'a> {
-        let keys = self.by_term.get(reference).into_iter().flat_map(|keys| keys.keys());
+        let keys = self.by_reference.get(reference).into_iter().flat_map(|keys| keys.keys());
         keys.filter_map(|key| self.get(key))
     }
 
     /// The join tokens with their expiry times, earliest first.
     pub(super) fn expiring(&self) -> impl Iterator<Item = (Timestamp, &Key)> {
-        let references = self.by_term.iter().map_while(|(reference, keys)| match reference {
-            Reference::Expiry(at) => Some((*at, keys)),
-            Reference::Namespace(_)
-            | Reference::Cluster(_)
-            | Reference::Workspace(_)
-            | Reference::Service(_) => None,
+        // Expiry times sort before all other references.
+        let references = self.by_reference.iter().map_while(|(reference, keys)| {
+            if let Reference::Expiry(at) = reference { Some((*at, keys)) } else { None }
         });
         references.flat_map(|(at, keys)| keys.keys().map(move |key| (at, key)))
     }
@@ -90,7 +73,7 @@ impl Objects {
             self.unindex(gone, &key);
         }
         for reference in new.difference(&old) {
-            self.by_term.get_or_default(reference).insert(key.clone(), ());
+            self.by_reference.get_or_default(reference).insert(key.clone(), ());
         }
     }
 
@@ -108,50 +91,22 @@ impl Objects {
     }
 
     fn unindex(&mut self, reference: &Reference, key: &Key) {
-        let Some(keys) = self.by_term.get_mut(reference) else { return };
+        let Some(keys) = self.by_reference.get_mut(reference) else { return };
         keys.remove(key);
         if keys.is_empty() {
-            self.by_term.remove(reference);
+            self.by_reference.remove(reference);
         }
     }
 }
 
 fn references(resource: &Resource) -> BTreeSet<Reference> {
-    let Resource { metadata, spec } = resource;
-    let mut references = BTreeSet::new();
-    match spec {
-        Spec::Workspace(spec) => {
-            references.extend(spec.namespaces.iter().cloned().map(Reference::Namespace));
-        }
-        Spec::JoinToken(spec) => {
-            references.insert(Reference::Expiry(spec.expires_at));
-            references.extend(spec.cluster.clone().map(Reference::Cluster));
-        }
-        Spec::Cluster(_)
-        | Spec::ServiceExport(_)
-        | Spec::HttpRoute(_)
-        | Spec::GrpcRoute(_)
-        | Spec::TcpRoute(_)
-        | Spec::TlsRoute(_)
-        | Spec::UdpRoute(_)
-        | Spec::FailoverPolicy(_)
-        | Spec::AccessPolicy(_)
-        | Spec::TrafficPolicy(_) => {}
-    }
-    if let Some(namespace) = &metadata.namespace {
-        let services = service_refs(spec, namespace).into_iter();
-        references.extend(services.map(|(_, service)| Reference::Service(service)));
-    }
-    references.extend(cluster_refs(spec).into_iter().map(|(_, it)| Reference::Cluster(it.clone())));
-    references
-        .extend(workspace_refs(spec).into_iter().map(|(_, it)| Reference::Workspace(it.clone())));
-    references
+    resource.references().into_iter().map(|(_, reference)| reference).collect()
 }
 
 impl Default for Objects {
     fn default() -> Self {
         let by_kind = Kind::ALL.into_iter().map(|kind| (kind, Map::default()));
-        Self { by_kind: by_kind.collect(), by_term: Map::default() }
+        Self { by_kind: by_kind.collect(), by_reference: Map::default() }
     }
 }
 

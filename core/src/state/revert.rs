@@ -4,9 +4,10 @@
 use rialto_types::api::ObjectChange;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::Revision;
-use rialto_types::object::{Document, Key, Kind, Resource, Spec};
+use rialto_types::object::{Document, Key, Kind, Resource};
 
 use super::command::Put;
+use super::kinds::KindRules;
 use super::{Action, ApplyContext, ApplyError, Effect, Precondition, State, Success, object};
 
 impl State {
@@ -24,7 +25,7 @@ impl State {
             .history
             .undo_to(to)
             .into_iter()
-            .filter(|(key, _)| is_revertible(key))
+            .filter(|(key, _)| key.kind.is_writable())
             .map(|(key, change)| (key, change.before.clone()))
             .collect();
         let mut total = Effect::new(Success::Accepted, format!("reverted to {to}"));
@@ -74,7 +75,7 @@ impl State {
             total.warnings.push(format!("{key} is not recreated: the cluster must join again"));
             return;
         }
-        match self.check_against_clusters(&key, &resource.spec) {
+        match (KindRules::of(key.kind).check_write)(self, &resource) {
             Ok(()) => {
                 let effect = self.write(resource, at);
                 total.merge(effect);
@@ -84,9 +85,7 @@ impl State {
             }
         }
     }
-}
 
-impl State {
     /// The write that undoes only the change made at `revision`. The object must not have changed
     /// since. The result is a plain put or delete, which nodes of every release can apply.
     pub fn undo(&self, revision: Revision) -> Result<Action, Problem> {
@@ -138,36 +137,12 @@ impl State {
         };
         let is_cluster_itself =
             change.key.kind == Kind::Cluster && (change.before.is_none() || change.after.is_none());
-        if is_cluster_itself || !is_revertible(&change.key) {
+        if is_cluster_itself || !change.key.kind.is_writable() {
             let hint = "delete it manually, or join it again";
             return refuse(format!("undo cannot create or delete {}", change.key), hint);
         }
         Ok(change)
     }
-
-    /// Validates a reverted object against what a revert leaves alone: agents' reports and the
-    /// addresses in use. The objects were consistent with each other at that revision.
-    fn check_against_clusters(&self, key: &Key, spec: &Spec) -> Result<(), ApplyError> {
-        match spec {
-            Spec::ServiceExport(spec) => self.check_agent_exports(key, &spec.clusters),
-            Spec::Cluster(spec) => self.check_cluster(key, spec),
-            Spec::JoinToken(_)
-            | Spec::Workspace(_)
-            | Spec::HttpRoute(_)
-            | Spec::GrpcRoute(_)
-            | Spec::TcpRoute(_)
-            | Spec::TlsRoute(_)
-            | Spec::UdpRoute(_)
-            | Spec::FailoverPolicy(_)
-            | Spec::AccessPolicy(_)
-            | Spec::TrafficPolicy(_) => Ok(()),
-        }
-    }
-}
-
-/// Join tokens are not revertible, so that a used token cannot become valid again.
-pub(super) fn is_revertible(key: &Key) -> bool {
-    key.kind != Kind::JoinToken
 }
 
 impl Effect {

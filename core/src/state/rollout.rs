@@ -14,7 +14,7 @@ use rialto_types::route::BackendRef;
 use serde::{Deserialize, Serialize};
 
 use self::service::RolloutScope;
-use super::shift::has_parent;
+use super::shift::{has_parent, shift_error};
 use super::{Action, ApplyContext, ApplyError, Effect, State, Success};
 
 /// Prefix of the actor of a rollout's automatic changes; the service's name follows.
@@ -186,7 +186,7 @@ impl State {
             return self.has_step_weights(rollout, scope);
         }
         let current = self.single_rule(service);
-        current.is_some_and(|current| {
+        current.is_ok_and(|current| {
             serving(&current) == serving(&rollout.step_weights(&rollout.before))
         })
     }
@@ -216,7 +216,7 @@ impl State {
     ) -> Result<Effect, ApplyError> {
         self.check_new_rollout(parent, &plan)?;
         let makes_route = self.only_route(parent)?.is_none();
-        let before = self.single_rule(parent).ok_or_else(|| self.why_not_shiftable(parent, at))?;
+        let before = self.single_rule(parent)?;
         let mut rollout = RolloutRecord::new(parent, to, plan, before, at);
         if !has_others(&rollout.before, &rollout.to) {
             return Err(nothing_to_move(parent, &rollout.to));
@@ -229,20 +229,6 @@ impl State {
         effect.summary = start_summary(parent, &rollout);
         self.rollouts.insert(parent.clone(), rollout);
         Ok(effect)
-    }
-
-    /// The rejection that a plain shift of this service would get.
-    fn why_not_shiftable(&self, parent: &ServiceName, at: ApplyContext) -> ApplyError {
-        let own = BackendRef::new(parent.name.clone(), 1);
-        let shifted = self.clone().split_traffic(
-            parent,
-            &weights_by_name(std::slice::from_ref(&own)),
-            vec![own],
-            at,
-        );
-        let fallback =
-            || shift_error(parent, "it has no route".into(), "apply a route of your own");
-        shifted.err().unwrap_or_else(fallback)
     }
 
     /// Shifts traffic to the weights of the current step.
@@ -288,11 +274,12 @@ impl State {
             return self.remove_finished(parent, &rollout, &order);
         }
         let is_unmodified = self.has_expected_weights(parent, &rollout);
+        let can_advance = is_unmodified && rollout.phase == RolloutPhase::Running;
         let audit_only = || Effect::new(Success::Accepted, String::new()).audited();
         let (mut effect, what) = match order {
             RolloutTransition::Step(step) => {
                 let is_next = step == rollout.step + 1 && !rollout.is_last_step();
-                if !is_next || !is_unmodified || rollout.phase != RolloutPhase::Running {
+                if !is_next || !can_advance {
                     return Err(stale_transition(parent));
                 }
                 (rollout.step, rollout.since) = (step, at.proposed_at);
@@ -303,11 +290,7 @@ impl State {
                 let what = format!("gets {}%", rollout.percent());
                 (effect, what)
             }
-            RolloutTransition::Finish
-                if !is_unmodified || rollout.phase != RolloutPhase::Running =>
-            {
-                return Err(stale_transition(parent));
-            }
+            RolloutTransition::Finish if !can_advance => return Err(stale_transition(parent)),
             RolloutTransition::Finish => {
                 let unmoved = rollout.scope.iter().flat_map(|scope| &scope.unmoved);
                 let unmoved: String = unmoved.map(|what| format!("; not moved: {what}")).collect();
@@ -460,13 +443,6 @@ fn no_active_rollout(parent: &ServiceName) -> ApplyError {
 }
 
 fn stale_transition(parent: &ServiceName) -> ApplyError {
-    shift_error(
-        parent,
-        "its rollout is no longer where it was".into(),
-        "`rialto rollout` says where",
-    )
-}
-
-fn shift_error(parent: &ServiceName, reason: String, hint: &str) -> ApplyError {
-    ApplyError::Shift { parent: parent.to_string(), reason, hint: hint.into() }
+    let reason = "its rollout is no longer where it was".into();
+    shift_error(parent, reason, "`rialto rollout` says where")
 }

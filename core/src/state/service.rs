@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use rialto_types::id::{ClusterName, ResourceName, ServiceName, Timestamp};
 use rialto_types::map::Map;
-use rialto_types::object::{Document, Key, Kind, Metadata, Spec};
+use rialto_types::object::{Document, Key, Kind, Metadata, Resource, Spec};
 use rialto_types::owner::Owner;
 use rialto_types::service::{ServiceExportSpec, ServiceInCluster, ServiceStatus, dns_name};
 use serde_json::Value;
@@ -181,6 +181,11 @@ impl State {
             Some(ClusterExport { cluster, since: Timestamp::default(), owner, service })
         };
         holders.filter_map(holding).collect()
+    }
+
+    pub(super) fn check_export(&self, export: &Resource) -> Result<(), ApplyError> {
+        let Spec::ServiceExport(spec) = &export.spec else { return Ok(()) };
+        self.check_agent_exports(&export.key(), &spec.clusters)
     }
 
     /// Rejects a ServiceExport for a cluster whose own registry already exports the service. An

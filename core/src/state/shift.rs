@@ -6,11 +6,12 @@ pub(super) mod service;
 mod single;
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU16;
 
 use crate::limits;
 use rialto_types::id::{ClusterName, ResourceName, ServiceName};
-use rialto_types::object::Resource;
-use rialto_types::route::BackendRef;
+use rialto_types::object::{Kind, Metadata, Resource, Spec};
+use rialto_types::route::{BackendRef, HttpRouteSpec, HttpRule, ParentRef, TcpRouteSpec, TcpRule};
 
 use super::{ApplyError, State};
 
@@ -109,6 +110,30 @@ pub(super) fn with_weights(current: &[BackendRef], new: Vec<BackendRef>) -> Vec<
         current.map_or(new.clone(), |current| BackendRef { weight: new.weight, ..current })
     });
     new.collect()
+}
+
+/// An HTTPRoute, TCPRoute or UDPRoute that sends the traffic of these ports to the service itself.
+fn new_route(
+    parent: &ServiceName,
+    kind: Kind,
+    name: ResourceName,
+    ports: &[Option<NonZeroU16>],
+) -> Resource {
+    let parent_refs = ports.iter().map(|port| ParentRef::new(parent.name.clone(), *port)).collect();
+    let backend_refs = vec![BackendRef::new(parent.name.clone(), 1)];
+    let spec = if kind == Kind::HttpRoute {
+        let rule = HttpRule { backend_refs, ..HttpRule::default() };
+        Spec::HttpRoute(HttpRouteSpec { parent_refs, rules: vec![rule] })
+    } else {
+        let spec = TcpRouteSpec { parent_refs, rules: vec![TcpRule { name: None, backend_refs }] };
+        if kind == Kind::UdpRoute { Spec::UdpRoute(spec) } else { Spec::TcpRoute(spec) }
+    };
+    Resource { metadata: Metadata::new(Some(parent.namespace.clone()), name), spec }
+}
+
+fn unknown_protocol(parent: &ServiceName) -> ApplyError {
+    let reason = "nobody exports it, so its protocol is not known".into();
+    shift_error(parent, reason, "export it, or apply a route of your own")
 }
 
 pub(super) fn shift_error(parent: &ServiceName, reason: String, hint: &str) -> ApplyError {

@@ -10,7 +10,7 @@ use rialto_types::error::Problem;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Namespace, ResourceName, ServiceName, Timestamp};
 use rialto_types::import::{ImportPort, ImportProperties};
-use rialto_types::object::{Document, Key, Kind};
+use rialto_types::object::{Category, Document, Key, Kind};
 use rialto_types::report::{ReportChange, ReportedExport, ReportedService};
 use rialto_types::rollout::{RolloutControl, RolloutPlan};
 use rialto_types::route::{BackendRef, HeaderMatch, ValueMatchKind};
@@ -169,7 +169,7 @@ impl StateFixture {
     fn routes(&self, service: &str) -> String {
         let service: ServiceName = service.parse().expect("a service");
         let mut text = String::new();
-        let routes = Kind::ROUTES.into_iter().flat_map(|kind| self.state.resources(kind));
+        let routes = Kind::of(Category::Route).flat_map(|kind| self.state.resources(kind));
         for route in routes.filter(|it| it.parents().iter().any(|it| it.name == service.name)) {
             let ports = route.parents().iter().filter_map(|parent| parent.port);
             let ports: String = ports.map(|port| format!(" :{port}")).collect();

@@ -104,7 +104,7 @@ pub(super) fn line(state: &State, entry: &HistoryEntry, now: Timestamp) -> Chang
 
 /// A revert to the previous revision. `None` if the entry is not revertible or is too old.
 fn undo(state: &State, entry: &HistoryEntry) -> Option<Undo> {
-    let is_revertible = entry.changes.iter().any(|change| State::is_revertible(&change.key));
+    let is_revertible = entry.changes.iter().any(|change| change.key.kind.is_writable());
     let to = Revision::new(entry.revision.epoch, entry.revision.index.checked_sub(1)?);
     let can_undo = entry.refused.is_none() && is_revertible && to >= state.oldest_revision();
     can_undo.then(|| Undo { to, command: command::revert(to, None) })

@@ -1,175 +1,222 @@
-//! The kinds of resource: their names, versions and scope.
+//! The table of resource kinds. Storage, REST routes, OpenAPI, the command line, the history and
+//! format checks all follow it. CONTRIBUTING.md shows how to add a kind.
 
 use std::fmt;
 use std::str::FromStr;
 
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-use super::Error;
+use super::{Error, parse};
+use crate::cluster::{ClusterSpec, JoinTokenSpec};
 use crate::format::Format;
+use crate::policy::{AccessPolicySpec, FailoverPolicySpec, TrafficPolicySpec, WorkspaceSpec};
+use crate::route::{
+    BackendRef, GrpcRouteSpec, HttpRouteSpec, ParentRef, TcpRouteSpec, TlsRouteSpec,
+};
+use crate::service::{ServiceExportSpec, ServiceSpec};
+use crate::spec::{References, ResourceSpec};
+use crate::validate::FieldError;
 
-/// The kinds of resource that the API knows.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-pub enum Kind {
-    Cluster,
-    JoinToken,
-    Workspace,
+/// Defines [`Kind`] and [`Spec`] from a table with one row per kind.
+macro_rules! kinds {
+    ($(
+        $(#[$doc:meta])*
+        $variant:ident($spec:ty): $name:literal, $plural:literal, $versions:ident,
+            $scope:ident, $access:ident, $category:ident, $since:ident;
+    )+) => {
+        /// The kinds of resource that the API knows.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Serialize, Deserialize, JsonSchema)]
+        pub enum Kind {
+            $($(#[$doc])* #[serde(rename = $name)] $variant,)+
+        }
+
+        /// The desired state of a resource, by kind.
+        #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+        #[serde(tag = "kind", content = "spec")]
+        pub enum Spec {
+            $(#[serde(rename = $name)] $variant($spec),)+
+        }
+
+        impl Kind {
+            pub const ALL: [Kind; [$($name),+].len()] = [$(Kind::$variant),+];
+
+            /// The kind as written in documents.
+            pub fn as_str(self) -> &'static str {
+                match self { $(Kind::$variant => $name),+ }
+            }
+
+            /// The kind as written in paths and on the command line.
+            pub fn plural(self) -> &'static str {
+                match self { $(Kind::$variant => $plural),+ }
+            }
+
+            /// The accepted values of `apiVersion`, which all have one shape. The first is written.
+            pub fn api_versions(self) -> &'static [&'static str] {
+                match self { $(Kind::$variant => $versions),+ }
+            }
+
+            /// Whether resources of the kind live in a namespace.
+            pub fn is_namespaced(self) -> bool {
+                match self { $(Kind::$variant => kinds!(@scope $scope)),+ }
+            }
+
+            /// Whether users may write resources of this kind, and revert their changes.
+            pub fn is_writable(self) -> bool {
+                match self { $(Kind::$variant => kinds!(@access $access)),+ }
+            }
+
+            pub fn category(self) -> Category {
+                match self { $(Kind::$variant => Category::$category),+ }
+            }
+
+            /// The oldest format that has this kind.
+            pub fn format(self) -> Format {
+                match self { $(Kind::$variant => Format::$since),+ }
+            }
+
+            /// The JSON schema of the kind's spec, or a reference to it.
+            pub fn spec_schema(self, generator: &mut SchemaGenerator) -> Schema {
+                match self { $(Kind::$variant => generator.subschema_for::<$spec>()),+ }
+            }
+
+            pub(super) fn parse_spec(self, subject: &str, spec: Value) -> Result<Spec, Error> {
+                match self { $(Kind::$variant => parse(subject, spec).map(Spec::$variant)),+ }
+            }
+        }
+
+        impl Spec {
+            pub fn kind(&self) -> Kind {
+                match self { $(Spec::$variant(_) => Kind::$variant),+ }
+            }
+
+            /// The spec alone, as it appears in a document.
+            pub fn to_value(&self) -> Value {
+                let value = match self { $(Spec::$variant(spec) => serde_json::to_value(spec)),+ };
+                value.expect("a spec has text keys only")
+            }
+
+            /// The services that a route is for; none for other objects.
+            pub fn parents(&self) -> &[ParentRef] {
+                let parents: Option<&[ParentRef]> = match self {
+                    $(Spec::$variant(_spec) => kinds!(@route $category, &_spec.parent_refs[..])),+
+                };
+                parents.unwrap_or_default()
+            }
+
+            /// The backends of a route, by rule; none for other objects.
+            pub fn backends(&self) -> Vec<&[BackendRef]> {
+                let backends: Option<Vec<&[BackendRef]>> = match self {
+                    $(Spec::$variant(_spec) => kinds!(@route $category,
+                        _spec.rules.iter().map(|rule| &rule.backend_refs[..]).collect())),+
+                };
+                backends.unwrap_or_default()
+            }
+
+            /// The backends of one rule of a route; `None` if there is no such rule.
+            pub fn backends_mut(&mut self, rule: usize) -> Option<&mut Vec<BackendRef>> {
+                match self {
+                    $(Spec::$variant(_spec) => kinds!(@route $category,
+                        &mut _spec.rules.get_mut(rule)?.backend_refs)),+
+                }
+            }
+        }
+
+        impl ResourceSpec for Spec {
+            fn check(&self) -> Result<(), FieldError> {
+                match self { $(Spec::$variant(spec) => spec.check()),+ }
+            }
+
+            fn format(&self) -> Format {
+                match self { $(Spec::$variant(spec) => spec.format()),+ }
+            }
+
+            fn references(&self, found: &mut References<'_>) {
+                match self { $(Spec::$variant(spec) => spec.references(found)),+ }
+            }
+        }
+    };
+    (@scope namespaced) => { true };
+    (@scope global) => { false };
+    (@access writable) => { true };
+    (@access read_only) => { false };
+    (@route Route, $value:expr) => { Some($value) };
+    (@route $other:ident, $value:expr) => { None };
+}
+
+// Variant(spec type): name, plural, apiVersions,
+//     scope, access, category, the oldest format that has the kind.
+//
+// The stored state lists objects in the order of these rows, so add new rows at the end.
+kinds! {
+    Cluster(ClusterSpec): "Cluster", "clusters", RIALTO,
+        global, writable, Cluster, FIRST;
+    // Read-only also keeps a revert from making a used token valid again.
+    JoinToken(JoinTokenSpec): "JoinToken", "jointokens", RIALTO,
+        global, read_only, Plain, FIRST;
+    Workspace(WorkspaceSpec): "Workspace", "workspaces", RIALTO,
+        global, writable, Plain, FIRST;
     /// Aggregated from the reports of all clusters; read-only.
+    Service(ServiceSpec): "Service", "services", RIALTO,
+        namespaced, read_only, Service, FIRST;
+    ServiceExport(ServiceExportSpec): "ServiceExport", "serviceexports", MULTICLUSTER,
+        namespaced, writable, Export, FIRST;
+    HttpRoute(HttpRouteSpec): "HTTPRoute", "httproutes", GATEWAY_BETA,
+        namespaced, writable, Route, FIRST;
+    GrpcRoute(GrpcRouteSpec): "GRPCRoute", "grpcroutes", GATEWAY_ALPHA,
+        namespaced, writable, Route, FIFTH;
+    TcpRoute(TcpRouteSpec): "TCPRoute", "tcproutes", GATEWAY_ALPHA,
+        namespaced, writable, Route, FIRST;
+    TlsRoute(TlsRouteSpec): "TLSRoute", "tlsroutes", GATEWAY_ALPHA,
+        namespaced, writable, Route, FIFTH;
+    UdpRoute(TcpRouteSpec): "UDPRoute", "udproutes", GATEWAY_ALPHA,
+        namespaced, writable, Route, FIFTH;
+    FailoverPolicy(FailoverPolicySpec): "FailoverPolicy", "failoverpolicies", RIALTO,
+        namespaced, writable, Policy, FIRST;
+    AccessPolicy(AccessPolicySpec): "AccessPolicy", "accesspolicies", RIALTO,
+        namespaced, writable, Policy, FIRST;
+    TrafficPolicy(Box<TrafficPolicySpec>): "TrafficPolicy", "trafficpolicies", RIALTO,
+        namespaced, writable, Policy, FIFTH;
+}
+
+const RIALTO: &[&str] = &["rialto.dev/v1alpha1"];
+const MULTICLUSTER: &[&str] = &["multicluster.x-k8s.io/v1beta1", "multicluster.x-k8s.io/v1alpha1"];
+const GATEWAY: &str = "gateway.networking.k8s.io/v1";
+const GATEWAY_BETA: &[&str] = &[GATEWAY, "gateway.networking.k8s.io/v1beta1"];
+const GATEWAY_ALPHA: &[&str] = &[GATEWAY, "gateway.networking.k8s.io/v1alpha2"];
+
+/// Kinds of one category have the same type of status, and clients show them alike.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Category {
+    /// The status is a `ClusterStatus`.
+    Cluster,
+    /// The status is a `ServiceStatus`.
     Service,
-    ServiceExport,
-    #[serde(rename = "HTTPRoute")]
-    HttpRoute,
-    #[serde(rename = "GRPCRoute")]
-    GrpcRoute,
-    #[serde(rename = "TCPRoute")]
-    TcpRoute,
-    #[serde(rename = "TLSRoute")]
-    TlsRoute,
-    #[serde(rename = "UDPRoute")]
-    UdpRoute,
-    FailoverPolicy,
-    AccessPolicy,
-    TrafficPolicy,
+    /// Concerns the service of its own name. The status lists problems, as with the next two.
+    Export,
+    /// The spec has `parent_refs`, and `rules` with `backend_refs`.
+    Route,
+    /// Applies to the services in its `targetRefs`.
+    Policy,
+    /// Has no status.
+    Plain,
 }
 
 impl Kind {
-    pub const ALL: [Kind; 13] = [
-        Kind::Cluster,
-        Kind::JoinToken,
-        Kind::Workspace,
-        Kind::Service,
-        Kind::ServiceExport,
-        Kind::HttpRoute,
-        Kind::GrpcRoute,
-        Kind::TcpRoute,
-        Kind::TlsRoute,
-        Kind::UdpRoute,
-        Kind::FailoverPolicy,
-        Kind::AccessPolicy,
-        Kind::TrafficPolicy,
-    ];
-
-    /// Those that have parents and backends.
-    pub const ROUTES: [Kind; 5] =
-        [Kind::HttpRoute, Kind::GrpcRoute, Kind::TcpRoute, Kind::TlsRoute, Kind::UdpRoute];
-
-    /// The oldest format that has this kind.
-    pub fn format(self) -> Format {
-        match self {
-            Kind::GrpcRoute | Kind::TlsRoute | Kind::UdpRoute | Kind::TrafficPolicy => {
-                Format::FIFTH
-            }
-            Kind::Cluster
-            | Kind::JoinToken
-            | Kind::Workspace
-            | Kind::Service
-            | Kind::ServiceExport
-            | Kind::HttpRoute
-            | Kind::TcpRoute
-            | Kind::FailoverPolicy
-            | Kind::AccessPolicy => Format::FIRST,
-        }
-    }
-
-    /// The kind as written in documents.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Kind::Cluster => "Cluster",
-            Kind::JoinToken => "JoinToken",
-            Kind::Workspace => "Workspace",
-            Kind::Service => "Service",
-            Kind::ServiceExport => "ServiceExport",
-            Kind::HttpRoute => "HTTPRoute",
-            Kind::GrpcRoute => "GRPCRoute",
-            Kind::TcpRoute => "TCPRoute",
-            Kind::TlsRoute => "TLSRoute",
-            Kind::UdpRoute => "UDPRoute",
-            Kind::FailoverPolicy => "FailoverPolicy",
-            Kind::AccessPolicy => "AccessPolicy",
-            Kind::TrafficPolicy => "TrafficPolicy",
-        }
-    }
-
-    /// The kind as written in paths and on the command line.
-    pub fn plural(self) -> &'static str {
-        match self {
-            Kind::Cluster => "clusters",
-            Kind::JoinToken => "jointokens",
-            Kind::Workspace => "workspaces",
-            Kind::Service => "services",
-            Kind::ServiceExport => "serviceexports",
-            Kind::HttpRoute => "httproutes",
-            Kind::GrpcRoute => "grpcroutes",
-            Kind::TcpRoute => "tcproutes",
-            Kind::TlsRoute => "tlsroutes",
-            Kind::UdpRoute => "udproutes",
-            Kind::FailoverPolicy => "failoverpolicies",
-            Kind::AccessPolicy => "accesspolicies",
-            Kind::TrafficPolicy => "trafficpolicies",
-        }
-    }
-
     /// The `apiVersion` of the kind's documents.
     pub fn api_version(self) -> &'static str {
-        match self {
-            Kind::ServiceExport => "multicluster.x-k8s.io/v1beta1",
-            Kind::HttpRoute
-            | Kind::GrpcRoute
-            | Kind::TcpRoute
-            | Kind::TlsRoute
-            | Kind::UdpRoute => "gateway.networking.k8s.io/v1",
-            Kind::Cluster
-            | Kind::JoinToken
-            | Kind::Workspace
-            | Kind::Service
-            | Kind::FailoverPolicy
-            | Kind::AccessPolicy
-            | Kind::TrafficPolicy => "rialto.dev/v1alpha1",
-        }
+        self.api_versions()[0]
     }
 
-    /// The versions that are accepted. The upstream projects gave them all the same shape.
-    pub fn api_versions(self) -> Vec<&'static str> {
-        let earlier: &[&str] = match self {
-            Kind::ServiceExport => &["multicluster.x-k8s.io/v1alpha1"],
-            Kind::HttpRoute => &["gateway.networking.k8s.io/v1beta1"],
-            Kind::GrpcRoute | Kind::TcpRoute | Kind::TlsRoute | Kind::UdpRoute => {
-                &["gateway.networking.k8s.io/v1alpha2"]
-            }
-            Kind::Cluster
-            | Kind::JoinToken
-            | Kind::Workspace
-            | Kind::Service
-            | Kind::FailoverPolicy
-            | Kind::AccessPolicy
-            | Kind::TrafficPolicy => &[],
-        };
-        [&[self.api_version()], earlier].concat()
+    pub fn of(category: Category) -> impl Iterator<Item = Kind> {
+        Kind::ALL.into_iter().filter(move |kind| kind.category() == category)
     }
 
-    /// Whether resources of the kind live in a namespace.
-    pub fn is_namespaced(self) -> bool {
-        match self {
-            Kind::Cluster | Kind::JoinToken | Kind::Workspace => false,
-            Kind::Service
-            | Kind::ServiceExport
-            | Kind::HttpRoute
-            | Kind::GrpcRoute
-            | Kind::TcpRoute
-            | Kind::TlsRoute
-            | Kind::UdpRoute
-            | Kind::FailoverPolicy
-            | Kind::AccessPolicy
-            | Kind::TrafficPolicy => true,
-        }
-    }
-
-    /// Whether users may write resources of this kind.
-    pub fn is_writable(self) -> bool {
-        !matches!(self, Kind::Service | Kind::JoinToken)
+    /// The kinds whose status lists problems: routes, exports and policies.
+    pub fn with_problems() -> impl Iterator<Item = Kind> {
+        [Category::Route, Category::Export, Category::Policy].into_iter().flat_map(Kind::of)
     }
 }
 
@@ -183,9 +230,9 @@ impl FromStr for Kind {
     type Err = Error;
     /// Accepts the kind, its plural and its lower-case singular.
     fn from_str(text: &str) -> Result<Self, Error> {
-        let known = |kind: &&Kind| {
+        let known = |kind: &Kind| {
             kind.as_str().eq_ignore_ascii_case(text) || kind.plural().eq_ignore_ascii_case(text)
         };
-        Kind::ALL.iter().find(known).copied().ok_or_else(|| Error::UnknownKind(text.into()))
+        Kind::ALL.into_iter().find(known).ok_or_else(|| Error::UnknownKind(text.into()))
     }
 }

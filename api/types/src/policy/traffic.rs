@@ -7,12 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     AccessSource, AdaptiveConcurrency, Capacity, CircuitBreakerSpec, Fallback, FaultInjection,
-    Importance, LoadBalancing, OutlierDetection, RateLimit, RetryBudget, TargetRef, balancing,
+    Importance, LoadBalancing, OutlierDetection, RateLimit, RetryBudget, TargetRef, add_sources,
+    add_targets, balancing, sources,
 };
 use crate::format::Format;
 use crate::id::{ClusterName, ResourceName};
 use crate::limits;
 use crate::route::{RefGroup, RefKind};
+use crate::spec::{References, ResourceSpec};
 use crate::validate::{FieldError, check_count, check_list};
 
 /// Resilience and load balancing for a service. Unset fields keep their defaults. If several
@@ -68,25 +70,17 @@ impl TrafficPolicySpec {
         }
     }
 
-    /// The oldest format that can represent this policy.
-    pub fn format(&self) -> Format {
-        if self.retry_budget.is_some()
-            || self.ejection.is_some_and(|ejection| ejection.takes_samples())
-            || self.faults.iter().any(|fault| fault.loss)
-        {
-            return Format::SEVENTH;
-        }
-        let is_new = self.adaptive.is_some()
-            || !self.importance.is_empty()
-            || self.balancing.is_some()
-            || !self.capacity.is_empty();
-        let of_limits = self.limits.iter().map(RateLimit::format);
-        let of_parts = of_limits.chain(self.importance.iter().map(Importance::format));
-        let least = if is_new { Format::SIXTH } else { Format::FIFTH };
-        of_parts.chain(self.breaker.iter().map(CircuitBreakerSpec::format)).fold(least, Format::max)
+    /// All caller selectors in the policy, each with its field path.
+    pub fn sources(&self) -> Vec<(String, &AccessSource)> {
+        sources("spec.limits", &self.limits, |limit| &limit.from)
+            .chain(sources("spec.importance", &self.importance, |rule| &rule.from))
+            .chain(sources("spec.faults", &self.faults, |fault| &fault.from))
+            .collect()
     }
+}
 
-    pub(crate) fn check(&self) -> Result<(), FieldError> {
+impl ResourceSpec for TrafficPolicySpec {
+    fn check(&self) -> Result<(), FieldError> {
         check_count("spec.targetRefs", self.target_refs.len(), 1, limits::POLICY_TARGETS_MAX)?;
         self.breaker.as_ref().map_or(Ok(()), CircuitBreakerSpec::check)?;
         self.ejection.as_ref().map_or(Ok(()), OutlierDetection::check)?;
@@ -101,20 +95,40 @@ impl TrafficPolicySpec {
         self.fallback.as_ref().map_or(Ok(()), |fallback| fallback.check(&self.target_refs))
     }
 
-    /// All caller selectors in the policy, each with its field path.
-    pub fn sources(&self) -> Vec<(String, &AccessSource)> {
-        let limits = self.limits.iter().enumerate();
-        let limits = limits.map(|(at, limit)| (format!("spec.limits[{at}].from"), &limit.from));
-        let faults = self.faults.iter().enumerate();
-        let faults = faults.map(|(at, fault)| (format!("spec.faults[{at}].from"), &fault.from));
-        let importance = self.importance.iter().enumerate();
-        let importance =
-            importance.map(|(at, rule)| (format!("spec.importance[{at}].from"), &rule.from));
-        let sources = limits.chain(importance).chain(faults).flat_map(|(field, from)| {
-            let from = from.iter().enumerate();
-            from.map(move |(at, source)| (format!("{field}[{at}]"), source))
-        });
-        sources.collect()
+    fn format(&self) -> Format {
+        // No `..`: a new field must be given its format.
+        let Self {
+            target_refs: _,
+            breaker,
+            ejection,
+            retry_budget,
+            limits,
+            adaptive,
+            importance,
+            faults,
+            fallback: _,
+            balancing,
+            capacity,
+        } = self;
+        if retry_budget.is_some()
+            || ejection.is_some_and(|ejection| ejection.takes_samples())
+            || faults.iter().any(|fault| fault.loss)
+        {
+            return Format::SEVENTH;
+        }
+        let is_sixth = adaptive.is_some() || balancing.is_some() || !capacity.is_empty();
+        let least = if is_sixth { Format::SIXTH } else { Format::FIFTH };
+        let of_limits = limits.iter().map(RateLimit::format);
+        let of_parts = of_limits.chain(importance.iter().map(Importance::format));
+        of_parts.chain(breaker.iter().map(CircuitBreakerSpec::format)).fold(least, Format::max)
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        add_targets(found, &self.target_refs);
+        if let Some(Fallback { backend_ref: Some(backend), .. }) = &self.fallback {
+            found.service("spec.fallback.backendRef".into(), None, &backend.name);
+        }
+        add_sources(found, &self.sources());
     }
 }
 

@@ -8,7 +8,9 @@ use super::{
     BackendRef, HeaderMatch, HttpFilter, HttpFilterKind, HttpMatch, HttpRouteSpec, HttpRule,
     ParentRef, PathMatch, PathMatchKind, SessionPersistence, ValueMatchKind, pattern,
 };
+use crate::format::Format;
 use crate::id::ResourceName;
+use crate::spec::{References, ResourceSpec};
 use crate::validate::{FieldError, invalid};
 
 /// Routes gRPC calls to services, by weight and match.
@@ -67,8 +69,10 @@ impl GrpcRouteSpec {
         let rules = self.rules.iter().map(GrpcRule::to_http).collect();
         HttpRouteSpec { parent_refs: self.parent_refs.clone(), rules }
     }
+}
 
-    pub(crate) fn check(&self) -> Result<(), FieldError> {
+impl ResourceSpec for GrpcRouteSpec {
+    fn check(&self) -> Result<(), FieldError> {
         for (number, rule) in self.rules.iter().enumerate() {
             for (at, condition) in rule.matches.iter().enumerate() {
                 let Some(method) = &condition.method else { continue };
@@ -82,6 +86,14 @@ impl GrpcRouteSpec {
             }
         }
         self.to_http().check()
+    }
+
+    fn format(&self) -> Format {
+        Format::FIFTH
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        self.to_http().references(found);
     }
 }
 

@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{HttpFilter, RefGroup, RefKind};
+use super::{RefGroup, RefKind};
 use crate::id::{Namespace, ResourceName, ServiceName};
 use crate::validate::{FieldError, invalid};
 
@@ -47,19 +47,6 @@ pub struct Fraction {
 
 fn denominator_default() -> u32 {
     100
-}
-
-/// The mirror targets of a route's rules, each with its field path.
-pub(crate) fn mirrors<'a>(
-    rules: impl Iterator<Item = &'a [HttpFilter]>,
-) -> Vec<(String, &'a MirrorRef)> {
-    let of_rule = |(rule, filters): (usize, &'a [HttpFilter])| {
-        filters.iter().enumerate().filter_map(move |(at, filter)| {
-            let field = format!("spec.rules[{rule}].filters[{at}].requestMirror.backendRef");
-            Some((field, &filter.request_mirror.as_ref()?.backend_ref))
-        })
-    };
-    rules.enumerate().flat_map(of_rule).collect()
 }
 
 impl MirrorRef {

@@ -3,6 +3,7 @@ use serde_json::{Value, json};
 use super::{GrpcRouteSpec, HttpRouteSpec};
 use crate::format::Format;
 use crate::snapshot::{RouteEntry, RouteRule, SnapshotEntry};
+use crate::spec::ResourceSpec;
 
 /// A route of the one rule, as it is read.
 pub(super) fn route(rule: Value) -> Result<HttpRouteSpec, String> {

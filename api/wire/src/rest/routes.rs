@@ -6,21 +6,16 @@ use axum::Router;
 use axum::routing::{MethodRouter, delete, get, post, put};
 use rialto_types::api::{
     Convergence, DocumentList, DrainResult, ExplainRequest, Explanation, FederationStatus, History,
-    MemberRemoved, ObjectStatus, RevertResult, ShiftRequest, ShiftResult, TokenReplaced,
-    TokenReplacement, WriteResponse,
+    MemberRemoved, RevertResult, ShiftRequest, ShiftResult, TokenReplaced, TokenReplacement,
+    WriteResponse,
 };
 use rialto_types::backup::Backup;
 use rialto_types::check::CheckReport;
-use rialto_types::cluster::{ClusterSpec, JoinTokenIssued, JoinTokenRequest, JoinTokenSpec};
+use rialto_types::cluster::{JoinTokenIssued, JoinTokenRequest};
 use rialto_types::fault::{FaultRequest, FaultsChanged};
 use rialto_types::object::Kind;
-use rialto_types::policy::{
-    AccessPolicySpec, FailoverPolicySpec, TrafficPolicySpec, WorkspaceSpec,
-};
 use rialto_types::rollout::{RolloutRequest, Rollouts};
 use rialto_types::rotation::{RotationRequest, RotationStatus, SealKeyReplaced};
-use rialto_types::route::{GrpcRouteSpec, HttpRouteSpec, TcpRouteSpec, TlsRouteSpec};
-use rialto_types::service::ServiceExportSpec;
 use rialto_types::session::{BrowserSession, SignIn, SignInCode};
 use rialto_types::traffic::{self, TrafficHistory, TrafficSummary};
 use rialto_types::upgrade::Upgrade;
@@ -131,44 +126,8 @@ fn operation_routes<C: ControlPlane>(routes: ApiRoutes<C>) -> ApiRoutes<C> {
         )
 }
 
-fn describe_spec(document: &mut OpenApiBuilder, kind: Kind) -> Value {
-    match kind {
-        Kind::Cluster => document.schema::<ClusterSpec>(),
-        Kind::JoinToken => document.schema::<JoinTokenSpec>(),
-        Kind::Workspace => document.schema::<WorkspaceSpec>(),
-        Kind::Service => serde_json::json!({ "type": "object", "additionalProperties": false }),
-        Kind::ServiceExport => document.schema::<ServiceExportSpec>(),
-        Kind::HttpRoute => document.schema::<HttpRouteSpec>(),
-        Kind::GrpcRoute => document.schema::<GrpcRouteSpec>(),
-        Kind::TcpRoute | Kind::UdpRoute => document.schema::<TcpRouteSpec>(),
-        Kind::TlsRoute => document.schema::<TlsRouteSpec>(),
-        Kind::FailoverPolicy => document.schema::<FailoverPolicySpec>(),
-        Kind::AccessPolicy => document.schema::<AccessPolicySpec>(),
-        Kind::TrafficPolicy => document.schema::<TrafficPolicySpec>(),
-    }
-}
-
-fn describe_status(document: &mut OpenApiBuilder, kind: Kind) -> Option<Value> {
-    match kind {
-        Kind::Cluster => Some(document.schema::<rialto_types::cluster::ClusterStatus>()),
-        Kind::Service => Some(document.schema::<rialto_types::service::ServiceStatus>()),
-        Kind::ServiceExport
-        | Kind::HttpRoute
-        | Kind::GrpcRoute
-        | Kind::TcpRoute
-        | Kind::TlsRoute
-        | Kind::UdpRoute
-        | Kind::FailoverPolicy
-        | Kind::AccessPolicy
-        | Kind::TrafficPolicy => Some(document.schema::<ObjectStatus>()),
-        Kind::JoinToken | Kind::Workspace => None,
-    }
-}
-
 fn kind_routes<C: ControlPlane>(mut routes: ApiRoutes<C>, kind: Kind) -> ApiRoutes<C> {
-    let spec = describe_spec(&mut routes.document, kind);
-    let status = describe_status(&mut routes.document, kind);
-    let object = routes.document.object_schema(kind, spec, status);
+    let object = routes.document.object_schema(kind);
     let plural = kind.plural();
     let all = format!("/api/v1/{plural}");
     let (collection, one) = if kind.is_namespaced() {

@@ -15,39 +15,36 @@ type Cell = fn(&Document, Timestamp) -> String;
 pub(crate) struct Column {
     pub(crate) heading: &'static str,
     pub(crate) cell: Cell,
+    is_wide: bool,
 }
 
 fn column(heading: &'static str, cell: Cell) -> Column {
-    Column { heading, cell }
+    Column { heading, cell, is_wide: false }
+}
+
+/// A column that only `-o wide` shows.
+fn wide_column(heading: &'static str, cell: Cell) -> Column {
+    Column { heading, cell, is_wide: true }
 }
 
 /// The columns of a kind, with extra ones for `-o wide`.
 pub(crate) fn for_kind(kind: Kind, wide: bool) -> Vec<Column> {
     let mut columns = Vec::new();
     if kind.is_namespaced() {
-        let cell: Cell =
-            |item, _| item.metadata.namespace.as_ref().map_or_else(String::new, |n| n.to_string());
-        columns.push(column("NAMESPACE", cell));
+        columns.push(column("NAMESPACE", |item, _| optional(item.metadata.namespace.as_ref())));
     }
     columns.push(column("NAME", |item, _| item.metadata.name.to_string()));
     columns.extend(kind_columns(kind));
-    if wide {
-        columns.extend(wide_columns(kind));
-        if kind.is_writable() {
-            columns.push(column("OWNER", |item, _| {
-                item.metadata.owner.as_ref().map_or_else(String::new, |owner| owner.to_string())
-            }));
-            columns.push(column("REVISION", |item, _| {
-                let version = item.metadata.resource_version;
-                version.map_or_else(String::new, |version| version.to_string())
-            }));
-        }
+    if kind.is_writable() {
+        columns.push(wide_column("OWNER", |item, _| optional(item.metadata.owner.as_ref())));
+        columns.push(wide_column("REVISION", |item, _| optional(item.metadata.resource_version)));
     }
     if kind != Kind::Service {
         columns.push(column("AGE", |item, now| {
             item.metadata.created_at.map_or_else(String::new, |at| print::age(at.age(now)))
         }));
     }
+    columns.retain(|column| wide || !column.is_wide);
     columns
 }
 
@@ -63,6 +60,8 @@ fn kind_columns(kind: Kind) -> Vec<Column> {
                 let spec: Option<ClusterSpec> = parsed(&item.spec);
                 spec.map_or("", |spec| if spec.drained { "yes" } else { "no" }).into()
             }),
+            wide_column("VIRTUAL IPS", |item, _| text(&item.spec["vipRange"])),
+            wide_column("TRUST DOMAIN", |item, _| cluster(item, |s| s.trust_domain.to_string())),
         ],
         Kind::JoinToken => vec![
             column("ROLE", |item, _| text(&item.spec["role"])),
@@ -81,6 +80,8 @@ fn kind_columns(kind: Kind) -> Vec<Column> {
             column("CONFLICTS", |item, _| {
                 service(item, |status| status.conflicts.len().to_string())
             }),
+            wide_column("DNS NAME", |item, _| service(item, |status| status.dns_name.clone())),
+            wide_column("VIRTUAL IPS", |item, _| service(item, virtual_ips)),
         ],
         Kind::ServiceExport => {
             vec![column("CLUSTERS", |item, _| match texts(&item.spec["clusters"]) {
@@ -98,6 +99,10 @@ fn kind_columns(kind: Kind) -> Vec<Column> {
         Kind::FailoverPolicy => vec![
             column("TARGETS", |item, _| names(&item.spec["targetRefs"])),
             column("ORDER", |item, _| texts(&item.spec["order"])),
+            wide_column("OVERPROVISIONING", |item, _| {
+                let percent = item.spec["overprovisioningPercent"].as_u64();
+                percent.map_or_else(String::new, |percent| format!("{percent} %"))
+            }),
         ],
         Kind::TrafficPolicy => vec![
             column("TARGETS", |item, _| names(&item.spec["targetRefs"])),
@@ -112,33 +117,6 @@ fn kind_columns(kind: Kind) -> Vec<Column> {
             column("ACTION", |item, _| text(&item.spec["action"])),
             column("RULES", |item, _| list(&item.spec["rules"]).len().to_string()),
         ],
-    }
-}
-
-fn wide_columns(kind: Kind) -> Vec<Column> {
-    match kind {
-        Kind::Cluster => vec![
-            column("VIRTUAL IPS", |item, _| text(&item.spec["vipRange"])),
-            column("TRUST DOMAIN", |item, _| cluster(item, |s| s.trust_domain.to_string())),
-        ],
-        Kind::Service => vec![
-            column("DNS NAME", |item, _| service(item, |status| status.dns_name.clone())),
-            column("VIRTUAL IPS", |item, _| service(item, virtual_ips)),
-        ],
-        Kind::FailoverPolicy => vec![column("OVERPROVISIONING", |item, _| {
-            let percent = item.spec["overprovisioningPercent"].as_u64();
-            percent.map_or_else(String::new, |percent| format!("{percent} %"))
-        })],
-        Kind::JoinToken
-        | Kind::Workspace
-        | Kind::ServiceExport
-        | Kind::HttpRoute
-        | Kind::GrpcRoute
-        | Kind::TcpRoute
-        | Kind::TlsRoute
-        | Kind::UdpRoute
-        | Kind::AccessPolicy
-        | Kind::TrafficPolicy => Vec::new(),
     }
 }
 
@@ -211,6 +189,10 @@ fn service(item: &Document, cell: impl FnOnce(&ServiceStatus) -> String) -> Stri
 
 fn parsed<T: DeserializeOwned>(value: &Value) -> Option<T> {
     serde_json::from_value(value.clone()).ok()
+}
+
+fn optional(value: Option<impl ToString>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
 }
 
 fn text(value: &Value) -> String {

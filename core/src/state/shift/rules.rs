@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use rialto_types::id::{ClusterName, ResourceName, ServiceName};
-use rialto_types::object::{Key, Kind, Resource, Spec};
-use rialto_types::route::{BY_HEADER, BackendRef, HttpMatch, HttpRule};
+use rialto_types::object::{Key, Kind, Resource};
+use rialto_types::route::{BY_HEADER, BackendRef, HttpMatch};
 use serde::{Deserialize, Serialize};
 
 /// Identifies a rule by its matches, which do not change when other rules are added.
@@ -53,7 +53,7 @@ pub(super) fn select(service: &ServiceName, routes: &[&Resource]) -> Option<Sele
     if routes.is_empty() {
         return Some(Selection::default());
     }
-    rules.sort_by_key(|rule| (rule.scope != MatchScope::Everything, rank(rule.id.route.kind)));
+    rules.sort_by_key(|rule| (rule.scope != MatchScope::Everything, rule.id.route.kind));
     let default = rules.iter().find(|rule| !rule.is_pinned())?.clone();
     rules.retain(|rule| rule.id == default.id || !rule.serving().is_empty());
     let (moved, unmoved): (Vec<ShiftRule>, Vec<ShiftRule>) =
@@ -63,16 +63,11 @@ pub(super) fn select(service: &ServiceName, routes: &[&Resource]) -> Option<Sele
     is_clear.then_some(Selection { moved, unmoved })
 }
 
-fn rank(kind: Kind) -> Option<usize> {
-    let order = [Kind::HttpRoute, Kind::GrpcRoute, Kind::TcpRoute, Kind::TlsRoute, Kind::UdpRoute];
-    order.iter().position(|it| *it == kind)
-}
-
 /// The rules of a route that send traffic to backends. Skips a rule with the same matches as an
 /// earlier one, because it gets no traffic.
 pub(in crate::state) fn from_route(route: &Resource) -> Vec<ShiftRule> {
     let key = route.key();
-    let Some(http) = http_rules(&route.spec) else {
+    let Some(http) = route.spec.as_http_route() else {
         let is_named = key.kind == Kind::TlsRoute;
         let rule = |backends: &&[BackendRef]| ShiftRule {
             id: RuleId { route: key.clone(), matches: Vec::new() },
@@ -84,7 +79,8 @@ pub(in crate::state) fn from_route(route: &Resource) -> Vec<ShiftRule> {
         return route.spec.backends().first().map(rule).into_iter().collect();
     };
     let mut rules: Vec<ShiftRule> = Vec::new();
-    for (index, rule) in http.into_iter().enumerate().filter(|(_, rule)| !rule.redirects()) {
+    let http = http.into_owned().rules.into_iter();
+    for (index, rule) in http.enumerate().filter(|(_, rule)| !rule.redirects()) {
         let selects_callers =
             |it: &HttpMatch| !it.headers.is_empty() || !it.query_params.is_empty();
         let (selects, matches) = if rule.matches_everything() {
@@ -108,57 +104,27 @@ pub(in crate::state) fn from_route(route: &Resource) -> Vec<ShiftRule> {
     rules
 }
 
-fn http_rules(spec: &Spec) -> Option<Vec<HttpRule>> {
-    if let Spec::GrpcRoute(spec) = spec {
-        return Some(spec.to_http().rules);
-    }
-    let Spec::HttpRoute(spec) = spec else { return None };
-    Some(spec.rules.clone())
-}
-
 /// Replaces the backends of a rule, if the route has that rule.
 pub(super) fn set_backends(route: &mut Resource, id: &RuleId, backends: Vec<BackendRef>) {
-    let Some(ShiftRule { index, .. }) = from_route(route).into_iter().find(|rule| rule.id == *id)
-    else {
-        return;
-    };
-    match &mut route.spec {
-        Spec::HttpRoute(spec) => spec.rules[index].backend_refs = backends,
-        Spec::GrpcRoute(spec) => spec.rules[index].backend_refs = backends,
-        Spec::TcpRoute(spec) | Spec::UdpRoute(spec) => spec.rules[index].backend_refs = backends,
-        Spec::TlsRoute(spec) => spec.rules[index].backend_refs = backends,
-        Spec::Cluster(_)
-        | Spec::JoinToken(_)
-        | Spec::Workspace(_)
-        | Spec::ServiceExport(_)
-        | Spec::FailoverPolicy(_)
-        | Spec::AccessPolicy(_)
-        | Spec::TrafficPolicy(_) => {}
+    let rule = from_route(route).into_iter().find(|rule| rule.id == *id);
+    if let Some(current) = rule.and_then(|rule| route.spec.backends_mut(rule.index)) {
+        *current = backends;
     }
 }
 
 /// Whether the route only chooses backends, so that ending the shift can delete it. It must stay if
 /// another route on the same port has matches, or unmatched requests would be refused.
 pub(super) fn is_removable(route: &Resource, routes: &[&Resource]) -> bool {
-    let is_plain = |route: &Resource| match http_rules(&route.spec).as_deref() {
-        Some([rule]) => rule.is_plain() && rule.matches_everything(),
-        Some(_) => false,
+    let is_plain = |route: &Resource| match route.spec.as_http_route() {
+        Some(http) => {
+            matches!(&http.rules[..], [rule] if rule.is_plain() && rule.matches_everything())
+        }
         None => route.key().kind != Kind::TlsRoute,
     };
-    let layer = |route: &Resource| match route.key().kind {
-        Kind::GrpcRoute => Kind::HttpRoute,
-        Kind::TlsRoute => Kind::TcpRoute,
-        kind @ (Kind::HttpRoute
-        | Kind::TcpRoute
-        | Kind::UdpRoute
-        | Kind::Cluster
-        | Kind::JoinToken
-        | Kind::Workspace
-        | Kind::Service
-        | Kind::ServiceExport
-        | Kind::FailoverPolicy
-        | Kind::AccessPolicy
-        | Kind::TrafficPolicy) => kind,
+    // Routes compete for traffic within one of three layers: HTTP, TCP and UDP.
+    let layer = |route: &Resource| {
+        let kind = route.spec.kind();
+        (matches!(kind, Kind::HttpRoute | Kind::GrpcRoute), kind == Kind::UdpRoute)
     };
     let shares_port = |other: &Resource| {
         let mut pairs = route

@@ -5,16 +5,14 @@ use std::num::NonZeroU16;
 
 use rialto_types::format::Format;
 use rialto_types::id::{ResourceName, ServiceName};
-use rialto_types::object::{Key, Kind, Metadata, Resource, Spec};
-use rialto_types::route::{
-    BackendRef, HttpRouteSpec, HttpRule, ParentRef, RefGroup, RefKind, TcpRouteSpec, TcpRule,
-};
+use rialto_types::object::{Key, Kind, Resource};
+use rialto_types::route::BackendRef;
 use rialto_types::service::{AppProtocol, ServicePort};
+use rialto_types::spec::Reference;
 
 use super::rules::{self, RuleId, ShiftRule};
-use super::{check_weights, has_parent, shift_error};
+use super::{check_weights, has_parent, new_route, shift_error, unknown_protocol};
 use crate::limits;
-use crate::state::objects::Reference;
 use crate::state::{Action, ApplyContext, ApplyError, Effect, State, Success, object};
 
 /// A command to propose, with warnings about the traffic that it does not move.
@@ -64,7 +62,7 @@ impl State {
         stored: Format,
     ) -> bool {
         let has_route = !self.routes_of(parent).is_empty();
-        stored < Format::EIGHTH && (!has_route || self.single_rule(parent).is_some())
+        stored < Format::EIGHTH && (!has_route || self.single_rule(parent).is_ok())
     }
 
     /// Warnings about the traffic that a shift to these backends does not move.
@@ -134,8 +132,7 @@ impl State {
         })?;
         let ports = self.definition(parent).all_ports();
         if routes.is_empty() && ports.is_empty() {
-            let reason = "nobody exports it, so its protocol is not known".into();
-            return Err(shift_error(parent, reason, "export it, or apply a route of your own"));
+            return Err(unknown_protocol(parent));
         }
         let mut unmoved: Vec<String> =
             selection.unmoved.iter().map(ShiftRule::unmoved_warning).collect();
@@ -354,29 +351,4 @@ fn port_list(ports: &[ServicePort]) -> String {
     };
     let word = if ports.len() == 1 { "port" } else { "ports" };
     format!("{word} {}", ports.iter().map(name).collect::<Vec<_>>().join(", "))
-}
-
-fn new_route(
-    parent: &ServiceName,
-    kind: Kind,
-    name: ResourceName,
-    ports: &[Option<NonZeroU16>],
-) -> Resource {
-    let reference = |port: &Option<NonZeroU16>| ParentRef {
-        group: RefGroup::Multicluster,
-        kind: RefKind::ServiceImport,
-        name: parent.name.clone(),
-        namespace: None,
-        port: *port,
-    };
-    let parent_refs = ports.iter().map(reference).collect();
-    let backend_refs = vec![BackendRef::new(parent.name.clone(), 1)];
-    let spec = if kind == Kind::HttpRoute {
-        let rule = HttpRule { backend_refs, ..HttpRule::default() };
-        Spec::HttpRoute(HttpRouteSpec { parent_refs, rules: vec![rule] })
-    } else {
-        let spec = TcpRouteSpec { parent_refs, rules: vec![TcpRule { name: None, backend_refs }] };
-        if kind == Kind::UdpRoute { Spec::UdpRoute(spec) } else { Spec::TcpRoute(spec) }
-    };
-    Resource { metadata: Metadata::new(Some(parent.namespace.clone()), name), spec }
 }

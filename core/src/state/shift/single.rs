@@ -6,14 +6,11 @@
 use std::collections::BTreeMap;
 
 use rialto_types::id::{ResourceName, ServiceName};
-use rialto_types::object::{Key, Metadata, Resource, Spec};
-use rialto_types::route::{
-    BackendRef, HttpRouteSpec, HttpRule, ParentRef, RefGroup, RefKind, TcpRouteSpec, TcpRule,
-};
+use rialto_types::object::{Kind, Resource};
+use rialto_types::route::BackendRef;
 use rialto_types::service::AppProtocol;
 
-use super::{check_weights, has_parent, shift_error, with_weights};
-use crate::state::objects::Reference;
+use super::{check_weights, new_route, shift_error, unknown_protocol, with_weights};
 use crate::state::{ApplyContext, ApplyError, Effect, State, object};
 
 impl State {
@@ -47,10 +44,10 @@ impl State {
         at: ApplyContext,
     ) -> Result<Effect, ApplyError> {
         check_weights(parent, weights)?;
-        let resource = match self.only_route(parent)? {
-            Some(route) => with_backends(parent, route, backends)?,
-            None => self.default_route(parent, backends)?,
-        };
+        let mut resource = self.route_to_shift(parent)?;
+        let rule = catch_all_rule(parent, &resource)?;
+        let current = resource.spec.backends_mut(rule).expect("the route has this rule");
+        *current = with_weights(current, backends);
         let key = resource.key();
         let current = self.objects.get(&key);
         let warnings = self.warnings(&resource);
@@ -68,137 +65,63 @@ impl State {
     }
 
     /// The backends that a shift would reweight: those of the service's only route, or the service
-    /// itself. `None` if a shift would be rejected.
-    pub(in crate::state) fn single_rule(&self, parent: &ServiceName) -> Option<Vec<BackendRef>> {
-        let Some(route) = self.only_route(parent).ok()? else {
-            let fresh = BackendRef::new(parent.name.clone(), 1);
-            return self.default_route(parent, Vec::new()).is_ok().then(|| vec![fresh]);
-        };
-        match &route.spec {
-            Spec::HttpRoute(spec) => {
-                let is_catch_all = spec.rules.iter().map(|rule| rule.matches.is_empty());
-                let rule = catch_all_rule(parent, &route.key(), is_catch_all).ok()?;
-                Some(spec.rules[rule].backend_refs.clone())
-            }
-            Spec::GrpcRoute(spec) => {
-                let is_catch_all = spec.rules.iter().map(|rule| rule.matches.is_empty());
-                let rule = catch_all_rule(parent, &route.key(), is_catch_all).ok()?;
-                Some(spec.rules[rule].backend_refs.clone())
-            }
-            Spec::TcpRoute(_) | Spec::TlsRoute(_) | Spec::UdpRoute(_) => {
-                route.spec.backends().first().map(|backends| backends.to_vec())
-            }
-            Spec::Cluster(_)
-            | Spec::JoinToken(_)
-            | Spec::Workspace(_)
-            | Spec::ServiceExport(_)
-            | Spec::FailoverPolicy(_)
-            | Spec::AccessPolicy(_)
-            | Spec::TrafficPolicy(_) => None,
-        }
+    /// itself. Fails as the shift would.
+    pub(in crate::state) fn single_rule(
+        &self,
+        parent: &ServiceName,
+    ) -> Result<Vec<BackendRef>, ApplyError> {
+        let route = self.route_to_shift(parent)?;
+        let rule = catch_all_rule(parent, &route)?;
+        Ok(route.spec.backends()[rule].to_vec())
     }
 
     pub(in crate::state) fn only_route(
         &self,
         parent: &ServiceName,
     ) -> Result<Option<&Resource>, ApplyError> {
-        let referrers = self.objects.referrers(&Reference::Service(parent.clone()));
-        let mut routes = referrers.filter(|route| has_parent(route, parent));
-        let first = routes.next();
-        let second = routes.next();
-        match (first, second) {
-            (Some(first), Some(second)) => {
-                let reason = format!("both {} and {} route it", first.key(), second.key());
-                Err(shift_error(parent, reason, "edit the weights in the one that you mean"))
-            }
-            (first, _) => Ok(first),
+        let routes = self.routes_of(parent);
+        if let [first, second, ..] = routes[..] {
+            let reason = format!("both {} and {} route it", first.key(), second.key());
+            return Err(shift_error(parent, reason, "edit the weights in the one that you mean"));
         }
+        Ok(routes.first().copied())
     }
 
-    pub(in crate::state) fn default_route(
+    /// The service's only route, or a new one whose backend is the service itself.
+    pub(in crate::state) fn route_to_shift(
         &self,
         parent: &ServiceName,
-        backend_refs: Vec<BackendRef>,
     ) -> Result<Resource, ApplyError> {
-        let ports = self.definition(parent).all_ports();
-        if ports.is_empty() {
-            let reason = "nobody exports it, so its protocol is not known".into();
-            return Err(shift_error(parent, reason, "export it, or apply a route of your own"));
+        if let Some(route) = self.only_route(parent)? {
+            return Ok(route.clone());
         }
-        let parent_refs = vec![ParentRef {
-            group: RefGroup::Multicluster,
-            kind: RefKind::ServiceImport,
-            name: parent.name.clone(),
-            namespace: None,
-            port: None,
-        }];
-        let is_http = ports.iter().any(|port| port.app_protocol.is_declared_http());
-        let spec = if is_http {
-            let rule = HttpRule { backend_refs, ..HttpRule::default() };
-            Spec::HttpRoute(HttpRouteSpec { parent_refs, rules: vec![rule] })
+        let ports = self.definition(parent).all_ports();
+        let kind = if ports.is_empty() {
+            return Err(unknown_protocol(parent));
+        } else if ports.iter().any(|port| port.app_protocol.is_declared_http()) {
+            Kind::HttpRoute
+        } else if ports.iter().all(|port| port.app_protocol == AppProtocol::Udp) {
+            Kind::UdpRoute
         } else {
-            let rules = vec![TcpRule { name: None, backend_refs }];
-            let spec = TcpRouteSpec { parent_refs, rules };
-            let is_udp = ports.iter().all(|port| port.app_protocol == AppProtocol::Udp);
-            if is_udp { Spec::UdpRoute(spec) } else { Spec::TcpRoute(spec) }
+            Kind::TcpRoute
         };
-        let metadata = Metadata::new(Some(parent.namespace.clone()), parent.name.clone());
-        let resource = Resource { metadata, spec };
-        let key: Key = resource.key();
+        let resource = new_route(parent, kind, parent.name.clone(), &[None]);
+        let key = resource.key();
         if self.objects.get(&key).is_some() {
             let reason = format!("no route has it as parent, but {key} exists for another");
-            return Err(shift_error(
-                parent,
-                reason,
-                "apply a route of your own under another name",
-            ));
+            let hint = "apply a route of your own under another name";
+            return Err(shift_error(parent, reason, hint));
         }
         self.check_quota(key.kind)?;
         Ok(resource)
     }
 }
 
-/// Returns the route with new weights in its catch-all rule.
-fn with_backends(
-    parent: &ServiceName,
-    route: &Resource,
-    fresh: Vec<BackendRef>,
-) -> Result<Resource, ApplyError> {
-    let mut resource = route.clone();
+/// The index of the route's only rule without matches. A TCP, TLS or UDP route has just one rule.
+fn catch_all_rule(parent: &ServiceName, route: &Resource) -> Result<usize, ApplyError> {
+    let Some(http) = route.spec.as_http_route() else { return Ok(0) };
     let key = route.key();
-    let backends = match &mut resource.spec {
-        Spec::HttpRoute(spec) => {
-            let is_catch_all = spec.rules.iter().map(|rule| rule.matches.is_empty());
-            let rule = catch_all_rule(parent, &key, is_catch_all)?;
-            &mut spec.rules[rule].backend_refs
-        }
-        Spec::GrpcRoute(spec) => {
-            let is_catch_all = spec.rules.iter().map(|rule| rule.matches.is_empty());
-            let rule = catch_all_rule(parent, &key, is_catch_all)?;
-            &mut spec.rules[rule].backend_refs
-        }
-        Spec::TcpRoute(spec) | Spec::UdpRoute(spec) => &mut spec.rules[0].backend_refs,
-        Spec::TlsRoute(spec) => &mut spec.rules[0].backend_refs,
-        Spec::Cluster(_)
-        | Spec::JoinToken(_)
-        | Spec::Workspace(_)
-        | Spec::ServiceExport(_)
-        | Spec::FailoverPolicy(_)
-        | Spec::AccessPolicy(_)
-        | Spec::TrafficPolicy(_) => unreachable!("only routes have parents"),
-    };
-    *backends = with_weights(backends, fresh);
-    Ok(resource)
-}
-
-/// Finds the index of the only catch-all rule, given one flag for each rule.
-fn catch_all_rule(
-    parent: &ServiceName,
-    key: &Key,
-    is_catch_all: impl Iterator<Item = bool>,
-) -> Result<usize, ApplyError> {
-    let mut open =
-        is_catch_all.enumerate().filter(|(_, is_catch_all)| *is_catch_all).map(|(at, _)| at);
+    let mut open = (0..http.rules.len()).filter(|at| http.rules[*at].matches.is_empty());
     let reason = match (open.next(), open.next()) {
         (Some(rule), None) => return Ok(rule),
         (None, _) => format!("every rule of {key} has matches"),

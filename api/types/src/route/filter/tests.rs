@@ -1,6 +1,7 @@
 use serde_json::{Value, json};
 
 use super::super::HttpRouteSpec;
+use crate::spec::ResourceSpec;
 
 fn fault(rule: Value) -> Option<String> {
     let parent = json!({ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "a" });

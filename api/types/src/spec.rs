@@ -1,0 +1,60 @@
+//! The trait that the spec type of every resource kind implements.
+
+use crate::format::Format;
+use crate::id::{ClusterName, Namespace, ResourceName, ServiceName, Timestamp};
+use crate::validate::FieldError;
+
+/// What the control plane must know about a spec. No method has a default: a spec that forgot one
+/// would be stored unchecked, break older nodes, or keep referring to deleted objects.
+pub trait ResourceSpec {
+    /// Validates what the types cannot express, and returns the first error.
+    fn check(&self) -> Result<(), FieldError>;
+
+    /// The oldest format that can represent the values. The kind's own format applies besides.
+    fn format(&self) -> Format;
+
+    /// Adds everything that the spec refers to, in the order in which warnings should list it.
+    fn references(&self, found: &mut References<'_>);
+}
+
+/// Something that a spec refers to. The control plane indexes objects by their references.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reference {
+    /// When a join token expires.
+    Expiry(Timestamp),
+    /// A namespace that a workspace owns.
+    Namespace(Namespace),
+    Cluster(ClusterName),
+    Workspace(ResourceName),
+    /// A parent, a backend or a target.
+    Service(ServiceName),
+}
+
+/// Collects the references of one object, each with its field path.
+#[derive(Debug)]
+pub struct References<'a> {
+    /// The object's own namespace.
+    pub(crate) namespace: Option<&'a Namespace>,
+    pub(crate) fields: Vec<(String, Reference)>,
+}
+
+impl References<'_> {
+    pub fn add(&mut self, field: impl Into<String>, reference: Reference) {
+        self.fields.push((field.into(), reference));
+    }
+
+    /// Adds each name of a list, as in `found.list("spec.order", &self.order, Reference::Cluster)`.
+    pub fn list<T: Clone>(&mut self, field: &str, names: &[T], reference: fn(T) -> Reference) {
+        for (at, name) in names.iter().enumerate() {
+            self.add(format!("{field}[{at}]"), reference(name.clone()));
+        }
+    }
+
+    /// Adds a service, which is in the object's own namespace unless another is given.
+    pub fn service(&mut self, field: String, namespace: Option<&Namespace>, name: &ResourceName) {
+        if let Some(namespace) = namespace.or(self.namespace) {
+            let service = ServiceName::new(namespace.clone(), name.clone());
+            self.add(field, Reference::Service(service));
+        }
+    }
+}
