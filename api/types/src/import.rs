@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::num::NonZeroU16;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::id::PortName;
-use crate::service::{AppProtocol, ServicePort, Transport};
+pub use crate::service::PortProtocol;
+use crate::service::{AppProtocol, ServicePort, UnsupportedPort};
 
 /// The properties that an import inherits from the exporting Service and its export.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,20 +45,6 @@ pub struct ImportPort {
     pub port: NonZeroU16,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app_protocol: Option<String>,
-}
-
-/// A port's protocol, as Kubernetes names it.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
-#[schemars(rename = "Protocol")]
-pub enum PortProtocol {
-    #[serde(rename = "TCP")]
-    Tcp,
-    #[serde(rename = "UDP")]
-    Udp,
-    #[serde(rename = "SCTP")]
-    Sctp,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -127,22 +113,10 @@ impl From<&ServicePort> for ImportPort {
     }
 }
 
-impl From<Transport> for PortProtocol {
-    fn from(transport: Transport) -> Self {
-        match transport {
-            Transport::Tcp => PortProtocol::Tcp,
-            Transport::Udp => PortProtocol::Udp,
-        }
-    }
-}
-
-impl PortProtocol {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            PortProtocol::Tcp => "TCP",
-            PortProtocol::Udp => "UDP",
-            PortProtocol::Sctp => "SCTP",
-        }
+impl UnsupportedPort {
+    pub fn new(port: &ImportPort, reason: &str) -> Self {
+        let ImportPort { name, port, protocol, .. } = port.clone();
+        Self { name, port, protocol, reason: reason.into() }
     }
 }
 

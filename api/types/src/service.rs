@@ -9,9 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::Format;
 use crate::id::{ClusterName, PortName, ServiceName};
-use crate::import::{ImportPort, PortProtocol};
 use crate::owner::Owner;
-use crate::snapshot::UdpServicePort;
 use crate::spec::{Reference, References, ResourceSpec};
 use crate::validate::FieldError;
 
@@ -55,6 +53,39 @@ pub enum Transport {
     #[default]
     Tcp,
     Udp,
+}
+
+/// A port's protocol, as Kubernetes names it.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[schemars(rename = "Protocol")]
+pub enum PortProtocol {
+    #[serde(rename = "TCP")]
+    Tcp,
+    #[serde(rename = "UDP")]
+    Udp,
+    #[serde(rename = "SCTP")]
+    Sctp,
+}
+
+impl From<Transport> for PortProtocol {
+    fn from(transport: Transport) -> Self {
+        match transport {
+            Transport::Tcp => PortProtocol::Tcp,
+            Transport::Udp => PortProtocol::Udp,
+        }
+    }
+}
+
+impl PortProtocol {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            PortProtocol::Tcp => "TCP",
+            PortProtocol::Udp => "UDP",
+            PortProtocol::Sctp => "SCTP",
+        }
+    }
 }
 
 impl AppProtocol {
@@ -215,12 +246,6 @@ pub struct ServiceStatus {
     pub conflicts: Vec<String>,
 }
 
-impl From<&UdpServicePort> for ServicePort {
-    fn from(port: &UdpServicePort) -> Self {
-        Self { name: port.name.clone(), port: port.port, app_protocol: AppProtocol::Udp }
-    }
-}
-
 /// A port that gateways cannot proxy between clusters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -234,13 +259,6 @@ pub struct UnsupportedPort {
     pub protocol: PortProtocol,
     /// A human-readable reason.
     pub reason: String,
-}
-
-impl UnsupportedPort {
-    pub fn new(port: &ImportPort, reason: &str) -> Self {
-        let ImportPort { name, port, protocol, .. } = port.clone();
-        Self { name, port, protocol, reason: reason.into() }
-    }
 }
 
 impl fmt::Display for UnsupportedPort {
