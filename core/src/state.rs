@@ -60,6 +60,7 @@ pub use error::ApplyError;
 pub use report::check_reported;
 
 use copy_on_write::CowArc;
+pub(crate) use diff::StateDiff;
 use history::HistoryLog;
 pub(crate) use kinds::{Affects, KindRules};
 use objects::Objects;

@@ -405,39 +405,57 @@ impl Snapshot {
 
     /// Removes the named entry; ignores names of unknown kinds.
     pub fn remove(&mut self, name: &str) {
+        // No `..`: an unused variable points out a forgotten kind of entry.
+        let Self {
+            revision: _,
+            clusters,
+            names,
+            services,
+            routes,
+            access,
+            imports,
+            traffic,
+            owners,
+        } = self;
         let (kind, of) = name.split_once('/').unwrap_or((name, ""));
-        if kind == "names" {
-            self.names = None;
-        } else if kind == "owners" {
-            self.owners = None;
-        } else if kind == "cluster" {
-            self.clusters.remove(of);
-        } else if let Ok(service) = of.parse::<ServiceName>() {
-            match kind {
-                "service" => drop(self.services.remove(&service)),
-                "route" => drop(self.routes.remove(&service)),
-                "access" => drop(self.access.remove(&service)),
-                "import" => drop(self.imports.remove(&service)),
-                "traffic" => drop(self.traffic.remove(&service)),
-                _ => {}
-            }
+        match (kind, of.parse::<ServiceName>()) {
+            ("cluster", _) => drop(clusters.remove(of)),
+            ("names", _) => *names = None,
+            ("service", Ok(service)) => drop(services.remove(&service)),
+            ("route", Ok(service)) => drop(routes.remove(&service)),
+            ("access", Ok(service)) => drop(access.remove(&service)),
+            ("import", Ok(service)) => drop(imports.remove(&service)),
+            ("traffic", Ok(service)) => drop(traffic.remove(&service)),
+            ("owners", _) => *owners = None,
+            _ => {}
         }
     }
 
     /// All entries, grouped by kind.
     pub fn entries(&self) -> Vec<SnapshotEntry> {
-        let clusters = self.clusters.values().cloned().map(SnapshotEntry::Cluster);
-        let names = self.names.iter().cloned().map(SnapshotEntry::Names);
-        let services = self.services.values().cloned().map(SnapshotEntry::Service);
-        let routes = self.routes.values().cloned().map(SnapshotEntry::Route);
-        let access = self.access.values().filter_map(|access| match access {
+        let Self {
+            revision: _,
+            clusters,
+            names,
+            services,
+            routes,
+            access,
+            imports,
+            traffic,
+            owners,
+        } = self;
+        let clusters = clusters.values().cloned().map(SnapshotEntry::Cluster);
+        let names = names.iter().cloned().map(SnapshotEntry::Names);
+        let services = services.values().cloned().map(SnapshotEntry::Service);
+        let routes = routes.values().cloned().map(SnapshotEntry::Route);
+        let access = access.values().filter_map(|access| match access {
             Access::Policies(entry) => Some(SnapshotEntry::Access(entry.clone())),
             Access::Unreadable => None,
         });
-        let imports = self.imports.values().cloned().map(SnapshotEntry::Import);
-        let traffic = self.traffic.values().cloned().map(Box::new).map(SnapshotEntry::Traffic);
+        let imports = imports.values().cloned().map(SnapshotEntry::Import);
+        let traffic = traffic.values().cloned().map(Box::new).map(SnapshotEntry::Traffic);
         let entries = clusters.chain(names).chain(services).chain(routes).chain(access);
-        let owners = self.owners.iter().cloned().map(SnapshotEntry::Owners);
+        let owners = owners.iter().cloned().map(SnapshotEntry::Owners);
         entries.chain(imports).chain(traffic).chain(owners).collect()
     }
 }

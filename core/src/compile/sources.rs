@@ -23,7 +23,7 @@ use rialto_types::snapshot::{
 
 use super::{access, check_objects, cluster_entry, definition, failover, routes, traffic};
 use crate::state::merge::Definition;
-use crate::state::{State, service};
+use crate::state::{State, StateDiff, service};
 
 /// The compiled data that all clusters' snapshots are built from, at one revision.
 #[derive(Debug, Clone, Default)]
@@ -78,32 +78,31 @@ impl Compilation {
 
     /// Like `new`, and collects the problems of the entries that it recompiles.
     pub(super) fn with_problems(state: &State, before: &Self, problems: &mut Vec<Problem>) -> Self {
-        let differences = state.diff(&before.state);
+        let StateDiff { clusters, services, mut routes, mut failover, access, traffic } =
+            state.diff(&before.state);
         let mut compiled = Self { state: state.clone(), ..before.clone() };
-        for cluster in differences.clusters {
+        for cluster in clusters {
             let entry =
                 state.cluster(&cluster).map(|it| SnapshotEntry::Cluster(cluster_entry(&it)));
             set(&mut compiled.clusters, cluster, entry);
         }
-        let mut services = differences.services.clone();
-        services.extend(differences.failover);
-        for name in services {
+        failover.extend(services.iter().cloned());
+        for name in failover {
             compiled.define(name, problems);
         }
-        let mut routed = differences.routes;
-        routed.extend(differences.services);
+        routes.extend(services);
         if routes::session_secret(state) != routes::session_secret(&before.state) {
-            routed.extend(before.routes.keys().cloned());
+            routes.extend(before.routes.keys().cloned());
         }
-        for service in routed {
+        for service in routes {
             let entry = routes::compile(state, &service, &compiled.services, problems);
             set(&mut compiled.routes, service, entry.map(SnapshotEntry::Route));
         }
-        for service in differences.access {
+        for service in access {
             let entry = access::compile(state, &service);
             set(&mut compiled.access, service, entry.map(SnapshotEntry::Access));
         }
-        for service in differences.traffic {
+        for service in traffic {
             let entry = traffic::compile(state, &service, problems);
             set(&mut compiled.traffic, service, entry.map(Box::new).map(SnapshotEntry::Traffic));
         }

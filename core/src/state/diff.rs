@@ -26,8 +26,6 @@ pub(crate) struct StateDiff {
     pub(crate) failover: BTreeSet<ServiceName>,
     pub(crate) access: BTreeSet<ServiceName>,
     pub(crate) traffic: BTreeSet<ServiceName>,
-    /// Whether the namespaces of any workspace may have changed.
-    pub(crate) owners: bool,
 }
 
 impl State {
@@ -48,7 +46,7 @@ impl State {
                 old.into_iter().chain(new).for_each(|it| self.add_affected(it, &mut diff));
             }
         }
-        if diff.owners {
+        if self.objects.since(&before.objects, Kind::Workspace).next().is_some() {
             let by_owner =
                 self.resources(Kind::TrafficPolicy).filter(|it| limits_per_workspace(it));
             diff.traffic.extend(by_owner.flat_map(Resource::services));
@@ -67,7 +65,6 @@ impl State {
                     .extend(namespace.clone().map(|it| ServiceName::new(it, name.clone())));
             }
             Affects::Owners => {
-                diff.owners = true;
                 for policy in self.referrers(&Reference::Workspace(name.clone())) {
                     diff.traffic.extend(policy.services());
                     diff.access.extend(policy.services());

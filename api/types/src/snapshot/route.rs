@@ -71,21 +71,39 @@ impl std::fmt::Debug for SessionSecret {
 
 impl RouteRule {
     pub(super) fn format(&self) -> Format {
-        if self.session_secret.is_some() {
+        // No `..`: a new field must be given its format.
+        let Self {
+            source: _,
+            port: _,
+            http: _,
+            udp,
+            server_names,
+            condition: _,
+            patterns: _,
+            backends,
+            filters,
+            mirrors,
+            timeout: _,
+            attempt_timeout,
+            retry,
+            session,
+            session_secret,
+        } = self;
+        if session_secret.is_some() {
             return Format::EIGHTH;
         }
-        let is_new = self.udp
-            || !self.server_names.is_empty()
+        let is_new = *udp
+            || !server_names.is_empty()
             || self.has_pattern()
-            || self.attempt_timeout.is_some()
-            || self.retry.is_some()
-            || self.session.is_some()
-            || !self.mirrors.is_empty();
+            || attempt_timeout.is_some()
+            || retry.is_some()
+            || session.is_some()
+            || !mirrors.is_empty();
         if is_new {
             return Format::FIFTH;
         }
-        let of_filters = self.filters.iter().map(HttpFilter::format).max().unwrap_or_default();
-        let is_divided = self.backends.iter().any(|backend| backend.cluster.is_some());
+        let of_filters = filters.iter().map(HttpFilter::format).max().unwrap_or_default();
+        let is_divided = backends.iter().any(|backend| backend.cluster.is_some());
         of_filters.max(if is_divided { Format::FOURTH } else { Format::FIRST })
     }
 

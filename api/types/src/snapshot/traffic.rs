@@ -116,22 +116,33 @@ impl TrafficEntry {
 
     /// The oldest format that can represent this entry.
     pub(super) fn format(&self) -> Format {
-        if self.retry_budget.is_some()
-            || self.ejection.as_ref().is_some_and(|stated| stated.says.takes_samples())
-            || self.faults.iter().flat_map(|stated| &stated.says).any(|fault| fault.loss)
+        // No `..`: a new field must be given its format.
+        let Self {
+            service: _,
+            breaker,
+            ejection,
+            retry_budget,
+            limits,
+            adaptive,
+            importance,
+            faults,
+            fallback: _,
+            balancing,
+            capacity,
+        } = self;
+        if retry_budget.is_some()
+            || ejection.as_ref().is_some_and(|ejection| ejection.says.takes_samples())
+            || faults.iter().flat_map(|faults| &faults.says).any(|fault| fault.loss)
         {
             return Format::SEVENTH;
         }
-        let is_new = self.adaptive.is_some()
-            || self.importance.is_some()
-            || self.balancing.is_some()
-            || self.capacity.is_some();
-        let limits = self.limits.iter().flat_map(|limits| &limits.says);
-        let importance = self.importance.iter().flat_map(|importance| &importance.says);
-        let of_parts =
-            limits.map(LimitEntry::format).chain(importance.map(ImportanceEntry::format));
-        let least = if is_new { Format::SIXTH } else { Format::FIFTH };
-        of_parts.chain(self.breaker.iter().map(|it| it.says.format())).fold(least, Format::max)
+        let is_sixth =
+            adaptive.is_some() || importance.is_some() || balancing.is_some() || capacity.is_some();
+        let least = if is_sixth { Format::SIXTH } else { Format::FIFTH };
+        let limits = limits.iter().flat_map(|it| &it.says).map(LimitEntry::format);
+        let importance = importance.iter().flat_map(|it| &it.says).map(ImportanceEntry::format);
+        let breaker = breaker.iter().map(|it| it.says.format());
+        limits.chain(importance).chain(breaker).fold(least, Format::max)
     }
 
     /// Drops what an older gateway does not support; `None` if nothing is left.
