@@ -4,7 +4,9 @@ use std::borrow::Borrow;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
 
+use jiff::civil::{self, DateTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -378,56 +380,32 @@ pub struct Timestamp {
     pub unix_ms: u64,
 }
 
+const UNIX_EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
+
+/// The end of the year 9999, the last that RFC 3339 can express.
+const LAST_UNIX_MS: u64 = 253_402_300_799_999;
+
 impl Timestamp {
     pub fn from_unix_ms(unix_ms: u64) -> Self {
         Self { unix_ms }
     }
 
     /// How long ago `self` was at `now`; zero if it lies in the future (clocks differ).
-    pub fn age(self, now: Timestamp) -> std::time::Duration {
-        std::time::Duration::from_millis(now.unix_ms.saturating_sub(self.unix_ms))
+    pub fn age(self, now: Timestamp) -> Duration {
+        Duration::from_millis(now.unix_ms.saturating_sub(self.unix_ms))
     }
 
-    /// Adds a duration, saturating at the end of the year 9999, the last that RFC 3339 can express.
-    pub fn plus(self, duration: std::time::Duration) -> Self {
+    /// Adds a duration, saturating at the end of the year 9999.
+    pub fn plus(self, duration: Duration) -> Self {
         let ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        Self { unix_ms: self.unix_ms.saturating_add(ms).min(253_402_300_799_999) }
+        Self { unix_ms: self.unix_ms.saturating_add(ms).min(LAST_UNIX_MS) }
     }
-}
-
-/// Days since 1970-01-01 to (year, month, day); Howard Hinnant's `civil_from_days`.
-fn civil(days: u64) -> (u64, u64, u64) {
-    let shifted = days + 719_468;
-    let era = shifted / 146_097;
-    let day_of_era = shifted % 146_097;
-    let year_of_era =
-        (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_shifted = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_shifted + 2) / 5 + 1;
-    let month = if month_shifted < 10 { month_shifted + 3 } else { month_shifted - 9 };
-    (year_of_era + era * 400 + u64::from(month <= 2), month, day)
-}
-
-fn days(year: u64, month: u64, day: u64) -> Option<u64> {
-    let shifted_year = if month <= 2 { year.checked_sub(1)? } else { year };
-    let era = shifted_year / 400;
-    let year_of_era = shifted_year % 400;
-    let month_shifted = if month > 2 { month - 3 } else { month + 9 };
-    let day_of_year = (153 * month_shifted + 2) / 5 + day - 1;
-    let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-    (era * 146_097 + day_of_era).checked_sub(719_468)
 }
 
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let seconds = self.unix_ms / 1000;
-        let (year, month, day) = civil(seconds / 86_400);
-        let hour = seconds / 3600 % 24;
-        let minute = seconds / 60 % 60;
-        let second = seconds % 60;
-        let ms = self.unix_ms % 1000;
-        write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z")
+        let time = UNIX_EPOCH.saturating_add(Duration::from_millis(self.unix_ms));
+        write!(f, "{time:.3}Z")
     }
 }
 
@@ -461,38 +439,27 @@ fn parse_with_offset(text: &str) -> Option<Timestamp> {
         _ => return None,
     };
     // An offset can push the time past the year 9999, which has no text form.
-    Some(Timestamp { unix_ms }).filter(|time| time.to_string().len() == 24)
+    Some(Timestamp { unix_ms }).filter(|time| time.unix_ms <= LAST_UNIX_MS)
 }
 
+/// A time that ends in `Z`. Unlike jiff's parser, it accepts all that earlier releases did: any
+/// number of decimals, and a day beyond the end of a short month, which counts into the next.
 fn parse_timestamp(text: &str) -> Option<Timestamp> {
-    if !text.is_ascii() || text.len() < 20 || !text.ends_with('Z') {
+    let (time, fraction) =
+        text.strip_suffix('Z').filter(|it| it.is_ascii())?.split_at_checked(19)?;
+    let marks = [(4, b'-'), (7, b'-'), (10, b'T'), (13, b':'), (16, b':')];
+    if marks.iter().any(|(at, mark)| time.as_bytes()[*at] != *mark) {
         return None;
     }
-    let number = |from: usize, to: usize| text.get(from..to)?.parse::<u64>().ok();
-    let marks = [(4, '-'), (7, '-'), (10, 'T'), (13, ':'), (16, ':')];
-    if marks.iter().any(|(at, mark)| text.as_bytes()[*at] != *mark as u8) {
-        return None;
-    }
-    let year = number(0, 4)?;
-    let month = number(5, 7)?;
-    let day = number(8, 10)?;
-    let hour = number(11, 13)?;
-    let minute = number(14, 16)?;
-    let second = number(17, 19)?;
-    let in_range = (1..=12).contains(&month) && (1..=31).contains(&day);
-    if !in_range || hour > 23 || minute > 59 || second > 59 {
-        return None;
-    }
-    let ms = match text.get(19..text.len() - 1)? {
-        "" => 0,
-        fraction => {
-            let digits = fraction.strip_prefix('.')?;
-            let padded: String = digits.chars().chain("000".chars()).take(3).collect();
-            padded.parse().ok()?
-        }
-    };
-    let seconds = days(year, month, day)? * 86_400 + hour * 3600 + minute * 60 + second;
-    Some(Timestamp { unix_ms: seconds * 1000 + ms })
+    let number = |at: usize| i8::try_from(time[at..at + 2].parse::<u8>().ok()?).ok();
+    let year = time[..4].parse().ok()?;
+    let day = number(8).filter(|day| (1..=31).contains(day))?;
+    let on_first = DateTime::new(year, number(5)?, 1, number(11)?, number(14)?, number(17)?, 0);
+    let on_first_ms = u64::try_from(on_first.ok()?.duration_since(UNIX_EPOCH).as_millis()).ok()?;
+    let decimals = if fraction.is_empty() { "" } else { fraction.strip_prefix('.')? };
+    let ms: u64 = format!("{decimals:0<3.3}").parse().ok()?;
+    let days = u64::try_from(day - 1).ok()?;
+    Some(Timestamp { unix_ms: on_first_ms + days * 86_400_000 + ms })
 }
 
 serde_as_text!(Timestamp);

@@ -66,6 +66,23 @@ fn timestamps() {
     );
 }
 
+#[test]
+fn timestamps_of_earlier_releases_keep_their_meaning() {
+    for (text, written) in [
+        ("1970-01-01T00:00:00Z", "1970-01-01T00:00:00.000Z"),
+        ("2026-02-31T01:02:03.4Z", "2026-03-03T01:02:03.400Z"),
+        ("2026-11-24T16:18:23.0459999999999Z", "2026-11-24T16:18:23.045Z"),
+        ("2026-11-24T00:30:00+01:00", "2026-11-23T23:30:00.000Z"),
+        ("9999-12-31T23:59:59.999Z", "9999-12-31T23:59:59.999Z"),
+    ] {
+        assert_eq!(text.parse::<Timestamp>().expect(text).to_string(), written);
+    }
+    check::<Timestamp>(
+        &[],
+        &["1969-12-31T23:59:59Z", "2016-12-31T23:59:60Z", "9999-12-31T23:59:59-00:01"],
+    );
+}
+
 proptest! {
     #[test]
     fn a_timestamp_survives_its_text(unix_ms in 0..=253_402_300_799_999_u64) {
