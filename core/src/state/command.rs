@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::rollout::RolloutTransition;
 use super::rotation;
+pub use super::trust::{Bootstrap, RedeemToken};
 use super::trust::{Member, SealedCa};
 
 /// One entry of the replicated log.
@@ -146,26 +147,6 @@ pub struct Restore {
     pub member: Member,
 }
 
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Bootstrap {
-    pub epoch: u64,
-    /// The federation's unique id.
-    pub federation: String,
-    pub issuer: SealedCa,
-    /// SHA-256 of the administrator's token, in hex.
-    pub admin_token_hash: String,
-    /// The first node's format. A new federation has no older release to stay compatible with.
-    #[serde(default, skip_serializing_if = "super::is_first")]
-    pub format: Format,
-}
-
-impl std::fmt::Debug for Bootstrap {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Bootstrap").field("federation", &self.federation).finish_non_exhaustive()
-    }
-}
-
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Put {
@@ -175,22 +156,6 @@ pub struct Put {
     /// The CA certificate and sealed key of a new cluster. Ignored for other writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fresh_issuer: Option<SealedCa>,
-}
-
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct RedeemToken {
-    pub name: ResourceName,
-    /// SHA-256 of the presented secret, in hex.
-    pub secret_hash: String,
-    /// The instance that redeems the token, for the audit log.
-    pub instance: InstanceId,
-}
-
-impl std::fmt::Debug for RedeemToken {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RedeemToken").field("name", &self.name).finish_non_exhaustive()
-    }
 }
 
 /// Why a command could not be decoded.

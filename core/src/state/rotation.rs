@@ -7,13 +7,32 @@
 //! ```
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use rialto_types::id::{ClusterName, Revision};
 use rialto_types::rotation::RotationPhase;
 use serde::{Deserialize, Serialize};
 
-use super::trust::SealedCa;
 use super::{ApplyContext, ApplyError, Effect, State, Success, cluster_key};
+
+/// The CA of a trust domain.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct SealedCa {
+    /// The private key, encrypted with the nodes' sealing key, in base64.
+    pub sealed_key: String,
+    /// The CA certificate, which is the domain's trust anchor; DER in base64.
+    pub certificate: String,
+    /// Which sealing key opens `sealed_key`; `None` for the federation's first one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seal: Option<String>,
+}
+
+impl fmt::Debug for SealedCa {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Issuer").finish_non_exhaustive()
+    }
+}
 
 /// A CA rotation in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,8 +90,8 @@ pub struct Reseal {
     pub keys: BTreeMap<String, String>,
 }
 
-impl std::fmt::Debug for Reseal {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl fmt::Debug for Reseal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Reseal").field("seal", &self.seal).finish_non_exhaustive()
     }
 }

@@ -15,28 +15,9 @@ use rialto_types::snapshot::SessionSecret;
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::SipHasher24;
 
-use super::command::{Bootstrap, RedeemToken};
 use super::rotation::CaRotation;
+pub use super::rotation::SealedCa;
 use super::{ApplyContext, ApplyError, Effect, State, Success};
-
-/// The CA of a trust domain.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct SealedCa {
-    /// The private key, encrypted with the nodes' sealing key, in base64.
-    pub sealed_key: String,
-    /// The CA certificate, which is the domain's trust anchor; DER in base64.
-    pub certificate: String,
-    /// Which sealing key opens `sealed_key`; `None` for the federation's first one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub seal: Option<String>,
-}
-
-impl fmt::Debug for SealedCa {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Issuer").finish_non_exhaustive()
-    }
-}
 
 /// The federation's identity, set by the bootstrap command.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -80,6 +61,42 @@ pub struct Member {
     pub name: InstanceId,
     /// `HOST:PORT` of its gRPC listener.
     pub address: String,
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Bootstrap {
+    pub epoch: u64,
+    /// The federation's unique id.
+    pub federation: String,
+    pub issuer: SealedCa,
+    /// SHA-256 of the administrator's token, in hex.
+    pub admin_token_hash: String,
+    /// The first node's format. A new federation has no older release to stay compatible with.
+    #[serde(default, skip_serializing_if = "super::is_first")]
+    pub format: Format,
+}
+
+impl fmt::Debug for Bootstrap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Bootstrap").field("federation", &self.federation).finish_non_exhaustive()
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RedeemToken {
+    pub name: ResourceName,
+    /// SHA-256 of the presented secret, in hex.
+    pub secret_hash: String,
+    /// The instance that redeems the token, for the audit log.
+    pub instance: InstanceId,
+}
+
+impl fmt::Debug for RedeemToken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RedeemToken").field("name", &self.name).finish_non_exhaustive()
+    }
 }
 
 impl State {
