@@ -236,25 +236,19 @@ impl State {
         }
         let revision = Revision::new(epoch, revision_index);
         let at = ApplyContext { revision, now: self.clock, proposed_at: command.now };
-        let attempt = command.action.summary();
         let entry = HistoryEntry {
             revision: at.revision,
             time: at.proposed_at,
             actor: command.actor,
             reason: command.reason,
-            summary: attempt,
+            summary: command.action.summary(),
             changes: Vec::new(),
             refused: None,
         };
-        match check_reason(entry.reason.as_deref()).and_then(|()| self.dispatch(command.action, at))
-        {
-            Ok(effect) if effect.is_change() => self.commit(effect, entry, at),
-            Ok(effect) => ApplyResult {
-                revision: self.revision,
-                outcome: Ok(effect.success),
-                changed: Vec::new(),
-                warnings: effect.warnings,
-            },
+        let checked = check_reason(entry.reason.as_deref());
+        let (outcome, warnings) = match checked.and_then(|()| self.dispatch(command.action, at)) {
+            Ok(effect) if effect.is_change() => return self.commit(effect, entry, at),
+            Ok(effect) => (Ok(effect.success), effect.warnings),
             Err(refused) => {
                 // An agent recovers from a gap by itself, so that needs no audit entry.
                 if !refused.needs_full() {
@@ -262,14 +256,10 @@ impl State {
                     let reason = entry.reason.filter(|reason| check_reason(Some(reason)).is_ok());
                     self.history.record_audit(HistoryEntry { refused, reason, ..entry });
                 }
-                ApplyResult {
-                    revision: self.revision,
-                    outcome: Err(refused),
-                    changed: Vec::new(),
-                    warnings: Vec::new(),
-                }
+                (Err(refused), Vec::new())
             }
-        }
+        };
+        ApplyResult { revision: self.revision, outcome, changed: Vec::new(), warnings }
     }
 
     /// After a proposer's clock was far ahead, the state's clock stays ahead. It still advances

@@ -200,7 +200,8 @@ impl SpiffeId {
         self.split().1
     }
 
-    fn split(&self) -> (&str, &str) {
+    /// The trust domain and the path.
+    pub(crate) fn split(&self) -> (&str, &str) {
         self.0["spiffe://".len()..].split_once('/').expect("a SPIFFE ID has a path")
     }
 
@@ -265,13 +266,9 @@ impl fmt::Display for Role {
 impl FromStr for Role {
     type Err = Error;
     fn from_str(text: &str) -> Result<Self, Error> {
-        match text {
-            "member" => Ok(Role::Member),
-            "agent" => Ok(Role::Agent),
-            "gateway" => Ok(Role::Gateway),
-            "dns" => Ok(Role::Dns),
-            _ => Err(invalid("role", text, "member, agent, gateway or dns")),
-        }
+        let roles = [Role::Member, Role::Agent, Role::Gateway, Role::Dns];
+        let found = roles.into_iter().find(|role| role.as_str() == text);
+        found.ok_or_else(|| invalid("role", text, "member, agent, gateway or dns"))
     }
 }
 
@@ -296,14 +293,10 @@ impl ServiceName {
 impl FromStr for ServiceName {
     type Err = Error;
     fn from_str(text: &str) -> Result<Self, Error> {
-        let expected = "`NAMESPACE/NAME`, both RFC 1123 labels";
-        let Some((namespace, name)) = text.split_once('/') else {
-            return Err(invalid("service name", text, expected));
-        };
-        match (namespace.parse(), name.parse()) {
-            (Ok(namespace), Ok(name)) => Ok(Self { namespace, name }),
-            _ => Err(invalid("service name", text, expected)),
-        }
+        let parts = text.split_once('/').and_then(|(namespace, name)| {
+            Some(Self { namespace: namespace.parse().ok()?, name: name.parse().ok()? })
+        });
+        parts.ok_or_else(|| invalid("service name", text, "`NAMESPACE/NAME`, both RFC 1123 labels"))
     }
 }
 

@@ -10,12 +10,12 @@
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::iter::FlatMap;
 use std::slice;
 use std::sync::Arc;
 
-use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// Items per leaf. At 10,000 items, a write copies about as many pointers here as in the leaf list.
@@ -158,9 +158,7 @@ impl<K: Ord, V> Map<K, V> {
         let place = self.leaves.get(at).map_or(Err(0), |leaf| leaf.binary_search_by(order));
         (at, place)
     }
-}
 
-impl<K: Ord, V> Map<K, V> {
     /// Returns the replaced entry, which clones may still share.
     pub fn insert(&mut self, key: K, value: V) -> Option<Arc<(K, V)>> {
         let (at, place) = self.find(&key);
@@ -381,29 +379,7 @@ where
     V: Deserialize<'de>,
 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(MapVisitor(std::marker::PhantomData))
-    }
-}
-
-struct MapVisitor<K, V>(std::marker::PhantomData<(K, V)>);
-
-impl<'de, K, V> Visitor<'de> for MapVisitor<K, V>
-where
-    K: Ord + Deserialize<'de>,
-    V: Deserialize<'de>,
-{
-    type Value = Map<K, V>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a map")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Self::Value, A::Error> {
-        let mut map = Map::default();
-        while let Some((key, value)) = access.next_entry()? {
-            map.insert(key, value);
-        }
-        Ok(map)
+        Ok(BTreeMap::<K, V>::deserialize(deserializer)?.into_iter().collect())
     }
 }
 

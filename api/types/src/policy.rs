@@ -140,12 +140,7 @@ impl IdentityPattern {
     /// Whether `identity` matches the pattern.
     pub fn matches(&self, identity: &SpiffeId) -> bool {
         let (domain, path) = self.split();
-        let text = identity.as_str();
-        let Some((of_domain, of_path)) =
-            text.strip_prefix("spiffe://").and_then(|t| t.split_once('/'))
-        else {
-            return false;
-        };
+        let (of_domain, of_path) = identity.split();
         let path_matches = match path.strip_suffix("/*") {
             Some(prefix) => of_path.strip_prefix(prefix).is_some_and(|rest| rest.starts_with('/')),
             None => path == of_path || path == "*",

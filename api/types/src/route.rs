@@ -407,10 +407,8 @@ impl PathMatch {
             return invalid(field, format!("`{}` must start with `/`", self.value));
         }
         if !is_normal_path(&self.value) {
-            return invalid(
-                field,
-                "must not contain `//`, `.` or `..` segments, `%2F`, `?` or `#`",
-            );
+            let reason = "must not contain `//`, `.` or `..` segments, `%2F`, `?` or `#`";
+            return invalid(field, reason);
         }
         Ok(())
     }

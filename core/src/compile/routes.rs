@@ -55,18 +55,9 @@ pub(super) fn compile(
         for (field, parent) in parents(&spec.parent_refs, namespace, service) {
             has_route = true;
             let definition = definition(services, service);
-            check_parent(&key, &field, parent, definition, key.kind, problems);
-            let rules_of = spec.rules.iter().map(|rule| rule.backend_refs.as_slice());
+            check_parent(&key, &field, parent, definition, problems);
             let route_ports = attached_ports(definition, parent, key.kind);
-            check_backends_exported(
-                &key,
-                service,
-                rules_of.clone(),
-                &route_ports,
-                services,
-                problems,
-            );
-            check_ports(&key, namespace, rules_of, &route_ports, services, problems);
+            check_backends(resource, service, &route_ports, services, problems);
             for port in ports_of(&key, parent, definition, &route_ports) {
                 rules.extend(http_rules(&key, namespace, port, &spec));
             }
@@ -199,11 +190,9 @@ fn add_l4_rules(
     let is_parent = !parents.is_empty();
     for (field, parent) in parents {
         let definition = definition(services, service);
-        check_parent(&key, &field, parent, definition, kind, problems);
-        let rules_of = || spec.backends().into_iter();
+        check_parent(&key, &field, parent, definition, problems);
         let route_ports = attached_ports(definition, parent, kind);
-        check_backends_exported(&key, service, rules_of(), &route_ports, services, problems);
-        check_ports(&key, namespace, rules_of(), &route_ports, services, problems);
+        check_backends(resource, service, &route_ports, services, problems);
         let port: Option<u16> = parent.port.map(Into::into);
         for server_names in server_name_matches(spec) {
             let is_alike = |rule: &RouteRule| {
@@ -231,7 +220,7 @@ fn add_l4_rules(
                 problems.push(shadowed(&key, field.clone(), detail));
                 continue;
             }
-            rules.extend(rules_of().enumerate().map(|(at, backends)| RouteRule {
+            rules.extend(spec.backends().into_iter().enumerate().map(|(at, backends)| RouteRule {
                 source: format!("{key} rule {at}"),
                 port,
                 udp: kind == Kind::UdpRoute,
@@ -321,9 +310,9 @@ fn check_parent(
     field: &str,
     parent: &ParentRef,
     definition: Option<&Definition>,
-    kind: Kind,
     problems: &mut Vec<Problem>,
 ) {
+    let kind = key.kind;
     // `check_references` reports a parent that is not exported.
     let Some(definition) = definition else { return };
     let mut add = |code: Code, detail: String, hint: &str| {
@@ -378,69 +367,46 @@ fn attached_ports(
     taken.map(|port| port.port).collect()
 }
 
-/// Reports unexported backends of an exported service, which make calls fail immediately. This is
+/// Reports backends that are not exported or lack the target port, which makes calls fail. This is
 /// not a validation error, because a route may be applied before its backends exist.
-fn check_backends_exported<'a>(
-    key: &Key,
+fn check_backends(
+    route: &Resource,
     parent: &ServiceName,
-    rules: impl Iterator<Item = &'a [BackendRef]>,
     route_ports: &[NonZeroU16],
     services: &Services,
     problems: &mut Vec<Problem>,
 ) {
-    if route_ports.is_empty() {
-        return;
-    }
-    for (rule, backends) in rules.enumerate() {
+    let mut port_problems = Vec::new();
+    for (rule, backends) in route.spec.backends().into_iter().enumerate() {
         let total: u64 = backends.iter().map(|backend| u64::from(backend.weight)).sum();
-        for (at, backend) in backends.iter().enumerate().filter(|(_, it)| it.weight > 0) {
-            let service = backend.service(&parent.namespace);
-            if services.contains_key(&service) {
-                continue;
-            }
-            let share = match u64::from(backend.weight) {
-                weight if weight == total => "all".to_owned(),
-                weight => format!("{} %", (weight * 100).div_ceil(total)),
-            };
-            let detail = format!(
-                "no cluster exports {service}, so {share} of the calls to {parent} that match the \
-                 rule are failing"
-            );
-            let problem = Problem::new(Code::NotExported, detail).with_subject(key);
-            problems.push(
-                problem
-                    .with_field(format!("spec.rules[{rule}].backendRefs[{at}]"))
-                    .with_hint("correct the name, or export the service from a cluster"),
-            );
-        }
-    }
-}
-
-/// Reports backends that lack the target port. `check_references` reports unexported backends.
-fn check_ports<'a>(
-    key: &Key,
-    namespace: &Namespace,
-    rules: impl Iterator<Item = &'a [BackendRef]>,
-    route_ports: &[NonZeroU16],
-    services: &Services,
-    problems: &mut Vec<Problem>,
-) {
-    for (rule, backends) in rules.enumerate() {
         for (at, backend) in backends.iter().enumerate() {
-            let service = backend.service(namespace);
-            let Some(definition) = definition(services, &service) else { continue };
-            let wanted = backend.port.as_ref().map_or(route_ports, std::slice::from_ref);
-            let has = |port: &NonZeroU16| definition.port_numbers().contains(&port.get());
-            let Some(missing) = wanted.iter().find(|port| !has(port)) else { continue };
-            let detail = format!("service {service} has no port {missing}: its share is refused");
-            problems.push(
-                Problem::new(Code::Dangling, detail)
-                    .with_subject(key)
-                    .with_field(format!("spec.rules[{rule}].backendRefs[{at}].port"))
-                    .with_hint("set `port` to one of the backend's ports"),
-            );
+            let service = backend.service(&parent.namespace);
+            let field = || format!("spec.rules[{rule}].backendRefs[{at}]");
+            if let Some(definition) = definition(services, &service) {
+                let wanted = backend.port.as_ref().map_or(route_ports, std::slice::from_ref);
+                let has = |port: &NonZeroU16| definition.port_numbers().contains(&port.get());
+                let Some(missing) = wanted.iter().find(|port| !has(port)) else { continue };
+                let detail =
+                    format!("service {service} has no port {missing}: its share is refused");
+                let problem = Problem::new(Code::Dangling, detail).with_subject(route.key());
+                let hint = "set `port` to one of the backend's ports";
+                port_problems.push(problem.with_field(field() + ".port").with_hint(hint));
+            } else if backend.weight > 0 && !route_ports.is_empty() {
+                let share = match u64::from(backend.weight) {
+                    weight if weight == total => "all".to_owned(),
+                    weight => format!("{} %", (weight * 100).div_ceil(total)),
+                };
+                let detail = format!(
+                    "no cluster exports {service}, so {share} of the calls to {parent} that match \
+                     the rule are failing"
+                );
+                let problem = Problem::new(Code::NotExported, detail).with_subject(route.key());
+                let hint = "correct the name, or export the service from a cluster";
+                problems.push(problem.with_field(field()).with_hint(hint));
+            }
         }
     }
+    problems.extend(port_problems);
 }
 
 fn shadowed(key: &Key, field: String, detail: String) -> Problem {

@@ -183,7 +183,7 @@ fn partial_ports(merged: &Definition) -> Vec<Conflict> {
     merged.exporters.iter().filter_map(conflict).collect()
 }
 
-/// Compares number and protocol. The caller has already compared names.
+/// Compares number and protocol, but not names.
 fn is_same(one: &ImportPort, other: &ImportPort) -> bool {
     (one.port, one.protocol) == (other.port, other.protocol)
 }
@@ -215,7 +215,7 @@ fn match_port(accepted: &[(ImportPort, &ClusterName)], port: &ImportPort) -> Por
     let by_name =
         accepted.iter().find(|(existing, _)| port.name.is_some() && existing.name == port.name);
     if let Some((existing, owner)) = by_name
-        && (existing.port, existing.protocol) != (port.port, port.protocol)
+        && !is_same(existing, port)
     {
         let is = match existing.protocol == port.protocol {
             true => existing.port.to_string(),
@@ -223,9 +223,7 @@ fn match_port(accepted: &[(ImportPort, &ClusterName)], port: &ImportPort) -> Por
         };
         return PortMatch::Conflict(format!("is {is} in {owner}, whose export is older"));
     }
-    let by_number = accepted
-        .iter()
-        .find(|(existing, _)| (existing.port, existing.protocol) == (port.port, port.protocol));
+    let by_number = accepted.iter().find(|(existing, _)| is_same(existing, port));
     let Some((existing, owner)) = by_number else {
         if accepted.len() >= limits::PORTS_PER_SERVICE_MAX {
             let max = limits::PORTS_PER_SERVICE_MAX;

@@ -1,7 +1,7 @@
 //! Validates and applies agents' reports. A report is accepted or rejected as a whole.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use crate::limits;
 use rialto_types::cluster::GatewayAddress;
@@ -266,26 +266,26 @@ fn check_virtual_ips(
 fn check_gateways(cluster: &ClusterName, gateways: &[GatewayAddress]) -> Result<(), ApplyError> {
     for (at, gateway) in gateways.iter().enumerate() {
         let earlier = &gateways[..at];
-        if gateway.address.ip().is_unspecified() || gateway.address.port() == 0 {
-            let reason = format!("other clusters cannot dial {}", gateway.address);
-            return Err(invalid(cluster, &format!("gateway {}", gateway.id), "address", reason));
+        let refuse = |field, reason| {
+            Err(invalid(cluster, &format!("gateway {}", gateway.id), field, reason))
+        };
+        let is_unreachable = |to: SocketAddr| to.ip().is_unspecified() || to.port() == 0;
+        let udp = gateway.address;
+        if is_unreachable(udp) {
+            return refuse("address", format!("other clusters cannot dial {udp}"));
         }
         if earlier.iter().any(|other| other.id == gateway.id) {
-            let reason = "a gateway of this id is named twice".into();
-            return Err(invalid(cluster, &format!("gateway {}", gateway.id), "id", reason));
+            return refuse("id", "a gateway of this id is named twice".into());
         }
-        if let Some(other) = earlier.iter().find(|other| other.address == gateway.address) {
-            let reason = format!("{} is also the address of {}", gateway.address, other.id);
-            return Err(invalid(cluster, &format!("gateway {}", gateway.id), "address", reason));
+        if let Some(other) = earlier.iter().find(|other| other.address == udp) {
+            return refuse("address", format!("{udp} is also the address of {}", other.id));
         }
         let tcp = gateway.tcp_address();
-        if tcp.ip().is_unspecified() || tcp.port() == 0 {
-            let reason = format!("other clusters cannot dial {tcp}");
-            return Err(invalid(cluster, &format!("gateway {}", gateway.id), "tcp", reason));
+        if is_unreachable(tcp) {
+            return refuse("tcp", format!("other clusters cannot dial {tcp}"));
         }
         if let Some(other) = earlier.iter().find(|other| other.tcp_address() == tcp) {
-            let reason = format!("{tcp} is also the address of {} over TCP", other.id);
-            return Err(invalid(cluster, &format!("gateway {}", gateway.id), "tcp", reason));
+            return refuse("tcp", format!("{tcp} is also the address of {} over TCP", other.id));
         }
     }
     Ok(())

@@ -4,12 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use rialto_types::id::{ClusterName, ResourceName, ServiceName, Timestamp};
+use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::map::Map;
 use rialto_types::object::{Document, Key, Kind, Metadata, Resource, Spec};
 use rialto_types::owner::Owner;
-use rialto_types::service::{ServiceExportSpec, ServiceInCluster, ServiceStatus, dns_name};
-use serde_json::Value;
+use rialto_types::service::{
+    ServiceExportSpec, ServiceInCluster, ServiceSpec, ServiceStatus, dns_name,
+};
 
 use super::merge::{ClusterExport, Definition, merge};
 use super::{ApplyError, Effect, State, service_key, vip};
@@ -103,13 +104,8 @@ impl State {
     pub(super) fn service_document(&self, service: &ServiceName) -> Option<Document> {
         let status = self.service_status(service)?;
         let status = serde_json::to_value(status).expect("a status has text keys only");
-        Some(Document {
-            api_version: Kind::Service.api_version().into(),
-            kind: Kind::Service.as_str().into(),
-            metadata: Metadata::new(Some(service.namespace.clone()), service.name.clone()),
-            spec: Value::Object(Default::default()),
-            status: Some(status),
-        })
+        let metadata = Metadata::new(Some(service.namespace.clone()), service.name.clone());
+        Some(Resource { metadata, spec: Spec::Service(ServiceSpec {}) }.to_document(Some(status)))
     }
 
     /// All services that exist in any cluster.
@@ -288,6 +284,5 @@ pub(crate) fn vip_exhausted_message(cluster: &ClusterName) -> String {
 }
 
 fn export_key(service: &ServiceName) -> Key {
-    let name: ResourceName = service.name.clone();
-    Key { kind: Kind::ServiceExport, namespace: Some(service.namespace.clone()), name }
+    Key { kind: Kind::ServiceExport, ..service_key(service.clone()) }
 }

@@ -47,14 +47,7 @@ pub enum HttpFilterKind {
 
 impl fmt::Display for HttpFilterKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::RequestHeaderModifier => "RequestHeaderModifier",
-            Self::ResponseHeaderModifier => "ResponseHeaderModifier",
-            Self::RequestRedirect => "RequestRedirect",
-            Self::UrlRewrite => "URLRewrite",
-            Self::Cors => "CORS",
-            Self::RequestMirror => "RequestMirror",
-        })
+        self.serialize(f)
     }
 }
 

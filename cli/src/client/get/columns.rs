@@ -5,7 +5,7 @@ use rialto_types::cluster::{ClusterSpec, ClusterStatus};
 use rialto_types::id::Timestamp;
 use rialto_types::object::{Document, Kind};
 use rialto_types::service::{ServicePort, ServiceStatus};
-use serde::de::DeserializeOwned;
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::print;
@@ -56,10 +56,7 @@ fn kind_columns(kind: Kind) -> Vec<Column> {
             column("GATEWAYS", |item, _| cluster(item, |status| status.gateways.len().to_string())),
             column("SERVICES", |item, _| cluster(item, |status| status.services.to_string())),
             column("EXPORTS", |item, _| cluster(item, |status| status.exports.to_string())),
-            column("DRAINED", |item, _| {
-                let spec: Option<ClusterSpec> = parsed(&item.spec);
-                spec.map_or("", |spec| if spec.drained { "yes" } else { "no" }).into()
-            }),
+            column("DRAINED", |item, _| drained(&item.spec).into()),
             wide_column("VIRTUAL IPS", |item, _| text(&item.spec["vipRange"])),
             wide_column("TRUST DOMAIN", |item, _| cluster(item, |s| s.trust_domain.to_string())),
         ],
@@ -187,8 +184,8 @@ fn service(item: &Document, cell: impl FnOnce(&ServiceStatus) -> String) -> Stri
     status(item).as_ref().map_or_else(String::new, cell)
 }
 
-fn parsed<T: DeserializeOwned>(value: &Value) -> Option<T> {
-    serde_json::from_value(value.clone()).ok()
+fn drained(spec: &Value) -> &'static str {
+    ClusterSpec::deserialize(spec).map_or("", |spec| if spec.drained { "yes" } else { "no" })
 }
 
 fn optional(value: Option<impl ToString>) -> String {
