@@ -11,7 +11,6 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use serde_json::error::Category;
 
 use crate::format::Format;
 use crate::id::{Namespace, ResourceName, Revision, ServiceName, Timestamp};
@@ -197,11 +196,9 @@ impl Document {
     pub fn from_json(text: &[u8]) -> Result<Document, Error> {
         let mut deserializer = serde_json::Deserializer::from_slice(text);
         let parsed = serde_path_to_error::deserialize(&mut deserializer);
-        let document: Document = parsed.map_err(|error| match error.inner().classify() {
-            Category::Data => field_error("document", "", &error),
-            Category::Io | Category::Syntax | Category::Eof => {
-                Error::Syntax(error.inner().to_string())
-            }
+        let document: Document = parsed.map_err(|error| match error.inner().is_data() {
+            true => field_error("document", "", &error),
+            false => Error::Syntax(error.inner().to_string()),
         })?;
         deserializer.end().map_err(|error| Error::Syntax(error.to_string()))?;
         Ok(document)
