@@ -61,8 +61,8 @@ impl State {
             Affects::Nothing => {}
             Affects::Cluster => diff.clusters.extend([cluster_name(name)]),
             Affects::Service => {
-                diff.services
-                    .extend(namespace.clone().map(|it| ServiceName::new(it, name.clone())));
+                let service = namespace.clone().map(|it| ServiceName::new(it, name.clone()));
+                diff.services.extend(service);
             }
             Affects::Owners => {
                 for policy in self.referrers(&Reference::Workspace(name.clone())) {

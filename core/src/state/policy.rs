@@ -17,10 +17,8 @@ impl State {
         let key = workspace.key();
         let owner = |namespace: &Namespace| {
             let owners = self.objects.referrers(&Reference::Namespace(namespace.clone()));
-            owners
-                .map(|owner| &owner.metadata.name)
-                .filter(|name| **name != workspace.metadata.name)
-                .last()
+            let names = owners.map(|owner| &owner.metadata.name);
+            names.filter(|name| **name != workspace.metadata.name).last()
         };
         let mut seen = BTreeSet::new();
         for (at, namespace) in spec.namespaces.iter().enumerate() {

@@ -9,7 +9,7 @@ use regex::bytes::{Regex, RegexBuilder};
 
 use super::{HeaderMatch, HttpMatch, HttpRule, PathMatch, PathMatchKind, ValueMatchKind};
 use crate::limits;
-use crate::validate::{FieldError, check_count, invalid};
+use crate::validate::{FieldError, invalid};
 
 /// The compiled regular expressions of one match. They are derived from the match, so `PartialEq`
 /// ignores them. The default matches nothing.

@@ -31,7 +31,7 @@ fn what_is_none_or_too_large_is_refused_with_the_reason() {
         ("(?x)a # b", "is not a valid regular expression"),
         ("([a-z]{1,100}){1,100}", "is too large a regular expression"),
     ] {
-        let (field, reason) = check("spec.path", pattern).expect_err(pattern);
+        let FieldError { field, reason } = check("spec.path", pattern).expect_err(pattern);
         assert_eq!(field, "spec.path");
         assert!(reason.contains(expect), "{reason}");
         assert!(!reason.contains('\n'), "{reason}");
