@@ -78,7 +78,7 @@ impl Compilation {
 
     /// Like `new`, and collects the problems of the entries that it recompiles.
     pub(super) fn with_problems(state: &State, before: &Self, problems: &mut Vec<Problem>) -> Self {
-        let StateDiff { clusters, services, mut routes, mut failover, access, traffic } =
+        let StateDiff { clusters, services, mut routes, mut failover, access, traffic, owners: _ } =
             state.diff(&before.state);
         let mut compiled = Self { state: state.clone(), ..before.clone() };
         for cluster in clusters {

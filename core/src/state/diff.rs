@@ -26,6 +26,8 @@ pub(crate) struct StateDiff {
     pub(crate) failover: BTreeSet<ServiceName>,
     pub(crate) access: BTreeSet<ServiceName>,
     pub(crate) traffic: BTreeSet<ServiceName>,
+    /// Whether the namespaces of any workspace may have changed.
+    pub(crate) owners: bool,
 }
 
 impl State {
@@ -46,7 +48,7 @@ impl State {
                 old.into_iter().chain(new).for_each(|it| self.add_affected(it, &mut diff));
             }
         }
-        if self.objects.since(&before.objects, Kind::Workspace).next().is_some() {
+        if diff.owners {
             let by_owner =
                 self.resources(Kind::TrafficPolicy).filter(|it| limits_per_workspace(it));
             diff.traffic.extend(by_owner.flat_map(Resource::services));
@@ -65,6 +67,7 @@ impl State {
                 diff.services.extend(service);
             }
             Affects::Owners => {
+                diff.owners = true;
                 for policy in self.referrers(&Reference::Workspace(name.clone())) {
                     diff.traffic.extend(policy.services());
                     diff.access.extend(policy.services());
