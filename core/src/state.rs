@@ -22,7 +22,7 @@ use rialto_types::cluster::JoinTokenSpec;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Namespace, ResourceName, Revision, ServiceName, Timestamp};
 use rialto_types::map::Map;
-use rialto_types::object::{Document, Key, Kind, Resource};
+use rialto_types::object::{Category, Document, Key, Kind, Resource};
 use rialto_types::owner::Owner;
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +40,7 @@ pub(crate) mod display;
 mod error;
 mod faults;
 mod history;
+mod kinds;
 pub(crate) mod merge;
 mod object;
 mod objects;
@@ -59,10 +60,11 @@ pub use error::ApplyError;
 pub use report::check_reported;
 
 use copy_on_write::CowArc;
+pub(crate) use diff::StateDiff;
 use history::HistoryLog;
+pub(crate) use kinds::{Affects, KindRules};
 use objects::Objects;
-pub(crate) use objects::Reference;
-pub(crate) use policy::service_refs;
+pub(crate) use rialto_types::spec::Reference;
 use sessions::RevokedSessions;
 use trust::{FederationRecord, Member};
 
@@ -158,7 +160,7 @@ impl ApplyResult {
         };
         let shown = after.as_ref().or(before.as_ref()).and_then(Document::key);
         let is_other_route = |key: &Key| {
-            Kind::ROUTES.contains(&key.kind) && shown.as_ref().is_some_and(|it| it != key)
+            key.kind.category() == Category::Route && shown.as_ref().is_some_and(|it| it != key)
         };
         Ok(api::WriteResponse {
             other_routes: self.changed.into_iter().filter(is_other_route).collect(),
@@ -234,25 +236,19 @@ impl State {
         }
         let revision = Revision::new(epoch, revision_index);
         let at = ApplyContext { revision, now: self.clock, proposed_at: command.now };
-        let attempt = command.action.summary();
         let entry = HistoryEntry {
             revision: at.revision,
             time: at.proposed_at,
             actor: command.actor,
             reason: command.reason,
-            summary: attempt,
+            summary: command.action.summary(),
             changes: Vec::new(),
             refused: None,
         };
-        match check_reason(entry.reason.as_deref()).and_then(|()| self.dispatch(command.action, at))
-        {
-            Ok(effect) if effect.is_change() => self.commit(effect, entry, at),
-            Ok(effect) => ApplyResult {
-                revision: self.revision,
-                outcome: Ok(effect.success),
-                changed: Vec::new(),
-                warnings: effect.warnings,
-            },
+        let checked = check_reason(entry.reason.as_deref());
+        let (outcome, warnings) = match checked.and_then(|()| self.dispatch(command.action, at)) {
+            Ok(effect) if effect.is_change() => return self.commit(effect, entry, at),
+            Ok(effect) => (Ok(effect.success), effect.warnings),
             Err(refused) => {
                 // An agent recovers from a gap by itself, so that needs no audit entry.
                 if !refused.needs_full() {
@@ -260,14 +256,10 @@ impl State {
                     let reason = entry.reason.filter(|reason| check_reason(Some(reason)).is_ok());
                     self.history.record_audit(HistoryEntry { refused, reason, ..entry });
                 }
-                ApplyResult {
-                    revision: self.revision,
-                    outcome: Err(refused),
-                    changed: Vec::new(),
-                    warnings: Vec::new(),
-                }
+                (Err(refused), Vec::new())
             }
-        }
+        };
+        ApplyResult { revision: self.revision, outcome, changed: Vec::new(), warnings }
     }
 
     /// After a proposer's clock was far ahead, the state's clock stays ahead. It still advances
@@ -327,7 +319,7 @@ impl State {
         let changed: Vec<Key> = effect.touched.into_iter().collect();
         self.kinds = changed.iter().map(|key| key.kind.format()).fold(self.kinds, Format::max);
         self.history.record_keys(at.revision, changed.clone());
-        let is_revertible = effect.changes.iter().any(|change| revert::is_revertible(&change.key));
+        let is_revertible = effect.changes.iter().any(|change| change.key.kind.is_writable());
         let is_audited = effect.audited || !effect.changes.is_empty();
         let entry = HistoryEntry { summary: effect.summary, changes: effect.changes, ..entry };
         if is_revertible {
@@ -424,11 +416,6 @@ impl State {
     /// The oldest revision that a revert can restore.
     pub fn oldest_revision(&self) -> Revision {
         self.history.floor()
-    }
-
-    /// Whether a revert applies to this object.
-    pub fn is_revertible(key: &Key) -> bool {
-        revert::is_revertible(key)
     }
 
     /// Rebuilds the derived indexes.

@@ -13,6 +13,8 @@ use crate::finding::AgentDiagnostics;
 use crate::format::Format;
 use crate::id::{ClusterName, InstanceId, Revision, Role, Timestamp, TrustDomain};
 use crate::limits;
+use crate::spec::{Reference, References, ResourceSpec};
+use crate::validate::{FieldError, invalid};
 
 /// A cluster or VM fleet of the federation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -51,15 +53,15 @@ impl Default for ClusterSpec {
     }
 }
 
-impl ClusterSpec {
-    pub(crate) fn check(&self) -> Result<(), (String, String)> {
+impl ResourceSpec for ClusterSpec {
+    fn check(&self) -> Result<(), FieldError> {
         if !(8..=28).contains(&self.vip_range.prefix_len()) {
             let reason = format!("`{}` must be between /8 and /28", self.vip_range);
-            return Err(("spec.vipRange".into(), reason));
+            return invalid("spec.vipRange", reason);
         }
         if !(48..=112).contains(&self.vip_range6.prefix_len()) {
             let reason = format!("`{}` must be between /48 and /112", self.vip_range6);
-            return Err(("spec.vipRange6".into(), reason));
+            return invalid("spec.vipRange6", reason);
         }
         let v4 = IpNet::V4(self.vip_range);
         let v6 = IpNet::V6(self.vip_range6);
@@ -67,11 +69,17 @@ impl ClusterSpec {
             let overlaps = |vip: &IpNet| vip.contains(range) || range.contains(vip);
             if overlaps(&v4) || overlaps(&v6) {
                 let reason = format!("`{range}` overlaps the range of virtual IPs; choose another");
-                return Err((format!("spec.reservedRanges[{at}]"), reason));
+                return invalid(format!("spec.reservedRanges[{at}]"), reason);
             }
         }
         Ok(())
     }
+
+    fn format(&self) -> Format {
+        Format::FIRST
+    }
+
+    fn references(&self, _: &mut References<'_>) {}
 }
 
 /// The trust domain of a cluster.
@@ -217,6 +225,23 @@ pub struct JoinTokenSpec {
     /// When the token was redeemed. A used token is rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_at: Option<Timestamp>,
+}
+
+impl ResourceSpec for JoinTokenSpec {
+    fn check(&self) -> Result<(), FieldError> {
+        Ok(())
+    }
+
+    fn format(&self) -> Format {
+        Format::FIRST
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        found.add("spec.expiresAt", Reference::Expiry(self.expires_at));
+        if let Some(cluster) = &self.cluster {
+            found.add("spec.cluster", Reference::Cluster(cluster.clone()));
+        }
+    }
 }
 
 /// A request for a join token.

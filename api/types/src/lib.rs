@@ -1,7 +1,9 @@
 //! The types that all Rialto components and API clients share.
 //!
 //! - [`id`]: validated names and identifiers
-//! - [`object`]: the common shape of resources, and their kinds
+//! - [`object`]: the common shape of resources, and the table of their kinds
+//! - [`spec`]: the trait that the spec of every kind implements
+//! - [`validate`]: field errors, and the checks that several specs share
 //! - [`owner`]: who may change a resource
 //! - [`cluster`], [`service`], [`route`], [`policy`]: specs and status, by subject
 //! - [`api`]: REST types other than resources
@@ -55,10 +57,12 @@ pub mod route;
 pub mod service;
 pub mod session;
 pub mod snapshot;
+pub mod spec;
 pub mod text;
 pub mod token;
 pub mod traffic;
 pub mod upgrade;
 pub mod usage;
+pub mod validate;
 pub mod validity;
 pub mod view;

@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::format::Format;
 use crate::id::{ClusterName, Namespace, ResourceName, ServiceName};
 use crate::limits;
+use crate::spec::{Reference, References, ResourceSpec};
+use crate::validate::{FieldError, check_count, check_list, invalid};
 
 mod cors;
 mod filter;
@@ -24,7 +26,6 @@ pub use filter::{
     Scheme,
 };
 pub use grpc::{GrpcMatch, GrpcMethodMatch, GrpcRouteSpec, GrpcRule};
-pub(crate) use mirror::mirrors;
 pub use mirror::{Fraction, MirrorRef, RequestMirror};
 pub use pattern::Patterns;
 pub use retry::{HttpRetry, HttpTimeouts};
@@ -203,6 +204,12 @@ pub struct TlsRouteSpec {
 }
 
 impl ParentRef {
+    /// A reference to a service of the route's own namespace.
+    pub fn new(name: ResourceName, port: Option<NonZeroU16>) -> Self {
+        let group = RefGroup::Multicluster;
+        Self { group, kind: RefKind::ServiceImport, name, namespace: None, port }
+    }
+
     /// The referenced service, for a route in `namespace`.
     pub fn service(&self, namespace: &Namespace) -> ServiceName {
         let namespace = self.namespace.as_ref().unwrap_or(namespace);
@@ -243,34 +250,46 @@ impl BackendRef {
     }
 }
 
-type FieldError = (String, String);
-
-/// Checks that a list's length is in range.
-pub(crate) fn check_count(
-    field: &str,
-    count: usize,
-    at_least: usize,
-    at_most: usize,
-) -> Result<(), FieldError> {
-    if (at_least..=at_most).contains(&count) {
-        return Ok(());
-    }
-    Err((field.into(), format!("has {count} items, expected {at_least} to {at_most}")))
-}
-
 fn check_backends(field: &str, backends: &[BackendRef], at_least: usize) -> Result<(), FieldError> {
     check_count(field, backends.len(), at_least, limits::ROUTE_BACKENDS_MAX)?;
     for (at, backend) in backends.iter().enumerate() {
         if backend.weight > limits::ROUTE_WEIGHT_MAX {
-            let reason = format!(
-                "{} is above the largest weight {}",
-                backend.weight,
-                limits::ROUTE_WEIGHT_MAX
-            );
-            return Err((format!("{field}[{at}].weight"), reason));
+            let max = limits::ROUTE_WEIGHT_MAX;
+            let reason = format!("{} is above the largest weight {max}", backend.weight);
+            return invalid(format!("{field}[{at}].weight"), reason);
         }
     }
     Ok(())
+}
+
+/// Adds a route's parents, backends, mirrors and clusters. `rules` are their backends and filters.
+fn add_references<'a>(
+    found: &mut References<'_>,
+    parents: &[ParentRef],
+    rules: impl Iterator<Item = (&'a [BackendRef], &'a [HttpFilter])> + Clone,
+) {
+    for (at, parent) in parents.iter().enumerate() {
+        found.service(format!("spec.parentRefs[{at}]"), parent.namespace.as_ref(), &parent.name);
+    }
+    let backends = rules.clone().enumerate().flat_map(|(rule, (backends, _))| {
+        let field = move |at| format!("spec.rules[{rule}].backendRefs[{at}]");
+        backends.iter().enumerate().map(move |(at, backend)| (field(at), backend))
+    });
+    for (field, backend) in backends.clone() {
+        found.service(field, backend.namespace.as_ref(), &backend.name);
+    }
+    for (rule, (_, filters)) in rules.enumerate() {
+        for (at, filter) in filters.iter().enumerate() {
+            let Some(RequestMirror { backend_ref, .. }) = &filter.request_mirror else { continue };
+            let field = format!("spec.rules[{rule}].filters[{at}].requestMirror.backendRef");
+            found.service(field, backend_ref.namespace.as_ref(), &backend_ref.name);
+        }
+    }
+    for (field, backend) in backends {
+        if let Some(cluster) = &backend.cluster {
+            found.add(format!("{field}.cluster"), Reference::Cluster(cluster.clone()));
+        }
+    }
 }
 
 impl HttpRule {
@@ -294,32 +313,30 @@ impl HttpRule {
     }
 
     fn format(&self) -> Format {
+        // No `..`: a new field must be given its format.
+        let Self { name: _, matches, filters, backend_refs, timeouts, retry, session_persistence } =
+            self;
         // Earlier gateways apply it, but earlier control plane nodes reject it in a revert.
-        if self.filters.iter().any(HttpFilter::strips_prefix) {
+        if filters.iter().any(HttpFilter::strips_prefix) {
             return Format::EIGHTH;
         }
         let bounds_attempts =
-            self.timeouts.as_ref().is_some_and(|timeouts| timeouts.backend_request.is_some());
+            timeouts.as_ref().is_some_and(|timeouts| timeouts.backend_request.is_some());
         if bounds_attempts
-            || self.retry.is_some()
-            || self.session_persistence.is_some()
-            || self.matches.iter().any(HttpMatch::has_pattern)
+            || retry.is_some()
+            || session_persistence.is_some()
+            || matches.iter().any(HttpMatch::has_pattern)
         {
             return Format::FIFTH;
         }
-        let of_filters = self.filters.iter().map(HttpFilter::format).max().unwrap_or_default();
-        let divided = if has_cluster(&self.backend_refs) { Format::FOURTH } else { Format::FIRST };
+        let of_filters = filters.iter().map(HttpFilter::format).max().unwrap_or_default();
+        let divided = if has_cluster(backend_refs) { Format::FOURTH } else { Format::FIRST };
         of_filters.max(divided)
     }
 }
 
-impl HttpRouteSpec {
-    /// The oldest format that can represent this route.
-    pub fn format(&self) -> Format {
-        self.rules.iter().map(HttpRule::format).max().unwrap_or_default()
-    }
-
-    pub(crate) fn check(&self) -> Result<(), FieldError> {
+impl ResourceSpec for HttpRouteSpec {
+    fn check(&self) -> Result<(), FieldError> {
         check_count("spec.parentRefs", self.parent_refs.len(), 1, limits::ROUTE_PARENTS_MAX)?;
         check_count("spec.rules", self.rules.len(), 1, limits::ROUTE_RULES_MAX)?;
         pattern::check_count(&self.rules)?;
@@ -327,10 +344,7 @@ impl HttpRouteSpec {
             let field = format!("spec.rules[{at}]");
             check_backends(&format!("{field}.backendRefs"), &rule.backend_refs, 0)?;
             let matches = format!("{field}.matches");
-            check_count(&matches, rule.matches.len(), 0, limits::ROUTE_MATCHES_MAX)?;
-            for (at, condition) in rule.matches.iter().enumerate() {
-                condition.check(&format!("{matches}[{at}]"))?;
-            }
+            check_list(&matches, &rule.matches, limits::ROUTE_MATCHES_MAX, HttpMatch::check)?;
             filter::check(&format!("{field}.filters"), rule)?;
             if let Some(timeouts) = &rule.timeouts {
                 timeouts.check(&format!("{field}.timeouts"))?;
@@ -343,6 +357,15 @@ impl HttpRouteSpec {
             }
         }
         Ok(())
+    }
+
+    fn format(&self) -> Format {
+        self.rules.iter().map(HttpRule::format).max().unwrap_or_default()
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        let rules = self.rules.iter().map(|rule| (&rule.backend_refs[..], &rule.filters[..]));
+        add_references(found, &self.parent_refs, rules);
     }
 }
 
@@ -369,7 +392,7 @@ impl HttpMatch {
             }
         }
         if let Some(method) = &self.method {
-            check_method(method).map_err(|reason| (format!("{field}.method"), reason))?;
+            check_method(&format!("{field}.method"), method)?;
         }
         Ok(())
     }
@@ -377,26 +400,26 @@ impl HttpMatch {
 
 impl PathMatch {
     fn check(&self, field: &str) -> Result<(), FieldError> {
-        let reason = match self.kind {
-            PathMatchKind::RegularExpression => return pattern::check(field, &self.value),
-            PathMatchKind::Exact | PathMatchKind::PathPrefix if !self.value.starts_with('/') => {
-                format!("`{}` must start with `/`", self.value)
-            }
-            PathMatchKind::Exact | PathMatchKind::PathPrefix if !is_normal_path(&self.value) => {
-                "must not contain `//`, `.` or `..` segments, `%2F`, `?` or `#`".into()
-            }
-            PathMatchKind::Exact | PathMatchKind::PathPrefix => return Ok(()),
-        };
-        Err((field.into(), reason))
+        if self.is_pattern() {
+            return pattern::check(field, &self.value);
+        }
+        if !self.value.starts_with('/') {
+            return invalid(field, format!("`{}` must start with `/`", self.value));
+        }
+        if !is_normal_path(&self.value) {
+            let reason = "must not contain `//`, `.` or `..` segments, `%2F`, `?` or `#`";
+            return invalid(field, reason);
+        }
+        Ok(())
     }
 }
 
 /// RFC 9110, section 9.1: methods are case-sensitive tokens; the registered ones are upper-case.
-pub(crate) fn check_method(method: &str) -> Result<(), String> {
+pub(crate) fn check_method(field: &str, method: &str) -> Result<(), FieldError> {
     if !method.is_empty() && method.len() <= 32 && method.bytes().all(|b| b.is_ascii_uppercase()) {
         return Ok(());
     }
-    Err(format!("`{method}` is not a method: expected upper-case letters, as `GET`"))
+    invalid(field, format!("`{method}` is not a method: expected upper-case letters, as `GET`"))
 }
 
 /// Whether a path is unambiguous: no empty or dot segment, and no encoded slash.
@@ -415,22 +438,26 @@ fn has_cluster(backends: &[BackendRef]) -> bool {
     backends.iter().any(|backend| backend.cluster.is_some())
 }
 
-impl TcpRouteSpec {
-    /// The oldest format that can represent this route.
-    pub fn format(&self) -> Format {
-        let is_new = self.rules.iter().any(|rule| has_cluster(&rule.backend_refs));
-        if is_new { Format::FOURTH } else { Format::FIRST }
-    }
-
-    pub(crate) fn check(&self) -> Result<(), FieldError> {
+impl ResourceSpec for TcpRouteSpec {
+    fn check(&self) -> Result<(), FieldError> {
         check_count("spec.parentRefs", self.parent_refs.len(), 1, limits::ROUTE_PARENTS_MAX)?;
         check_count("spec.rules", self.rules.len(), 1, 1)?;
         check_backends("spec.rules[0].backendRefs", &self.rules[0].backend_refs, 1)
     }
+
+    fn format(&self) -> Format {
+        let is_new = self.rules.iter().any(|rule| has_cluster(&rule.backend_refs));
+        if is_new { Format::FOURTH } else { Format::FIRST }
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        let rules = self.rules.iter().map(|rule| (&rule.backend_refs[..], &[][..]));
+        add_references(found, &self.parent_refs, rules);
+    }
 }
 
-impl TlsRouteSpec {
-    pub(crate) fn check(&self) -> Result<(), FieldError> {
+impl ResourceSpec for TlsRouteSpec {
+    fn check(&self) -> Result<(), FieldError> {
         check_count("spec.parentRefs", self.parent_refs.len(), 1, limits::ROUTE_PARENTS_MAX)?;
         check_count("spec.hostnames", self.hostnames.len(), 1, limits::ROUTE_HOSTNAMES_MAX)?;
         for (at, hostname) in self.hostnames.iter().enumerate() {
@@ -440,11 +467,20 @@ impl TlsRouteSpec {
                     "`{hostname}` is not a TLS server name: expected one such as `db.example.com` \
                      or `*.example.com`"
                 );
-                return Err((format!("spec.hostnames[{at}]"), reason));
+                return invalid(format!("spec.hostnames[{at}]"), reason);
             }
         }
         check_count("spec.rules", self.rules.len(), 1, 1)?;
         check_backends("spec.rules[0].backendRefs", &self.rules[0].backend_refs, 1)
+    }
+
+    fn format(&self) -> Format {
+        Format::FIFTH
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        let rules = self.rules.iter().map(|rule| (&rule.backend_refs[..], &[][..]));
+        add_references(found, &self.parent_refs, rules);
     }
 }
 

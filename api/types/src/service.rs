@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::Format;
 use crate::id::{ClusterName, PortName, ServiceName};
-use crate::import::{ImportPort, PortProtocol};
 use crate::owner::Owner;
-use crate::snapshot::UdpServicePort;
+use crate::spec::{Reference, References, ResourceSpec};
+use crate::validate::FieldError;
 
 /// How a port's traffic is treated.
 #[derive(
@@ -53,6 +53,39 @@ pub enum Transport {
     #[default]
     Tcp,
     Udp,
+}
+
+/// A port's protocol, as Kubernetes names it.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[schemars(rename = "Protocol")]
+pub enum PortProtocol {
+    #[serde(rename = "TCP")]
+    Tcp,
+    #[serde(rename = "UDP")]
+    Udp,
+    #[serde(rename = "SCTP")]
+    Sctp,
+}
+
+impl From<Transport> for PortProtocol {
+    fn from(transport: Transport) -> Self {
+        match transport {
+            Transport::Tcp => PortProtocol::Tcp,
+            Transport::Udp => PortProtocol::Udp,
+        }
+    }
+}
+
+impl PortProtocol {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            PortProtocol::Tcp => "TCP",
+            PortProtocol::Udp => "UDP",
+            PortProtocol::Sctp => "SCTP",
+        }
+    }
 }
 
 impl AppProtocol {
@@ -157,6 +190,39 @@ pub struct ServiceExportSpec {
     pub clusters: Vec<ClusterName>,
 }
 
+impl ResourceSpec for ServiceExportSpec {
+    fn check(&self) -> Result<(), FieldError> {
+        Ok(())
+    }
+
+    fn format(&self) -> Format {
+        Format::FIRST
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        found.list("spec.clusters", &self.clusters, Reference::Cluster);
+    }
+}
+
+// A Service is derived from the clusters' reports, so its spec is empty. A doc comment would
+// become part of the OpenAPI document.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(inline)]
+pub struct ServiceSpec {}
+
+impl ResourceSpec for ServiceSpec {
+    fn check(&self) -> Result<(), FieldError> {
+        Ok(())
+    }
+
+    fn format(&self) -> Format {
+        Format::FIRST
+    }
+
+    fn references(&self, _: &mut References<'_>) {}
+}
+
 /// A service aggregated across all clusters; the `status` of kind Service.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -180,12 +246,6 @@ pub struct ServiceStatus {
     pub conflicts: Vec<String>,
 }
 
-impl From<&UdpServicePort> for ServicePort {
-    fn from(port: &UdpServicePort) -> Self {
-        Self { name: port.name.clone(), port: port.port, app_protocol: AppProtocol::Udp }
-    }
-}
-
 /// A port that gateways cannot proxy between clusters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -199,13 +259,6 @@ pub struct UnsupportedPort {
     pub protocol: PortProtocol,
     /// A human-readable reason.
     pub reason: String,
-}
-
-impl UnsupportedPort {
-    pub fn new(port: &ImportPort, reason: &str) -> Self {
-        let ImportPort { name, port, protocol, .. } = port.clone();
-        Self { name, port, protocol, reason: reason.into() }
-    }
 }
 
 impl fmt::Display for UnsupportedPort {

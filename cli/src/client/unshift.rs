@@ -6,7 +6,7 @@ use rialto_core::state::shift::{self, UnshiftScope};
 use rialto_types::api::{Precondition, UnshiftRequest};
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::ServiceName;
-use rialto_types::object::{Document, Kind};
+use rialto_types::object::{Category, Document, Kind};
 use rialto_wire::client::{Error, RestClient, WriteOptions};
 
 use super::ApiOptions;
@@ -67,7 +67,7 @@ async fn unshift_in_client(
     let Arguments { service, header, options: change, .. } = arguments;
     let mut versions = BTreeMap::new();
     let mut routes = Vec::new();
-    for kind in Kind::ROUTES {
+    for kind in Kind::of(Category::Route) {
         for document in client.list(kind, Some(&service.namespace)).await?.items {
             let version = document.metadata.resource_version;
             let Ok(route) = document.into_resource() else { continue };

@@ -1,20 +1,21 @@
 //! The TrafficPolicy resource.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
     AccessSource, AdaptiveConcurrency, Capacity, CircuitBreakerSpec, Fallback, FaultInjection,
-    Importance, LoadBalancing, OutlierDetection, RateLimit, RetryBudget, SpecError, TargetRef,
-    balancing,
+    Importance, LoadBalancing, OutlierDetection, RateLimit, RetryBudget, TargetRef, add_sources,
+    add_targets, balancing, sources,
 };
 use crate::format::Format;
 use crate::id::{ClusterName, ResourceName};
-use crate::route::{RefGroup, RefKind, check_count};
-use crate::{duration, limits};
+use crate::limits;
+use crate::route::{RefGroup, RefKind};
+use crate::spec::{References, ResourceSpec};
+use crate::validate::{FieldError, check_count, check_list};
 
 /// Resilience and load balancing for a service. Unset fields keep their defaults. If several
 /// policies set the same field for one service, the oldest wins.
@@ -69,75 +70,66 @@ impl TrafficPolicySpec {
         }
     }
 
-    /// The oldest format that can represent this policy.
-    pub fn format(&self) -> Format {
-        if self.retry_budget.is_some()
-            || self.ejection.is_some_and(|ejection| ejection.takes_samples())
-            || self.faults.iter().any(|fault| fault.loss)
-        {
-            return Format::SEVENTH;
-        }
-        let is_new = self.adaptive.is_some()
-            || !self.importance.is_empty()
-            || self.balancing.is_some()
-            || !self.capacity.is_empty();
-        let of_limits = self.limits.iter().map(RateLimit::format);
-        let of_parts = of_limits.chain(self.importance.iter().map(Importance::format));
-        let least = if is_new { Format::SIXTH } else { Format::FIFTH };
-        of_parts.chain(self.breaker.iter().map(CircuitBreakerSpec::format)).fold(least, Format::max)
+    /// All caller selectors in the policy, each with its field path.
+    pub fn sources(&self) -> Vec<(String, &AccessSource)> {
+        sources("spec.limits", &self.limits, |limit| &limit.from)
+            .chain(sources("spec.importance", &self.importance, |rule| &rule.from))
+            .chain(sources("spec.faults", &self.faults, |fault| &fault.from))
+            .collect()
     }
+}
 
-    pub(crate) fn check(&self) -> Result<(), SpecError> {
+impl ResourceSpec for TrafficPolicySpec {
+    fn check(&self) -> Result<(), FieldError> {
         check_count("spec.targetRefs", self.target_refs.len(), 1, limits::POLICY_TARGETS_MAX)?;
         self.breaker.as_ref().map_or(Ok(()), CircuitBreakerSpec::check)?;
         self.ejection.as_ref().map_or(Ok(()), OutlierDetection::check)?;
         self.retry_budget.as_ref().map_or(Ok(()), RetryBudget::check)?;
-        check_count("spec.limits", self.limits.len(), 0, limits::RATE_LIMITS_MAX)?;
-        let mut limits = self.limits.iter().enumerate();
-        limits.try_for_each(|(at, limit)| limit.check(&format!("spec.limits[{at}]")))?;
+        check_list("spec.limits", &self.limits, limits::RATE_LIMITS_MAX, RateLimit::check)?;
         self.adaptive.as_ref().map_or(Ok(()), AdaptiveConcurrency::check)?;
-        check_count("spec.importance", self.importance.len(), 0, limits::POLICY_RULES_MAX)?;
-        let mut importance = self.importance.iter().enumerate();
-        importance.try_for_each(|(at, rule)| rule.check(&format!("spec.importance[{at}]")))?;
-        check_count("spec.faults", self.faults.len(), 0, limits::FAULTS_MAX)?;
-        let mut faults = self.faults.iter().enumerate();
-        faults.try_for_each(|(at, fault)| fault.check(&format!("spec.faults[{at}]")))?;
+        let max = limits::POLICY_RULES_MAX;
+        check_list("spec.importance", &self.importance, max, Importance::check)?;
+        check_list("spec.faults", &self.faults, limits::FAULTS_MAX, FaultInjection::check)?;
         self.balancing.as_ref().map_or(Ok(()), |balancing| balancing.check())?;
         balancing::check_capacity(&self.capacity)?;
         self.fallback.as_ref().map_or(Ok(()), |fallback| fallback.check(&self.target_refs))
     }
 
-    /// All caller selectors in the policy, each with its field path.
-    pub fn sources(&self) -> Vec<(String, &AccessSource)> {
-        let limits = self.limits.iter().enumerate();
-        let limits = limits.map(|(at, limit)| (format!("spec.limits[{at}].from"), &limit.from));
-        let faults = self.faults.iter().enumerate();
-        let faults = faults.map(|(at, fault)| (format!("spec.faults[{at}].from"), &fault.from));
-        let importance = self.importance.iter().enumerate();
-        let importance =
-            importance.map(|(at, rule)| (format!("spec.importance[{at}].from"), &rule.from));
-        let sources = limits.chain(importance).chain(faults).flat_map(|(field, from)| {
-            let from = from.iter().enumerate();
-            from.map(move |(at, source)| (format!("{field}[{at}]"), source))
-        });
-        sources.collect()
+    fn format(&self) -> Format {
+        // No `..`: a new field must be given its format.
+        let Self {
+            target_refs: _,
+            breaker,
+            ejection,
+            retry_budget,
+            limits,
+            adaptive,
+            importance,
+            faults,
+            fallback: _,
+            balancing,
+            capacity,
+        } = self;
+        if retry_budget.is_some()
+            || ejection.is_some_and(|ejection| ejection.takes_samples())
+            || faults.iter().any(|fault| fault.loss)
+        {
+            return Format::SEVENTH;
+        }
+        let is_sixth = adaptive.is_some() || balancing.is_some() || !capacity.is_empty();
+        let least = if is_sixth { Format::SIXTH } else { Format::FIFTH };
+        let of_limits = limits.iter().map(RateLimit::format);
+        let of_parts = of_limits.chain(importance.iter().map(Importance::format));
+        of_parts.chain(breaker.iter().map(CircuitBreakerSpec::format)).fold(least, Format::max)
     }
-}
 
-pub(super) fn check_number(field: &str, number: u32, min: u32, max: u32) -> Result<(), SpecError> {
-    if (min..=max).contains(&number) {
-        return Ok(());
+    fn references(&self, found: &mut References<'_>) {
+        add_targets(found, &self.target_refs);
+        if let Some(Fallback { backend_ref: Some(backend), .. }) = &self.fallback {
+            found.service("spec.fallback.backendRef".into(), None, &backend.name);
+        }
+        add_sources(found, &self.sources());
     }
-    Err((field.into(), format!("{number} is not between {min} and {max}")))
-}
-
-pub(super) fn check_duration(field: &str, value: Duration, max: Duration) -> Result<(), SpecError> {
-    if !value.is_zero() && value <= max {
-        return Ok(());
-    }
-    let value = duration::format(value);
-    let max = duration::format(max);
-    Err((field.into(), format!("{value} is not between 1ms and {max}")))
 }
 
 #[cfg(test)]

@@ -5,8 +5,9 @@ use std::num::NonZeroU16;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{FieldError, HttpFilter, RefGroup, RefKind};
+use super::{RefGroup, RefKind};
 use crate::id::{Namespace, ResourceName, ServiceName};
+use crate::validate::{FieldError, invalid};
 
 /// Mirrors all requests, or a share of them, to another service. Its responses are discarded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -48,19 +49,6 @@ fn denominator_default() -> u32 {
     100
 }
 
-/// The mirror targets of a route's rules, each with its field path.
-pub(crate) fn mirrors<'a>(
-    rules: impl Iterator<Item = &'a [HttpFilter]>,
-) -> Vec<(String, &'a MirrorRef)> {
-    let of_rule = |(rule, filters): (usize, &'a [HttpFilter])| {
-        filters.iter().enumerate().filter_map(move |(at, filter)| {
-            let field = format!("spec.rules[{rule}].filters[{at}].requestMirror.backendRef");
-            Some((field, &filter.request_mirror.as_ref()?.backend_ref))
-        })
-    };
-    rules.enumerate().flat_map(of_rule).collect()
-}
-
 impl MirrorRef {
     /// The referenced service, for a route in `namespace`.
     pub fn service(&self, namespace: &Namespace) -> ServiceName {
@@ -78,14 +66,14 @@ impl RequestMirror {
 
     pub(super) fn check(&self, field: &str) -> Result<(), FieldError> {
         if self.percent.is_some() && self.fraction.is_some() {
-            return Err((field.into(), "set `percent` or `fraction`, not both".into()));
+            return invalid(field, "set `percent` or `fraction`, not both");
         }
         let Fraction { numerator, denominator } = self.share();
         if denominator == 0 || numerator > denominator {
             let name = if self.percent.is_some() { "percent" } else { "fraction" };
             let reason =
                 format!("{numerator} of {denominator} is not a valid fraction of the requests");
-            return Err((format!("{field}.{name}"), reason));
+            return invalid(format!("{field}.{name}"), reason);
         }
         Ok(())
     }
