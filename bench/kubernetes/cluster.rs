@@ -13,10 +13,10 @@ use tokio::task::JoinSet;
 
 use super::{Arguments, say};
 
-/// Of our own parts.
+/// The namespace of Rialto's own components.
 pub(crate) const NAMESPACE: &str = "rialto";
 const SERVICES_PER_NAMESPACE: u32 = 100;
-/// Requests at once by which the cluster is filled.
+/// The number of concurrent requests used to populate the cluster.
 const WRITERS: u32 = 8;
 const PODS_PER_NODE: u32 = 500;
 const DISCOVERY: &str = "/apis/discovery.k8s.io/v1/namespaces";
@@ -36,7 +36,7 @@ fn address(arguments: &Arguments, service: u32, endpoint: u32) -> Ipv4Addr {
     Ipv4Addr::from(first + service * arguments.endpoints + endpoint)
 }
 
-/// Makes what is not there yet.
+/// Creates the objects that do not exist yet.
 pub(crate) async fn fill(api: &KubeClient, arguments: &Arguments) -> anyhow::Result<()> {
     let started = Instant::now();
     let namespaces = (0..arguments.services.div_ceil(SERVICES_PER_NAMESPACE))
@@ -79,7 +79,7 @@ pub(crate) async fn fill(api: &KubeClient, arguments: &Arguments) -> anyhow::Res
     say(&format!("{services} Services, {pods} endpoints and Pods stand after {took:.0} s"))
 }
 
-/// What the chart makes besides the agent itself.
+/// The objects that the chart creates besides the agent itself.
 async fn make_own(api: &KubeClient) -> anyhow::Result<()> {
     let path = format!("/api/v1/namespaces/{NAMESPACE}/secrets");
     make(api, &path, json!({ "metadata": { "name": "rialto-agent" } })).await?;

@@ -20,7 +20,7 @@ use rialto_types::snapshot::Snapshot;
 use rialto_wire::client::{RestClient, RestEndpoint as Rest, WriteOptions};
 use rialto_wire::enroll::{self, BootstrapSource};
 use rialto_wire::identity::{ExpectedPeer, Identity};
-use rialto_wire::subscribe::{HandlerError, ConfigHandler, TableConfig, watch_table};
+use rialto_wire::subscribe::{ConfigHandler, HandlerError, TableConfig, watch_table};
 use rialto_wire::transport;
 use serde_json::json;
 use tokio::sync::watch;
@@ -29,12 +29,12 @@ use super::cluster::NAMESPACE;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_rialto");
 
-/// Ended when dropped.
+/// Killed when dropped.
 pub(crate) struct Process(Child);
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -47,7 +47,7 @@ impl Process {
         Ok(Self(command.spawn()?))
     }
 
-    /// Resident memory now and at its highest, in MB.
+    /// Current and peak resident memory, in MB.
     pub(crate) fn memory_mb(&self) -> anyhow::Result<(f64, f64)> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.0.id()))?;
         let of = |name: &str| -> anyhow::Result<f64> {
@@ -70,7 +70,7 @@ impl Process {
     }
 }
 
-/// A bridge with one cluster, whose agent has a token.
+/// A control plane with one cluster, whose agent has a token.
 pub(crate) struct Federation {
     _bridge: Process,
     folder: tempfile::TempDir,
@@ -137,7 +137,7 @@ impl Federation {
         Process::start("agent", &self.settings, Stdio::null())
     }
 
-    /// The tables that a gateway of the cluster gets, and the task that gets them.
+    /// The local tables that a gateway of the cluster receives, and the task that receives them.
     pub(crate) async fn follow(
         &self,
     ) -> anyhow::Result<(watch::Receiver<Arc<LocalTable>>, impl Future<Output = ()> + use<>)> {
@@ -145,7 +145,7 @@ impl Federation {
         let path = |name: &str| self.folder.path().join(name);
         let socket = path("agent.sock");
         let introducer = BootstrapSource::Socket(socket);
-        // Each agent listens at a port of its own, which comes with a first certificate.
+        // Each agent listens on its own port, which is returned with the first certificate.
         let enrolled = enroll::bootstrap(&introducer, Role::Gateway, &"gw-1".parse()?).await?;
         let agent = enrolled.contacts.agent.clone().context("an address")?;
         let expected = ExpectedPeer::Component { domain: trust_domain(cluster), role: Role::Agent };
@@ -160,7 +160,7 @@ impl Federation {
             usage: Default::default(),
         };
         let (sender, tables) = watch::channel(Arc::new(empty));
-        // Nothing is kept, so that each agent's table is waited for.
+        // Start without a cache, so that the benchmark waits for each agent's table.
         let kept = tempfile::tempdir_in(self.folder.path())?;
         let config = TableConfig {
             link: Default::default(),

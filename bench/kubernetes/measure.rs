@@ -17,14 +17,15 @@ use super::cluster::{change, service_name};
 use super::components::{Federation, Process};
 use super::{Arguments, say};
 
-/// Nothing here takes so long on a machine that works at all.
+/// Only a hang reaches this timeout.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// How often CPU time is read, how many readings in a row make a rest of 40 s, in which the agent
-/// looks at all that it wrote at least once, and from which share of one CPU on it is busy.
+/// The interval between CPU time samples; the number of consecutive idle samples that make 40 s, in
+/// which the agent rechecks all that it wrote at least once; and the fraction of one CPU at which
+/// it counts as busy.
 const LOOK: Duration = Duration::from_secs(5);
 const IDLE_LOOKS: usize = 8;
 const BUSY: f64 = 0.25;
-/// Changes a second where they come steadily.
+/// Changes per second under steady load.
 const STEADY_RATE: u32 = 20;
 
 pub(crate) async fn run(
@@ -69,15 +70,14 @@ pub(crate) async fn run(
     ))
 }
 
-/// Every endpoint and every caller is there.
+/// The table has every endpoint and every caller.
 fn is_whole(table: &LocalTable, arguments: &Arguments) -> bool {
     let pods = (arguments.services * arguments.endpoints) as usize;
     table.services.values().map(|held| held.len()).sum::<usize>() >= pods
         && table.callers.len() >= pods
 }
 
-/// Waits until what the agent writes into the cluster stands, and tells what it costs when nothing
-/// happens.
+/// Waits until the agent's writes to the cluster settle, and reports its idle cost.
 async fn settle(agent: &Process, name: &str) -> anyhow::Result<()> {
     let started = Instant::now();
     let mut tick = interval(LOOK);
@@ -142,7 +142,7 @@ fn has(table: &LocalTable, arguments: &Arguments, number: u32, unready: Option<u
     table.services.get(&service_name(number)).is_some_and(|held| held.len() == expected)
 }
 
-/// Changes come at a rate, of which none waits for another.
+/// Makes changes at a fixed rate, without waiting for earlier ones.
 async fn steadily(
     api: &KubeClient,
     arguments: &Arguments,

@@ -25,10 +25,10 @@ struct Arguments {
     /// The API server, `HOST:PORT`
     #[arg(long)]
     server: String,
-    /// The certificate of the API server, or of who issued it
+    /// The certificate of the API server, or of its CA
     #[arg(long)]
     ca: PathBuf,
-    /// A file with the token of somebody who may do everything
+    /// A file with a token that has all permissions
     #[arg(long)]
     token: PathBuf,
     #[arg(long, default_value_t = 2_000)]
@@ -39,12 +39,12 @@ struct Arguments {
     /// How many of the Services are exported
     #[arg(long, default_value_t = 200)]
     exported: u32,
-    /// Changed EndpointSlices of each kind of measurement
+    /// The number of EndpointSlice changes for each kind of measurement
     #[arg(long, default_value_t = 300)]
     changes: u32,
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// What cargo hands to every benchmark
+    /// The flag that cargo passes to every benchmark
     #[arg(long, hide = true)]
     bench: bool,
 }
@@ -52,7 +52,7 @@ struct Arguments {
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
-    // Refused if it is there already, which is as good.
+    // This fails if one is already installed, which is fine.
     let _ = crypto::provider().as_ref().clone().install_default();
     let server = ApiServerConfig {
         address: Some(arguments.server.clone()),

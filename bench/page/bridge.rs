@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::plan::Plan;
 
-/// Ended when dropped.
+/// Killed when dropped.
 pub(crate) struct Bridge {
     child: Child,
     pub(crate) grpc: String,
@@ -26,7 +26,7 @@ pub(crate) struct Bridge {
 
 impl Drop for Bridge {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -90,14 +90,14 @@ impl Bridge {
         Ok(())
     }
 
-    /// For the agent of a cluster.
+    /// A join token for the agent of a cluster.
     pub(crate) async fn token_for(&self, cluster: &ClusterName) -> anyhow::Result<JoinTokenIssued> {
         let request = json!({ "role": "agent", "cluster": cluster, "ttl": "10m" });
         let request: JoinTokenRequest = serde_json::from_value(request)?;
         Ok(self.client.create_token(&request, None).await?)
     }
 
-    /// Until every agent and gateway is connected.
+    /// Waits until every agent and gateway is connected.
     pub(crate) async fn wait_until_heard(&self, plan: &Plan) -> anyhow::Result<()> {
         let mut tick = tokio::time::interval(Duration::from_millis(200));
         for _ in 0..600 {
@@ -115,7 +115,7 @@ impl Bridge {
         anyhow::bail!("some made-up cluster was not heard within two minutes")
     }
 
-    /// The page's address, signed in.
+    /// A URL that signs in to the web UI.
     pub(crate) async fn link(&self) -> anyhow::Result<String> {
         let code = self.client.create_sign_in_code().await?;
         Ok(format!("http://{}/{}", self.rest, code.fragment))

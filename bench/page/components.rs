@@ -30,7 +30,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::bridge::Bridge;
 use super::plan::{Call, Cluster, Plan, change};
 
-/// The two parts of one cluster, with certificates of their own.
+/// The two components of one cluster, each with its own certificate.
 pub(crate) struct JoinedCluster {
     agent: Identity,
     gateway: Identity,
@@ -49,7 +49,7 @@ impl JoinedCluster {
     }
 }
 
-/// As an agent has its gateway certified.
+/// Requests the gateway's certificate as an agent does.
 async fn certify_gateway(
     agent: &Identity,
     bridges: &[String],
@@ -71,10 +71,10 @@ fn member() -> ExpectedPeer {
     ExpectedPeer::Component { domain: bridge_trust_domain(), role: Role::Member }
 }
 
-/// Which service of a cluster changes: its place and what it becomes.
+/// A change to one service of a cluster: its index and its new value.
 pub(crate) type HealthChange = (usize, HealthSummary);
 
-/// The future that is the agent, and the way to tell it of changes.
+/// The future that runs the agent, and the channel that sends it changes.
 pub(crate) fn agent(
     joined: &JoinedCluster,
     cluster: &Cluster,
@@ -126,7 +126,7 @@ fn encoded(health: &[HealthSummary]) -> anyhow::Result<Bytes> {
     Ok(serde_json::to_vec(health)?.into())
 }
 
-/// Draws which endpoint of which service changes, `per_second` times a second.
+/// Picks a random service endpoint to change, `per_second` times a second.
 pub(crate) async fn events(
     plan: Plan,
     agents: Vec<mpsc::Sender<HealthChange>>,
@@ -152,7 +152,7 @@ pub(crate) async fn events(
     }
 }
 
-/// A gateway that acknowledges what it gets and claims to carry the plan's calls.
+/// A gateway that acknowledges each update and reports the plan's calls as its traffic.
 pub(crate) async fn gateway(
     joined: JoinedCluster,
     cluster: Cluster,

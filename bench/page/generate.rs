@@ -30,28 +30,28 @@ use bridge::Bridge;
 use components::JoinedCluster;
 use plan::Plan;
 
-/// Play a made-up federation to a real bridge.
+/// Simulate a synthetic federation against a real control plane.
 #[derive(Debug, Parser)]
 struct Arguments {
     #[arg(long, default_value_t = 50)]
     clusters: usize,
     #[arg(long, default_value_t = 2_000)]
     services: usize,
-    /// Changes of endpoints' health a second, in all clusters together
+    /// Endpoint health changes per second, across all clusters
     #[arg(long, default_value_t = 500)]
     events: u32,
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Where the bridge's REST API and page are
+    /// The address of the control plane's REST API and web UI
     #[arg(long, default_value = "127.0.0.1:0")]
     rest: SocketAddr,
-    /// Ask each view so many times, print how long the answers took, and end
+    /// Request each view this many times, print the latencies, and exit
     #[arg(long)]
     measure: Option<usize>,
-    /// End after this time
+    /// Exit after this time
     #[arg(long, value_parser = duration::parse, default_value = "30m")]
     lasting: Duration,
-    /// What cargo hands to every benchmark
+    /// The flag that cargo passes to every benchmark
     #[arg(long, hide = true)]
     bench: bool,
 }
@@ -59,7 +59,7 @@ struct Arguments {
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
-    // Refused if it is there already, which is as good.
+    // This fails if one is already installed, which is fine.
     let _ = crypto::provider().as_ref().clone().install_default();
     let bridge = Bridge::start(arguments.rest)?;
     let mut random = StdRng::seed_from_u64(arguments.seed);
@@ -84,7 +84,7 @@ async fn main() -> anyhow::Result<()> {
     }
 }
 
-/// What is done with the federation once it stands.
+/// What to do with the federation once it is running.
 async fn look(bridge: &Bridge, plan: &Plan, arguments: &Arguments) -> anyhow::Result<()> {
     let started = Instant::now();
     bridge.wait_until_heard(plan).await?;

@@ -9,7 +9,8 @@ use tokio::net::TcpStream;
 use super::bridge::Bridge;
 use super::plan::Plan;
 
-/// A table of the views, each asked `count` times, far enough apart that each answer is made anew.
+/// A latency table of the views. Each is requested `count` times, far enough apart that no response
+/// is cached.
 pub(crate) async fn run(bridge: &Bridge, plan: &Plan, count: usize) -> anyhow::Result<String> {
     let (service, _) = plan.clusters[0].services.first().context("a service")?;
     let namespace = &service.namespace;
@@ -46,7 +47,7 @@ pub(crate) async fn run(bridge: &Bridge, plan: &Plan, count: usize) -> anyhow::R
     Ok(table)
 }
 
-/// The bytes of the answer; a connection of its own, as the first request of a page.
+/// The bytes of the response. Uses a new connection, like the web UI's first request.
 async fn get(bridge: &Bridge, path: &str) -> anyhow::Result<usize> {
     let mut stream = TcpStream::connect(&bridge.rest).await?;
     let host = &bridge.rest;

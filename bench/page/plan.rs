@@ -7,7 +7,7 @@ use rand::{Rng as _, RngExt as _};
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::report::{HealthSummary, ReportChange, ReportedService};
 
-/// Namespaces of one workspace; some namespaces belong to none.
+/// Namespaces per workspace; some namespaces belong to none.
 const NAMESPACES_PER_WORKSPACE: usize = 4;
 const NAMESPACES_PER_24_WORKSPACES: usize = 104;
 const WORKSPACES: usize = 24;
@@ -22,11 +22,11 @@ pub(crate) struct Plan {
 pub(crate) struct Cluster {
     pub(crate) name: ClusterName,
     pub(crate) region: String,
-    /// What it exports, each with the number of its endpoints.
+    /// The exported services, each with its endpoint count.
     pub(crate) services: Vec<(ServiceName, u32)>,
-    /// What its workloads call, and where that is.
+    /// The services that its workloads call, and the clusters that serve them.
     pub(crate) calls: Vec<Call>,
-    /// To whose gateways it has connections.
+    /// The clusters whose gateways it is connected to.
     pub(crate) peers: Vec<ClusterName>,
 }
 
@@ -37,7 +37,7 @@ pub(crate) struct Call {
     pub(crate) to: ClusterName,
 }
 
-/// Calls that each cluster's gateway tells apart.
+/// The number of distinct calls that each cluster's gateway reports.
 const CALLS_PER_CLUSTER: usize = 60;
 const PEERS_PER_CLUSTER: usize = 5;
 
@@ -124,7 +124,7 @@ impl Cluster {
         }
     }
 
-    /// Everything healthy, to begin with.
+    /// All endpoints start healthy.
     pub(crate) fn health(&self) -> Vec<HealthSummary> {
         let summary = |(service, total): &(ServiceName, u32)| HealthSummary {
             service: service.clone(),
@@ -136,7 +136,7 @@ impl Cluster {
     }
 }
 
-/// One endpoint goes or comes back; what is gone comes back more readily.
+/// One endpoint fails or recovers; recovery is the more likely.
 pub(crate) fn change(summary: &mut HealthSummary, random: &mut StdRng) {
     let comes = summary.healthy < summary.total && !random.next_u32().is_multiple_of(4);
     summary.healthy = match comes {

@@ -2,7 +2,7 @@ use clap::CommandFactory as _;
 
 use super::*;
 
-/// Every command, option and argument that people see, as `rialto VERB: NAME`.
+/// Every visible command, option and argument, as `rialto COMMAND: NAME`.
 fn silent(command: &clap::Command, path: &str, found: &mut Vec<String>) {
     let path = format!("{path}{}", command.get_name());
     if command.is_hide_set() {
@@ -20,13 +20,13 @@ fn silent(command: &clap::Command, path: &str, found: &mut Vec<String>) {
 }
 
 #[test]
-fn every_command_and_argument_says_what_it_is() {
+fn every_command_and_argument_has_help_text() {
     let mut found = Vec::new();
     silent(&Arguments::command(), "", &mut found);
     assert!(found.is_empty(), "no help for {found:#?}");
 }
 
-/// The command lines that help texts show, without what a shell does with them.
+/// The example command lines in help texts, without shell syntax.
 fn examples(command: &clap::Command) -> Vec<String> {
     let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let shown = help.lines().filter_map(|line| line.strip_prefix("  "));
@@ -35,11 +35,11 @@ fn examples(command: &clap::Command) -> Vec<String> {
 }
 
 #[test]
-fn every_example_of_a_help_text_is_understood() {
+fn every_help_example_parses() {
     let examples = examples(&Arguments::command());
     assert!(examples.len() > 20, "{examples:?}");
     for example in examples {
-        // What stands in quotes is one word.
+        // Quoted text is one argument.
         let parts = example.split('\'').enumerate();
         let words = parts.flat_map(|(at, part)| match at % 2 {
             0 => part.split_whitespace().map(str::to_owned).collect(),

@@ -35,7 +35,7 @@ use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::{self, IdentityDir};
 use rialto_wire::grpc::Routing;
 use rialto_wire::identity::{Identity, TrustBundle};
-use rialto_wire::subscribe::{self, HandlerError, ConfigHandler};
+use rialto_wire::subscribe::{self, ConfigHandler, HandlerError};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;

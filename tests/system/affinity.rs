@@ -11,14 +11,13 @@ use crate::manual_setup::ManualSetup;
 
 const NAME: &str = "cart.shop.svc.clusterset.local";
 const PORT: u16 = 8100;
-/// Where the endpoints of the service listen, all on one host.
+/// The ports of the service's endpoints, which are all on one host.
 const ENDPOINTS: [u16; 4] = [8101, 8102, 8103, 8104];
-/// So many that a draw among two of the endpoints would not fall on one each time.
+/// Enough calls that a random choice between two endpoints would not always pick the same one.
 const CALLS: &str = "60";
 
 #[test]
-fn a_caller_is_passed_to_the_same_endpoint_each_time_as_long_as_that_serves() -> anyhow::Result<()>
-{
+fn a_caller_sticks_to_one_endpoint_while_it_is_available() -> anyhow::Result<()> {
     let setup = ManualSetup::start()?;
     let _bridge = setup.start_bridge(&json!({}))?;
     let east = setup.start_node("east", 1)?;
@@ -40,7 +39,7 @@ fn a_caller_is_passed_to_the_same_endpoint_each_time_as_long_as_that_serves() ->
     let told = until_told(&setup, "with affinity one endpoint serves", |told| told.len() == 1)?;
     let first = *told.first().context("somebody served")?;
 
-    // Nobody remembers the caller: other processes come to the same.
+    // Affinity is stateless: new processes choose the same endpoint.
     drop((east, west));
     let _nodes = (setup.start_node_again("east")?, setup.start_node_again("west")?);
     until_told(&setup, "the new processes choose the same", |told| *told == [first].into())?;
@@ -82,7 +81,7 @@ fn until_told(
     told
 }
 
-/// Which endpoints answer the calls of east's workload, if all are answered.
+/// The endpoints that serve the calls of east's workload. Fails unless all calls succeed.
 fn calls(setup: &ManualSetup) -> anyhow::Result<BTreeSet<u16>> {
     let port = PORT.to_string();
     let exec = ["exec", "east", "--", "python3", "-c", CLIENT, NAME, &port, CALLS];

@@ -18,7 +18,7 @@ use crate::rest::{Bridge, EAST};
 pub(crate) struct Agent {
     pub(crate) identity: Identity,
     pub(crate) bundle: TrustBundle,
-    /// Where the members are, and whom they prove to be.
+    /// The addresses of the control plane nodes, and their expected identity.
     pub(crate) bridges: Vec<String>,
     pub(crate) member: ExpectedPeer,
 }
@@ -37,7 +37,7 @@ impl Agent {
         Self { identity, bundle, bridges: agent.contacts.bridges, member }
     }
 
-    /// As an agent has a gateway or DNS proxy certified.
+    /// Requests a certificate for a gateway or DNS proxy, as an agent does.
     pub(crate) async fn certify(&self, role: Role, id: &str) -> Identity {
         let key = KeyRequest::new().expect("a key");
         let request = IssueRequest {
@@ -53,7 +53,7 @@ impl Agent {
         Identity::new(key.into_svid(chain).expect("an SVID"), self.bundle.clone())
     }
 
-    /// The first report: nothing is there.
+    /// The first report, which is empty.
     pub(crate) fn empty_report() -> ReportChange {
         ReportChange {
             cluster: "east".parse().expect("a cluster name"),
@@ -68,7 +68,7 @@ impl Agent {
         }
     }
 
-    /// Reports and waits until that is committed; `before` is sent after the greeting.
+    /// Sends a report and waits until it is committed; `before` is sent after the hello message.
     pub(crate) async fn report(&self, report: &ReportChange, before: Option<AgentMessage>) {
         let bytes = serde_json::to_vec(report).expect("text keys only");
         let (sender, outgoing) = mpsc::channel(8);

@@ -15,13 +15,13 @@ mod rest;
 mod slow_client;
 mod tunnel;
 
-/// An answer that takes longer will not come.
+/// The timeout for a response.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Sends one byte after each silence of this time.
+/// The interval between the bytes of a slow request.
 const DRIP: Duration = Duration::from_millis(250);
 
-/// Drips `bytes` until the other side ends the connection, and gives what it said.
+/// Sends `bytes` one at a time until the peer closes the connection, and returns its response.
 fn drip(mut stream: TcpStream, bytes: impl IntoIterator<Item = u8>) -> String {
     stream.set_read_timeout(Some(DRIP)).expect("a time limit");
     let mut said = Vec::new();
@@ -31,7 +31,7 @@ fn drip(mut stream: TcpStream, bytes: impl IntoIterator<Item = u8>) -> String {
             Err(error) if is_silence(&error) => {}
             Err(error) => panic!("{error} after {}", String::from_utf8_lossy(&said)),
         }
-        // Whoever has given up may have closed already; what it said is still to be read.
+        // The peer may have timed out and closed already; its response can still be read.
         let _ = stream.write_all(&[byte]);
     }
     stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a time limit");

@@ -9,7 +9,7 @@ use crate::manual_setup::ManualSetup;
 use crate::rest::Bridge;
 
 #[test]
-fn every_key_is_replaced_without_a_failed_call() -> anyhow::Result<()> {
+fn every_key_is_rotated_without_a_failed_call() -> anyhow::Result<()> {
     let setup = ManualSetup::start()?;
     let _bridge = setup.start_bridge(&json!({}))?;
     let _east = setup.start_node("east", 1)?;
@@ -30,7 +30,7 @@ fn every_key_is_replaced_without_a_failed_call() -> anyhow::Result<()> {
         rotating.join().expect("no panic")
     })?;
 
-    // What it has on disk is all of the new CAs.
+    // Everything that the node has on disk comes from the new CAs.
     drop(west);
     let _west = setup.start_node_again("west")?;
     setup.until_page("east", "west")?;
@@ -40,7 +40,7 @@ fn every_key_is_replaced_without_a_failed_call() -> anyhow::Result<()> {
 }
 
 #[test]
-fn an_organisation_signs_the_control_planes_ca_and_a_backup_has_the_new_keys() {
+fn an_external_ca_signs_the_control_plane_ca_and_backups_have_the_new_keys() {
     let first = Bridge::start();
     let second = first.start_another("bridge-2", json!({}));
     let path = |name: &str| first.file(name, "").display().to_string();
@@ -74,7 +74,7 @@ fn an_organisation_signs_the_control_planes_ca_and_a_backup_has_the_new_keys() {
 }
 
 #[test]
-fn a_rotation_waits_for_a_node_that_is_away_and_can_be_aborted() {
+fn a_rotation_waits_for_an_offline_node_and_can_be_aborted() {
     let first = Bridge::start();
     let _second = first.start_another("bridge-2", json!({}));
     let _third = first.start_another("bridge-3", json!({}));

@@ -14,11 +14,11 @@ use serde_json::{Value, json};
 use crate::demo::{ChildGuard, demo, demo_output, wait_until};
 use crate::manual_setup::{ECHO_PORT, ManualSetup};
 
-/// Half of it is left to a machine that is busy.
+/// Half of the lifetime is slack for a busy machine.
 const LIFETIME: &str = "30s";
 
 #[test]
-fn certificates_are_renewed_under_an_open_flow() -> anyhow::Result<()> {
+fn certificates_are_renewed_while_a_flow_is_open() -> anyhow::Result<()> {
     let setup = ManualSetup::start()?;
 
     let _bridge = setup.start_bridge(&json!({ "certificateLifetime": LIFETIME }))?;
@@ -57,7 +57,7 @@ fn certificates_are_renewed_under_an_open_flow() -> anyhow::Result<()> {
         wait_until("old connections end, but for the one that the flow holds", || {
             let page = page(&setup, cluster, GATEWAY, "debug/snapshot")?;
             let debug: Value = serde_json::from_str(&page)?;
-            // A worker that is busy does not say.
+            // A busy worker does not report its connections.
             let Some(connections) = debug["worker"]["connections"].as_array() else {
                 return Ok(false);
             };
@@ -68,13 +68,12 @@ fn certificates_are_renewed_under_an_open_flow() -> anyhow::Result<()> {
     flow.say("still well")
 }
 
-/// The shortest there is.
+/// The minimum lifetime.
 const SHORT_LIFETIME: &str = "10s";
 const LIVES_AWAY: u32 = 3;
 
 #[test]
-fn a_control_plane_that_is_away_for_three_lives_of_a_certificate_ends_no_call() -> anyhow::Result<()>
-{
+fn calls_survive_a_control_plane_outage_of_three_certificate_lifetimes() -> anyhow::Result<()> {
     let setup = ManualSetup::start()?;
     let settings = json!({ "certificateLifetime": SHORT_LIFETIME });
     let bridge = setup.start_bridge(&settings)?;
@@ -93,7 +92,7 @@ fn a_control_plane_that_is_away_for_three_lives_of_a_certificate_ends_no_call() 
     }
     let ready = page(&setup, "east", GATEWAY, "readyz")?;
     ensure!(ready.contains("warning: certificate"), "{ready}");
-    // One that starts now has nothing but its old certificate.
+    // A node that starts now has only its old certificate.
     drop(west);
     let _west = setup.start_node_alone("west")?;
     setup.until_page("east", "west")?;
@@ -113,7 +112,7 @@ const AGENT: u16 = 9902;
 const GATEWAY: u16 = 9903;
 const DNS: u16 = 9904;
 
-/// Until when the certificate of each part of a node is good.
+/// The certificate expiry time of each component of a node.
 fn certificates(setup: &ManualSetup, cluster: &str) -> anyhow::Result<BTreeMap<String, Timestamp>> {
     let mut certificates = BTreeMap::new();
     for port in [AGENT, GATEWAY, DNS] {
@@ -155,7 +154,7 @@ impl Flow {
         Ok(flow)
     }
 
-    /// Sends a line, and sees it come back.
+    /// Sends a line and checks that it is echoed.
     fn say(&mut self, text: &str) -> anyhow::Result<()> {
         writeln!(self.input, "{text}")?;
         let mut line = String::new();

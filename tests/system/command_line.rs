@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::demo::PROGRAM;
 
-/// What a program prints, if it ends well.
+/// The output of a program, if it succeeds.
 fn printed(command: &mut Command) -> Option<String> {
     let output = command.output().expect("the program starts");
     let text = String::from_utf8(output.stdout).expect("text");
@@ -14,7 +14,7 @@ fn printed(command: &mut Command) -> Option<String> {
 }
 
 #[test]
-fn bash_completes_verbs_kinds_and_options() {
+fn bash_completes_commands_kinds_and_options() {
     let completed = |words: &str, word: &str| {
         let script = format!(
             "source <({PROGRAM} completion bash); COMP_WORDS=({words} {word}); \
@@ -29,7 +29,7 @@ fn bash_completes_verbs_kinds_and_options() {
 }
 
 #[test]
-fn the_version_says_the_commit_that_it_was_built_from() {
+fn the_version_includes_the_build_commit() {
     let told = printed(Command::new(PROGRAM).args(["version", "-o", "json"])).expect("a version");
     let told: Value = serde_json::from_str(&told).expect("JSON");
     let git = |arguments: &[&str]| {

@@ -29,7 +29,7 @@ pub(crate) fn lock_demo() -> MutexGuard<'static, ()> {
 }
 
 #[test]
-fn a_server_is_reached_across_the_link_and_nothing_is_left() -> anyhow::Result<()> {
+fn a_server_is_reachable_across_the_link_and_the_demo_cleans_up() -> anyhow::Result<()> {
     need_namespaces()?;
     let _lock = lock_demo();
     let parent = tempfile::tempdir()?;
@@ -67,13 +67,13 @@ fn a_server_is_reached_across_the_link_and_nothing_is_left() -> anyhow::Result<(
 
 /// The whole federation, in the networks that this machine allows.
 #[test]
-fn the_story_is_told_to_its_end() -> anyhow::Result<()> {
+fn the_demo_scenario_runs_to_completion() -> anyhow::Result<()> {
     run_story(&["--without-throughput"])
 }
 
 #[test]
 #[ignore = "needs idle cores: run `make test-throughput`"]
-fn throughput_steps_of_the_story_succeed() -> anyhow::Result<()> {
+fn throughput_steps_of_the_scenario_succeed() -> anyhow::Result<()> {
     run_story(&[])
 }
 
@@ -126,7 +126,7 @@ pub(crate) fn demo_output(folder: &Path, arguments: &[&str]) -> anyhow::Result<O
     demo(folder, arguments).output().context("could not run the program")
 }
 
-/// The report of a load from a place of east.
+/// The report of a load run from a location in east.
 fn load(folder: &Path, place: &str, url: &str, count: u32) -> anyhow::Result<Value> {
     let count = count.to_string();
     let command = ["exec", "east", "--as", place, "--", PROGRAM, "demo", "load", url];

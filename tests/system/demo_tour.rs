@@ -6,7 +6,7 @@ use anyhow::{Context as _, ensure};
 
 use crate::running_demo::RunningDemo;
 
-/// A part of a command, and a part of what it prints.
+/// A substring of a command, and a substring of its output.
 const SHOWN: [(&str, &str); 6] = [
     ("curl -s -H 'x-canary: yes'", r#""v2""#),
     ("curl -s http://ratings", r#"{"stars": []}"#),

@@ -8,7 +8,7 @@ use crate::rest::Bridge;
 use crate::running_demo::policy;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_port_that_gateways_do_not_carry_is_named_with_the_reason() {
+async fn an_unsupported_port_is_reported_with_the_reason() {
     let bridge = Bridge::start();
     let agent = Agent::join(&bridge).await;
     let service = json!({
@@ -50,7 +50,7 @@ async fn a_port_that_gateways_do_not_carry_is_named_with_the_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rule_for_requests_on_a_port_of_tcp_is_told_by_apply_and_describe() {
+async fn apply_and_describe_report_an_http_rule_on_a_tcp_port() {
     let bridge = Bridge::start();
     let agent = Agent::join(&bridge).await;
     let service = serde_json::from_value(json!({ "ports": [{ "port": 80 }], "exported": true }));

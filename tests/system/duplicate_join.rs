@@ -20,7 +20,7 @@ use crate::agent::Agent;
 use crate::rest::Bridge;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_that_was_refused_never_takes_over_and_a_new_one_does() {
+async fn a_rejected_token_never_takes_over_but_a_new_one_does() {
     let bridge = Bridge::start();
     let first = Agent::join(&bridge).await;
     let issued = bridge.told(&["join", "token", "--cluster", "east"]);
@@ -56,7 +56,7 @@ async fn a_token_that_was_refused_never_takes_over_and_a_new_one_does() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_of_a_running_agent_is_refused_and_named() {
+async fn a_duplicate_of_a_running_agent_is_rejected_and_reported() {
     let bridge = Bridge::start();
     let agent = Agent::join(&bridge).await;
     let report = Agent::empty_report();
@@ -92,7 +92,7 @@ async fn a_copy_of_a_running_agent_is_refused_and_named() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_whose_name_or_address_cannot_be_keeps_its_token() {
+async fn a_join_with_an_invalid_name_or_address_does_not_consume_the_token() {
     let bridge = Bridge::start();
     let issued = bridge.told(&["join", "token", "--member"]);
     let issued = token::decode(&issued).expect("a token");
@@ -112,7 +112,7 @@ async fn a_member_whose_name_or_address_cannot_be_keeps_its_token() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gateway_that_ends_in_order_is_missed_by_nobody_and_one_that_dies_is() {
+async fn a_gateway_is_reported_missing_after_a_crash_but_not_after_shutdown() {
     let first = Bridge::start();
     let second = first.start_another("bridge-2", json!({}));
     let agent = Agent::join(&first).await;

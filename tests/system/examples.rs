@@ -25,7 +25,7 @@ fn every_writable_kind_has_an_example_that_can_be_applied() {
 }
 
 #[test]
-fn units_never_give_up_and_route_both_families_where_a_gateway_runs() {
+fn systemd_units_always_restart_and_gateways_route_both_ip_families() {
     let cluster: Value = read(&root().join("deploy/examples/cluster.yaml"));
     for part in ["bridge", "agent", "gateway", "dns", "node"] {
         let path = root().join(format!("deploy/systemd/rialto-{part}.service"));
@@ -40,14 +40,14 @@ fn units_never_give_up_and_route_both_families_where_a_gateway_runs() {
 }
 
 #[test]
-fn the_example_of_a_fleet_is_a_good_registry() {
+fn the_fleet_example_is_a_valid_registry() {
     let path = settings("fleet");
     let text = fs::read_to_string(&path).expect("a readable example");
     document::parse("fleet.yaml", &text).expect("a good registry");
 }
 
 #[test]
-fn examples_of_settings_are_read_and_every_setting_is_documented() {
+fn example_configs_parse_and_every_setting_is_documented() {
     let guide = reference("configuration.md");
     check_settings(&guide, "bridge", read::<rialto_bridge::Config>(&settings("bridge")));
     check_settings(&guide, "agent", read::<rialto_agent::Config>(&settings("agent")));
@@ -75,7 +75,7 @@ fn every_metric_is_documented() {
 }
 
 #[test]
-fn the_guide_tells_of_no_metric_that_is_gone() {
+fn the_guide_mentions_no_removed_metric() {
     let section = reference("metrics.md");
     let sources = [
         "bridge/src/metrics.rs",
@@ -105,7 +105,7 @@ fn the_guide_tells_of_no_metric_that_is_gone() {
     assert!(gone.is_empty(), "docs/reference/metrics.md lists unknown metrics: {gone:?}");
 }
 
-/// Every field of the settings, nested ones by their own name.
+/// Every configuration field; nested fields appear under their own name.
 fn check_settings(guide: &str, part: &str, config: impl Serialize) {
     let value = serde_json::to_value(config).expect("settings are plain data");
     let mut names = Vec::new();
@@ -125,7 +125,7 @@ fn collect_names(value: &Value, into: &mut Vec<String>) {
     }
 }
 
-/// The names under which a file of metrics registers them.
+/// The metric names that a metrics source file registers.
 fn registered(text: &str) -> Vec<String> {
     let calls = text.split("register").skip(1).chain(text.split("gauge(&mut registry").skip(1));
     let literals = calls.filter_map(|call| call.split('"').nth(1));

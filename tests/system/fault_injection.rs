@@ -9,7 +9,7 @@ use crate::rest::Bridge;
 const FAULTS: &str = "/api/v1/namespaces/shop/faults/reviews";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fault_is_shown_until_it_is_stopped_or_over() {
+async fn an_injected_fault_is_shown_until_it_is_stopped_or_expires() {
     let bridge = Bridge::start();
     let agent = Agent::join(&bridge).await;
     let mut report = Agent::empty_report();
@@ -43,7 +43,7 @@ async fn a_fault_is_shown_until_it_is_stopped_or_over() {
 }
 
 #[test]
-fn a_wrong_fault_is_refused_and_nothing_is_stored() {
+fn an_invalid_fault_injection_is_rejected_and_not_stored() {
     let bridge = Bridge::start();
     for wish in [
         json!({ "for": "5m", "percent": 5 }),

@@ -28,7 +28,7 @@ fn expect_all(before: BTreeSet<String>, now: &BTreeSet<String>) {
 }
 
 #[test]
-fn every_verb_and_option_is_there() {
+fn every_command_and_option_still_exists() {
     let now = fs::read_to_string(root().join("tests/system/golden/help.txt")).expect("the golden");
     expect_all(words(&stored("help.txt")), &words(&now));
 }
@@ -52,7 +52,7 @@ fn words(help: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn every_path_parameter_and_field_of_rest_is_there() {
+fn every_rest_path_parameter_and_field_still_exists() {
     let openapi: Value = serde_json::from_str(&now("api/openapi.json")).expect("JSON");
     let mut told = BTreeSet::new();
     for (path, operations) in openapi["paths"].as_object().expect("paths") {
@@ -74,7 +74,7 @@ fn every_path_parameter_and_field_of_rest_is_there() {
 }
 
 #[test]
-fn its_settings_are_read() {
+fn first_release_configuration_is_accepted() {
     let yaml = |file: &str| -> Value {
         serde_saphyr::from_str(&stored(&format!("settings/{file}.yaml"))).expect("YAML")
     };
@@ -94,7 +94,7 @@ fn its_settings_are_read() {
 }
 
 #[test]
-fn every_value_of_its_charts_is_there() {
+fn every_chart_value_still_exists() {
     for chart in ["rialto", "rialto-bridge"] {
         let today = values(&now(&format!("deploy/helm/{chart}/values.yaml")));
         let before = values(&stored(&format!("charts/{chart}.yaml")));
@@ -103,7 +103,7 @@ fn every_value_of_its_charts_is_there() {
     }
 }
 
-/// By their paths.
+/// The paths of all values.
 fn values(yaml: &str) -> BTreeSet<String> {
     let mut open = vec![(String::new(), serde_saphyr::from_str::<Value>(yaml).expect("YAML"))];
     let mut paths = BTreeSet::new();

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 mod targets;
 
 #[test]
-fn parsers_bear_what_fuzzing_found() {
+fn parsers_handle_the_fuzzing_corpus() {
     let corpora = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fuzz/corpora");
     for (name, target) in targets::TARGETS {
         let corpus = std::fs::read_to_string(corpora.join(name).with_extension("txt"));

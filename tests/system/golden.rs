@@ -1,6 +1,5 @@
-//! What outsiders rely on, word by word: the REST API's description and the help texts.
-//!
-//! `UPDATE_EXPECT=1` rewrites them; the diff is reviewed.
+//! Golden files for the public interfaces: the OpenAPI description and the help texts.
+//! `UPDATE_EXPECT=1` rewrites them; review the diff.
 
 use std::process::Command;
 
@@ -65,7 +64,7 @@ fn help() {
     for verb in verbs.iter().copied() {
         let name = [&["rialto"], verb].concat().join(" ");
         let help = stdout(&[verb, &["--help"]].concat());
-        // What talks to a bridge has data to print.
+        // Every command that calls the control plane has data to print.
         if help.contains("--server <URL>") {
             assert!(help.contains("--output <OUTPUT>"), "{name} has no --output");
         }

@@ -12,13 +12,13 @@ use serde_json::{Value, json};
 use crate::rest::{Answer, Bridge, workspace};
 
 const WRITERS: usize = 64;
-/// Acknowledged writes before the leader is stopped, and after it has ended.
+/// The number of acknowledged writes before the leader is stopped, and after it has exited.
 const WRITES: usize = 300;
-/// Nobody waits for an answer for so long.
+/// The timeout for a response.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
-fn every_write_is_answered_while_the_leader_stops() {
+fn every_write_gets_a_response_while_the_leader_shuts_down() {
     let first = Bridge::start();
     let mut members = vec![
         first.start_another("bridge-2", json!({})),
@@ -75,12 +75,12 @@ fn leads(member: &Bridge) -> bool {
     members.iter().any(|it| it["address"] == member.grpc.as_str() && it["role"] == "leader")
 }
 
-/// Writes one object again and again, each time by a connection of its own.
+/// Writes one object repeatedly, each time over a new connection.
 struct Writer<'a> {
     name: String,
     members: &'a [String],
     authorization: &'a str,
-    /// The member that answered last.
+    /// The control plane node that responded last.
     member: usize,
     last: String,
     pause: Duration,
@@ -111,8 +111,8 @@ impl<'a> Writer<'a> {
         self
     }
 
-    /// Whether it was acknowledged. A member may be gone or say that it cannot write; one that took a
-    /// request and does not answer ends the test.
+    /// Returns whether the write was acknowledged. A node may be down or report that it cannot
+    /// write; one that accepts a request and does not respond fails the test.
     fn is_written(&self, body: &str) -> bool {
         let address = &self.members[self.member];
         let mut stream = match TcpStream::connect(address) {

@@ -25,7 +25,7 @@ const WEST: [(&str, &str); 3] = [
 ];
 
 #[test]
-fn one_clients_calls_reach_the_nearest_evenly_and_outlive_a_rolling_update() -> anyhow::Result<()> {
+fn calls_are_balanced_over_the_nearest_endpoints_through_a_rolling_update() -> anyhow::Result<()> {
     need_namespaces()?;
     let _lock = lock_demo();
     let parent = tempfile::tempdir()?;
@@ -34,7 +34,7 @@ fn one_clients_calls_reach_the_nearest_evenly_and_outlive_a_rolling_update() -> 
     wait_until("the demo is ready", || Ok(demo_output(&folder, &["ps"])?.status.success()))?;
     let client = Client { folder };
 
-    // The far ones first: whoever is known alone is called until the near ones are.
+    // Register the remote endpoints first: they get the calls until the nearer ones are known.
     register(&client.folder, "east", vec![service(&EAST)])?;
     client.until_all_reach("east", 3)?;
     register(&client.folder, "west", vec![service(&WEST)])?;
@@ -70,7 +70,7 @@ fn service(endpoints: &[(&str, &str)]) -> Value {
     })
 }
 
-/// In west.
+/// The client runs in west.
 struct Client {
     folder: PathBuf,
 }
@@ -107,7 +107,7 @@ impl Client {
         passed_over.with_context(|| seen.to_string())
     }
 
-    /// Each of three endpoints gets its share, with room for chance.
+    /// Each of three endpoints gets its share, with a tolerance for randomness.
     fn calls_are_even(&self) -> anyhow::Result<()> {
         let report = self.calls("300")?;
         let shares = report["instances"].as_object().context("endpoints")?.values();

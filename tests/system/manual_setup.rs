@@ -15,13 +15,13 @@ use tempfile::TempDir;
 use crate::demo::{ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, wait_until};
 
 const BRIDGE: &str = "10.88.0.11:7600";
-/// Not the usual address, which the demo has in this network.
+/// Not the default address, which the demo uses in this network.
 pub(crate) const REST: &str = "127.88.0.11:7601";
-/// Of the bridge's admin pages.
+/// The port of the control plane's admin pages.
 const BRIDGE_PORT: u16 = 7602;
-/// Of the service that sends back what it gets, where a test runs one.
+/// The port of the echo service, in tests that run one.
 pub(crate) const ECHO_PORT: u16 = 8001;
-/// Of the admin pages of a node's agent, gateway and DNS proxy.
+/// The admin ports of a node's agent, gateway and DNS proxy.
 const NODE_PORTS: [u16; 3] = [9902, 9903, 9904];
 const PAGE: &str = "a page that python serves";
 
@@ -40,7 +40,8 @@ fn two_nodes_joined_by_hand_serve_each_other() -> anyhow::Result<()> {
 
     drop(bridge);
     wait_until("the bridge is gone", || Ok(!setup.is_ready("control", BRIDGE_PORT)?))?;
-    // Gateways that stood still for a second on a busy machine are silent to each other for a while.
+    // Gateways that stalled for a second on a busy machine consider each other unreachable for a
+    // while.
     setup.until_page("east", "west")?;
     setup.until_page("west", "east")
 }
@@ -48,7 +49,7 @@ fn two_nodes_joined_by_hand_serve_each_other() -> anyhow::Result<()> {
 /// The demo's networks without its processes. They end before their directory is removed.
 pub(crate) struct ManualSetup {
     _networks: ChildGuard,
-    /// Of the networks; the demo removes it.
+    /// The directory of the networks; the demo removes it.
     pub(crate) folder: PathBuf,
     parent: TempDir,
     _lock: MutexGuard<'static, ()>,
@@ -59,7 +60,7 @@ impl ManualSetup {
         need_namespaces()?;
         let _lock = lock_demo();
         let parent = tempfile::tempdir()?;
-        // Parts run as nobody in particular.
+        // Components run as an unprivileged user.
         fs::set_permissions(parent.path(), fs::Permissions::from_mode(0o755))?;
         let folder = parent.path().join("demo");
         let networks = ChildGuard(demo(&folder, &["networks", "--rest", "127.0.0.1:0"]).spawn()?);
@@ -125,7 +126,8 @@ impl ManualSetup {
         self.start_bridge_by(PROGRAM, more)
     }
 
-    /// A member that another program may have run before; its ports must be free again.
+    /// Starts a control plane node that another binary may have run before; its ports must be free
+    /// again.
     pub(crate) fn start_bridge_by(
         &self,
         program: &str,
@@ -169,7 +171,7 @@ impl ManualSetup {
         self.start_node_by(PROGRAM, cluster, number, &json!({}))
     }
 
-    /// `more` are settings of the gateway's tunnel.
+    /// `more` is additional configuration for the gateway's tunnel.
     pub(crate) fn start_node_by(
         &self,
         program: &str,
@@ -193,14 +195,14 @@ impl ManualSetup {
         let tunnel = settings["gateway"]["tunnel"].as_object_mut().context("as written")?;
         tunnel.extend(more.as_object().context("settings are an object")?.clone());
         if program != PROGRAM {
-            // The first releases know no workers.
+            // The first releases have no `workers` setting.
             settings["gateway"].as_object_mut().context("as written")?.remove("workers");
         }
         self.write(&format!("{cluster}.yaml"), &settings)?;
         self.run_node(program, cluster, &["--token-file", &token])
     }
 
-    /// With the identity and the documents that it has on disk.
+    /// Restarts a node with the identity and the cached state on its disk.
     pub(crate) fn start_node_again(&self, cluster: &str) -> anyhow::Result<ChildGuard> {
         self.start_node_again_by(PROGRAM, cluster)
     }
@@ -214,13 +216,14 @@ impl ManualSetup {
         self.run_node(program, cluster, &[])
     }
 
-    /// The same without a bridge, for which the agent waits.
+    /// Restarts a node without a control plane, for which its agent waits.
     pub(crate) fn start_node_alone(&self, cluster: &str) -> anyhow::Result<ChildGuard> {
         self.until_node_gone(cluster)?;
         self.run_node_until(PROGRAM, cluster, &[], &NODE_PORTS[1..])
     }
 
-    /// Who ran it is gone before it is: its ports may be held for a moment more.
+    /// Waits until the node's ports are free: they may stay bound briefly after its parent process
+    /// exits.
     pub(crate) fn until_node_gone(&self, cluster: &str) -> anyhow::Result<()> {
         for port in NODE_PORTS {
             wait_until("the node before is gone", || self.is_refused(cluster, port))?;
@@ -274,7 +277,7 @@ impl ManualSetup {
                 "dataFolder": folder("gateway"),
                 "agentSocket": socket,
                 "tunnel": { "listen": format!("10.88.{number}.11:7443") },
-                // One with one worker, one with two.
+                // One node has one worker, the other has two.
                 "workers": number,
             },
             "dns": {
@@ -287,7 +290,7 @@ impl ManualSetup {
         }))
     }
 
-    /// A member that comes with an agent's token, which stays good.
+    /// A control plane node tries to join with an agent's token, which stays valid.
     fn refuse_agents_token(&self, token: &str) -> anyhow::Result<()> {
         let any = "127.0.0.1:0";
         let settings = json!({
@@ -306,7 +309,7 @@ impl ManualSetup {
         Ok(())
     }
 
-    /// A second machine that comes with the token of the first.
+    /// A second machine tries to join with the token of the first.
     fn refuse_used_token(&self) -> anyhow::Result<()> {
         let settings = json!({
             "dataFolder": self.path("thief"),
@@ -332,7 +335,7 @@ impl ManualSetup {
         self.serve(cluster, &[], &["python3", "-m", "http.server", "8000", "-d", &pages])
     }
 
-    /// What curl says of the other cluster's page, by name.
+    /// The output of curl for the other cluster's page, requested by name.
     fn page(&self, caller: &str, home: &str) -> anyhow::Result<String> {
         let url = format!("http://{home}.pages.svc.clusterset.local/page.txt");
         let output = demo_output(
@@ -342,7 +345,7 @@ impl ManualSetup {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// The other cluster's page comes at the first try.
+    /// Checks that the other cluster's page loads on the first attempt.
     pub(crate) fn expect_page(&self, caller: &str, home: &str) -> anyhow::Result<()> {
         let told = self.page(caller, home)?;
         ensure!(told == PAGE, "{caller} got from {home}: {told}");

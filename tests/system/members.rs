@@ -8,7 +8,8 @@ use serde_json::json;
 use crate::demo::{PROGRAM, wait_until};
 use crate::rest::{Bridge, SHOP, workspace};
 
-/// Two that form a majority must find the third where it was; nobody else has this address.
+/// The two nodes that form a quorum must find the third at its old address; no other test uses this
+/// address.
 const ADDRESS: &str = "127.0.77.3";
 
 fn offline(arguments: &[&str]) -> Output {
@@ -26,7 +27,7 @@ fn text(path: &Path) -> &str {
 }
 
 #[test]
-fn a_lost_member_is_replaced_under_its_name() {
+fn a_lost_node_is_replaced_under_the_same_name() {
     let first = Bridge::start();
     let second = first.start_another("bridge-2", json!({}));
     drop(first.start_another("bridge-3", json!({})));
@@ -37,7 +38,8 @@ fn a_lost_member_is_replaced_under_its_name() {
     first.told(&["members", "remove", "bridge-3", "--reason", "its disk died"]);
     let third = first.start_another("bridge-3", json!({}));
 
-    // Whichever of them led: the new one counts, so that the loss of another one is borne.
+    // Whichever node was leader, the new one votes, so the control plane tolerates the loss of
+    // another.
     first.kill();
     third.told(&["members", "remove", "bridge-1"]);
     assert_eq!(third.told(&["members", "-o", "name"]), "bridge-2\nbridge-3\n");
@@ -45,7 +47,7 @@ fn a_lost_member_is_replaced_under_its_name() {
 }
 
 #[test]
-fn a_new_address_counts_at_the_next_start() {
+fn a_new_address_takes_effect_at_the_next_start() {
     let first = Bridge::start();
     let second = first.start_another("bridge-2", json!({}));
     let third = first.start_another("bridge-3", json!({}));
@@ -58,12 +60,12 @@ fn a_new_address_counts_at_the_next_start() {
 }
 
 #[test]
-fn without_a_majority_reads_and_writes_name_who_is_silent() {
+fn without_a_quorum_reads_and_writes_name_the_unreachable_nodes() {
     let first = Bridge::start();
     first.start_another("bridge-2", json!({})).kill();
     let read = first.get(SHOP);
     assert_eq!((read.status, read.code().as_str()), (503, "RIA5001"), "{}", read.body);
-    // Until the member sees that it cannot lead alone, a write may still take effect.
+    // Until the node notices that it has lost the quorum, a write may still take effect.
     let write = || first.put(SHOP, "", &workspace("shop", "books"));
     wait_until("it takes no writes", || Ok(write().code() == "RIA5001")).expect("it sees that");
     let check = first.rialto(&["check"]);
@@ -74,7 +76,7 @@ fn without_a_majority_reads_and_writes_name_who_is_silent() {
 }
 
 #[test]
-fn a_member_goes_on_alone_and_those_that_were_lost_stop_when_they_come_back() {
+fn a_node_recovers_alone_and_the_lost_nodes_stop_when_they_return() {
     let first = Bridge::start();
     let second = first.start_another("bridge-2", json!({}));
     let third = first.start_another("bridge-3", json!({ "listen": format!("{ADDRESS}:0") }));
@@ -90,14 +92,14 @@ fn a_member_goes_on_alone_and_those_that_were_lost_stop_when_they_come_back() {
     assert_eq!(third.get(SHOP).status, 200);
     assert_eq!(third.put(SHOP, "", &workspace("shop", "more")).status, 200);
 
-    // Together they would be a majority of what was.
+    // Together they would form a quorum of the old membership.
     let mut back = lost.map(|(folder, id)| Bridge::run(folder, json!({ "id": id })));
     assert!(back.iter_mut().all(|member| member.ended().code() == Some(4)));
     third.start_another("bridge-1", json!({}));
 }
 
 #[test]
-fn a_control_plane_begins_anew_from_a_backup() {
+fn a_control_plane_is_restored_from_a_backup() {
     let first = Bridge::start();
     first.put(SHOP, "", &workspace("shop", "books"));
     let folder = tempfile::tempdir().expect("a folder");
@@ -127,7 +129,7 @@ fn a_control_plane_begins_anew_from_a_backup() {
 }
 
 #[test]
-fn a_backup_is_restored_without_the_token_of_its_time() {
+fn a_backup_is_restored_without_its_original_admin_token() {
     let first = Bridge::start();
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("backup");
@@ -143,7 +145,7 @@ fn a_backup_is_restored_without_the_token_of_its_time() {
     assert_eq!(anew.start_another("bridge-2", json!({})).get(SHOP).status, 200);
 }
 
-/// One letter of the state is another one.
+/// Changes one character of the state.
 fn folder_with_cut_backup(bridge: &Bridge) -> tempfile::TempDir {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("backup");

@@ -9,10 +9,10 @@ use serde_json::Value;
 
 use crate::tidy::tree::{File, Kind, files};
 
-/// What Prometheus itself adds to every series, and to histograms.
+/// The labels that Prometheus itself adds to every series, and to histograms.
 const LABELS: [&str; 2] = ["instance", "le"];
 
-/// What ships.
+/// The product source files.
 fn sources() -> Vec<File> {
     files().into_iter().filter(|file| file.kind == Kind::Product).collect()
 }
@@ -39,7 +39,7 @@ fn expressions() -> Vec<String> {
     found
 }
 
-/// All texts under a name, however deep.
+/// All strings under a key, at any depth.
 fn collect(name: &str, value: &Value, found: &mut Vec<String>) {
     match value {
         Value::Object(fields) => {
@@ -114,7 +114,7 @@ fn every_label_of_the_alerts_and_dashboards_exists() {
 }
 
 #[test]
-fn every_alert_says_what_to_do() {
+fn every_alert_has_remediation_advice() {
     let rules: Value = serde_saphyr::from_str(&text("rules.yaml")).expect("YAML");
     let groups = rules["groups"].as_array().expect("groups");
     let alerts = groups.iter().flat_map(|group| group["rules"].as_array().expect("rules"));

@@ -25,7 +25,7 @@ fn start(id: &str, peers: &[&Bridge]) -> Bridge {
 }
 
 #[test]
-fn nodes_join_by_the_token_and_one_that_lost_its_disk_does_not_found_anew() {
+fn nodes_join_by_token_and_one_that_lost_its_disk_does_not_bootstrap_again() {
     let first = start("bridge-1", &[]);
     let second = start("bridge-2", &[&first]);
     let third = start("bridge-3", &[&first, &second]);

@@ -16,7 +16,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 /// Long enough to leave the CPU to the process under test.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Records that wait for the test.
+/// The number of log records buffered for the test.
 const LOG_RECORDS_MAX: usize = 10_000;
 
 /// Killed when dropped.
@@ -28,7 +28,7 @@ pub(crate) struct Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended by itself; the test has failed then.
+        // The process may have exited already; in that case the test has failed.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -51,7 +51,7 @@ impl Process {
         std::thread::spawn(move || {
             for line in stderr.lines().map_while(Result::ok) {
                 let record = serde_json::from_str(&line).unwrap_or(Value::String(line));
-                // A test that does not read the log must not hold up who writes it.
+                // A test that does not read the log must not block the process that writes it.
                 let _ = sender.try_send(record);
             }
         });
@@ -62,7 +62,7 @@ impl Process {
         (process, record)
     }
 
-    /// The next record with this message; those before it are passed over.
+    /// The next record with this message; earlier records are skipped.
     pub(crate) fn until_logged(&self, message: &str) -> Value {
         let mut passed = Vec::new();
         let deadline = Instant::now() + WAIT_TIMEOUT;
@@ -100,14 +100,14 @@ impl Process {
         values.sum()
     }
 
-    /// Waits until so many are counted.
+    /// Waits until the metric reaches this count.
     pub(crate) fn until_counted(&self, metric: &str, labels: &[&str], count: u64) {
         self.until(&format!("{count} of {metric} {labels:?}"), |process| {
             process.counted(metric, labels) >= count
         });
     }
 
-    /// Waits until the process is as wanted.
+    /// Waits until the process meets the condition.
     pub(crate) fn until(&self, what: &str, holds: impl Fn(&Self) -> bool) {
         let deadline = Instant::now() + WAIT_TIMEOUT;
         while !holds(self) {

@@ -17,13 +17,13 @@ use crate::demo::{
     ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, register, wait_until,
 };
 
-/// The free workload of `vms`.
+/// The unused workload of `vms`.
 const ENDPOINT: &str = "10.89.3.9";
 const NGINX: &str = "/usr/sbin/nginx";
 const DNSMASQ: &str = "/usr/sbin/dnsmasq";
-/// A member of the control plane, in its own network.
+/// A control plane node, in its own network.
 const REST: &str = "http://127.88.0.11:7601";
-/// By which clients know a database whose certificate has this name.
+/// The name by which clients reach the database, and which its certificate contains.
 const LEDGER: &str = "ledger.example.com";
 
 #[test]
@@ -102,7 +102,7 @@ print(\"few lost\" if good else sum)'"
     )
 }
 
-/// Gives the path of the certificate, which its clients trust.
+/// Returns the path of the certificate, which its clients trust.
 fn make_certificate(parent: &Path) -> anyhow::Result<String> {
     let made = rcgen::generate_simple_self_signed([LEDGER.to_owned()])?;
     let path = parent.join("ledger.crt");
@@ -111,7 +111,7 @@ fn make_certificate(parent: &Path) -> anyhow::Result<String> {
     Ok(path.display().to_string())
 }
 
-/// Who asks `databases` for the ledger is led to `db`.
+/// Routes connections to `databases` with the ledger's TLS server name to `db`.
 fn route_by_server_name(folder: &Path, parent: &Path) -> anyhow::Result<()> {
     let service = |name: &str| json!({ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": name });
     let route = json!({
@@ -135,7 +135,7 @@ fn route_by_server_name(folder: &Path, parent: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Skipped, this test would pass and prove nothing.
+/// If it were skipped, this test would pass and prove nothing.
 fn need_programs() -> anyhow::Result<()> {
     let mut missing = Vec::new();
     let programs = [

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::demo::{ChildGuard, PROGRAM, demo};
 use crate::running_demo::RunningDemo;
 
-/// Requests a second, in the whole federation.
+/// Requests per second, across the federation.
 const LIMIT: u32 = 100;
 const BURST: u32 = 20;
 /// A replacement for `ratings` that serves four requests at a time, each in 40 ms. It reports its
@@ -45,7 +45,8 @@ Server(("10.89.3.51", 9080), Busy).serve_forever()
 "#;
 
 #[test]
-fn clusters_keep_one_limit_together_and_a_busy_service_goes_on_answering() -> anyhow::Result<()> {
+fn clusters_share_one_rate_limit_and_an_overloaded_service_keeps_responding() -> anyhow::Result<()>
+{
     run_limits(|_| 1)
 }
 
@@ -111,7 +112,7 @@ fn run_limits(at_least: fn(u32) -> u32) -> anyhow::Result<()> {
     for member in ["bridge-1", "bridge-2", "bridge-3"] {
         running.run(&["kill", member])?;
     }
-    // Within ten seconds each gateway comes to an equal part.
+    // Within ten seconds each gateway falls back to an equal share.
     let served = good(&running, "reviews", &load, 10)?;
     ensure!(served <= allowed, "{served} in the first 10 s without a control plane");
     let served = good(&running, "reviews", &load, 10)?;

@@ -1,4 +1,4 @@
-//! The README's first look, as a newcomer pastes it.
+//! Runs the README's quick start as a new user pastes it.
 
 use std::fs;
 use std::io::Write as _;
@@ -10,10 +10,11 @@ use anyhow::{Context as _, ensure};
 
 use crate::demo::{PROGRAM, need_namespaces};
 
-/// In a network of its own, where its ports are free, and with a binary that `make build` finds
-/// built. A program that reads what was pasted after it fails here, too.
+/// Runs in its own network namespace, where its ports are free, with a binary that `make build`
+/// considers up to date. A program that consumes the rest of the pasted text from stdin also fails
+/// here.
 #[test]
-fn the_first_look_works_when_it_is_pasted_whole() -> anyhow::Result<()> {
+fn the_quick_start_works_when_pasted_as_a_whole() -> anyhow::Result<()> {
     need_namespaces()?;
     let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let readme = fs::read_to_string(checkout.join("README.md"))?;
@@ -28,7 +29,7 @@ fn the_first_look_works_when_it_is_pasted_whole() -> anyhow::Result<()> {
     symlink(checkout.join("deploy").canonicalize()?, folder.path().join("deploy"))?;
     fs::write(folder.path().join("Makefile"), "build:\n")?;
 
-    // The first process of its namespace takes the others along when it ends.
+    // When the first process of a PID namespace exits, the others are killed.
     let alone = ["--net", "--pid", "--fork", "--kill-child"];
     let user: &[&str] = if nix::unistd::geteuid().is_root() { &[] } else { &["--map-root-user"] };
     let mut shell = Command::new("unshare")

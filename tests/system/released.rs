@@ -22,7 +22,7 @@ fn released() -> anyhow::Result<String> {
 
 #[test]
 #[ignore = "needs an earlier release: run `make test-upgrade`"]
-fn an_earlier_cluster_and_a_new_one_serve_each_other() -> anyhow::Result<()> {
+fn clusters_on_an_earlier_and_the_current_release_serve_each_other() -> anyhow::Result<()> {
     let released = released()?;
     let setup = ManualSetup::start()?;
     let _bridge = setup.start_bridge(&json!({}))?;
@@ -36,7 +36,7 @@ fn an_earlier_cluster_and_a_new_one_serve_each_other() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "needs an earlier release: run `make test-upgrade`"]
-fn a_bridge_goes_back_until_its_upgrade_is_finished() -> anyhow::Result<()> {
+fn a_control_plane_can_be_downgraded_until_its_upgrade_is_finished() -> anyhow::Result<()> {
     let released = released()?;
     let setup = ManualSetup::start()?;
     drop(setup.start_bridge_by(&released, &json!({}))?);
@@ -66,17 +66,17 @@ fn a_bridge_goes_back_until_its_upgrade_is_finished() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "needs an earlier release: run `make test-upgrade`"]
-fn an_earlier_release_refuses_a_federation_that_this_one_founded() -> anyhow::Result<()> {
+fn an_earlier_release_rejects_a_federation_created_by_this_one() -> anyhow::Result<()> {
     let released = released()?;
     let setup = ManualSetup::start()?;
     setup.start_bridge(&json!({}))?.stop()?;
     refuses(&setup, &released, 1)
 }
 
-/// What one release keeps in a node's folders is no obstacle to the other.
+/// What one release stores in a node's directories does not break the other.
 #[test]
 #[ignore = "needs an earlier release: run `make test-upgrade`"]
-fn a_node_goes_a_step_back_and_on_again() -> anyhow::Result<()> {
+fn a_node_can_be_downgraded_and_upgraded_again() -> anyhow::Result<()> {
     let released = released()?;
     let setup = ManualSetup::start()?;
     let _bridge = setup.start_bridge(&json!({}))?;
@@ -86,7 +86,7 @@ fn a_node_goes_a_step_back_and_on_again() -> anyhow::Result<()> {
     for program in [PROGRAM, &released, PROGRAM] {
         drop(east);
         east = setup.start_node_again_by(program, "east")?;
-        // Changes for it to keep.
+        // Make changes for the node to persist.
         setup.rialto(&["drain", "west", "--wait"])?;
         setup.rialto(&["undrain", "west", "--wait"])?;
         setup.until_page("east", "west")?;
@@ -100,7 +100,7 @@ fn a_node_goes_a_step_back_and_on_again() -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "needs an earlier release: run `make test-upgrade`"]
-fn members_are_replaced_one_after_another() -> anyhow::Result<()> {
+fn control_plane_nodes_are_replaced_one_at_a_time() -> anyhow::Result<()> {
     let released = released()?;
     let setup = ManualSetup::start()?;
     let mut members = start_members(&setup, &released)?;
@@ -131,10 +131,11 @@ fn members_are_replaced_one_after_another() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Member by member and node by node, while a client calls what two clusters have.
+/// Replaces the control plane nodes and cluster nodes one at a time, while a client calls a service
+/// that two clusters export.
 #[test]
 #[ignore = "needs an earlier release: run `make test-upgrade`"]
-fn an_upgrade_and_the_way_back_lose_no_call() -> anyhow::Result<()> {
+fn an_upgrade_and_a_downgrade_lose_no_call() -> anyhow::Result<()> {
     let released = released()?;
     let setup = ManualSetup::start()?;
     let mut members = start_members(&setup, &released)?;
@@ -172,7 +173,7 @@ fn an_upgrade_and_the_way_back_lose_no_call() -> anyhow::Result<()> {
 
 const SHARED: &str = "shared";
 
-/// Both clusters export it; each has its own page beside it.
+/// Both clusters export this service; each also exports its own page.
 fn share_page(setup: &ManualSetup, cluster: &str, number: u8) -> anyhow::Result<()> {
     let page = |name: &str| {
         json!({
@@ -200,7 +201,7 @@ fn start_members(setup: &ManualSetup, program: &str) -> anyhow::Result<Vec<Child
     Ok(members)
 }
 
-/// Of three, two go on; then all three take writes.
+/// Two of the three nodes keep running; afterwards all three accept writes.
 fn replace_member(
     setup: &ManualSetup,
     members: &mut Vec<ChildGuard>,
@@ -218,7 +219,7 @@ fn replace_member(
     Ok(())
 }
 
-/// The program does not start on the folder of this member, and says why.
+/// Checks that the binary refuses to start on this node's directory, and reports why.
 fn refuses(setup: &ManualSetup, program: &str, number: usize) -> anyhow::Result<()> {
     let data = if number == 1 { "bridge".into() } else { format!("member-{number}") };
     let id = format!("bridge-{number}");
@@ -238,7 +239,7 @@ fn start_west(setup: &ManualSetup) -> anyhow::Result<ChildGuard> {
     setup.start_node_by(PROGRAM, "west", 2, &json!({ "advertiseTcp": WEST_TCP }))
 }
 
-/// Where `west` is reached over TCP, as a member knows it.
+/// The TCP address of `west`, as a control plane node reports it.
 fn tcp(setup: &ManualSetup, rest: &str) -> anyhow::Result<Value> {
     let shown = setup.rialto_at(rest, &["get", "clusters", "west", "-o", "json"])?;
     let shown: Value = serde_json::from_str(&shown)?;
@@ -246,7 +247,7 @@ fn tcp(setup: &ManualSetup, rest: &str) -> anyhow::Result<Value> {
     Ok(gateways.first().map_or(Value::Null, |gateway| gateway["tcp"].clone()))
 }
 
-/// The settings of one of three members on one machine.
+/// The configuration of one of three control plane nodes on one machine.
 fn member(setup: &ManualSetup, number: usize) -> Value {
     if number == 1 {
         return json!({});
@@ -264,7 +265,7 @@ fn rest(number: usize) -> String {
     if number == 1 { REST.to_owned() } else { format!("127.88.0.11:76{number}1") }
 }
 
-/// Through this member; a leader may have to be found first.
+/// Uses this control plane node; a leader may have to be elected first.
 fn write_workspace(setup: &ManualSetup, rest: &str, name: &str) -> anyhow::Result<()> {
     let workspace = json!({
         "apiVersion": "rialto.dev/v1alpha1",

@@ -1,4 +1,4 @@
-//! A real member of the control plane: its REST API, and the command line in front of it.
+//! A real control plane node: its REST API, and the command line that calls it.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -12,12 +12,12 @@ use serde_json::{Value, json};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_rialto");
 
-/// One member with an empty state, ended when dropped.
+/// One control plane node with an empty state, killed when dropped.
 pub(crate) struct Bridge {
     child: Child,
     pub(crate) grpc: String,
     pub(crate) rest: String,
-    /// Of `restRemote`, if that is set.
+    /// The address of `restRemote`, if that is set.
     pub(crate) remote: String,
     pub(crate) admin: String,
     pub(crate) token: String,
@@ -26,7 +26,7 @@ pub(crate) struct Bridge {
 
 impl Drop for Bridge {
     fn drop(&mut self) {
-        // It may have ended by itself; the test has failed then.
+        // The process may have exited already; in that case the test has failed.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -34,15 +34,15 @@ impl Drop for Bridge {
 
 pub(crate) struct Answer {
     pub(crate) status: u16,
-    /// In lower case, as names of fields are compared.
+    /// In lower case, because header names are case-insensitive.
     pub(crate) head: String,
-    /// All of it as it came.
+    /// The raw response.
     pub(crate) text: String,
     pub(crate) body: String,
 }
 
 impl Answer {
-    /// The parts of an answer as it came.
+    /// Parses a raw response.
     pub(crate) fn of(text: &str) -> Self {
         let (head, body) = text.split_once("\r\n\r\n").expect("a head");
         let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
@@ -64,7 +64,8 @@ impl Answer {
 }
 
 impl Bridge {
-    /// Starts the first member and reads from its stdout where it listens and whom it believes.
+    /// Starts the first control plane node, and reads its addresses and the credentials that it
+    /// trusts from its stdout.
     pub(crate) fn start() -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let bridge = Self::run(folder, json!({}));
@@ -72,7 +73,7 @@ impl Bridge {
         bridge
     }
 
-    /// Starts another member of this one's federation.
+    /// Starts another control plane node in the same federation.
     pub(crate) fn start_another(&self, id: &str, mut more: Value) -> Self {
         let issued = self.told(&["join", "token", "--member"]);
         let folder = tempfile::tempdir().expect("a folder");
@@ -84,7 +85,7 @@ impl Bridge {
         Self::run(folder, more)
     }
 
-    /// Starts a member in a folder; `more` are settings.
+    /// Starts a control plane node in a directory; `more` is additional configuration.
     pub(crate) fn run(folder: tempfile::TempDir, more: Value) -> Self {
         let any = "127.0.0.1:0";
         let mut settings = json!({
@@ -129,19 +130,19 @@ impl Bridge {
         Self { child, grpc, rest, remote, admin, token, folder }
     }
 
-    /// Ends the member as a lost machine does; its folder stays.
+    /// Kills the node as a machine failure would; its directory stays.
     pub(crate) fn kill(mut self) -> tempfile::TempDir {
         self.child.kill().and_then(|()| self.child.wait()).expect("ended");
         std::mem::replace(&mut self.folder, tempfile::tempdir().expect("a folder"))
     }
 
-    /// Asks the member to end, as a supervisor does.
+    /// Asks the node to shut down, as a supervisor does.
     pub(crate) fn stop(&self) {
         let process = Pid::from_raw(self.child.id().cast_signed());
         kill(process, Signal::SIGTERM).expect("a child of ours");
     }
 
-    /// Waits until the member ends by itself.
+    /// Waits until the node exits by itself.
     pub(crate) fn ended(&mut self) -> std::process::ExitStatus {
         self.child.wait().expect("a child of ours")
     }
@@ -150,7 +151,7 @@ impl Bridge {
         format!("Authorization: Bearer {}\r\n", self.token)
     }
 
-    /// Sends a request as it is, and reads the whole answer.
+    /// Sends a raw request, and reads the whole response.
     pub(crate) fn raw(&self, method: &str, path: &str, head: &str, body: &[u8]) -> Answer {
         let mut stream = self.open(method, path, head, body);
         let mut answer = String::new();
@@ -166,7 +167,7 @@ impl Bridge {
         stream
     }
 
-    /// Sends a head alone.
+    /// Sends only the request headers.
     pub(crate) fn send(&self, method: &str, path: &str, head: &str) -> TcpStream {
         let mut stream = TcpStream::connect(&self.rest).expect("the member listens");
         stream.set_read_timeout(Some(Duration::from_secs(20))).expect("a time limit");
@@ -188,7 +189,7 @@ impl Bridge {
         self.verb(arguments).output().expect("the program starts")
     }
 
-    /// What a verb prints that does what it should.
+    /// The output of a command that must succeed.
     pub(crate) fn told(&self, arguments: &[&str]) -> String {
         let output = self.rialto(arguments);
         assert!(output.status.success(), "{arguments:?}: {output:?}");
@@ -241,7 +242,7 @@ fn a_stale_write_changes_nothing() {
 }
 
 #[test]
-fn conditions_and_challenges_are_those_of_http() {
+fn conditional_requests_and_auth_challenges_follow_http() {
     let bridge = Bridge::start();
     let absent = bridge.put(SHOP, "If-Match: *\r\n", &workspace("shop", "a"));
     assert_eq!((absent.status, absent.code().as_str()), (412, "RIA6004"), "{}", absent.body);
@@ -263,7 +264,7 @@ fn conditions_and_challenges_are_those_of_http() {
     bridge.put(SHOP, "", &workspace("shop", "c"));
     assert_eq!(read_again(SHOP, &held).status, 200);
 
-    // What is observed of an object changes without a new tag, and is always told.
+    // An object's observed status changes without a new ETag, so it is always returned.
     const EXPORT: &str = "/api/v1/namespaces/books/serviceexports/ledger";
     let export = |clusters: Value| {
         json!({
@@ -287,7 +288,7 @@ fn conditions_and_challenges_are_those_of_http() {
 }
 
 #[test]
-fn one_change_is_taken_back_alone() {
+fn a_single_change_can_be_reverted() {
     let bridge = Bridge::start();
     for (name, namespace) in [("shop", "a"), ("shop", "b"), ("other", "c")] {
         bridge.put(&format!("/api/v1/workspaces/{name}"), "", &workspace(name, namespace));
@@ -308,7 +309,7 @@ fn one_change_is_taken_back_alone() {
 }
 
 #[test]
-fn a_dry_run_tells_and_stores_nothing() {
+fn a_dry_run_reports_the_result_and_stores_nothing() {
     let bridge = Bridge::start();
     let told = bridge.put(&format!("{SHOP}?dryRun=server"), "", &workspace("shop", "books"));
     assert_eq!(told.json()["outcome"], "created", "{}", told.body);
@@ -324,7 +325,7 @@ fn a_dry_run_tells_and_stores_nothing() {
 }
 
 #[test]
-fn pages_join_to_the_whole() {
+fn paginated_results_add_up_to_the_full_list() {
     let bridge = Bridge::start();
     for name in ["a", "b", "c", "d", "e"] {
         let put = bridge.put(&format!("/api/v1/workspaces/{name}"), "", &workspace(name, name));
@@ -345,7 +346,7 @@ fn pages_join_to_the_whole() {
     assert_eq!(json!(remaining), json!([3, 1, 0]));
 }
 
-/// Reads lines of a stream of events until one is as wanted; each before it is kept.
+/// Reads lines of an event stream until one matches; the earlier lines are collected.
 pub(crate) fn until(
     reader: &mut impl std::io::BufRead,
     wanted: impl Fn(&str) -> bool,
@@ -364,7 +365,7 @@ pub(crate) fn until(
 }
 
 #[test]
-fn a_watch_tells_what_is_and_what_changes() {
+fn a_watch_sends_the_current_state_and_then_changes() {
     let bridge = Bridge::start();
     bridge.put(SHOP, "", &workspace("shop", "a"));
     let head = format!("{}Accept: text/event-stream\r\n", bridge.authorization());
@@ -378,12 +379,12 @@ fn a_watch_tells_what_is_and_what_changes() {
     until(&mut events, |line| line == "event: delete");
 }
 
-/// A cluster of which nobody is heard.
+/// A cluster with no connected component.
 pub(crate) const EAST: &str =
     "apiVersion: rialto.dev/v1alpha1\nkind: Cluster\nmetadata: {name: east}\n";
 
 #[test]
-fn a_watch_says_of_a_cluster_what_a_list_says() {
+fn a_watch_and_a_list_report_the_same_cluster_status() {
     let bridge = Bridge::start();
     let east = bridge.file("east.yaml", EAST);
     assert!(bridge.rialto(&["apply", "-f", as_text(&east)]).status.success());
@@ -397,7 +398,7 @@ fn a_watch_says_of_a_cluster_what_a_list_says() {
     let put: Value = serde_json::from_str(put).expect("an object");
     assert_eq!(put["status"], listed);
 
-    // And so for people, whose table has no dash where something is known.
+    // The same holds for the table output, which shows no dash for a known value.
     let mut verb = bridge.verb(&["get", "clusters", "--watch"]);
     let mut verb = verb.stdout(Stdio::piped()).spawn().expect("the program starts");
     let mut table = BufReader::new(verb.stdout.take().expect("it is piped"));
@@ -407,7 +408,7 @@ fn a_watch_says_of_a_cluster_what_a_list_says() {
 }
 
 #[test]
-fn the_command_line_ends_with_the_code_of_what_happened() {
+fn the_exit_code_reflects_the_outcome() {
     let bridge = Bridge::start();
     let exit = |arguments: &[&str]| bridge.rialto(arguments).status.code();
     let path = bridge.file("shop.yaml", &workspace("shop", "books")).display().to_string();
@@ -429,7 +430,7 @@ fn the_command_line_ends_with_the_code_of_what_happened() {
 }
 
 #[test]
-fn what_get_prints_is_what_apply_takes() {
+fn apply_accepts_the_output_of_get() {
     let bridge = Bridge::start();
     for name in ["a", "b"] {
         bridge.put(&format!("/api/v1/workspaces/{name}"), "", &workspace(name, name));

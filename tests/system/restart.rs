@@ -10,7 +10,7 @@ use crate::demo::{PROGRAM, demo_output, wait_until};
 use crate::manual_setup::ManualSetup;
 
 #[test]
-fn a_node_that_is_its_machines_resolver_knows_other_names_after_a_restart() -> anyhow::Result<()> {
+fn a_node_that_is_its_hosts_resolver_still_forwards_after_a_restart() -> anyhow::Result<()> {
     let setup = ManualSetup::start()?;
     let _bridge = setup.start_bridge(&json!({}))?;
     drop(setup.start_node("east", 1)?);

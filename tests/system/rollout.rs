@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::demo::wait_until;
 use crate::running_demo::{RunningDemo, url};
 
-/// Where the members answer people, in a network that they have for themselves.
+/// The REST addresses of the control plane nodes, in their own network.
 const MEMBERS: [(&str, &str); 3] = [
     ("bridge-1", "http://127.88.0.11:7601"),
     ("bridge-2", "http://127.88.0.12:7601"),
@@ -15,7 +15,7 @@ const MEMBERS: [(&str, &str); 3] = [
 const SERVICE: &str = "books/reviews";
 
 #[test]
-fn a_canary_with_a_fault_goes_back_by_itself_though_the_leader_dies() -> anyhow::Result<()> {
+fn a_failing_canary_rolls_back_even_if_the_leader_dies() -> anyhow::Result<()> {
     let mut running = RunningDemo::start(&[])?;
     let steps = ["--steps", "50,100", "--every", "1h", "--requests", "20"];
     let guards = ["--guard", "errors<10%", "--guard", "p99<30s", "--reason", "the new reviews"];
@@ -23,7 +23,7 @@ fn a_canary_with_a_fault_goes_back_by_itself_though_the_leader_dies() -> anyhow:
     let begun = running.rialto(&begin)?;
     ensure!(begun.contains("rialto rollout stop books/reviews"), "{begun}");
 
-    // Well as long as it has its ratings.
+    // The canary is healthy as long as it can reach ratings.
     running.curl("east", &[&url("reviews", "/?[1-60]")])?;
     until(&running, "it is found well", |rollout| {
         let why = rollout["why"].as_str().unwrap_or_default();
@@ -54,8 +54,7 @@ fn a_canary_with_a_fault_goes_back_by_itself_though_the_leader_dies() -> anyhow:
 }
 
 #[test]
-fn testers_see_a_canary_first_a_slow_one_goes_back_and_a_good_one_takes_over() -> anyhow::Result<()>
-{
+fn testers_see_a_canary_first_a_slow_one_rolls_back_a_good_one_is_promoted() -> anyhow::Result<()> {
     let running = RunningDemo::start(&[])?;
     let version = |header: &str| -> anyhow::Result<Value> {
         let answer = running.curl("east", &["-H", header, &url("reviews", "/about")])?;
@@ -70,7 +69,7 @@ fn testers_see_a_canary_first_a_slow_one_goes_back_and_a_good_one_takes_over() -
         running.rialto(&[&["shift", SERVICE, "reviews-v2", "--wait"], &plan[..]].concat())?;
         until(&running, "it is over", |rollout| rollout["phase"] != "running")
     };
-    // All at once, to a version that lives 20 ms away.
+    // Shift all traffic at once, to a version that is 20 ms away.
     let slow = roll_out("100", "p99<5ms")?;
     ensure!(slow["phase"] == "wentBack" && slow["why"].to_string().contains("p99<5ms"), "{slow}");
     wait_until("the old one serves", || Ok(version("x-canary: no")? == "v1"))?;
@@ -81,7 +80,8 @@ fn testers_see_a_canary_first_a_slow_one_goes_back_and_a_good_one_takes_over() -
     Ok(())
 }
 
-/// The service's rollout once it is so. Without a leader nobody tells.
+/// Waits until the service's rollout meets the condition, and returns it. No status is available
+/// without a leader.
 fn until(
     running: &RunningDemo,
     what: &str,

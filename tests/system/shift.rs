@@ -10,7 +10,7 @@ use crate::agent::Agent;
 use crate::rest::Bridge;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn callers_who_send_a_header_have_a_version_of_their_own_until_that_ends() {
+async fn callers_with_a_header_get_their_own_version_until_the_shift_ends() {
     let (bridge, _agent) = with_two_versions().await;
     let rules = || {
         let path = "/api/v1/namespaces/shop/httproutes/reviews";

@@ -22,13 +22,13 @@ use cluster::Cluster;
 use control_plane::ControlPlane;
 use invariants::{Observer, Violation};
 
-/// Seconds without faults at the start, and with them.
+/// The duration of the initial fault-free phase and of the fault phase, in seconds.
 const WARM_UP: u64 = 5;
 const FAULTS: u64 = 150;
 /// Everything converges within so many seconds after the last fault.
 const CONVERGENCE: u64 = 30;
 
-/// A fix that a run goes without, to show that the simulation would find its fault.
+/// A fix that a run disables, to show that the simulation would find the bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum DisabledFix {
     Nothing,
@@ -49,7 +49,7 @@ impl Time {
         self.origin + Duration::from_secs(self.seconds)
     }
 
-    /// What a clock says that is `offset` seconds ahead.
+    /// The reading of a clock that is `offset` seconds ahead.
     fn wall(self, offset: i64) -> Timestamp {
         Timestamp::from_unix_ms(
             (1_800_000_000 + self.seconds).saturating_add_signed(offset) * 1_000,

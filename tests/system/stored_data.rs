@@ -12,7 +12,7 @@ use crate::demo::{PROGRAM, wait_until};
 use crate::rest::Bridge;
 
 #[test]
-fn a_member_of_the_first_release_goes_on_with_all_that_it_had() {
+fn a_node_from_the_first_release_retains_all_its_state() {
     let stored = fixture();
     let member = upgraded();
     let said = |file: &str| {
@@ -29,7 +29,7 @@ fn a_member_of_the_first_release_goes_on_with_all_that_it_had() {
     let changes = |history: &Value| history["items"].as_array().expect("changes").clone();
     let told = changes(&history);
     let said = changes(&said("history"));
-    // That it is reached elsewhere now is a change of its own.
+    // The node's new address is a separate change.
     assert_eq!(told[told.len() - said.len()..], said);
 
     let workspace = crate::rest::workspace("new", "new");
@@ -37,7 +37,7 @@ fn a_member_of_the_first_release_goes_on_with_all_that_it_had() {
 }
 
 #[test]
-fn what_is_new_waits_until_the_upgrade_is_finished() {
+fn new_features_wait_until_the_upgrade_is_finished() {
     let member = upgraded();
     let target = json!({ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "a" });
     let policy = json!({
@@ -68,11 +68,11 @@ fn what_is_new_waits_until_the_upgrade_is_finished() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_report_leaves_the_way_back_open() {
+async fn an_agent_report_does_not_prevent_a_downgrade() {
     let member = upgraded();
     let agent = Agent::join(&member).await;
     let mut report = Agent::empty_report();
-    // Later than that of the agent before.
+    // Later than the epoch of the previous agent.
     report.epoch = u64::MAX;
     let port = json!({ "name": "api", "port": 80, "appProtocol": "http2" });
     let service = serde_json::from_value(json!({ "ports": [port], "exported": true }));
@@ -84,10 +84,10 @@ async fn a_report_leaves_the_way_back_open() {
 }
 
 #[test]
-fn an_upgrade_waits_for_a_silent_member_and_ends_with_a_snapshot_at_each() {
+fn an_upgrade_waits_for_an_unreachable_node_and_then_snapshots_each_node() {
     let first = upgraded();
     let second = first.start_another("bridge-2", json!({}));
-    // Nobody else has this address, so that its port is free when it comes back.
+    // No other test uses this address, so its port is free when the node returns.
     let third = first.start_another("bridge-3", json!({ "listen": "127.0.78.3:0" }));
     let settings = json!({ "id": "bridge-3", "listen": third.grpc });
     let folder = third.kill();
@@ -104,7 +104,7 @@ fn an_upgrade_waits_for_a_silent_member_and_ends_with_a_snapshot_at_each() {
 }
 
 #[test]
-fn repairs_do_not_wait_for_a_lost_member_and_say_that_they_finish_the_upgrade() {
+fn repairs_skip_a_lost_node_and_report_that_they_finish_the_upgrade() {
     for repair in [&["members", "remove", "bridge-3"][..], &["token", "replace"]] {
         let first = upgraded();
         let _second = first.start_another("bridge-2", json!({}));
@@ -117,7 +117,7 @@ fn repairs_do_not_wait_for_a_lost_member_and_say_that_they_finish_the_upgrade() 
 }
 
 #[test]
-fn a_recovery_says_that_it_finishes_the_upgrade() {
+fn a_recovery_reports_that_it_finishes_the_upgrade() {
     let folder = upgraded().kill();
     let config = folder.path().join("bridge.yaml");
     let done = Command::new(PROGRAM).args(["recover", "--config"]).arg(config).output();
@@ -137,7 +137,7 @@ fn fixture() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/testdata/63a8161")
 }
 
-/// This release on the folder of the first one.
+/// Starts this release on the data directory of the first release.
 fn upgraded() -> Bridge {
     let folder = tempfile::tempdir().expect("a folder");
     let mut tar = Command::new("tar");
@@ -145,13 +145,14 @@ fn upgraded() -> Bridge {
     tar.arg("--transform=s,^data/bridge,data,;s,^admin.token,token,");
     assert!(tar.status().expect("tar is here").success());
     let member = Bridge::run(folder, json!({}));
-    // Join tokens would lead to where it listened then.
+    // Join tokens would point to the node's old address.
     let has_moved = || Ok(member.told(&["members"]).contains(&member.grpc));
     wait_until("its address is known", has_moved).expect("it tells it");
     member
 }
 
-/// The byte before the state in a member's newest snapshot: all that the first release goes by.
+/// The format byte before the state in a node's newest snapshot, which is all that the first
+/// release checks.
 fn snapshot_format(folder: &Path) -> u8 {
     const STATE: &[u8] = br#"{"applied":"#;
     let files = std::fs::read_dir(folder.join("data/raft")).expect("a member's folder");
@@ -161,7 +162,7 @@ fn snapshot_format(folder: &Path) -> u8 {
     bytes[bytes.windows(STATE.len()).position(|it| it == STATE).expect("a state") - 1]
 }
 
-/// What was written, and not how it is doing.
+/// The desired state, without status.
 fn without_status(list: &Value) -> Vec<Value> {
     let mut items = list["items"].as_array().expect("items").clone();
     for item in &mut items {

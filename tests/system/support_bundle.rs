@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::rest::{Bridge, SHOP, workspace};
 
-/// Every file of an archive, by its name inside the one folder.
+/// Every file of an archive, by its name inside the top-level directory.
 fn unpacked(archive: &Path, into: &Path) -> Vec<(String, String)> {
     let unpacked = Command::new("tar").arg("xzf").arg(archive).arg("-C").arg(into).output();
     assert!(unpacked.as_ref().is_ok_and(|it| it.status.success()), "{unpacked:?}");
@@ -36,7 +36,7 @@ fn text<'a>(files: &'a [(String, String)], name: &str) -> &'a str {
 }
 
 #[test]
-fn an_archive_has_what_is_asked_for_and_no_secret() {
+fn a_bundle_has_the_requested_files_and_no_secret() {
     let bridge = Bridge::start();
     assert_eq!(bridge.put(SHOP, "", &workspace("shop", "books")).status, 201);
     let cluster = json!({ "apiVersion": "rialto.dev/v1alpha1", "kind": "Cluster",
@@ -44,7 +44,7 @@ fn an_archive_has_what_is_asked_for_and_no_secret() {
     let put = bridge.put("/api/v1/clusters/east", "", &cluster.to_string());
     assert_eq!(put.status, 201, "{}", put.body);
     let joined = bridge.told(&["join", "token", "--cluster", "east"]);
-    // A person may write a token where it does not belong.
+    // A user may put a token where it does not belong.
     let reason = format!("as {} said", bridge.token);
     bridge.told(&["drain", "east", "--reason", &reason]);
 
@@ -79,7 +79,7 @@ fn an_archive_has_what_is_asked_for_and_no_secret() {
 }
 
 #[test]
-fn an_archive_is_useful_without_a_bridge() {
+fn a_bundle_is_useful_without_a_control_plane() {
     let bridge = Bridge::start();
     let folder = tempfile::tempdir().expect("a folder");
     let archive = folder.path().join("case.tar.gz");

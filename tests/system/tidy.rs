@@ -1,5 +1,5 @@
-//! The rules of the house that a machine can keep: each test says what it found, and how to
-//! repair it.
+//! Repository conventions that can be checked automatically. Each test reports its findings and how
+//! to fix them.
 
 mod cycles;
 mod direction;
@@ -24,7 +24,7 @@ fn has_word(text: &str, word: &str) -> bool {
 }
 
 #[test]
-fn decisions_are_pure() {
+fn pure_packages_use_no_io_clock_or_randomness() {
     const WORLD: &[&str] = &[
         "async ",
         ".await",
@@ -79,10 +79,10 @@ fn counters_and_locks_in_documents_are_rejected() {
 }
 
 #[test]
-fn foreign_types_stay_at_their_border() {
+fn third_party_types_stay_in_their_adapter_modules() {
     const KUBERNETES: &[&str] =
         &["agent/src/kubernetes/api", "cli/src/client/install", "cli/src/client/uninstall"];
-    /// A word that shows a foreign type, and where it is at home.
+    /// A word that indicates a third-party type, and the files that may use it.
     const HOMES: &[(&str, &[&str])] = &[
         ("raft::prelude", &["bridge/src/raft"]),
         ("raft::eraftpb", &["bridge/src/raft"]),
@@ -128,7 +128,7 @@ fn tests_neither_sleep_nor_are_ignored_without_a_reason() {
 }
 
 #[test]
-fn bounds_stand_in_one_place() {
+fn limits_are_defined_in_one_place() {
     let files = files();
     let strangers = files.iter().filter(|file| {
         file.kind == Kind::Product
@@ -188,7 +188,7 @@ fn lints_are_allowed_with_a_reason() {
 }
 
 #[test]
-fn nothing_names_this_machine() {
+fn no_file_refers_to_the_development_machine() {
     let checkout = tree::root().to_string_lossy().into_owned();
     let homes = ["/home/", "/root/", "/Users/"].map(str::to_owned);
     let words: Vec<String> = std::iter::once(checkout).chain(homes).collect();

@@ -8,11 +8,11 @@ use serde_json::Value;
 use crate::demo::{ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, wait_until};
 
 const SERVER: &str = "http://127.88.0.11:7601";
-/// Lives in west only.
+/// Runs in west only.
 const REVIEWS: &str = "http://reviews-v2.books.svc.clusterset.local:9080";
 
 #[test]
-fn requests_errors_and_silence_are_told_as_they_are() -> anyhow::Result<()> {
+fn requests_errors_and_missing_data_are_reported_accurately() -> anyhow::Result<()> {
     need_namespaces()?;
     let _lock = lock_demo();
     let parent = tempfile::tempdir()?;
@@ -21,19 +21,19 @@ fn requests_errors_and_silence_are_told_as_they_are() -> anyhow::Result<()> {
     let _demo = ChildGuard(demo(folder, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
     wait_until("the demo is ready", || Ok(demo_output(folder, &["ps"])?.status.success()))?;
 
-    // Served: each request is counted once, with the time that two ways of 10 ms take.
+    // Success: each request is counted once, with the latency of 10 ms in each direction.
     probe.curl(&format!("{REVIEWS}/about?[1-20]"))?;
     let rates = probe.until("20 requests", |rates| rates["requests"] == 20)?;
     ensure!(rates["errors"] == 0 && rates["errorShare"] == 0.0, "{rates}");
     ensure!(rates["p50Ms"].as_f64() >= Some(15.0), "{rates}");
 
-    // Failing: reviews answers 502 without the ratings, which are gone.
+    // Failure: reviews responds with 502 because ratings is down.
     probe.control_process("kill", "vms.ratings-1")?;
     probe.curl(&format!("{REVIEWS}/?[1-5]"))?;
     let rates = probe.until("5 errors", |rates| rates["requests"] == 25)?;
     ensure!(rates["errors"] == 5 && rates["errorShare"] == 0.2, "{rates}");
 
-    // A member that is gone is named, and nothing becomes zero.
+    // A control plane node that is down is reported, and no rate drops to zero.
     probe.control_process("kill", "bridge-2")?;
     let mut told = Value::Null;
     wait_until("the gap of bridge-2", || {
@@ -42,7 +42,7 @@ fn requests_errors_and_silence_are_told_as_they_are() -> anyhow::Result<()> {
     })?;
     probe.until("all requests still", |rates| rates["requests"] == 25)?;
 
-    // Nor does what gateways carried that are gone.
+    // Nor does the traffic of gateways that are down drop to zero.
     for gateway in ["gateway-1", "gateway-2"] {
         probe.control_process("kill", &format!("east.{gateway}"))?;
     }
@@ -101,7 +101,7 @@ impl TrafficProbe {
         Ok(serde_json::from_slice(&output.stdout)?)
     }
 
-    /// The rates of east's calls once they are so.
+    /// Waits until the rates of east's calls meet the condition, and returns them.
     fn until(&self, what: &str, is_so: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
         let mut told = Value::Null;
         let mut rates = Value::Null;

@@ -12,12 +12,12 @@ const B3: &str = "1123456789abcdef0123456789abcdef";
 const FAILED: &str = "2123456789abcdef0123456789abcdef";
 
 #[test]
-fn a_request_is_one_trace_through_two_clusters_and_a_failure_always_is() -> anyhow::Result<()> {
+fn one_trace_spans_two_clusters_and_failures_are_always_sampled() -> anyhow::Result<()> {
     let runtime = Runtime::new()?;
     let collector = runtime.block_on(TestCollector::start())?;
     let running = RunningDemo::start(&["--traces", &collector.address.to_string()])?;
     let told = || runtime.block_on(collector.records(0));
-    // `vms` has no page of its own.
+    // `vms` has no local productpage.
     let call =
         |context: &str| running.curl("vms", &["-f", "-H", context, &url("productpage", "/")]);
 
@@ -39,8 +39,8 @@ fn a_request_is_one_trace_through_two_clusters_and_a_failure_always_is() -> anyh
     wait_until("an exemplar", || Ok(running.run(&scrape)?.contains(FAILED)))
 }
 
-/// Whether a request at a far gateway descends from an attempt at it, and that from the same request
-/// in another cluster.
+/// Whether a request span at a destination gateway descends from an attempt span, and that from the
+/// span of the same request in another cluster.
 fn is_whole(far: &ReceivedRecord, told: &[ReceivedRecord]) -> bool {
     let parent = |span: &ReceivedRecord| {
         told.iter().find(|it| it.span == span.parent && !span.parent.is_empty())

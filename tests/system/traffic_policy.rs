@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::demo::{ChildGuard, demo, wait_until};
 use crate::running_demo::{RunningDemo, url};
 
-/// In the place of an endpoint: it passes its checks, and fails everything else.
+/// A replacement endpoint that passes its health checks and fails all other requests.
 const BROKEN: &str = r#"
 import http.server
 class Broken(http.server.BaseHTTPRequestHandler):
@@ -22,7 +22,7 @@ http.server.ThreadingHTTPServer(("10.89.2.32", 9080), Broken).serve_forever()
 "#;
 
 #[test]
-fn callers_meet_what_a_traffic_policy_says() -> anyhow::Result<()> {
+fn traffic_policies_take_effect_for_callers() -> anyhow::Result<()> {
     let running = RunningDemo::start(&[])?;
     endpoints_take_turns_or_keep_their_users(&running)?;
     what_is_beyond_a_capacity_goes_to_another_cluster(&running)?;
@@ -81,7 +81,7 @@ fn a_breaker_refuses_what_matters_least_first(running: &RunningDemo) -> anyhow::
         "ratings",
         &json!({ "breaker": { "maxRequests": 2 }, "importance": importance }),
     )?;
-    // An upload that does not end keeps one of the two places.
+    // An endless upload holds one of the two concurrency slots.
     let upload = ["exec", "vms", "--", "curl", "-so/dev/null", "-T-", &url("ratings", "/about")];
     let _upload =
         ChildGuard(demo(&running.folder, &upload).stdin(std::process::Stdio::piped()).spawn()?);
@@ -154,14 +154,15 @@ fn an_endpoint_that_fails_is_ejected(running: &RunningDemo) -> anyhow::Result<()
     Ok(())
 }
 
-/// What `details` says of itself in a field, for many requests over one connection.
+/// The values that `details` reports about itself in one field, for many requests over one
+/// connection.
 fn serving(running: &RunningDemo, site: &str, field: &str) -> anyhow::Result<Vec<String>> {
     let answers = running.curl(site, &["-f", "--fail-early", &url("details", "/about?[1-60]")])?;
     let answers = serde_json::Deserializer::from_str(&answers).into_iter::<Value>();
     answers.map(|answer| Ok(answer?[field].as_str().unwrap_or_default().to_owned())).collect()
 }
 
-/// Of a request for `ratings`, which one gateway serves; or why there is none.
+/// The status of a request for `ratings`, which one gateway serves, or the error.
 fn status(running: &RunningDemo, site: &str, options: &[&str]) -> String {
     let call = ["-o", "/dev/null", "-w", "%{http_code}", &url("ratings", "/about")];
     running.curl(site, &[&call, options].concat()).unwrap_or_else(|error| error.to_string())

@@ -50,7 +50,7 @@ async fn an_unknown_message_does_not_end_a_stream() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn apply_names_a_gateway_of_the_first_release_for_each_rule_that_it_does_without() {
+async fn apply_warns_for_each_rule_that_a_first_release_gateway_cannot_apply() {
     let bridge = Bridge::start();
     let agent = Agent::join(&bridge).await;
     let gateway = agent.certify(Role::Gateway, "old").await;

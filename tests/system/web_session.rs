@@ -41,7 +41,7 @@ impl<'a> Browser<'a> {
 }
 
 #[test]
-fn a_token_signs_in_and_the_cookie_writes_only_from_the_page() {
+fn a_token_signs_in_and_the_cookie_allows_writes_only_from_the_web_ui() {
     let bridge = Bridge::start();
     let signed_in = sign_in(&bridge, &json!({ "token": bridge.token }));
     let browser = Browser::of(&bridge, &signed_in);
@@ -79,7 +79,7 @@ fn a_token_signs_in_and_the_cookie_writes_only_from_the_page() {
     let out = bridge.raw("DELETE", "/api/v1/session", &head, b"");
     assert_eq!(out.status, 204, "{}", out.body);
     assert!(out.head.contains("rialto_session=; ") && out.head.contains("max-age=0"));
-    // Whoever kept the cookie has nothing of it.
+    // A saved copy of the cookie no longer works.
     let kept = browser.get("/api/v1/workspaces");
     assert_eq!((kept.status, kept.code().as_str()), (401, "RIA4003"), "{}", kept.body);
     let history = bridge.get("/api/v1/history").json();
@@ -89,7 +89,7 @@ fn a_token_signs_in_and_the_cookie_writes_only_from_the_page() {
 }
 
 #[test]
-fn open_streams_of_a_session_end_with_it_at_every_member() {
+fn ending_a_session_closes_its_streams_on_every_node() {
     let first = Bridge::start();
     let second = first.start_another("bridge-2", json!({}));
     let browser = Browser::of(&first, &sign_in(&first, &json!({ "token": first.token })));
@@ -115,7 +115,7 @@ fn open_streams_of_a_session_end_with_it_at_every_member() {
     assert_eq!(first.raw("DELETE", "/api/v1/session", &head, b"").status, 204);
     for (path, mut stream) in opened {
         let mut rest = String::new();
-        // Fails after a while if the stream goes on.
+        // Times out if the stream stays open.
         stream.read_to_string(&mut rest).unwrap_or_else(|error| panic!("{path}: {error}"));
     }
     assert_eq!(first.put(SHOP, "", &workspace("shop", "books")).status, 201);
@@ -127,7 +127,7 @@ fn open_streams_of_a_session_end_with_it_at_every_member() {
 }
 
 #[test]
-fn a_cookie_that_was_changed_signs_nobody_in() {
+fn a_tampered_cookie_is_rejected() {
     let bridge = Bridge::start();
     let browser = Browser::of(&bridge, &sign_in(&bridge, &json!({ "token": bridge.token })));
     let mut changed = browser.cookie.clone().into_bytes();
@@ -147,7 +147,7 @@ fn a_cookie_that_was_changed_signs_nobody_in() {
 }
 
 #[test]
-fn what_does_not_sign_in_is_told_so_and_then_must_wait() {
+fn failed_sign_ins_get_an_error_and_are_then_throttled() {
     let bridge = Bridge::start();
     let cases = [
         (json!({}), 422, "RIA6002"),
@@ -173,7 +173,7 @@ fn what_does_not_sign_in_is_told_so_and_then_must_wait() {
     assert_eq!(bridge.get("/api/v1/workspaces").status, 200, "tokens are not held up");
 }
 
-/// As a person does: the link of `rialto ui`, and curl with a cookie jar.
+/// Signs in as a user does: the link from `rialto ui`, and curl with a cookie jar.
 #[test]
 fn a_link_signs_in_once() -> anyhow::Result<()> {
     let bridge = Bridge::start();

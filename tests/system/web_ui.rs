@@ -14,7 +14,7 @@ fn built() -> Option<String> {
 }
 
 #[test]
-fn the_binary_carries_the_page_that_was_built() {
+fn the_binary_embeds_the_built_web_ui() {
     let bridge = Bridge::start();
     let served = bridge.raw("GET", "/services/books/reviews", "", b"");
     let Some(built) = built() else {
@@ -25,7 +25,7 @@ fn the_binary_carries_the_page_that_was_built() {
     assert_eq!(served.status, 200, "{}", served.body);
     let nonce = served.head.split("'nonce-").nth(1).and_then(|rest| rest.split('\'').next());
     let nonce = nonce.expect("the policy names a nonce");
-    // The head is in lower case, the nonce in the body is not.
+    // The headers are lower-cased, but the nonce in the body is not.
     let expected = built.replace("__RIALTO_NONCE__", nonce).to_ascii_lowercase();
     let found = served.body.to_ascii_lowercase();
     assert!(found == expected, "the binary is older than ui/dist: build it again");
@@ -41,10 +41,10 @@ fn the_binary_carries_the_page_that_was_built() {
     assert!(count > 0, "the page has a script");
 }
 
-/// The release's path with this build's binary: `make image-root` and the image's build run it with
-/// theirs.
+/// Runs the release packaging with this build's binary; `make image-root` and the image build run
+/// it with their own.
 #[test]
-fn what_is_packaged_has_the_page() {
+fn the_packaged_binary_includes_the_web_ui() {
     let folder = tempfile::tempdir().expect("a folder");
     let root = folder.path().join("root");
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/image-root.sh");
@@ -59,7 +59,7 @@ fn what_is_packaged_has_the_page() {
 }
 
 #[test]
-fn the_page_takes_nothing_from_the_api() {
+fn the_web_ui_does_not_shadow_api_paths() {
     let bridge = Bridge::start();
     for (path, status) in [("/api/v1/nothing", 404), ("/api/v1/status", 401)] {
         let answer = bridge.raw("GET", path, "Accept: text/html\r\n", b"");

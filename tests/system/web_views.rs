@@ -30,9 +30,9 @@ fn view(bridge: &Bridge, path: &str) -> Value {
 }
 
 #[test]
-fn a_new_federation_says_what_it_has_and_what_it_waits_for() {
+fn a_new_federation_shows_its_state_and_pending_setup() {
     let bridge = Bridge::start();
-    // A member that serves already may not be in the list yet.
+    // A node that already serves requests may not be in the list yet.
     let leads = || Ok(view(&bridge, "overview")["members"][0]["role"] == "leader");
     wait_until("the member leads", leads).expect("it does");
     let overview = view(&bridge, "overview");
@@ -59,7 +59,7 @@ fn a_new_federation_says_what_it_has_and_what_it_waits_for() {
 }
 
 #[test]
-fn a_wrong_question_gets_its_code() {
+fn an_invalid_query_gets_its_error_code() {
     let bridge = Bridge::start();
     let long = "x".repeat(300);
     let cases = [
@@ -95,7 +95,7 @@ fn event(events: &mut impl std::io::BufRead) -> (String, Value) {
     loop {
         let lines = until(events, str::is_empty);
         let field = |name: &str| lines.iter().find_map(|line| line.strip_prefix(name));
-        // What has no data is a comment, or the chunk of HTTP around it.
+        // A block without data is a comment or HTTP chunk framing.
         if let (Some(event), Some(data)) = (field("event: "), field("data: ")) {
             return (event.to_string(), serde_json::from_str(data).expect("data is JSON"));
         }
@@ -103,7 +103,7 @@ fn event(events: &mut impl std::io::BufRead) -> (String, Value) {
 }
 
 #[test]
-fn a_live_stream_tells_what_is_and_what_changes() {
+fn a_live_stream_sends_the_current_state_and_then_changes() {
     let bridge = Bridge::start();
     let head = format!("{}Accept: text/event-stream\r\n", bridge.authorization());
     let path = "/api/v1/live?view=clusters%2Fwest&view=services%3Fsearch%3Da%2520b&view=overview";
@@ -132,9 +132,10 @@ fn a_live_stream_tells_what_is_and_what_changes() {
     }
 }
 
-/// What the page shows to copy is what a shell hands to the command line, word by word.
+/// A shell splits the command that the web UI offers for copying into exactly the intended
+/// arguments.
 #[test]
-fn the_command_of_an_action_does_the_same() {
+fn the_command_shown_for_an_action_has_the_same_effect() {
     let bridge = Bridge::start();
     put_cluster(&bridge, "east");
     let head = bridge.authorization();

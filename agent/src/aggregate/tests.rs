@@ -25,10 +25,9 @@ fn transcripts() {
     assert!(count >= 4, "{count} transcripts in {}", folder.display());
 }
 
-/// Runs each block of commands (above its `----` line) and writes the results below it anew.
-///
-/// Commands: `registry` (YAML follows, indented), `check SERVICE ADDRESS HEALTH`,
-/// `gateways ID=ADDRESS[,TCP-ADDRESS] ...`, `acked` (the bridge has the report), `table`, `report`,
+/// Runs each block of commands (above its `----` line) and rewrites the results below it. Commands:
+/// `registry` (YAML follows, indented), `check SERVICE ADDRESS HEALTH`, `gateways
+/// ID=ADDRESS[,TCP-ADDRESS] ...`, `acked` (the control plane has the report), `table`, `report`,
 /// `change`, `summaries`, `checks`.
 fn replay(text: &str) -> String {
     let cluster = "east".parse().expect("a cluster name");
@@ -129,7 +128,7 @@ fn changed(fold: &mut Aggregator) -> String {
     }
 }
 
-/// JSON with a line for each member of the outer two levels: short, and good to diff.
+/// JSON with one line for each member of the outer two levels, which is short and diffs well.
 fn lines(value: &impl serde::Serialize) -> String {
     let value = serde_json::to_value(value).expect("documents are JSON");
     let mut text = String::new();
@@ -151,10 +150,10 @@ fn lines(value: &impl serde::Serialize) -> String {
     text
 }
 
-/// What happens to one of a few services.
+/// A change to one of a few services.
 #[derive(Debug, Clone)]
 enum Step {
-    /// The registry is told again, and this service is the very same object.
+    /// The registry is published again, with the very same object for this service.
     Keep,
     Remove(u8),
     Put(u8, Arc<RegistryService>),
@@ -203,9 +202,9 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    /// What is shared with the documents before is as if it were made of the registry alone.
+    /// Documents that share data with earlier ones equal those built from the registry alone.
     #[test]
-    fn documents_do_not_depend_on_what_was_before(steps in vec(step(), 1..24)) {
+    fn incremental_documents_equal_those_built_from_scratch(steps in vec(step(), 1..24)) {
         let cluster: ClusterName = "east".parse().expect("a cluster name");
         let mut fold = Aggregator::new(cluster.clone(), 7);
         let mut registry = Registry::default();

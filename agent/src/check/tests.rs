@@ -21,7 +21,7 @@ fn spec(probe: ProbeKind, interval: Duration) -> HealthCheckSpec {
     }
 }
 
-/// A server that answers each connection with `answer` after it read something.
+/// A server that reads from each connection and then sends the given response.
 async fn server(answer: &'static str) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let address = listener.local_addr().expect("an address");
@@ -42,7 +42,7 @@ async fn next(results: &mut mpsc::Receiver<CheckResult>) -> (EndpointHealth, Str
 }
 
 #[tokio::test]
-async fn a_look_at_a_port_does_not_reach_the_application() {
+async fn a_tcp_health_check_does_not_reach_the_application() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let address = listener.local_addr().expect("an address");
     for _ in 0..3 {
@@ -54,7 +54,7 @@ async fn a_look_at_a_port_does_not_reach_the_application() {
 }
 
 #[tokio::test]
-async fn status_decides() {
+async fn the_http_status_determines_health() {
     for (answer, passed) in [
         ("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n", true),
         ("HTTP/1.1 204 No Content\r\n\r\n", true),
@@ -71,7 +71,7 @@ async fn status_decides() {
 }
 
 #[tokio::test]
-async fn an_endpoint_says_how_busy_it_is_and_only_news_are_told() {
+async fn endpoint_load_is_reported_only_when_it_changes() {
     let said = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\
                 endpoint-load-metrics: TEXT cpu_utilization=0.9\r\n\r\n";
     let address = server(said).await;
@@ -90,7 +90,7 @@ async fn an_endpoint_says_how_busy_it_is_and_only_news_are_told() {
 }
 
 #[tokio::test]
-async fn an_endless_head_fails() {
+async fn endless_response_headers_fail_the_health_check() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let address = listener.local_addr().expect("an address");
     tokio::spawn(async move {
@@ -102,7 +102,7 @@ async fn an_endless_head_fails() {
 }
 
 #[tokio::test]
-async fn an_endpoint_comes_and_goes() {
+async fn health_follows_an_endpoint_going_up_and_down() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let address = listener.local_addr().expect("an address");
     let wanted =
@@ -122,7 +122,7 @@ async fn an_endpoint_comes_and_goes() {
 }
 
 #[tokio::test]
-async fn one_that_never_answers_fails_in_time() {
+async fn an_unresponsive_endpoint_times_out() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let address = listener.local_addr().expect("an address");
     let probe = ProbeKind::Http { path: "/".into() };
@@ -137,11 +137,11 @@ async fn one_that_never_answers_fails_in_time() {
 }
 
 #[tokio::test]
-async fn more_targets_than_places_are_all_checked() {
+async fn targets_beyond_the_concurrency_limit_are_all_checked() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let port = listener.local_addr().expect("an address").port();
     let count = limits::CHECKS_CONCURRENT_MAX * 2;
-    // Each service checks the same listener; whole loopback addresses would need more of them.
+    // Each service checks the same listener; separate loopback addresses would need more listeners.
     let targets: BTreeMap<CheckTarget, HealthCheckSpec> = (0..count)
         .map(|number| {
             let service = format!("books/s{number}").parse().expect("a service name");

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn the_least_configuration() {
+fn minimal_configuration_is_accepted() {
     let text = "{dataFolder: /d, socket: /s, registry: {static: fleet.yaml}}";
     let config: Config = serde_saphyr::from_str(text).expect("a configuration");
     assert!(config.check().is_ok());
@@ -11,7 +11,7 @@ fn the_least_configuration() {
 }
 
 #[test]
-fn a_wildcard_needs_an_address_to_give_away() {
+fn a_wildcard_listen_address_needs_an_advertised_address() {
     let text = "{dataFolder: /d, socket: /s, registry: {static: f}, listen: \"0.0.0.0:9905\"}";
     let mut config: Config = serde_saphyr::from_str(text).expect("a configuration");
     assert!(matches!(config.check(), Err(Error::Advertise(_))));

@@ -22,7 +22,7 @@ use rialto_wire::grpc::{
     SubscriberMessage, problem_status,
 };
 use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle, token};
-use rialto_wire::subscribe::{self, HandlerError, ConfigHandler, TableConfig};
+use rialto_wire::subscribe::{self, ConfigHandler, HandlerError, TableConfig};
 use rialto_wire::transport::PeerIdentity;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
@@ -47,7 +47,7 @@ struct StubControlPlane {
 struct StubState {
     root: Issuer,
     east: Issuer,
-    /// Reports as they came, and how many tokens were redeemed.
+    /// The reports received, and the number of redeemed tokens.
     reports: watch::Sender<Vec<ReportChange>>,
     redeemed: Mutex<u32>,
 }
@@ -126,7 +126,7 @@ impl control_server::Control for StubControlPlane {
                     )
                     | None => ToAgent::Heartbeat(Heartbeat::default()),
                 };
-                // First what a newer bridge says: the agent passes it over.
+                // First send a message from a newer control plane, which the agent ignores.
                 for message in [None, Some(reply)] {
                     if sender.send(Ok(AgentReply { message })).await.is_err() {
                         return;
@@ -178,7 +178,7 @@ impl ConfigHandler for RecordingHandler {
     }
 }
 
-/// A bridge on a port of its own, and a token that it redeems once.
+/// A fake control plane on its own port, and a single-use token for it.
 async fn start_control_plane(stop: &CancellationToken) -> (StubControlPlane, String) {
     let issuer = |domain: &str, serial| {
         let domain = domain.parse().expect("a domain");
@@ -236,7 +236,7 @@ fn config(folder: &Path, token: Option<String>) -> Config {
     }
 }
 
-/// The newest report that `is_it`.
+/// The newest report that matches the predicate.
 async fn report(
     bridge: &StubControlPlane,
     predicate: impl Fn(&ReportChange) -> bool,
@@ -261,7 +261,8 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
     assert_eq!(first.base, None);
     assert!(first.services.values().all(|service| service.exported));
 
-    // A gateway of this machine: certificate, table, and its address goes up.
+    // A local gateway gets a certificate and a table, and its address is reported to the control
+    // plane.
     let id: InstanceId = "one".parse().expect("an id");
     let identity_folder = IdentityDir::new(folder.join("gateway"));
     let socket = folder.join("agent.sock");
@@ -298,7 +299,7 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
     assert_eq!(with_gateway.gateways[0].address.port(), 7_000);
     assert_eq!(with_gateway.gateways[0].tcp_address().port(), 443);
 
-    // A bad file changes nothing; a good one is live everywhere.
+    // An invalid file changes nothing; a valid one takes effect everywhere.
     std::fs::write(folder.join("fleet.yaml"), "services: [{nme: x}]").expect("a file");
     std::fs::write(folder.join("fleet.new"), "services: []\n").expect("a file");
     std::fs::rename(folder.join("fleet.new"), folder.join("fleet.yaml")).expect("renamed");
@@ -309,7 +310,7 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
         .await
         .expect("a newer table");
 
-    // The next agent needs no token, and has not forgotten the gateway.
+    // A restarted agent needs no token, and remembers the gateway.
     agent_stop.cancel();
     agent.await.expect("no panic").expect("a good end");
     gateway.abort();
@@ -321,7 +322,7 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
     agent_stop.cancel();
     agent.await.expect("no panic").expect("a good end");
 
-    // A used token is refused with its code.
+    // A used token is rejected with its error code.
     std::fs::remove_dir_all(folder.join("agent")).expect("removed");
     let error = run(config(folder, Some(token)), CancellationToken::new()).await;
     let error = format!("{:#}", error.expect_err("refused"));
@@ -330,7 +331,7 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
 }
 
 #[tokio::test]
-async fn without_a_token_an_agent_says_what_to_do() {
+async fn the_error_for_a_missing_token_includes_a_hint() {
     let folder = tempfile::tempdir().expect("a folder");
     let error = run(config(folder.path(), None), CancellationToken::new()).await;
     let error = format!("{:#}", error.expect_err("no identity"));

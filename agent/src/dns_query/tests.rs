@@ -1,6 +1,6 @@
 use super::*;
 
-/// The answer of a server to the question in `asked`: its records behind the name as a pointer.
+/// A server's answer to the given query; its records use a compression pointer as their name.
 fn answer(asked: &[u8], code: u8, records: &[(u16, &[u8])]) -> Vec<u8> {
     let mut message = asked.to_vec();
     message[2] |= 0x80;
@@ -21,7 +21,7 @@ fn asked() -> Vec<u8> {
 }
 
 #[test]
-fn an_address_is_found_behind_an_alias() -> io::Result<()> {
+fn an_address_is_resolved_through_a_cname() -> io::Result<()> {
     let read = decode(&answer(&asked(), 0, &[(5, b"\x01b\x00"), (1, &[246, 0, 0, 7])]))?;
     assert_eq!(read.addresses, [IpAddr::from([246, 0, 0, 7])]);
     assert_eq!((read.code, read.records), (0, 2));
@@ -29,7 +29,7 @@ fn an_address_is_found_behind_an_alias() -> io::Result<()> {
 }
 
 #[test]
-fn no_such_name_and_no_such_record_are_told_apart() -> io::Result<()> {
+fn nxdomain_and_nodata_are_distinguished() -> io::Result<()> {
     for code in [0, NXDOMAIN, 5] {
         let read = decode(&answer(&asked(), code, &[]))?;
         assert_eq!(read, QueryResponse { code, records: 0, addresses: Vec::new() });
@@ -38,7 +38,7 @@ fn no_such_name_and_no_such_record_are_told_apart() -> io::Result<()> {
 }
 
 #[test]
-fn every_cut_of_an_answer_is_an_error() {
+fn every_truncation_of_an_answer_is_an_error() {
     let message = answer(&asked(), 0, &[(1, &[246, 0, 0, 7])]);
     for size in 0..message.len() {
         assert!(decode(&message[..size]).is_err(), "{size}");
@@ -46,7 +46,7 @@ fn every_cut_of_an_answer_is_an_error() {
 }
 
 #[tokio::test]
-async fn only_an_answer_to_this_question_is_believed() -> io::Result<()> {
+async fn only_an_answer_matching_the_query_is_accepted() -> io::Result<()> {
     let server = UdpSocket::bind("127.0.0.1:0").await?;
     let address = server.local_addr()?;
     let serve = async {

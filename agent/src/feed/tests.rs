@@ -9,7 +9,7 @@ use super::*;
 
 const USER: u32 = 1_234;
 
-/// A feed whose bridge is not there.
+/// A feed whose control plane is unreachable.
 fn feed() -> (Feed, mpsc::Receiver<FeedEvent>) {
     let (events, received) = mpsc::channel(8);
     let cluster: ClusterName = "east".parse().expect("a cluster name");
@@ -43,7 +43,7 @@ async fn first(user: Option<u32>, role: &str, id: &str) -> Problem {
 }
 
 #[tokio::test]
-async fn first_certificates_are_for_this_user_s_gateways_and_proxies() {
+async fn first_certificates_go_only_to_gateways_and_proxies_of_the_same_user() {
     let problem = first(Some(USER + 1), "gateway", "one").await;
     assert_eq!(problem.code, Code::IdentityRefused);
     assert!(problem.detail.contains("run as user 1234 or as root"), "{problem}");
@@ -54,7 +54,7 @@ async fn first_certificates_are_for_this_user_s_gateways_and_proxies() {
     for id in ["", "One", "a/b", "../x"] {
         assert_eq!(first(Some(USER), "dns", id).await.code, Code::Invalid, "{id}");
     }
-    // Good, and then the bridge is missed: worth another attempt.
+    // The request is valid but the control plane is unreachable, so the error is retryable.
     for user in [USER, 0] {
         let problem = first(Some(user), "gateway", "one").await;
         assert!(problem.code.is_retryable(), "{problem}");
@@ -62,7 +62,7 @@ async fn first_certificates_are_for_this_user_s_gateways_and_proxies() {
 }
 
 #[tokio::test]
-async fn renewals_are_for_parts_of_this_cluster() {
+async fn only_components_of_this_cluster_can_renew() {
     for (peer, code) in [
         (None, Code::IdentityRefused),
         (Some("spiffe://west.rialto/rialto/gateway/one"), Code::IdentityRefused),
@@ -100,20 +100,20 @@ fn table(revision: u64, endpoints: u8) -> Arc<LocalTable> {
 }
 
 #[test]
-fn a_part_is_told_the_whole_table_once_and_changes_then() {
+fn a_component_gets_the_full_table_once_and_then_deltas() {
     let mut told = SentState { accepts_deltas: true, ..SentState::default() };
     let Some(ToPart::Table(whole)) = told.next(table(1, 1)) else { panic!("no whole table") };
     let held = whole.to_table().expect("as written");
     let Some(ToPart::Change(change)) = told.next(table(4, 2)) else { panic!("no change") };
     assert_eq!(change.apply(&held).expect("of this table"), *table(4, 2));
-    // One that fell on the way must not be guessed.
+    // A lost delta must be detected, not guessed.
     let Some(ToPart::Change(change)) = told.next(table(5, 3)) else { panic!("no change") };
     let refused = change.apply(&held).expect_err("a change was left out");
     assert!(refused.to_string().contains("(1, 1)"), "{refused}");
 }
 
 #[test]
-fn a_part_of_an_earlier_release_is_told_whole_tables() {
+fn a_component_of_an_earlier_release_gets_full_tables() {
     let mut told = SentState::default();
     for revision in 1..3 {
         let Some(ToPart::Table(whole)) = told.next(table(revision, 1)) else {

@@ -9,7 +9,7 @@ fn address(port: u16) -> Advertised {
 }
 
 #[test]
-fn a_restart_is_not_seen_and_an_end_is() {
+fn a_gateway_is_retained_across_a_restart_and_removed_after_it_stops() {
     let mut gateways = GatewayTracker::default();
     let now = Instant::now();
     assert!(gateways.handle_connected(id(1), address(1)));
@@ -29,7 +29,7 @@ fn a_restart_is_not_seen_and_an_end_is() {
 }
 
 #[test]
-fn those_of_an_earlier_agent_have_time_to_come_back() {
+fn gateways_of_the_previous_agent_get_time_to_reconnect() {
     let now = Instant::now();
     let mut gateways = GatewayTracker::restore([(id(1), address(1))].into(), now);
     gateways.handle_timeout(now);
@@ -39,7 +39,7 @@ fn those_of_an_earlier_agent_have_time_to_come_back() {
 }
 
 #[test]
-fn there_are_so_many() {
+fn gateways_per_cluster_are_limited() {
     let mut gateways = GatewayTracker::default();
     for number in 0..limits::GATEWAYS_PER_CLUSTER_MAX {
         assert!(gateways.handle_connected(id(number), address(1)));
@@ -60,7 +60,7 @@ fn gateways_that_the_registry_names_get_time_to_subscribe() {
 }
 
 #[test]
-fn what_is_kept_is_as_every_release_reads_it_unless_there_is_more_to_say() {
+fn persisted_addresses_use_the_oldest_format_unless_tcp_is_set() {
     let tcp = Some(SocketAddr::from(([192, 0, 2, 1], 443)));
     for (stated, kept) in [
         (Advertised::default(), "null"),
@@ -74,7 +74,7 @@ fn what_is_kept_is_as_every_release_reads_it_unless_there_is_more_to_say() {
 }
 
 #[test]
-fn a_second_gateway_with_the_same_id_is_named_and_the_first_returns_when_it_ends() {
+fn a_duplicate_gateway_id_is_reported_and_the_first_returns_when_it_ends() {
     let mut gateways = GatewayTracker::default();
     let now = Instant::now();
     gateways.handle_connected(id(1), address(1));

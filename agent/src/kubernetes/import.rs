@@ -25,7 +25,7 @@ use rialto_types::local::LocalTable;
 use rialto_types::report::VirtualIps;
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
 use rialto_wire::digest::{hex, sha256};
-use rialto_wire::subscribe::{HandlerError, Backoff, ConfigHandler};
+use rialto_wire::subscribe::{Backoff, ConfigHandler, HandlerError};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch;

@@ -44,8 +44,10 @@ pub type HandlerError = Box<dyn std::error::Error + Send + Sync>;
 pub trait ConfigHandler: Send + Sync + 'static {
     /// Applies the snapshot and returns when every worker serves it. An error is sent to the
     /// control plane as a rejection, and the previous snapshot stays in use.
-    fn apply(&self, snapshot: Arc<Snapshot>)
-    -> impl Future<Output = Result<(), HandlerError>> + Send;
+    fn apply(
+        &self,
+        snapshot: Arc<Snapshot>,
+    ) -> impl Future<Output = Result<(), HandlerError>> + Send;
 
     /// Applies the local table.
     fn apply_table(&self, table: Arc<LocalTable>) -> impl Future<Output = ()> + Send;

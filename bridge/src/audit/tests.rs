@@ -26,7 +26,7 @@ fn config(settings: Value) -> Config {
 }
 
 #[tokio::test]
-async fn every_change_is_one_line_also_across_a_restart() {
+async fn every_change_is_logged_once_across_a_restart() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("audit.log");
     let config = config(json!({ "data": folder.path(), "auditLog": { "file": path } }));
@@ -50,7 +50,7 @@ async fn every_change_is_one_line_also_across_a_restart() {
 }
 
 #[tokio::test]
-async fn what_a_full_disk_refused_is_written_when_there_is_room() {
+async fn records_are_written_after_a_full_disk_has_space_again() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("audit.log");
     std::os::unix::fs::symlink("/dev/full", &path).expect("linked");
@@ -67,7 +67,7 @@ async fn what_a_full_disk_refused_is_written_when_there_is_room() {
 }
 
 #[tokio::test]
-async fn a_collector_gets_the_same_as_log_records() {
+async fn a_collector_receives_audit_events_as_log_records() {
     let receiver = TestCollector::start().await.expect("listens");
     let folder = tempfile::tempdir().expect("a folder");
     let collector = json!({ "endpoint": format!("http://{}", receiver.address) });

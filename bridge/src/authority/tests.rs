@@ -26,7 +26,7 @@ fn noon() -> Timestamp {
 }
 
 #[test]
-fn a_certificate_is_believed_by_who_holds_its_anchor_for_its_life() {
+fn a_certificate_is_trusted_under_its_trust_anchor_for_its_lifetime() {
     let authority = authority();
     let issuer = authority.create_issuer(&east(), None, noon()).expect("an issuer");
     let svid = authority.certify_self(&agent(), &issuer, noon()).expect("an SVID");
@@ -42,7 +42,7 @@ fn a_certificate_is_believed_by_who_holds_its_anchor_for_its_life() {
 }
 
 #[test]
-fn every_certificate_has_a_serial_of_its_own() {
+fn every_certificate_has_a_unique_serial_number() {
     let authority = authority();
     let issuer = authority.create_issuer(&east(), None, noon()).expect("an issuer");
     let csr = KeyRequest::new().expect("a key");
@@ -51,7 +51,7 @@ fn every_certificate_has_a_serial_of_its_own() {
 }
 
 #[test]
-fn refusals_have_the_code_of_who_is_to_blame() {
+fn error_codes_distinguish_client_errors_from_server_errors() {
     let authority = authority();
     let issuer = authority.create_issuer(&east(), None, noon()).expect("an issuer");
     let request = KeyRequest::new().expect("a key");
@@ -66,7 +66,7 @@ fn refusals_have_the_code_of_who_is_to_blame() {
 }
 
 #[test]
-fn an_issuer_never_signs_for_another_domain() {
+fn a_ca_never_signs_for_another_trust_domain() {
     let authority = authority();
     let of_west = authority.create_issuer(&west(), None, noon()).expect("an issuer");
     let request = KeyRequest::new().expect("a key");
@@ -79,7 +79,7 @@ fn an_issuer_never_signs_for_another_domain() {
 }
 
 #[test]
-fn a_sealed_key_opens_whole_or_not_at_all() {
+fn a_sealed_key_decrypts_only_if_intact() {
     let key = SealKey::from_bytes([7; 32]);
     let sealed = key.seal(b"the key of an issuer", east().as_str()).expect("sealed");
     assert_eq!(key.open(&sealed, east().as_str()).expect("opened"), b"the key of an issuer");
@@ -104,7 +104,7 @@ fn a_sealed_key_opens_whole_or_not_at_all() {
 }
 
 #[test]
-fn a_damaged_issuer_in_the_state_is_refused() {
+fn a_corrupt_ca_in_the_state_is_rejected() {
     let authority = authority();
     let issuer = authority.create_issuer(&east(), None, noon()).expect("an issuer");
     let sealed_key = format!("?{}", issuer.sealed_key);
@@ -117,7 +117,7 @@ fn a_damaged_issuer_in_the_state_is_refused() {
 }
 
 #[test]
-fn a_seal_key_is_kept_private_and_never_replaced() {
+fn the_sealing_key_is_private_and_never_overwritten() {
     use std::os::unix::fs::PermissionsExt;
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("seal.key");
@@ -139,7 +139,7 @@ fn a_seal_key_is_kept_private_and_never_replaced() {
 }
 
 #[test]
-fn a_secret_is_known_by_its_hash_alone() {
+fn a_secret_is_verified_by_its_hash_alone() {
     let secret = TokenSecret::admin_token([3; 32]);
     assert!(secret.reveal().starts_with("rialto-admin."));
     assert!(TokenSecret::verify(secret.reveal(), &secret.hash()));
@@ -151,7 +151,7 @@ fn a_secret_is_known_by_its_hash_alone() {
 }
 
 #[test]
-fn a_join_token_with_a_drawn_secret_can_be_pasted() {
+fn a_join_token_with_a_random_secret_can_be_pasted() {
     let authority = authority();
     let issuer = authority.create_issuer(&east(), None, noon()).expect("an issuer");
     let secret = TokenSecret::join_token(random_bytes().expect("random"));

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn a_life_of_certificates_is_neither_too_short_nor_too_long() {
+fn certificate_lifetime_has_a_minimum_and_a_maximum() {
     let least: Config = serde_json::from_str("{}").expect("every setting has a default");
     assert_eq!(least.certificate_lifetime, limits::CERTIFICATE_TTL);
     for (lifetime, is_good) in
@@ -18,7 +18,7 @@ fn a_life_of_certificates_is_neither_too_short_nor_too_long() {
 }
 
 #[test]
-fn a_member_that_listens_on_every_address_is_reached_by_one_of_them() {
+fn a_node_on_a_wildcard_address_advertises_a_specific_one() {
     let advertised = |settings: serde_json::Value| {
         serde_json::from_value::<Config>(settings).expect("settings").advertised()
     };

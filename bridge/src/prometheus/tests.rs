@@ -11,7 +11,7 @@ use super::*;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// Answers as a Prometheus does, whoever shows the right token, and else refuses.
+/// Responds like Prometheus to requests with the right token, and rejects all others.
 async fn prometheus() -> String {
     let answer = async |headers: HeaderMap, Query(asked): Query<BTreeMap<String, String>>| {
         if headers.get("authorization").is_none_or(|it| it != "Bearer of-rings") {
@@ -38,7 +38,7 @@ fn site(url: &str, headers_file: Option<&std::path::Path>) -> ExternalServer {
 }
 
 #[tokio::test]
-async fn an_hour_is_read_from_the_prometheus_that_the_settings_name() {
+async fn an_hour_of_history_is_read_from_the_configured_prometheus() {
     let folder = tempfile::tempdir().expect("a folder");
     let headers = folder.path().join("headers");
     std::fs::write(&headers, "Authorization: Bearer of-rings\r\n").expect("written");
@@ -52,7 +52,7 @@ async fn an_hour_is_read_from_the_prometheus_that_the_settings_name() {
 }
 
 #[tokio::test]
-async fn who_asks_learns_why_there_are_no_earlier_figures() {
+async fn the_error_explains_why_metrics_history_is_unavailable() {
     let server = prometheus().await;
     let query = TrafficHistoryQuery { service: None, to: None, over: HOUR };
     let told = async |site: Option<ExternalServer>| {

@@ -26,7 +26,7 @@ fn published(index: u64, entries: Vec<snapshot::SnapshotEntry>) -> PublishedSnap
     }
 }
 
-/// What a subscriber holds after all parts.
+/// The subscriber's state after it has applied all chunks.
 fn receive(assembly: &mut Assembler, parts: Vec<Delta>) -> Vec<String> {
     let mut names = Vec::new();
     for part in parts {
@@ -38,7 +38,7 @@ fn receive(assembly: &mut Assembler, parts: Vec<Delta>) -> Vec<String> {
 }
 
 #[test]
-fn only_what_differs_is_sent() {
+fn only_changed_entries_are_sent() {
     let mut cursor = DeltaCursor::default();
     let mut assembly = Assembler::default();
     let first = published(1, vec![cluster("east", "a"), cluster("west", "a")]);
@@ -63,7 +63,7 @@ fn an_unchanged_snapshot_advances_by_an_empty_delta_once() {
 }
 
 #[test]
-fn a_subscriber_that_returns_gets_only_the_rest() {
+fn a_reconnecting_subscriber_gets_only_what_it_missed() {
     let mut assembly = Assembler::default();
     let first = published(1, vec![cluster("east", "a"), cluster("west", "a")]);
     receive(&mut assembly, DeltaCursor::default().advance(&first));
@@ -75,7 +75,7 @@ fn a_subscriber_that_returns_gets_only_the_rest() {
 }
 
 #[test]
-fn after_a_refusal_everything_is_sent_again() {
+fn the_full_snapshot_is_resent_after_a_nack() {
     let mut cursor = DeltaCursor::default();
     let both = vec![cluster("east", "a"), cluster("west", "a")];
     cursor.advance(&published(1, both.clone()));
@@ -86,7 +86,7 @@ fn after_a_refusal_everything_is_sent_again() {
 }
 
 #[test]
-fn what_was_removed_by_a_refused_delta_is_removed_again() {
+fn removals_in_a_rejected_delta_are_sent_again() {
     let mut cursor = DeltaCursor::default();
     let mut assembly = Assembler::default();
     let both = vec![cluster("east", "a"), cluster("west", "a")];
@@ -99,7 +99,7 @@ fn what_was_removed_by_a_refused_delta_is_removed_again() {
 }
 
 #[test]
-fn large_deltas_are_cut_into_parts_and_an_older_snapshot_is_not_sent() {
+fn large_deltas_are_chunked_and_an_older_snapshot_is_not_sent() {
     let region = "x".repeat(limits::DELTA_PART_BYTES / 2);
     let large = published(5, (0..5).map(|n| cluster(&format!("c{n}"), &region)).collect());
     let mut cursor = DeltaCursor::default();
@@ -111,7 +111,7 @@ fn large_deltas_are_cut_into_parts_and_an_older_snapshot_is_not_sent() {
 }
 
 #[test]
-fn an_older_subscriber_gets_what_it_reads_and_the_rest_is_encoded_once() {
+fn an_older_subscriber_gets_its_format_and_other_entries_are_encoded_once() {
     let snapshot::SnapshotEntry::Cluster(east) = cluster("east", "a") else {
         panic!("it is a cluster")
     };
@@ -134,7 +134,7 @@ fn an_older_subscriber_gets_what_it_reads_and_the_rest_is_encoded_once() {
 }
 
 #[test]
-fn an_older_subscriber_is_spared_what_changed_only_for_newer_ones() {
+fn an_older_subscriber_is_not_sent_changes_that_only_affect_newer_formats() {
     let with_tcp = |port| {
         let snapshot::SnapshotEntry::Cluster(east) = cluster("east", "a") else {
             panic!("a cluster")

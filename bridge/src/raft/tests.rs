@@ -8,7 +8,7 @@ pub(super) mod cluster;
 mod thread;
 
 #[test]
-fn one_member_leads_at_once_and_answers() {
+fn a_single_member_becomes_leader_immediately_and_responds() {
     let mut cluster = Cluster::new();
     cluster.start(1, StartMode::Bootstrap).expect("an empty disk");
     assert_eq!(cluster.status(1).role, RaftRole::Leader);
@@ -30,7 +30,7 @@ fn learners_join_by_snapshot_and_are_promoted_through_a_joint_membership() {
 }
 
 #[test]
-fn what_the_leader_answers_is_on_every_member() {
+fn acknowledged_writes_reach_every_member() {
     let mut cluster = Cluster::of_three();
     let mut answers: Vec<_> =
         (0..20).map(|number| cluster.propose(1, &format!("w{number}"))).collect();
@@ -62,7 +62,7 @@ fn a_batch_of_proposals_shares_one_flush() {
 }
 
 #[test]
-fn a_leader_that_stops_hands_over_and_its_callers_get_their_answers() {
+fn a_stopping_leader_transfers_leadership_and_completes_pending_requests() {
     let mut cluster = Cluster::of_three();
     let (reply, mut answer) = tokio::sync::oneshot::channel();
     cluster.event(1, RaftEvent::Propose { command: "last".into(), reply });
@@ -79,7 +79,7 @@ fn a_leader_that_stops_hands_over_and_its_callers_get_their_answers() {
 }
 
 #[test]
-fn a_follower_names_the_leader() {
+fn a_follower_reports_the_leader() {
     let mut cluster = Cluster::of_three();
     let mut answer = cluster.propose(2, "lost");
     let refused = answer.try_recv().expect("an answer");
@@ -114,7 +114,7 @@ fn an_isolated_leader_steps_down_and_acknowledges_nothing() {
 }
 
 #[test]
-fn an_isolated_follower_comes_back_without_disturbing_anyone() {
+fn an_isolated_follower_rejoins_without_disrupting_the_leader() {
     let mut cluster = Cluster::of_three();
     let term = cluster.status(1).term;
     cluster.isolate(3);
@@ -128,7 +128,7 @@ fn an_isolated_follower_comes_back_without_disturbing_anyone() {
 }
 
 #[test]
-fn a_follower_reads_what_was_acknowledged_before() {
+fn a_follower_read_sees_earlier_acknowledged_writes() {
     let mut cluster = Cluster::of_three();
     let mut answer = cluster.propose(1, "seen");
     let written = answer.try_recv().expect("an answer").expect("a leader").index;
@@ -153,7 +153,7 @@ fn a_follower_restarts_from_its_disk_and_catches_up() {
 }
 
 #[test]
-fn all_members_die_and_everything_acknowledged_is_there() {
+fn acknowledged_writes_survive_a_crash_of_all_members() {
     let mut cluster = Cluster::of_three();
     for number in 0..30 {
         let mut answer = cluster.propose(1, &format!("w{number}"));
@@ -175,7 +175,7 @@ fn all_members_die_and_everything_acknowledged_is_there() {
 }
 
 #[test]
-fn a_member_that_was_away_too_long_gets_a_snapshot() {
+fn a_member_that_is_too_far_behind_gets_a_snapshot() {
     let mut cluster = Cluster::of_three();
     cluster.kill(3);
     cluster.kill(2);
@@ -194,7 +194,7 @@ fn a_member_that_was_away_too_long_gets_a_snapshot() {
     cluster.tick(20);
     assert_eq!(cluster.words(3), cluster.words(1));
     assert!(cluster.status(3).snapshot > 2_000);
-    // And it starts again from what it was sent.
+    // It also restarts from the snapshot that it received.
     cluster.kill(3);
     cluster.start(3, StartMode::Resume).expect("its own disk");
     cluster.tick(5);
@@ -217,7 +217,7 @@ fn a_snapshot_that_did_not_arrive_is_sent_again() {
 }
 
 #[test]
-fn members_change_one_step_at_a_time() {
+fn membership_changes_one_step_at_a_time() {
     let mut cluster = Cluster::new();
     cluster.start(1, StartMode::Bootstrap).expect("an empty disk");
     let mut added = cluster.add_learner(1, 2);
@@ -232,7 +232,7 @@ fn members_change_one_step_at_a_time() {
 }
 
 #[test]
-fn a_leader_that_dies_in_a_joint_membership_leaves_it_to_the_next() {
+fn the_next_leader_completes_an_interrupted_joint_membership() {
     let mut cluster = Cluster::of_three();
     for learner in [4, 5] {
         cluster.start(learner, StartMode::Join).expect("an empty disk");
@@ -257,7 +257,7 @@ fn a_leader_that_dies_in_a_joint_membership_leaves_it_to_the_next() {
 }
 
 #[test]
-fn a_failed_flush_ends_the_member_unanswered() {
+fn a_failed_flush_stops_the_member_without_acknowledging() {
     let mut cluster = Cluster::of_three();
     cluster.disks[&1].fail_next_sync();
     let mut answer = cluster.propose(1, "lost");
@@ -269,7 +269,7 @@ fn a_failed_flush_ends_the_member_unanswered() {
 }
 
 #[test]
-fn damage_is_refused_with_file_and_offset() {
+fn corruption_is_reported_with_file_and_offset() {
     let mut cluster = Cluster::of_three();
     cluster.propose(1, "word");
     cluster.tick(3);
@@ -292,7 +292,7 @@ fn damage_is_refused_with_file_and_offset() {
 }
 
 #[test]
-fn a_folder_is_for_one_member() {
+fn a_directory_belongs_to_one_member() {
     let mut cluster = Cluster::of_three();
     cluster.kill(2);
     let disk = cluster.disks[&2].clone();
@@ -310,7 +310,7 @@ fn a_folder_is_for_one_member() {
 
 #[test]
 fn a_member_that_lost_its_data_stops_before_it_can_do_harm() {
-    // While the leader that knows better lives, and after it is gone.
+    // Both while the leader that knows its earlier progress runs, and after that leader is gone.
     for leader_dies in [false, true] {
         let mut cluster = Cluster::of_three();
         cluster.propose(1, "word");
@@ -323,7 +323,7 @@ fn a_member_that_lost_its_data_stops_before_it_can_do_harm() {
         cluster.start(3, StartMode::Join).expect("an empty disk, as a new member has");
         cluster.tick(60);
         if leader_dies {
-            // Its vote would have made member 2 leader; the data it lost would not be missed.
+            // Its vote would have elected member 2, and the data loss would have gone unnoticed.
             assert_ne!(cluster.status(2).role, RaftRole::Leader);
             cluster.start(1, StartMode::Resume).expect("its own disk");
             cluster.tick(60);
@@ -351,7 +351,7 @@ fn hostile_messages_are_dropped() {
 }
 
 #[test]
-fn a_lost_member_goes_and_another_one_takes_its_place() {
+fn a_lost_member_can_be_removed_and_replaced() {
     let mut cluster = Cluster::of_three();
     cluster.kill(3);
     let mut removed = cluster.change(1, MembershipChange::Remove(id(3)));
@@ -370,7 +370,7 @@ fn a_lost_member_goes_and_another_one_takes_its_place() {
 }
 
 #[test]
-fn a_leader_that_is_removed_lets_another_one_lead_and_ends() {
+fn a_removed_leader_hands_over_leadership_and_stops() {
     let mut cluster = Cluster::of_three();
     let mut refused = cluster.change(1, MembershipChange::Remove(id(1)));
     let refused = refused.try_recv().expect("an answer");

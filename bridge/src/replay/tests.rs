@@ -4,7 +4,7 @@ use super::*;
 use crate::store::tests::{stored, told};
 
 #[test]
-fn a_replay_ends_where_the_member_did_and_leaves_its_folder_alone() {
+fn a_replay_reaches_the_nodes_state_and_leaves_its_directory_unchanged() {
     for number in 1..=7 {
         let format = &format!("format-{number}");
         let folder = stored(format);
@@ -20,7 +20,7 @@ fn a_replay_ends_where_the_member_did_and_leaves_its_folder_alone() {
 }
 
 #[test]
-fn a_folder_without_a_log_is_named() {
+fn a_directory_without_a_log_is_reported() {
     let folder = tempfile::tempdir().expect("a folder");
     let told = LogReplay::open(folder.path()).expect_err("nothing to read").to_string();
     assert!(told.contains("holds no log"), "{told}");

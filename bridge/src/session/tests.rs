@@ -7,7 +7,7 @@ fn address(last: u8) -> IpAddr {
 }
 
 #[test]
-fn a_code_is_good_once_and_not_for_long() {
+fn a_sign_in_code_is_single_use_and_expires() {
     let mut codes = SignInCodes::default();
     let start = Instant::now();
     codes.add("one", "token:admin".into(), start);
@@ -20,7 +20,7 @@ fn a_code_is_good_once_and_not_for_long() {
 }
 
 #[test]
-fn the_oldest_code_gives_way() {
+fn the_oldest_code_is_evicted() {
     let mut codes = SignInCodes::default();
     let start = Instant::now();
     for number in 0..=limits::SIGN_IN_CODES_MAX {
@@ -31,7 +31,7 @@ fn the_oldest_code_gives_way() {
 }
 
 #[test]
-fn who_fails_too_often_waits() {
+fn repeated_failures_are_throttled() {
     let mut attempts = SignInLimiter::default();
     let start = Instant::now();
     for _ in 0..limits::SIGN_IN_FAILURES_MAX {
@@ -44,7 +44,7 @@ fn who_fails_too_often_waits() {
 }
 
 #[test]
-fn many_addresses_cost_no_more_memory() {
+fn memory_is_bounded_for_many_client_addresses() {
     let mut attempts = SignInLimiter::default();
     let start = Instant::now();
     for number in 0..u32::try_from(2 * limits::SIGN_IN_ADDRESSES_MAX).expect("small") {
@@ -57,7 +57,7 @@ fn many_addresses_cost_no_more_memory() {
 }
 
 #[test]
-fn a_session_of_another_key_or_another_use_is_not_opened() {
+fn a_session_sealed_with_another_key_or_purpose_is_rejected() {
     let own = SealKey::from_bytes([7; 32]).derive("session a");
     let sealed = own.seal(b"content", CONTEXT).expect("sealed");
     assert_eq!(own.open(&sealed, CONTEXT).expect("its own"), b"content");

@@ -3,7 +3,7 @@ use rialto_wire::identity::file;
 use super::*;
 
 #[tokio::test]
-async fn a_member_whose_files_are_lost_is_told_how_it_comes_back() {
+async fn the_error_for_lost_files_explains_how_to_rejoin() {
     let folder = tempfile::tempdir().expect("a folder");
     let settings = serde_json::json!({ "id": "bridge-2", "data": folder.path() });
     let config: Config = serde_json::from_value(settings).expect("settings");
@@ -30,7 +30,7 @@ async fn a_member_whose_files_are_lost_is_told_how_it_comes_back() {
 }
 
 #[test]
-fn a_member_that_may_not_read_its_files_is_not_told_to_give_them_up() {
+fn the_error_for_unreadable_files_does_not_suggest_discarding_them() {
     let config: Config = serde_json::from_str("{}").expect("settings");
     let denied = anyhow::Error::from(io::Error::from(io::ErrorKind::PermissionDenied));
     let told = format!("{:#}", with_permission_hint(with_recovery_hint(denied, &config), &config));

@@ -9,7 +9,7 @@ use crate::raft::transport::NoPeers;
 use crate::raft::{MemberId, Raft, RaftOptions, StartMode};
 
 #[test]
-fn who_reads_a_copy_is_in_nobodys_way_and_sees_no_change() {
+fn a_state_copy_neither_blocks_writes_nor_sees_them() {
     let (store, mut machine) = Store::new();
     let copy = store.copy();
     let member = Member { raft_id: 7, name: "m".parse().expect("a name"), address: "a:1".into() };
@@ -25,14 +25,14 @@ fn who_reads_a_copy_is_in_nobodys_way_and_sees_no_change() {
 }
 
 #[test]
-fn a_command_that_only_others_can_read_is_never_passed_over() {
+fn a_command_in_a_newer_format_is_never_skipped() {
     let (_store, mut machine) = Store::new();
     let error = machine.apply(1, &[u8::MAX, b'{', b'}']).expect_err("a newer release's");
     assert!(error.to_string().contains("or a newer one"), "{error}");
     machine.apply(2, b"\x01{}").expect("refused by every member alike");
 }
 
-/// Writes what it reads, byte for byte.
+/// Re-encodes what it reads, byte for byte.
 struct Same(StoreWriter);
 
 impl StateMachine for Same {
@@ -61,7 +61,7 @@ impl StateMachine for Same {
     }
 }
 
-/// A data folder like the member's: its log filled again.
+/// Recreates the node's data directory, with the padding of its log restored.
 pub(crate) fn stored(format: &str) -> tempfile::TempDir {
     const LOG_BYTES: u64 = 16 * 1024 * 1024;
     let folder = tempfile::tempdir().expect("a folder");
@@ -86,21 +86,18 @@ fn kept(format: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(format)
 }
 
-/// `testdata/format-N` are folders of members, without the zeros that fill their logs:
-///
-/// - 1: of the first release, one of two members;
-/// - 2: of four, one that joined last; a gateway has an address for the tunnel over TCP;
-/// - 3: one that took the name of a member that was lost; another one was taken out after it came;
-/// - 4: a port speaks HTTP/2, and the administrator's token is not the first one;
-/// - 5: ports and a route of UDP, policies of traffic, of which one is gone, and a rollout;
-/// - 6: balancing, capacity, a limit of the whole federation, bounds that adapt, and idle times;
-/// - 7: a limit for busy endpoints, and importance by a header;
-/// - 7, upgraded: founded by the first release; a line of requests, a limit of bytes, and loss;
-/// - 8: shifts and rollouts of three kinds of ports, a deadline, and a prefix that is stripped.
-///
-/// `history.json` is what that release said of it.
+/// `testdata/format-N` are data directories of control plane nodes, without the zero padding of
+/// their logs. Format 1: from the first release, one of two nodes. Format 2: the last of four nodes
+/// to join; a gateway has a TCP tunnel address. Format 3: a node that took the name of a lost one;
+/// another node was removed after it joined. Format 4: an HTTP/2 port, and a rotated administrator
+/// token. Format 5: UDP ports and a UDP route, traffic policies (one deleted), and a rollout.
+/// Format 6: load balancing, capacity, a federation-wide rate limit, adaptive concurrency, and idle
+/// timeouts. Format 7: a load-based rate limit, and priority by header. Format 7, upgraded: created
+/// by the first release; a request queue, a byte rate limit, and packet loss. Format 8: shifts and
+/// rollouts on three kinds of ports, a deadline, and a stripped prefix. `history.json` is the
+/// history that the release reported.
 #[tokio::test]
-async fn what_earlier_releases_stored_is_read_and_would_be_written_again() {
+async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
     let folders = [
         ("format-1", 1, 20),
         ("format-2", 4, 47),

@@ -41,7 +41,7 @@ fn requests(rings: &MetricsStore, now: Instant) -> Vec<u64> {
 }
 
 #[test]
-fn a_mirror_takes_what_is_new_and_starts_anew_with_a_member_that_does() {
+fn a_mirror_fetches_new_reports_and_resets_when_its_node_restarts() {
     let start = Instant::now();
     let at = |number: u32| start + limits::TRAFFIC_STEP * number;
     let traffic = TrafficStore { epoch: 10, ..TrafficStore::new() };
@@ -57,7 +57,7 @@ fn a_mirror_takes_what_is_new_and_starts_anew_with_a_member_that_does() {
     assert_eq!(requests(&mirror.rings, at(3)), [1, 2, 3]);
     assert!(!mirror.is_unreachable);
 
-    // It restarts: its numbering begins anew, what was mirrored stays.
+    // The node restarts: its sequence numbers reset, and the mirrored data stays.
     let traffic = TrafficStore { epoch: 11, ..TrafficStore::new() };
     for number in 3..=4 {
         traffic.push(gateway(), &report(number).to_json(), at(4)).expect("in order");
@@ -68,7 +68,7 @@ fn a_mirror_takes_what_is_new_and_starts_anew_with_a_member_that_does() {
 }
 
 #[test]
-fn what_is_no_report_is_not_kept() {
+fn an_invalid_report_is_not_stored() {
     let traffic = TrafficStore::new();
     let now = Instant::now();
     let refused = traffic.push(gateway(), b"{}", now);
@@ -79,7 +79,7 @@ fn what_is_no_report_is_not_kept() {
 }
 
 #[test]
-fn a_silent_member_is_named() {
+fn an_unreachable_node_is_reported() {
     let traffic = TrafficStore::new();
     let now = Instant::now();
     let member = MemberId::new(2).expect("not zero");

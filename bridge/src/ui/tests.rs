@@ -6,7 +6,7 @@ use rialto_wire::rest::WebUi;
 mod pack;
 
 #[test]
-fn what_the_build_packs_is_what_is_served() {
+fn the_packed_assets_are_served() {
     let folder = tempfile::tempdir().expect("a folder");
     fs::create_dir_all(folder.path().join("assets/deep")).expect("a folder");
     let files: [(&str, &[u8]); 4] = [
@@ -26,7 +26,7 @@ fn what_the_build_packs_is_what_is_served() {
 }
 
 #[test]
-fn without_a_page_there_is_nothing_to_serve() {
+fn nothing_is_served_without_a_web_ui_build() {
     let folder = tempfile::tempdir().expect("a folder");
     for folder in [folder.path().to_path_buf(), folder.path().join("none")] {
         let page = WebUi::unpack(pack::pack(&folder).expect("packed").into()).expect("whole");
@@ -35,7 +35,7 @@ fn without_a_page_there_is_nothing_to_serve() {
 }
 
 #[test]
-fn a_cut_pack_is_refused() {
+fn a_truncated_asset_pack_is_rejected() {
     let folder = tempfile::tempdir().expect("a folder");
     fs::write(folder.path().join("index.html"), "<!doctype html>").expect("a file");
     let whole = pack::pack(folder.path()).expect("packed");

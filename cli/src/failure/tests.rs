@@ -4,7 +4,7 @@ use rialto_types::error::{Code, Problem};
 use super::{CliError, Exit};
 
 #[test]
-fn a_problem_shows_all_that_it_knows() {
+fn a_problem_is_printed_with_all_its_fields() {
     let problem = Problem::new(Code::Conflict, "HTTPRoute books/reviews changed meanwhile")
         .with_subject("HTTPRoute books/reviews")
         .with_field("If-Match")
@@ -22,7 +22,7 @@ fn a_problem_shows_all_that_it_knows() {
 }
 
 #[test]
-fn who_is_not_known_is_told_what_to_type() {
+fn an_authentication_error_suggests_a_command() {
     let problem = Problem::new(Code::Unauthenticated, "the request has no valid token");
     let failure = CliError::from(problem.with_hint("send an `Authorization` header"));
     expect![[r#"
@@ -32,7 +32,7 @@ fn who_is_not_known_is_told_what_to_type() {
 }
 
 #[test]
-fn every_code_has_an_exit_code_by_its_meaning() {
+fn every_error_code_maps_to_a_matching_exit_code() {
     let exit = |code| CliError::from(Problem::new(code, "x")).exit;
     assert_eq!(exit(Code::NotFound), Exit::NotFound);
     assert_eq!(exit(Code::ClusterUnknown), Exit::NotFound);

@@ -41,7 +41,7 @@ fn a_value_can_neither_control_the_terminal_nor_forge_a_row() {
 }
 
 #[test]
-fn programs_read_the_same_values_after_escaping() {
+fn escaping_preserves_values_in_machine_readable_output() {
     for text in ["a\x1b[2K\rb", "a\u{9b}b", "a\x7fb", "a\u{202e}b", "a\nb\x1bc\n", "a\r\nb\r\n"] {
         let value = serde_json::json!({ text: text });
         let as_json = for_terminal(&json(&value), OutputFormat::Json);
@@ -66,13 +66,13 @@ fn an_age_has_at_most_two_units() {
 }
 
 #[test]
-fn one_is_not_plural() {
+fn a_count_of_one_is_singular() {
     assert_eq!(count(1, "change", "changes"), "1 change");
     assert_eq!(count(0, "change", "changes"), "0 changes");
 }
 
 #[test]
-fn a_label_shows_the_word_that_it_was_given() {
+fn a_label_contains_its_text() {
     for word in ["error", "warning", "missing"] {
         assert!(super::label(word).contains(&format!("{word}:")), "{word}");
     }

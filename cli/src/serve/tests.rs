@@ -8,14 +8,14 @@ use tokio_util::sync::CancellationToken;
 use super::{ComponentFn, read, run_and_stop_in_order};
 
 #[tokio::test]
-async fn the_parts_of_a_node_end_one_after_another() {
+async fn the_components_of_a_node_shut_down_in_order() {
     let ends = RefCell::new(Vec::new());
     let part = |name: &'static str| -> ComponentFn<'_> {
         let ends = &ends;
         Box::new(move |stop: CancellationToken| {
             async move {
                 stop.cancelled().await;
-                // A part takes its time to end.
+                // A component takes some time to shut down.
                 tokio::task::yield_now().await;
                 ends.borrow_mut().push(name);
                 Ok(())
@@ -31,7 +31,7 @@ async fn the_parts_of_a_node_end_one_after_another() {
 }
 
 #[tokio::test]
-async fn a_part_that_fails_takes_the_others_along_in_their_order() {
+async fn a_failing_component_shuts_down_the_others_in_order() {
     let ends = RefCell::new(Vec::new());
     let part = |name: &'static str| -> ComponentFn<'_> {
         let ends = &ends;
@@ -62,7 +62,7 @@ fn refusal(text: &str) -> String {
 }
 
 #[test]
-fn wrong_settings_name_file_and_line() {
+fn a_configuration_error_names_file_and_line() {
     let unknown = refusal("id: bridge-1\ncolour: red\n");
     assert!(unknown.contains("the configuration in `/"), "{unknown}");
     assert!(unknown.contains("unknown field `colour`"), "{unknown}");
@@ -72,7 +72,7 @@ fn wrong_settings_name_file_and_line() {
 }
 
 #[test]
-fn a_file_that_is_not_there_is_named() {
+fn a_missing_file_is_reported() {
     let error = read::<rialto_bridge::Config>("/nowhere/bridge.yaml".as_ref());
     let error = format!("{:#}", error.expect_err("no such file"));
     assert!(

@@ -44,7 +44,7 @@ fn run(held: &mut Option<Queue>, line: &str) -> String {
 }
 
 #[test]
-fn a_header_says_how_important_a_request_is() {
+fn a_header_sets_the_request_priority() {
     let entry = json!({
         "service": "b/reviews",
         "importance": { "policy": "load", "says": [
@@ -79,20 +79,20 @@ fn time(text: &str) -> Duration {
     duration::parse(text).expect("a time")
 }
 
-/// A service that does so much at once, and has the rest stand in line.
+/// A service with a fixed number of workers, which queues all other requests.
 struct Queue {
     now: Instant,
     gateways: Vec<World>,
     /// When each worker is free again.
     workers: Vec<Instant>,
     takes: Duration,
-    /// The percentage of slow requests, and what they take.
+    /// The percentage of slow requests, and their latency.
     slow: (u64, Duration),
-    /// If there are any, slow requests use only these.
+    /// If there are any, slow requests use only these workers.
     slow_workers: Vec<Instant>,
     rate: u32,
     due: Instant,
-    /// Requests in the order in which they are answered, with what they are.
+    /// The requests and their properties, in order of completion.
     under_way: VecDeque<(Instant, Instant, &'static str, AdaptivePermit)>,
     random: u64,
 }
@@ -138,7 +138,7 @@ impl Queue {
         self.random >> 11
     }
 
-    /// When a request that comes now is answered.
+    /// The completion time of a request that arrives now.
     fn work(&mut self, is_slow: bool, now: Instant) -> Instant {
         let is_apart = is_slow && !self.slow_workers.is_empty();
         let workers = if is_apart { &mut self.slow_workers } else { &mut self.workers };
@@ -170,7 +170,7 @@ impl Queue {
             let draw = self.draw();
             let path = PATHS[usize::try_from(draw % 3).expect("few")];
             let gateway = usize::try_from(draw / 3).expect("64 bits") % self.gateways.len();
-            // Twice the mean at most, so that requests come in no order.
+            // At most twice the mean, so that requests arrive irregularly.
             let gap = Duration::from_secs(2) / self.rate;
             let share = u32::try_from(self.draw() % 1_000).expect("few");
             self.due += gap * share / 1_000;

@@ -74,7 +74,7 @@ fn treat(world: &mut World, service: &str, policy: &Value) {
 }
 
 #[test]
-fn the_checks_come_in_one_order() {
+fn admission_checks_run_in_a_fixed_order() {
     let mut policy = json!({
         "breaker": { "maxRequests": 1 },
         "adaptive": { "minRequests": 1, "maxRequests": 1 },
@@ -101,7 +101,7 @@ fn the_checks_come_in_one_order() {
 }
 
 #[test]
-fn a_call_pays_its_rate_limit_once_and_a_refused_one_pays_nothing() {
+fn a_call_counts_once_against_its_rate_limit_and_a_rejected_one_not_at_all() {
     let mut world = world();
     let limits = json!([{ "requests": 2, "per": "1m", "burst": 2 }]);
     treat(&mut world, "b/reviews", &json!({ "breaker": { "maxRequests": 1 }, "limits": limits }));
@@ -153,7 +153,7 @@ fn a_permit_ends_with_a_deny_a_removed_export_or_a_removed_cluster() {
 }
 
 #[test]
-fn what_goes_beyond_a_breaker_is_refused_until_something_ends() {
+fn a_full_circuit_breaker_rejects_calls_until_one_ends() {
     let mut world = world();
     treat(&mut world, "b/reviews", &json!({ "breaker": { "maxRequests": 2 } }));
     let [first, _second] = [REQUEST; 2].map(|ask| ask.permit(&world));
@@ -180,7 +180,7 @@ fn a_routed_call_needs_a_slot_at_both_services_and_takes_none_if_one_is_full() {
 }
 
 #[test]
-fn a_changed_policy_goes_on_with_what_is_in_flight() {
+fn a_changed_policy_preserves_in_flight_counts() {
     let mut world = world();
     treat(&mut world, "b/reviews", &json!({ "breaker": { "maxConnections": 3 } }));
     let _held = CONNECTION.permit(&world);
@@ -189,7 +189,7 @@ fn a_changed_policy_goes_on_with_what_is_in_flight() {
 }
 
 #[test]
-fn requests_wait_in_order_of_arrival_and_the_important_ones_in_front() {
+fn queued_requests_are_ordered_by_priority_and_then_arrival() {
     let mut world = world();
     let importance = json!([{ "class": "High", "paths": ["/buy"] }, { "class": "Low" }]);
     let breaker = json!({ "maxRequests": 1, "maxPending": 4 });
@@ -207,7 +207,7 @@ fn requests_wait_in_order_of_arrival_and_the_important_ones_in_front() {
     let served = important.turn(&world).expect("it goes first");
     assert!(late.turn(&world).is_none(), "one at a time");
     drop(served);
-    // A request that leaves passes its turn on.
+    // A cancelled request passes its turn to the next one.
     drop(late);
     assert!(second.turn(&world).is_none());
     drop(first.turn(&world).expect("its turn"));
@@ -225,7 +225,7 @@ fn a_request_that_waits_for_the_service_takes_no_slot_of_its_backend() {
 }
 
 #[test]
-fn a_request_that_waits_meets_the_policies_that_come_meanwhile() {
+fn a_queued_request_is_subject_to_policies_added_while_it_waits() {
     let mut world = world();
     treat(&mut world, "b/reviews", &json!({ "breaker": { "maxRequests": 1, "maxPending": 9 } }));
     let _held = REQUEST.permit(&world);
@@ -264,7 +264,7 @@ impl Waiter {
         self.ask.with(|call| self.wait.poll(world.view(), call, &waker, world.now))
     }
 
-    /// Asks only if it was woken, as a task does.
+    /// Polls only if it was woken, as a task does.
     fn turn(&mut self, world: &World) -> Option<Permit> {
         self.woken.0.swap(false, Ordering::Relaxed).then_some(())?;
         let Poll::Ready(admitted) = self.poll(world) else { return None };

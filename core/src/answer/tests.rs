@@ -28,7 +28,7 @@ fn ask(world: &World, name: &str, kind: DnsQueryType) -> DnsAnswer {
 }
 
 proptest! {
-    /// Any name, however odd, has an answer, and only those under our zone have ours.
+    /// Any name, however odd, gets a result, and only names in our zone are answered locally.
     #[test]
     fn every_name_has_an_answer(
         labels in prop::collection::vec("([a-z0-9_-]{0,5}|svc|books|db|west|_tcp|é|%)", 0..7),

@@ -32,7 +32,7 @@ fn a_closed_service_is_denied_to_everybody() {
     }
 }
 
-/// What some server may read as the same path.
+/// Encodings that some server may interpret as the same path.
 fn disguised(byte: u8, how: u8) -> String {
     match how {
         0 => format!("%{byte:02x}"),
@@ -51,10 +51,10 @@ fn disguised(byte: u8, how: u8) -> String {
 }
 
 proptest! {
-    /// A denied path stays denied however it is written, and nobody gets in where only another path
-    /// is allowed.
+    /// A denied path stays denied in every encoding, and allowing one path never grants access to
+    /// another.
     #[test]
-    fn no_way_of_writing_a_path_gets_around_a_rule(how in prop::collection::vec(0..20_u8, 12)) {
+    fn no_path_encoding_bypasses_a_rule(how in prop::collection::vec(0..20_u8, 12)) {
         let world = World::of(
             "service b/deny ports=80/http clusters=east
              access b/deny deny admin to=:/admin/*
@@ -75,7 +75,7 @@ proptest! {
 }
 
 #[test]
-fn who_is_known_to_nobody_learns_from_which_address() {
+fn the_denial_of_an_unidentified_caller_names_its_address() {
     let world = World::of(
         "own east
          cluster east
@@ -94,7 +94,7 @@ fn who_is_known_to_nobody_learns_from_which_address() {
 }
 
 #[test]
-fn a_rule_holds_for_every_method_and_path_that_a_server_may_read() {
+fn a_rule_covers_every_interpretation_of_the_method_and_path() {
     let world = World::of(
         "service b/deny ports=80/http clusters=east
          access b/deny deny writes to=DELETE:,:/secret|/folder/

@@ -12,7 +12,7 @@ fn workers_share_one_burst() {
 }
 
 #[test]
-fn a_burst_and_then_a_share_of_the_requests_as_the_services_policy_says() {
+fn the_retry_budget_allows_a_burst_and_then_the_policys_share_of_requests() {
     let world = World::of(
         r#"own east
         treat b/few {"retryBudget":{"policy":"p","says":{"percent":5,"burst":3}}}

@@ -7,7 +7,7 @@ use crate::testing::world::{World, parse};
 
 proptest! {
     #[test]
-    fn no_second_has_more_than_the_capacity_and_what_may_come_at_once(
+    fn no_second_exceeds_the_capacity_plus_the_burst(
         rate in 1..2_000_u32,
         gateways in 1..4_usize,
         gaps_us in prop::collection::vec(0..3_000_u64, 1..2_000),

@@ -122,7 +122,7 @@ fn findings_are_grouped_with_code_and_fix() {
 }
 
 #[test]
-fn who_may_come_back_from_a_lost_member_is_not_told_as_failed() {
+fn components_that_may_reconnect_after_a_node_loss_are_not_reported_failed() {
     let status = FederationStatus { unsettled: true, ..status() };
     let mut found = components::clusters(&status);
     found.extend(components::data_planes(&status));
@@ -132,7 +132,7 @@ fn who_may_come_back_from_a_lost_member_is_not_told_as_failed() {
 }
 
 #[test]
-fn a_federation_that_is_well_has_no_finding_but_good_ones() {
+fn a_healthy_federation_has_only_ok_findings() {
     let mut status = status();
     status.members.truncate(1);
     status.clusters.truncate(1);
@@ -155,7 +155,7 @@ fn told(findings: &[CheckOutcome]) -> String {
 }
 
 #[test]
-fn each_cluster_that_exports_a_service_is_judged() {
+fn each_cluster_that_exports_a_service_is_checked() {
     let two = |name, east, west| service_in(name, &[("east", east), ("west", west)], &[]);
     expect![[r#"
         Warning books/details: no healthy endpoint in east (0 of 2); served by west
@@ -185,7 +185,7 @@ fn route(name: &str, parent: &str, rules: Value) -> Document {
 }
 
 #[test]
-fn a_route_that_leaves_requests_over_is_told() {
+fn a_route_that_leaves_requests_unmatched_is_reported() {
     let admin = json!([{ "matches": [{ "path": { "value": "/admin" } }], "backendRefs": [] }]);
     let some = route("some", "reviews", admin);
     expect![[r#"
@@ -203,7 +203,7 @@ fn a_route_that_leaves_requests_over_is_told() {
 }
 
 #[test]
-fn a_division_between_clusters_that_goes_before_a_failover_policy_is_told() {
+fn a_cluster_split_that_overrides_a_failover_policy_is_reported() {
     let mut west = reference("details");
     west["cluster"] = json!("west");
     let shifted = route("details", "details", json!([{ "backendRefs": [west] }]));
@@ -223,7 +223,7 @@ fn a_division_between_clusters_that_goes_before_a_failover_policy_is_told() {
 }
 
 #[test]
-fn calls_that_fail_on_demand_are_told_of_until_that_ends() {
+fn fault_injection_is_reported_until_it_ends() {
     let fault = json!({ "until": "1970-01-01T00:05:00.000Z", "abort": 503 });
     let target =
         json!({ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "reviews" });
@@ -260,7 +260,7 @@ fn a_service_whose_endpoints_are_healthy_and_whose_requests_fail_is_not_healthy(
 }
 
 #[test]
-fn what_nodes_and_gateways_know_about_themselves_is_reported() {
+fn self_diagnostics_of_nodes_and_gateways_are_reported() {
     let day = std::time::Duration::from_secs(24 * 3600);
     let node = json!({
         "clock": "1970-01-01T01:00:00.000Z",

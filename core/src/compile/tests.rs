@@ -19,8 +19,8 @@ fn transcripts() {
     });
 }
 
-/// The entries of every cluster, and the problems, with each address replaced by that there is one:
-/// which number a service gets depends on who came before, by design.
+/// The entries of every cluster, and the problems, with each address replaced by a placeholder: by
+/// design, a service's address depends on the order of allocation.
 fn compiled(state: &State) -> Vec<(Vec<SnapshotEntry>, Vec<Problem>)> {
     let without_addresses = |entry: SnapshotEntry| match entry {
         SnapshotEntry::Service(mut service) => {
@@ -46,7 +46,7 @@ fn compiled(state: &State) -> Vec<(Vec<SnapshotEntry>, Vec<Problem>)> {
 }
 
 #[test]
-fn what_one_service_needs_is_part_of_the_whole() {
+fn compiling_one_service_gives_a_subset_of_the_full_snapshot() {
     let mut session = StateFixture::default();
     for line in [
         "bootstrap 1 demo",
@@ -70,7 +70,7 @@ fn what_one_service_needs_is_part_of_the_whole() {
 }
 
 #[test]
-fn only_what_changed_differs() {
+fn only_changed_entries_differ() {
     let mut session = StateFixture::default();
     for line in [
         "bootstrap 1 demo",
@@ -93,7 +93,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn after_any_history_it_is_as_from_scratch(steps in steps()) {
+    fn the_result_after_any_history_equals_a_fresh_compile(steps in steps()) {
         let mut session = StateFixture::default();
         for step in &steps {
             random::run(&mut session, step);
@@ -107,13 +107,13 @@ proptest! {
     }
 
     #[test]
-    fn what_is_kept_is_as_from_scratch(steps in steps()) {
+    fn cached_results_equal_a_fresh_compile(steps in steps()) {
         let mut session = StateFixture::default();
         let mut common = Compilation::default();
         let mut held: BTreeMap<ClusterName, (Compilation, BTreeMap<Arc<str>, SnapshotEntry>)> = BTreeMap::new();
         for (at, step) in steps.iter().enumerate() {
             random::run(&mut session, step);
-            // Several changes at once, as under load; east is looked at less often than the others.
+            // Several changes at once, as under load; east is compiled less often than the others.
             if at % 3 == 1 {
                 continue;
             }
@@ -144,7 +144,7 @@ proptest! {
     }
 
     #[test]
-    fn an_address_leads_to_one_service(steps in steps()) {
+    fn an_address_maps_to_one_service(steps in steps()) {
         let mut session = StateFixture::default();
         for step in &steps {
             random::run(&mut session, step);
@@ -161,7 +161,7 @@ proptest! {
     }
 
     #[test]
-    fn names_of_entries_are_unique_and_what_did_not_change_keeps_its_bytes(steps in steps()) {
+    fn entry_names_are_unique_and_unchanged_entries_keep_their_bytes(steps in steps()) {
         let mut session = StateFixture::default();
         for step in &steps {
             random::run(&mut session, step);

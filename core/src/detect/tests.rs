@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::testing::world::{World, parse};
 
-/// With one more field of the policies for `b/reviews`.
+/// Sets one more field of the policies for `b/reviews`.
 fn looks_with(field: &str, says: Value) -> bool {
     let mut world = World::of(
         "own east
@@ -19,7 +19,7 @@ fn looks_with(field: &str, says: Value) -> bool {
 }
 
 #[test]
-fn a_policy_for_requests_has_them_looked_at() {
+fn a_request_level_policy_enables_http_inspection() {
     assert!(looks_with("breaker", json!({ "maxRequests": 9 })));
     assert!(looks_with("fallback", json!({ "service": "b/static" })));
     assert!(!looks_with("breaker", json!({ "maxConnections": 9 })));
@@ -47,7 +47,7 @@ fn http2_is_offered_only_to_gateways_that_would_speak_it_to_the_endpoint() {
 }
 
 #[test]
-fn a_policy_of_a_tcp_routes_backend_has_requests_looked_at() {
+fn a_policy_on_a_tcp_routes_backend_enables_http_inspection() {
     let world = World::of(
         "service b/front ports=80/detect,81/detect clusters=east
          service b/back ports=80/detect clusters=east
@@ -59,7 +59,7 @@ fn a_policy_of_a_tcp_routes_backend_has_requests_looked_at() {
 }
 
 #[test]
-fn whatever_a_server_may_take_for_a_request_is_http_however_it_is_split() {
+fn anything_a_server_may_parse_as_a_request_is_http_however_it_is_split() {
     for request in [
         &b"GET / HTTP/1.1\r\n"[..],
         b"PRI * HTTP/2.0\r\n",
@@ -80,7 +80,7 @@ fn whatever_a_server_may_take_for_a_request_is_http_however_it_is_split() {
 }
 
 #[test]
-fn other_protocols_are_told_from_their_first_message() {
+fn other_protocols_are_detected_from_their_first_message() {
     for other in [
         &b"\x16\x03\x01"[..],
         b"\0\0\0\x08\x04\xd2\x16\x2f",

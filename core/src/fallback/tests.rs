@@ -5,7 +5,7 @@ use super::*;
 use crate::testing::world::{World, parse};
 
 #[test]
-fn only_who_may_call_a_service_that_nobody_can_serve_gets_what_stands_in() {
+fn only_authorized_callers_of_an_unavailable_service_get_the_fallback() {
     let mut world = World::of(
         "own east
          cluster east
@@ -25,7 +25,7 @@ fn only_who_may_call_a_service_that_nobody_can_serve_gets_what_stands_in() {
     let stands_in = Some(FallbackEntry::Service(parse("b/static")));
     assert_eq!(of("page", Code::NoHealthyEndpoint), stands_in);
     assert_eq!(of("other", Code::NoHealthyEndpoint), None);
-    // It may have been processed, or is to be refused.
+    // The request may have been processed, or must be rejected.
     for code in [Code::UpstreamTimeout, Code::UpstreamFailed, Code::Overloaded] {
         assert_eq!(of("page", code), None, "{code}");
     }

@@ -22,7 +22,7 @@ fn call(snapshot: &Snapshot, account: &str, now_s: u64, number: u64) -> Option<I
 const UNTIL: &str = "1970-01-01T00:05:00.000Z";
 
 #[test]
-fn a_fault_is_over_when_its_time_has_come() {
+fn fault_injection_ends_at_its_expiry_time() {
     let fault = json!([{ "until": UNTIL, "percent": 100, "abort": 503 }]);
     for service in ["b/reviews", "b/reviews-v1"] {
         let snapshot = snapshot(service, fault.clone());
@@ -42,7 +42,7 @@ fn a_fault_is_over_when_its_time_has_come() {
 }
 
 #[test]
-fn a_fault_meets_its_share_of_those_whom_it_is_about() {
+fn fault_injection_affects_its_percentage_of_matching_callers() {
     let from =
         json!([{ "identities": ["spiffe://*/ns/books/sa/a"], "clusters": [], "namespaces": null }]);
     let delay = json!({ "until": UNTIL, "percent": 10, "delay": "2s", "from": from });
@@ -65,7 +65,7 @@ fn a_fault_meets_its_share_of_those_whom_it_is_about() {
 }
 
 #[test]
-fn a_share_of_datagrams_is_lost_and_they_meet_no_other_fault() {
+fn datagrams_are_subject_to_injected_loss_and_no_other_fault() {
     let reset = json!({ "until": UNTIL, "percent": 100, "reset": true });
     let loss = json!({ "until": UNTIL, "percent": 30, "loss": true });
     let snapshot = snapshot("b/reviews", json!([reset, loss]));

@@ -22,7 +22,7 @@ fn transcripts() {
 }
 
 #[test]
-fn who_knows_no_endpoints_yet_does_not_say_that_there_are_none() {
+fn unknown_endpoints_are_not_reported_as_zero_endpoints() {
     let mut world = World::of("service books/details ports=9080/http clusters=east");
     let told = |world: &World| world.health.summaries(&world.snapshot, &world.table, world.now);
     assert_eq!(told(&world).len(), 1);
@@ -31,18 +31,18 @@ fn who_knows_no_endpoints_yet_does_not_say_that_there_are_none() {
 }
 
 #[test]
-fn what_another_worker_ejected_is_out_here_too_and_counts_for_the_next_time() {
+fn an_ejection_by_another_worker_applies_here_and_counts_toward_the_next() {
     let now = World::new().now;
     let mut health = Health::default();
     let address = parse("10.1.1.1:80");
     let transport = Transport::Tcp;
     let duration = limits::EJECTION_DEFAULT;
     health.observe(HealthEvent::EjectedElsewhere { transport, address, duration }, now);
-    // It is told of once: the worker that saw it says so.
+    // The ejection is reported once, by the worker that observed it.
     assert_eq!(health.poll_notice(), None);
     let until = now + duration;
     assert_eq!(health.endpoints(transport).ejected_until(address, now), Some(until));
-    // A word that comes late does not make it longer.
+    // A late notification does not extend the ejection.
     health.observe(
         HealthEvent::EjectedElsewhere { transport, address, duration },
         now + duration / 2,
@@ -60,7 +60,7 @@ fn what_another_worker_ejected_is_out_here_too_and_counts_for_the_next_time() {
 }
 
 #[test]
-fn what_nobody_listened_to_is_no_silence() {
+fn a_local_pause_does_not_count_as_peer_silence() {
     let mut now = World::new().now;
     let mut health = Health::default();
     let (cluster, gateway): (ClusterName, InstanceId) = (parse("west"), parse("west-1"));
@@ -72,15 +72,15 @@ fn what_nobody_listened_to_is_no_silence() {
     health.handle_pause(stood, now);
     health.handle_timeout(now);
     assert_eq!(health.gateway(peer, now), GatewayState::Up { rtt });
-    // Who was heard since is excused for nothing.
+    // The pause gives no extra time to a peer that has been seen since.
     health.handle_pause(stood, now);
     now += limits::PEER_SILENCE_MIN;
     assert_eq!(health.gateway(peer, now), GatewayState::Down);
 }
 
 proptest! {
-    /// Whatever is observed: time can always pass, and no deadline is left behind that would make
-    /// the owner's loop spin.
+    /// For any sequence of events, time can always advance, and no expired deadline remains that
+    /// would make the owner's loop spin.
     #[test]
     fn no_deadline_stays_in_the_past(steps in prop::collection::vec((0..10_u32, 0..3_u8, 0..20_000_u64), 0..60)) {
         let mut now = World::new().now;
@@ -118,9 +118,9 @@ proptest! {
         prop_assert_eq!(health.poll_timeout(), None);
     }
 
-    /// A check never probes twice within its interval, and its health follows its results.
+    /// A health check never probes twice within its interval, and health follows its results.
     #[test]
-    fn a_check_keeps_its_interval(results in prop::collection::vec((0..3_u8, 0..3_000_u64), 1..60)) {
+    fn a_health_check_respects_its_interval(results in prop::collection::vec((0..3_u8, 0..3_000_u64), 1..60)) {
         let mut now = World::new().now;
         let interval = Duration::from_secs(2);
         let timeout = Duration::from_secs(1);

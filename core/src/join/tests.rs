@@ -3,7 +3,7 @@ use rialto_types::cluster::JoinRole;
 use super::*;
 
 #[test]
-fn only_a_sign_of_life_after_the_request_keeps_a_second_agent_out() {
+fn a_second_agent_is_rejected_only_if_the_first_is_seen_after_the_request() {
     let after_3_s = |state, age_ms, is_unsettled| {
         vacancy(&ComponentContact { state, age_ms }, Duration::from_secs(3), is_unsettled)
     };
@@ -15,7 +15,7 @@ fn only_a_sign_of_life_after_the_request_keeps_a_second_agent_out() {
 }
 
 #[test]
-fn only_an_earlier_release_is_refused_for_an_epoch_that_is_behind() {
+fn a_stale_epoch_is_rejected_only_for_an_earlier_release() {
     let east = "east".parse().expect("a name");
     assert!(check_can_report(&east, 5, 9, Format::FIRST).is_err());
     assert!(check_can_report(&east, 10, 9, Format::FIRST).is_ok());

@@ -27,7 +27,7 @@ fn after(start: Instant, seconds: u64) -> Instant {
 }
 
 #[test]
-fn nobody_is_connected_beyond_the_lease() {
+fn no_component_counts_as_connected_after_its_lease_expires() {
     let mut heard = LivenessTracker::default();
     let start = start();
     heard.subscriber_opened(key("gw-1"), start);
@@ -37,7 +37,7 @@ fn nobody_is_connected_beyond_the_lease() {
 }
 
 #[test]
-fn who_is_silent_for_long_is_forgotten() {
+fn a_component_not_seen_for_long_is_forgotten() {
     let mut heard = LivenessTracker::default();
     let start = start();
     let stream = heard.subscriber_opened(key("gw-1"), start);
@@ -54,7 +54,7 @@ fn who_is_silent_for_long_is_forgotten() {
 }
 
 #[test]
-fn an_old_stream_does_not_speak_for_a_part_that_came_back() {
+fn an_old_stream_does_not_affect_a_reconnected_component() {
     let mut heard = LivenessTracker::default();
     let start = start();
     let old = heard.subscriber_opened(key("gw-1"), start);
@@ -68,7 +68,7 @@ fn an_old_stream_does_not_speak_for_a_part_that_came_back() {
 }
 
 #[test]
-fn members_together_know_what_the_last_to_hear_knows() {
+fn merged_reports_use_the_most_recent_observation() {
     let mut here = LivenessTracker::default();
     let mut there = LivenessTracker::default();
     let start = start();
@@ -88,7 +88,7 @@ fn members_together_know_what_the_last_to_hear_knows() {
 }
 
 #[test]
-fn who_ends_in_order_is_forgotten_by_all_members_at_once_and_who_dies_is_told() {
+fn a_clean_shutdown_is_forgotten_by_all_nodes_and_a_crash_is_reported() {
     let mut here = LivenessTracker::default();
     let mut there = LivenessTracker::default();
     let start = start();
@@ -110,7 +110,7 @@ fn who_ends_in_order_is_forgotten_by_all_members_at_once_and_who_dies_is_told() 
     let later = merged(&here, &there, after(start, 60));
     assert_eq!(shown(&later), [("gw-2".into(), ContactState::Silent)]);
 
-    // The agent still names the one that left, and names the one that died no more.
+    // The agent still lists the gateway that shut down, and no longer lists the one that crashed.
     let address = "10.0.0.1:7000".parse().expect("an address");
     let reported = GatewayAddress { id: key("gw-1").id, address, tcp: None };
     let gateways = later.gateways(&east(), &[reported]);
@@ -135,7 +135,7 @@ fn one_dead_gateway_of_two_is_counted_when_its_agent_has_forgotten_it() {
 }
 
 #[test]
-fn parts_of_a_cluster_that_was_taken_out_are_missed_by_nobody() {
+fn components_of_a_removed_cluster_are_not_reported_missing() {
     let mut heard = LivenessTracker::default();
     let start = start();
     heard.subscriber_opened(key("gw-1"), start);
@@ -146,7 +146,7 @@ fn parts_of_a_cluster_that_was_taken_out_are_missed_by_nobody() {
 }
 
 #[test]
-fn an_older_member_tells_of_nobody_who_left() {
+fn an_older_node_reports_no_departed_components() {
     let told = r#"{ "member": null, "subscribers": [], "agents": [] }"#;
     assert_eq!(
         serde_json::from_str::<LivenessReport>(told).expect("as before"),
@@ -161,7 +161,7 @@ fn an_older_member_tells_of_nobody_who_left() {
 }
 
 #[test]
-fn convergence_counts_the_living_and_names_the_late() {
+fn convergence_counts_live_components_and_names_lagging_ones() {
     let mut heard = LivenessTracker::default();
     let start = start();
     let first = heard.subscriber_opened(key("gw-1"), start);
@@ -180,7 +180,7 @@ fn convergence_counts_the_living_and_names_the_late() {
 }
 
 #[test]
-fn an_agent_that_was_never_heard_is_unknown_and_says_no_health() {
+fn an_agent_that_never_connected_is_unknown_and_reports_no_health() {
     let mut heard = LivenessTracker::default();
     let start = start();
     assert_eq!(heard.report(None, start).agent(&east()).state, ContactState::Unknown);
@@ -217,7 +217,7 @@ fn an_agent_that_was_never_heard_is_unknown_and_says_no_health() {
 }
 
 #[test]
-fn a_member_that_does_not_answer_is_unknown() {
+fn an_unresponsive_node_is_unknown() {
     let member = |raft_id, name: &str| Member {
         raft_id,
         name: name.parse().expect("an instance id"),
@@ -254,7 +254,7 @@ fn a_member_that_does_not_answer_is_unknown() {
 }
 
 #[test]
-fn a_member_that_started_again_cannot_count_everybody_for_a_lease() {
+fn a_restarted_node_has_incomplete_liveness_for_one_lease() {
     let members = [Member {
         raft_id: 1,
         name: "one".parse().expect("an instance id"),
@@ -287,7 +287,7 @@ fn a_member_that_started_again_cannot_count_everybody_for_a_lease() {
 }
 
 #[test]
-fn what_an_agent_finds_is_told_with_its_age_and_how_far_its_clock_is_off() {
+fn agent_findings_are_reported_with_their_age_and_clock_skew() {
     use rialto_types::finding::FindingLevel;
 
     let mut heard = LivenessTracker::default();
@@ -301,7 +301,8 @@ fn what_an_agent_finds_is_told_with_its_age_and_how_far_its_clock_is_off() {
     let clock = Timestamp::from_unix_ms(100_000);
     let old = heard.agent_opened(&east(), start);
     heard.agent_diagnostics(&east(), old, told(130_000, 1), clock, start);
-    // Another session of the agent: what the last one said still counts, and it says no more.
+    // The agent opens a new session: the old session's findings still count, but its later messages
+    // are ignored.
     let new = heard.agent_opened(&east(), after(start, 1));
     heard.agent_diagnostics(&east(), old, told(0, 0), clock, after(start, 2));
     let report = heard.report(None, after(start, 2));
@@ -317,7 +318,7 @@ fn what_an_agent_finds_is_told_with_its_age_and_how_far_its_clock_is_off() {
 }
 
 #[test]
-fn a_connected_gateway_that_reads_less_than_is_written_is_named() {
+fn a_connected_gateway_with_an_older_format_is_reported() {
     let mut heard = LivenessTracker::default();
     let start = start();
     for (id, format) in [("old", Format::FIFTH), ("new", Format::SIXTH)] {
@@ -332,7 +333,7 @@ fn a_connected_gateway_that_reads_less_than_is_written_is_named() {
 }
 
 #[test]
-fn a_stream_that_was_displaced_is_opened_again_when_the_other_one_ends() {
+fn a_displaced_stream_is_restored_when_the_other_one_ends() {
     let mut heard = LivenessTracker::default();
     let now = start();
     let key = key("gw-1");

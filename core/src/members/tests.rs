@@ -1,6 +1,6 @@
 use super::*;
 
-/// `NAME` answers, `NAME!` is silent, `NAME+` is a learner.
+/// `NAME` is reachable, `NAME!` is unreachable, `NAME+` is a learner.
 fn members(words: &str) -> Vec<MemberStatus> {
     let member = |word: &str| {
         let name = word.trim_end_matches(['!', '+']);
@@ -31,7 +31,7 @@ fn removal_verdict(words: &str, removed: &str) -> String {
 }
 
 #[test]
-fn a_member_goes_if_those_that_stay_can_decide() {
+fn a_member_can_be_removed_if_the_rest_have_a_quorum() {
     for (members, removed) in [
         ("a b c!", "c"),
         ("a b c", "a"),
@@ -45,7 +45,7 @@ fn a_member_goes_if_those_that_stay_can_decide() {
 }
 
 #[test]
-fn a_member_that_the_others_need_stays_and_the_lost_one_is_named() {
+fn a_removal_that_would_lose_the_quorum_is_rejected_naming_the_lost_member() {
     assert_eq!(
         removal_verdict("a b c!", "b"),
         "without b, 1 of 2 members would be reachable, and a quorum needs 2; \
@@ -59,7 +59,7 @@ fn a_member_that_the_others_need_stays_and_the_lost_one_is_named() {
 }
 
 #[test]
-fn a_token_leads_to_members_that_others_can_reach() {
+fn a_join_token_lists_reachable_member_addresses() {
     let reached = |addresses: &[&str]| {
         let member = |(at, address): (usize, &&str)| Member {
             raft_id: at as u64 + 1,

@@ -2,7 +2,7 @@ use super::*;
 use crate::health;
 
 #[test]
-fn a_call_fails_when_its_caller_gets_an_error_of_the_service_or_gives_up_waiting() {
+fn a_call_fails_on_a_service_error_or_when_its_caller_gives_up() {
     let ms = Duration::from_millis;
     let is_failed = |outcome| matches!(outcome, Outcome::Failed(_));
     assert_eq!(Outcome::from_response(404, None), Outcome::Served);

@@ -54,7 +54,7 @@ fn run(held: &mut Option<Federation>, line: &str) -> String {
 
 const GATEWAYS: [&str; 5] = ["east/g1", "east/g2", "west/g1", "west/g2", "vms/g1"];
 
-/// What happens to a federation.
+/// An event in the federation.
 #[derive(Debug, Clone)]
 enum Event {
     Ask(usize, u32),
@@ -62,7 +62,7 @@ enum Event {
     Join(usize),
     Stop(usize),
     Start(usize),
-    /// Nobody leads for a while, then another one.
+    /// There is no leader for a while, then a new one.
     Elect(u64),
     Die,
 }
@@ -84,13 +84,14 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
-    fn gateways_have_more_than_the_limit_only_while_one_starts(
+    fn total_quota_exceeds_the_limit_only_while_a_gateway_starts(
         events in prop::collection::vec((event(), 100..12_000_u64), 1..12),
     ) {
         let mut federation = Federation::new(100, &GATEWAYS);
         GATEWAYS.iter().for_each(|name| federation.ask(name, 50));
         federation.pass(Duration::from_secs(5));
-        // For how much longer each gateway that started may have an equal part beyond the limit.
+        // The remaining time for which each newly started gateway may hold an equal share beyond
+        // the limit.
         let mut starting_ms = [0_u64; GATEWAYS.len()];
         for (event, then_ms) in events {
             match event {
@@ -115,12 +116,12 @@ proptest! {
             let fifths = 5 + starting_ms.iter().filter(|left| **left > 0).count() as u64;
             starting_ms = starting_ms.map(|left| left.saturating_sub(then_ms));
             prop_assert!(u64::from(most) <= u64::from(WHOLE) * fifths / 5, "{most} after {event:?}");
-            // And a burst, of which each gateway has one request at least.
+            // Plus a burst, of which each gateway gets at least one request.
             let allowed = (100 * then_ms / 1_000 + 20) * fifths / 5 + 2 * GATEWAYS.len() as u64;
             let served = u64::from(federation.served());
             prop_assert!(served <= allowed, "{served} of {allowed} in {then_ms} ms");
         }
-        // Once all is well again, all of it can be used.
+        // After recovery, the whole limit is usable again.
         for name in GATEWAYS {
             federation.connect(name, true);
             federation.start(name);
@@ -138,7 +139,7 @@ proptest! {
 }
 
 #[test]
-fn calls_that_fit_an_equal_share_are_never_refused_while_gateways_restart() {
+fn calls_within_an_equal_share_are_never_rejected_while_gateways_restart() {
     let gateways = ["west/g1", "west/g2"];
     for down in [Duration::from_millis(100), Duration::from_secs(3), Duration::from_secs(20)] {
         let mut federation = Federation::new(300, &gateways);
@@ -167,7 +168,7 @@ fn calls_that_fit_an_equal_share_are_never_refused_while_gateways_restart() {
 }
 
 #[test]
-fn gateways_share_a_limit_that_may_judge_calls_by_routes() {
+fn a_limit_is_shared_by_all_gateways_that_routes_may_send_its_calls_to() {
     let world = World::of(
         "cluster east
          cluster west

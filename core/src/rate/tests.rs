@@ -8,7 +8,7 @@ use crate::authorize::{CallerInfo, Headers, Operation};
 use crate::choose::HttpRequest;
 use crate::testing::world::{World, parse};
 
-/// Clusters `east` with so many gateways and `west`; `b/reviews` has these limits.
+/// Clusters `east`, with these gateways, and `west`; `b/reviews` has these rate limits.
 fn limited(gateways: &str, limits: Value) -> World {
     let mut world = World::of(&format!(
         "own east
@@ -30,7 +30,7 @@ impl Headers for Key<'_> {
     }
 }
 
-/// How long who calls so at this time has to wait, in milliseconds; `None` if it is served.
+/// How long this caller must wait at this time, in milliseconds; `None` if the call is allowed.
 fn ask(world: &World, caller: &str, path: &str, ms: u64) -> Option<u128> {
     let (cluster, account) = caller.split_once('/').expect("CLUSTER/ACCOUNT");
     let identity = (account != "?")
@@ -48,14 +48,14 @@ fn ask(world: &World, caller: &str, path: &str, ms: u64) -> Option<u128> {
 }
 
 #[test]
-fn all_callers_share_a_limit_and_are_told_when_to_come_again() {
+fn all_callers_share_a_rate_limit_and_get_a_retry_after() {
     let world = limited("g1@10.0.0.1:1", json!([{"requests": 10, "per": "1s", "burst": 2}]));
     assert_eq!(ask(&world, "east/a", "/", 0), None);
     assert_eq!(ask(&world, "west/b", "/", 0), None);
     assert_eq!(ask(&world, "east/a", "/", 0), Some(100));
     assert_eq!(ask(&world, "east/a", "/", 40), Some(60));
     assert_eq!(ask(&world, "east/a", "/", 100), None);
-    // A pause gives no more than the burst.
+    // An idle period accumulates no more than the burst.
     let served = (0..5).filter(|_| ask(&world, "east/a", "/", 9_000).is_none());
     assert_eq!(served.count(), 2);
 }
@@ -70,7 +70,7 @@ fn gateways_of_a_cluster_divide_a_limit() {
 }
 
 #[test]
-fn each_caller_has_a_limit_for_itself_by_what_tells_it_from_others() {
+fn per_caller_rate_limits_are_keyed_by_the_configured_attribute() {
     let owners = json!({"a": "one", "b": "one", "c": "two"});
     let cases = [
         (json!("identity"), ["east/a", "east/b", "west/a", "west/?"].as_slice()),
@@ -93,7 +93,7 @@ fn each_caller_has_a_limit_for_itself_by_what_tells_it_from_others() {
 }
 
 #[test]
-fn a_limit_is_about_the_callers_and_paths_that_it_names_however_they_are_written() {
+fn a_rate_limit_applies_to_its_callers_and_paths_in_any_encoding() {
     let from =
         json!([{"identities": ["spiffe://*/ns/a/sa/*"], "clusters": [], "namespaces": null}]);
     let limit = json!([{"requests": 1, "per": "1m", "burst": 1, "from": from, "paths": ["/x/*"]}]);
@@ -108,7 +108,7 @@ fn a_limit_is_about_the_callers_and_paths_that_it_names_however_they_are_written
 }
 
 #[test]
-fn who_is_over_its_own_limit_spends_nothing_of_the_others() {
+fn a_caller_over_its_own_limit_consumes_no_tokens_of_other_limits() {
     let limits = json!([
         {"requests": 3, "per": "1m", "burst": 3},
         {"requests": 1, "per": "1m", "burst": 1, "each": "identity"},
@@ -120,7 +120,7 @@ fn who_is_over_its_own_limit_spends_nothing_of_the_others() {
 }
 
 #[test]
-fn many_callers_have_their_own_limit_and_more_than_are_kept_are_still_bounded() {
+fn callers_beyond_the_tracked_maximum_are_still_rate_limited() {
     let limit = json!([{"requests": 1, "per": "1m", "burst": 1, "each": "identity"}]);
     let world = limited("g1@10.0.0.1:1", limit);
     let ask = |caller: usize, ms| ask(&world, &format!("east/w{caller}"), "/", ms).is_none();
@@ -133,7 +133,7 @@ fn many_callers_have_their_own_limit_and_more_than_are_kept_are_still_bounded() 
 }
 
 #[test]
-fn a_share_that_grows_gives_no_burst_and_forgives_what_the_small_one_cost() {
+fn a_growing_share_grants_no_burst_and_clears_the_debt_of_the_smaller_one() {
     for each in [None, Some("identity")] {
         let mut limit = json!({"requests": 10, "per": "1s", "burst": 10, "scope": "Federation"});
         each.iter().for_each(|each| limit["each"] = json!(each));
@@ -143,24 +143,24 @@ fn a_share_that_grows_gives_no_burst_and_forgives_what_the_small_one_cost() {
         let limit = &entry.limits.as_ref().expect("limits").says[0];
         let limiter = &world.runtime.service(&service).expect("a policy").limiters[0];
         let served = |ms| (0..20).filter(|_| ask(&world, "east/a", "/", ms).is_none()).count();
-        // A hundredth: one request in ten seconds.
+        // A share of 1 %: one request in ten seconds.
         limiter.resize(limit, WHOLE / 100, world.now);
         assert_eq!(served(0), 1, "{each:?}");
         limiter.resize(limit, WHOLE, world.now);
         assert_eq!(served(0), 0, "{each:?}");
-        // Not in ten seconds, but after two tenths.
+        // The next request is allowed after 0.2 s, not after ten seconds.
         assert_eq!((1..=10).map(|tenth| served(100 * tenth)).sum::<usize>(), 9, "{each:?}");
     }
 }
 
-/// Three endpoints, of which one fails its check, use so much of their CPU.
+/// Three endpoints with this CPU utilization, of which one fails its health check.
 fn use_cpu(world: &mut World, percent: u32) {
     let usage = EndpointUsage { cpu_percent: Some(percent), memory_percent: Some(99) };
     world.table.usage.insert(parse("b/reviews"), usage);
 }
 
 #[test]
-fn endpoints_that_are_busy_get_so_many_requests_each_until_a_minute_after() {
+fn busy_endpoints_are_rate_limited_per_endpoint_until_a_minute_later() {
     let limit = json!({
         "requests": 10, "per": "1s", "burst": 1, "each": "endpoint", "above": { "cpuPercent": 80 },
     });
@@ -191,14 +191,15 @@ fn endpoints_that_are_busy_get_so_many_requests_each_until_a_minute_after() {
 }
 
 #[test]
-fn endpoints_that_are_all_down_are_not_asked_to_say_how_busy_they_are() {
+fn a_service_with_no_healthy_endpoint_is_not_reported_as_unmeasured() {
     let limit = json!({ "requests": 10, "per": "1s", "burst": 1, "above": { "cpuPercent": 80 } });
     let mut world = limited("g1@10.0.0.1:1", json!([limit]));
     assert_eq!(world.run("endpoint b/reviews 10.0.1.3 80=80 unhealthy"), "");
     assert_eq!(unmeasured(&world.snapshot, &world.table).count(), 0);
 }
 
-/// Says of a flow's datagram, at its millisecond, whether it passes 10,000 bytes a second.
+/// Returns a function that decides whether a flow's datagram, at a given millisecond, passes a
+/// limit of 10,000 bytes per second.
 fn limited_flow() -> impl Fn(bytes::Towards, usize, u64) -> bool {
     let limit = json!([{"requests": 10_000, "unit": "bytes", "per": "1s", "burst": 1}]);
     let world = limited("g1@10.0.0.1:1", limit);
@@ -214,7 +215,7 @@ fn limited_flow() -> impl Fn(bytes::Towards, usize, u64) -> bool {
 }
 
 #[test]
-fn datagrams_that_pass_a_limit_of_bytes_get_their_answers() {
+fn datagrams_within_a_byte_limit_get_their_responses() {
     use bytes::Towards::{Caller, Service};
     for (bytes, count) in [(100, 50), (2_500, 2)] {
         let passes = limited_flow();
@@ -225,7 +226,7 @@ fn datagrams_that_pass_a_limit_of_bytes_get_their_answers() {
 }
 
 #[test]
-fn a_stream_of_answers_beyond_the_limit_does_not_silence_its_caller() {
+fn responses_beyond_the_limit_do_not_block_the_callers_datagrams() {
     let passes = limited_flow();
     let mut heard = 0;
     for ms in 0..10_000 {
@@ -239,7 +240,7 @@ fn a_stream_of_answers_beyond_the_limit_does_not_silence_its_caller() {
 }
 
 #[test]
-fn owed_answers_overdraw_a_limit_by_a_second_at_most() {
+fn pending_responses_exceed_a_limit_by_at_most_one_second_of_bytes() {
     let passes = limited_flow();
     assert!((0..200).all(|ms| passes(bytes::Towards::Service, 1, ms)));
     let answered = (0..200).filter(|_| passes(bytes::Towards::Caller, 1_200, 200));

@@ -18,7 +18,7 @@ fn transcripts() {
     });
 }
 
-/// A session with a leader that looks when it is told to, at figures that are made up.
+/// A session with a leader that evaluates synthetic metrics on demand.
 #[derive(Default)]
 struct Leader {
     session: StateFixture,
@@ -27,7 +27,7 @@ struct Leader {
 
 impl Leader {
     /// `look SERVICE`, `seen REQUESTS ERRORS P99-MS`, `seen nothing`, `silent GATEWAY`,
-    /// `canary|baseline REQUESTS FIELD=COUNT...`, or what a session understands.
+    /// `canary|baseline REQUESTS FIELD=COUNT...`, or any session command.
     fn run(&mut self, line: &str) -> String {
         let words: Vec<&str> = line.split_whitespace().collect();
         match words[..] {
@@ -149,7 +149,7 @@ impl Observed {
         }
     }
 
-    /// Each interval has these counts, by backend. Gives what is seen at the end.
+    /// Each interval has these counts, by backend. Returns the final observation.
     fn pass(&mut self, seconds: u64, backends: &[(&str, &str)]) -> CanaryMetrics {
         let entry = |(backend, words): &(&str, &str)| TrafficRecord {
             key: TrafficKey {
@@ -185,7 +185,7 @@ impl Observed {
                 WindowSources { rings: &[&self.rings], expected, unreachable: Vec::new() };
             let window = MetricsWindow::merge(&sources, now);
             let rollout = self.session.state.rollout(&service()).expect("it began");
-            // Asking twice counts nothing twice.
+            // Querying twice does not count anything twice.
             self.watch.observe(&service(), rollout, &window, self.session.now);
             seen = self.watch.observe(&service(), rollout, &window, self.session.now);
         }
@@ -249,7 +249,7 @@ fn a_long_step_does_not_dilute_a_new_failure() {
 }
 
 #[test]
-fn requests_that_wait_count_once_and_only_if_they_are_of_this_rollout() {
+fn pending_requests_count_once_and_only_for_their_own_rollout() {
     let mut observed = Observed::new("1,100 1h errors<1%");
     let seen = observed.pass(20, &[("reviews-v3", "10 waiting:4s=3 waiting:10m=7")]);
     assert_eq!(seen.canary.unanswered.count(), 3);

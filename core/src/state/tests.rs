@@ -21,7 +21,7 @@ fn transcripts() {
     });
 }
 
-/// Every object, as far as people state it.
+/// The desired state of every object.
 fn intent(state: &State) -> BTreeMap<Key, Resource> {
     let resources = Kind::ALL.into_iter().flat_map(|kind| state.resources(kind));
     let stated = resources.map(|resource| {
@@ -37,7 +37,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn a_refused_command_changes_nothing_and_an_index_is_never_wrong(steps in steps()) {
+    fn a_rejected_command_changes_nothing_and_indexes_stay_consistent(steps in steps()) {
         let mut session = StateFixture::default();
         for step in &steps {
             let before = session.state.clone();
@@ -59,7 +59,7 @@ proptest! {
     }
 
     #[test]
-    fn a_copy_stays_as_it_was_whatever_is_applied(before in steps(), after in steps()) {
+    fn a_state_copy_is_unaffected_by_later_commands(before in steps(), after in steps()) {
         let mut session = StateFixture::default();
         for step in &before {
             random::run(&mut session, step);
@@ -73,7 +73,7 @@ proptest! {
     }
 
     #[test]
-    fn members_agree_whatever_the_history(steps in steps()) {
+    fn replicas_agree_after_any_history(steps in steps()) {
         let mut one = StateFixture::default();
         let mut other = StateFixture::default();
         for (at, step) in steps.iter().enumerate() {
@@ -87,7 +87,7 @@ proptest! {
     }
 
     #[test]
-    fn a_revert_gives_every_object_back(steps in steps(), back in 0usize..40) {
+    fn a_revert_restores_every_object(steps in steps(), back in 0usize..40) {
         let mut session = StateFixture::default();
         let mut past = vec![(session.state.revision(), intent(&session.state))];
         for step in &steps {
@@ -108,14 +108,14 @@ proptest! {
     }
 
     #[test]
-    fn bytes_from_elsewhere_are_refused_and_not_believed(mut bytes: Vec<u8>) {
+    fn arbitrary_bytes_are_rejected(mut bytes: Vec<u8>) {
         bytes.insert(0, 1);
         prop_assert!(codec::decode(&bytes).is_err());
         prop_assert!(Command::decode(&bytes).is_err());
     }
 
     #[test]
-    fn bytes_cut_short_are_refused(steps in steps(), cut in 1usize..100) {
+    fn truncated_bytes_are_rejected(steps in steps(), cut in 1usize..100) {
         let mut session = StateFixture::default();
         for step in &steps {
             random::run(&mut session, step);
@@ -126,7 +126,7 @@ proptest! {
 }
 
 #[test]
-fn what_needs_no_newer_format_is_stored_in_the_first() {
+fn a_state_without_newer_features_is_stored_in_the_first_format() {
     let mut session = StateFixture::default();
     session.run("put Cluster east {}");
     let bytes_of = |session: &StateFixture| codec::encode(&session.state);
@@ -138,9 +138,9 @@ fn what_needs_no_newer_format_is_stored_in_the_first() {
     assert_eq!(bytes_of(&session)[0], Format::FIRST.number());
 }
 
-/// Its history names them for long.
+/// The state's history refers to such objects for a long time.
 #[test]
-fn a_state_that_ever_had_a_newer_kind_is_read_by_those_who_know_it() {
+fn a_state_that_ever_had_a_newer_kind_needs_the_newer_format() {
     let mut session = StateFixture::default();
     session.run("put Cluster east {}");
     session.run("report east 1.1 service books/reviews http:9080 exported");
@@ -157,7 +157,7 @@ fn a_state_that_ever_had_a_newer_kind_is_read_by_those_who_know_it() {
 }
 
 #[test]
-fn a_service_is_divided_between_the_clusters_that_have_it() {
+fn a_service_can_be_split_between_the_clusters_that_export_it() {
     let mut session = StateFixture::default();
     for cluster in ["east", "west"] {
         session.run(&format!("put Cluster {cluster} {{}}"));
@@ -175,7 +175,7 @@ fn a_service_is_divided_between_the_clusters_that_have_it() {
 }
 
 #[test]
-fn another_administrators_token_takes_the_place_of_the_first() {
+fn a_new_admin_token_replaces_the_first() {
     let mut session = StateFixture::default();
     session.run("bootstrap 1 acme");
     session.run("replace-token other");
@@ -184,7 +184,7 @@ fn another_administrators_token_takes_the_place_of_the_first() {
 }
 
 #[test]
-fn a_newer_format_is_refused_and_says_so() {
+fn a_newer_format_is_rejected_with_a_clear_error() {
     let error = codec::decode(&[9, b'{', b'}']).expect_err("format 9 does not exist");
     assert_eq!(
         error.to_string(),
@@ -197,7 +197,7 @@ fn a_newer_format_is_refused_and_says_so() {
 }
 
 #[test]
-fn a_revision_that_is_no_longer_kept_is_gone() {
+fn a_revision_beyond_the_retained_history_is_gone() {
     let mut session = StateFixture::default();
     session.run(r#"put Cluster east {}"#);
     for at in 0..limits::HISTORY_ENTRIES_MAX {
@@ -211,7 +211,7 @@ fn a_revision_that_is_no_longer_kept_is_gone() {
 }
 
 #[test]
-fn refusals_do_not_push_out_what_revert_needs() {
+fn rejected_commands_do_not_evict_history_that_revert_needs() {
     let mut session = StateFixture::default();
     session.run("put Cluster east {}");
     for _ in 0..2 * limits::AUDIT_ENTRIES_MAX {
@@ -222,7 +222,7 @@ fn refusals_do_not_push_out_what_revert_needs() {
 }
 
 #[test]
-fn keys_of_issuers_are_shown_nowhere() {
+fn ca_private_keys_are_never_shown() {
     let mut session = StateFixture::default();
     session.run("bootstrap 1 demo");
     session.run("put Cluster east {}");
@@ -247,7 +247,7 @@ fn a_report_beyond_its_quota_is_refused() {
 }
 
 #[test]
-fn a_reason_beyond_its_bound_is_refused_and_not_kept() {
+fn an_oversized_reason_is_rejected_and_not_stored() {
     let mut session = StateFixture::default();
     session.run(&format!("because {}", "x".repeat(limits::REASON_BYTES_MAX + 1)));
     let answer = session.run("put Cluster east {}");
@@ -256,7 +256,7 @@ fn a_reason_beyond_its_bound_is_refused_and_not_kept() {
 }
 
 #[test]
-fn a_preview_says_what_apply_would_and_changes_nothing() {
+fn a_preview_matches_apply_and_changes_nothing() {
     let mut session = StateFixture::default();
     session.run("put Cluster east {}");
     let action = Action::SetDrained { cluster: "east".parse().expect("a name"), drained: true };

@@ -42,7 +42,7 @@ fn read(fields: &[(&str, &str)], share: SampleRate, draw: u128) -> TraceContext 
 }
 
 #[test]
-fn a_share_is_kept_and_the_same_for_all_who_look() {
+fn sampling_is_deterministic_and_matches_the_rate() {
     let share = SampleRate::try_from(0.25).expect("a share");
     assert_eq!(f64::from(share), 0.25);
     let step = u128::from(u64::MAX / 1_000);
@@ -54,9 +54,9 @@ fn a_share_is_kept_and_the_same_for_all_who_look() {
 }
 
 proptest! {
-    /// Whatever comes, the next reader finds the trace that we think it has, with our span.
+    /// For any input, the next hop parses the trace that we expect, with our span.
     #[test]
-    fn what_is_written_is_read_as_it_was_meant(
+    fn written_trace_context_parses_back_correctly(
         fields in prop::collection::vec(
             (
                 "(traceparent|tracestate|b3|x-b3-(traceid|spanid|sampled|flags)|host)",

@@ -84,7 +84,7 @@ impl World {
         self.start + STEP * self.step
     }
 
-    /// A step passes, and these gateways report this many requests and errors to `west`.
+    /// Advances one step, in which these gateways report this many requests and errors to `west`.
     fn pass(&mut self, reports: &[(&str, u64, u64)]) {
         self.step += 1;
         for (from, requests, errors) in reports {
@@ -124,7 +124,7 @@ fn texts(gaps: &[ReportingGap]) -> Vec<&str> {
 }
 
 #[test]
-fn what_two_gateways_count_is_summed() {
+fn counts_of_two_gateways_are_summed() {
     let mut world = World::new(&["east/one", "east/two"]);
     for _ in 0..20 {
         world.pass(&[("east/one", 10, 1), ("east/two", 30, 0)]);
@@ -141,7 +141,7 @@ fn what_two_gateways_count_is_summed() {
 }
 
 #[test]
-fn refusals_are_told_by_reason_and_only_of_who_reports_at_present() {
+fn rejections_are_listed_by_reason_and_only_for_reporting_gateways() {
     let mut world = World::new(&["east/one", "north/one"]);
     let refused = |denied, malformed| TrafficCounts {
         requests: denied + malformed,
@@ -174,14 +174,14 @@ fn refusals_are_told_by_reason_and_only_of_who_reports_at_present() {
     for expected in expect {
         assert!(told.contains(&expected), "{told:?}");
     }
-    // What one member holds, another gets whole.
+    // Another control plane node receives all the data that one has stored.
     let page = world.rings.since(0, usize::MAX, world.now());
     let first = page.reports[0].report.entries[0].counts.clone();
     assert_eq!(first, refused(4, 2));
 }
 
 #[test]
-fn a_series_can_be_cut_to_its_last_part() {
+fn a_series_can_be_trimmed_to_its_latest_steps() {
     let mut world = World::new(&["east/one"]);
     for _ in 0..20 {
         world.pass(&[("east/one", 10, 0)]);
@@ -195,7 +195,7 @@ fn a_series_can_be_cut_to_its_last_part() {
 }
 
 #[test]
-fn a_gateway_that_falls_silent_is_a_gap_and_not_zero() {
+fn a_gateway_that_stops_reporting_is_a_gap_and_not_zero() {
     let mut world = World::new(&["east/one", "north/one"]);
     for _ in 0..20 {
         world.pass(&[("east/one", 10, 0), ("north/one", 0, 0)]);
@@ -211,7 +211,7 @@ fn a_gateway_that_falls_silent_is_a_gap_and_not_zero() {
     let gap = "gateway one of east has not reported its traffic for 10 s";
     assert_eq!(texts(window.gaps()), [gap]);
     assert_eq!(window.gaps()[0].silent_ms, Some(10_000));
-    // What only north could carry is known to be nothing.
+    // Traffic that only north could carry is known to be zero.
     let north = |flow: &FlowSelector<'_>| flow.from.as_str() == "north";
     let rates = window.rates(limits::TRAFFIC_WINDOW_DEFAULT, north).expect("north reports");
     assert_eq!(rates.requests, 0);
@@ -219,7 +219,7 @@ fn a_gateway_that_falls_silent_is_a_gap_and_not_zero() {
 }
 
 #[test]
-fn one_of_two_gateways_silent_leaves_a_sum_with_a_gap() {
+fn one_of_two_gateways_not_reporting_leaves_a_sum_with_a_gap() {
     let mut world = World::new(&["east/one", "east/two"]);
     for _ in 0..20 {
         world.pass(&[("east/one", 10, 0), ("east/two", 10, 0)]);
@@ -251,7 +251,7 @@ fn a_gateway_that_was_removed_is_no_gap() {
 }
 
 #[test]
-fn nobody_heard_is_nothing_known() {
+fn without_reports_traffic_is_unknown() {
     let mut world = World::new(&["east/one"]);
     let since = Some(Duration::from_secs(9));
     world.silent = vec![UnreachableNode { member: "b".parse().expect("valid"), since }];
@@ -266,7 +266,7 @@ fn nobody_heard_is_nothing_known() {
 }
 
 #[test]
-fn a_restart_is_a_gap_between_two_numberings() {
+fn a_restart_is_a_gap_between_two_report_sequences() {
     let mut world = World::new(&["east/one"]);
     for _ in 0..3 {
         world.pass(&[("east/one", 10, 0)]);
@@ -285,7 +285,7 @@ fn a_restart_is_a_gap_between_two_numberings() {
 }
 
 #[test]
-fn a_report_twice_or_late_is_refused() {
+fn a_duplicate_or_late_report_is_rejected() {
     let mut world = World::new(&[]);
     world.pass(&[("east/one", 10, 0)]);
     world.pass(&[("east/one", 10, 0)]);
@@ -297,7 +297,7 @@ fn a_report_twice_or_late_is_refused() {
 }
 
 #[test]
-fn five_minutes_are_kept_and_no_more() {
+fn retention_is_five_minutes() {
     let mut world = World::new(&["east/one"]);
     for _ in 0..400 {
         world.pass(&[("east/one", 2, 0)]);
@@ -310,7 +310,7 @@ fn five_minutes_are_kept_and_no_more() {
 }
 
 #[test]
-fn beyond_the_bound_the_past_grows_shorter() {
+fn retention_shrinks_when_the_size_limit_is_exceeded() {
     let start = some_time();
     let mut rings = MetricsStore::new(start);
     let mut now = start;
@@ -325,11 +325,11 @@ fn beyond_the_bound_the_past_grows_shorter() {
 }
 
 #[test]
-fn a_clock_that_runs_slow_for_hours_makes_nobody_silent() {
+fn hours_of_clock_drift_do_not_mark_a_gateway_as_not_reporting() {
     let mut world = World::new(&["east/one"]);
     for number in 1..=10_000_u64 {
         world.step += 1;
-        // A thousandth too slow: ten of these 20,000 seconds are lost by the end.
+        // The clock is 0.1 % slow: ten of these 20,000 seconds are lost by the end.
         let slow = TrafficReport { end_ms: number * 1_998, ..report(1, 0, Vec::new()) };
         world.rings.push(gateway("east/one"), slow, world.now()).expect("in order");
     }
@@ -339,7 +339,7 @@ fn a_clock_that_runs_slow_for_hours_makes_nobody_silent() {
 }
 
 #[test]
-fn links_tell_round_trip_and_loss() {
+fn links_report_round_trip_time_and_loss() {
     let mut world = World::new(&["east/one"]);
     let link = |sent, lost, connections| LinkReport {
         cluster: "west".parse().expect("valid"),
@@ -368,7 +368,7 @@ fn links_tell_round_trip_and_loss() {
 }
 
 #[test]
-fn an_answer_has_the_busiest_first_and_what_is_unknown_before() {
+fn flows_are_sorted_with_unknown_ones_first_and_then_the_busiest() {
     let mut world = World::new(&["east/one", "north/one"]);
     let push = |world: &mut World, from: &str, entries| {
         let report = report(1, world.step, entries);
@@ -407,9 +407,9 @@ fn an_answer_has_the_busiest_first_and_what_is_unknown_before() {
 }
 
 proptest! {
-    /// Reports come late by chance; what they say of the time before does not move.
+    /// Reports arrive with random delays, which do not shift the times that they describe.
     #[test]
-    fn delays_on_the_way_move_nothing(delays in prop::collection::vec(0u64..1_900, 40)) {
+    fn delivery_delays_do_not_shift_the_series(delays in prop::collection::vec(0u64..1_900, 40)) {
         let start = some_time();
         let mut rings = MetricsStore::new(start);
         let mut now = start;
@@ -428,9 +428,10 @@ proptest! {
         prop_assert_eq!(newest(&series, 38), vec!["5.0"; 38].join(" "));
     }
 
-    /// A member that fetches pages of any size from two others knows what one would know alone.
+    /// A node that fetches pages of any size from two others has the same data as one that received
+    /// all reports.
     #[test]
-    fn members_together_know_what_one_would(
+    fn data_merged_from_several_nodes_equals_that_of_a_single_node(
         homes in prop::collection::vec(0usize..2, 30),
         bytes_max in 1usize..20_000,
     ) {
@@ -466,11 +467,11 @@ proptest! {
         };
         let [one, two] = &mirrors;
         prop_assert_eq!(window(&[one, two]), window(&[&alone]));
-        // Who told both members the same is counted once.
+        // A gateway that sent the same report to both nodes is counted once.
         prop_assert_eq!(window(&[one, two, &alone]), window(&[&alone]));
     }
 
-    /// Whatever the phase of a gateway against the grid, a series has every request once.
+    /// A series counts every request once, however a gateway's intervals align with the steps.
     #[test]
     fn a_series_has_every_request_once(
         phase in 0u64..2_000,
@@ -490,13 +491,13 @@ proptest! {
         let series = MetricsWindow::merge(&sources, now).series(|_| true);
         let sum: f64 = series.requests_per_second.iter().flatten().map(|rate| rate * 2.0).sum();
         let true_sum: u64 = requests.iter().sum();
-        // Each of the 150 rates is told to a thousandth.
+        // Each of the 150 rates is rounded to a thousandth.
         prop_assert!((sum - true_sum as f64).abs() < 150.0 * 2.0 * 0.0005, "{sum} for {true_sum}");
     }
 }
 
 #[test]
-fn earlier_times_are_asked_in_equal_steps_and_gaps_stay_gaps() {
+fn history_is_queried_in_equal_steps_and_gaps_are_preserved() {
     let over = Duration::from_secs(3600);
     let query = TrafficHistoryQuery { service: Some(service("reviews")), to: None, over };
     let now_ms = 1_700_000_012_345;

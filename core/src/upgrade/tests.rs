@@ -12,7 +12,7 @@ fn a_federation_of_this_release_has_nothing_to_finish() {
 }
 
 #[test]
-fn an_earlier_federation_stays_at_what_it_uses_until_it_is_finished_once() {
+fn an_older_federation_keeps_its_format_until_the_upgrade_is_finished() {
     let mut session = StateFixture::default();
     session.run("put Cluster east {}");
     session.run("report east 1.1 gateway g1 192.0.2.1:7443 192.0.2.1:443");
@@ -30,7 +30,7 @@ fn an_earlier_federation_stays_at_what_it_uses_until_it_is_finished_once() {
 }
 
 #[test]
-fn all_that_are_older_or_silent_are_named() {
+fn all_older_or_unreachable_nodes_are_reported() {
     assert_eq!(check_finish(&members("a b c")), Ok(()));
     assert_eq!(
         check_finish(&members("a b- c!")).expect_err("two are in the way").detail,
@@ -39,7 +39,7 @@ fn all_that_are_older_or_silent_are_named() {
 }
 
 #[test]
-fn a_repair_waits_for_older_members_and_not_for_silent_ones() {
+fn a_repair_waits_for_older_nodes_but_not_for_unreachable_ones() {
     let asked = |stored, words| repair(&newer(), stored, &members(words));
     assert_eq!(asked(Format::FOURTH, "a b- c!"), Ok(Repair::default()));
     let refused = asked(Format::FIRST, "a b- c!").expect_err("b would pass over it");
@@ -51,7 +51,7 @@ fn a_repair_waits_for_older_members_and_not_for_silent_ones() {
 }
 
 #[test]
-fn a_member_that_still_runs_an_earlier_release_afterwards_is_named() {
+fn a_node_still_on_an_earlier_release_after_the_upgrade_is_reported() {
     let mut session = StateFixture::default();
     session.run("finish-upgrade");
     let told = status(&session.state, Format::CURRENT, members("a b- c!")).warnings;
@@ -62,7 +62,7 @@ fn newer() -> Action {
     Action::ReplaceToken { admin_token_hash: "other".into() }
 }
 
-/// `NAME` runs this release, `NAME-` the first one, `NAME!` is silent.
+/// `NAME` runs this release, `NAME-` runs the first one, `NAME!` is unreachable.
 fn members(words: &str) -> Vec<MemberFormat> {
     let member = |word: &str| MemberFormat {
         id: word.trim_end_matches(['-', '!']).parse().expect("a name"),

@@ -39,7 +39,7 @@ async fn get(url: &Url, path: &str) -> Result<(u16, Option<String>, Bytes), Requ
 }
 
 #[tokio::test]
-async fn reviews_tell_who_they_are_and_ask_ratings() -> anyhow::Result<()> {
+async fn reviews_identifies_itself_and_calls_ratings() -> anyhow::Result<()> {
     let (ratings, _ratings_end) = started(arguments(BookstoreService::Ratings, "v1")).await?;
     let asking = Arguments { ratings, ..arguments(BookstoreService::Reviews, "v2") };
     let (reviews, _reviews_end) = started(asking).await?;
@@ -52,7 +52,7 @@ async fn reviews_tell_who_they_are_and_ask_ratings() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn a_page_without_its_parts_is_a_bad_gateway() -> anyhow::Result<()> {
+async fn a_page_whose_backends_fail_is_a_bad_gateway() -> anyhow::Result<()> {
     let (page, _end) = started(arguments(BookstoreService::Productpage, "v1")).await?;
     let (status, _, body) = get(&page, "/").await.map_err(|kind| anyhow::anyhow!("{kind:?}"))?;
     assert_eq!(status, 502);
@@ -61,7 +61,7 @@ async fn a_page_without_its_parts_is_a_bad_gateway() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn bytes_come_with_their_checksum_and_a_bound() -> anyhow::Result<()> {
+async fn the_bytes_endpoint_has_a_checksum_and_a_size_limit() -> anyhow::Result<()> {
     let (details, _end) = started(arguments(BookstoreService::Details, "v1")).await?;
     let kind = |kind| anyhow::anyhow!("{kind:?}");
     let (status, checksum, body) = get(&details, "/bytes/100001").await.map_err(kind)?;
@@ -73,7 +73,7 @@ async fn bytes_come_with_their_checksum_and_a_bound() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn health_is_told_and_an_ended_server_listens_no_more() -> anyhow::Result<()> {
+async fn health_is_reported_and_a_stopped_server_stops_listening() -> anyhow::Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let port = listener.local_addr()?.port();
     let url = Url { host: "127.0.0.1".to_owned(), port, path: "/".to_owned() };

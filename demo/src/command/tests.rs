@@ -2,7 +2,7 @@ use super::*;
 use crate::FORKS;
 
 #[tokio::test]
-async fn commands_are_answered_and_nonsense_is_refused() -> anyhow::Result<()> {
+async fn valid_commands_get_a_response_and_invalid_ones_are_rejected() -> anyhow::Result<()> {
     let _alone = FORKS.lock().await;
     let folder = tempfile::tempdir()?;
     let mut supervisor = Supervisor::new("/nowhere".into(), folder.path(), None)?;

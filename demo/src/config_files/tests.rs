@@ -4,7 +4,7 @@ const PLANS: [AddressPlan; 2] =
     [AddressPlan { network: Network::Namespaces }, AddressPlan { network: Network::Loopback }];
 
 #[test]
-fn every_server_accepts_its_settings() -> anyhow::Result<()> {
+fn every_server_accepts_its_configuration() -> anyhow::Result<()> {
     for plan in PLANS {
         let folder = tempfile::tempdir()?;
         let files = Files::new(folder.path());

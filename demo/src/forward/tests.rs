@@ -3,7 +3,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use super::*;
 
 #[tokio::test]
-async fn a_dead_bridge_is_passed_over() -> std::io::Result<()> {
+async fn a_dead_control_plane_node_is_skipped() -> std::io::Result<()> {
     let dead = TcpListener::bind("127.0.0.1:0").await?.local_addr()?;
     let alive = TcpListener::bind("127.0.0.1:0").await?;
     let bridges = vec![dead, alive.local_addr()?];

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn a_text_comes_out_as_it_went_in() {
+fn text_round_trips() {
     for length in [1, 127, 128, 20_000] {
         let text = "x".repeat(length);
         assert_eq!(decode(&encode(&text)).as_deref(), Some(text.as_bytes()), "{length}");

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn urls_are_read() {
+fn urls_are_parsed() {
     let url = Url { host: "a.b".to_owned(), port: 9080, path: "/c?d".to_owned() };
     assert_eq!("http://a.b:9080/c?d".parse(), Ok(url));
     assert_eq!(

@@ -11,13 +11,13 @@ fn a_frame_goes_to_the_site_of_its_link_layer_address() {
 }
 
 #[test]
-fn a_broadcast_goes_nowhere() {
+fn a_broadcast_is_dropped() {
     let frame = vec![0xff; VNET_HEADER_BYTES + 14];
     assert!(receiver(&frame).is_some_and(|to| to >= DemoSite::ALL.len()));
 }
 
 #[test]
-fn udp_is_known_by_its_number_in_both_versions_of_ip() {
+fn udp_is_detected_by_protocol_number_in_ipv4_and_ipv6() {
     let frame = |kind: [u8; 2], at: usize, protocol: u8| {
         let mut frame = vec![0; VNET_HEADER_BYTES + 12];
         frame.extend(kind);

@@ -22,7 +22,7 @@ fn arguments(url: Url, count: u64, connections: ConnectionMode) -> Arguments {
     }
 }
 
-/// Gives each connection the next of the answers, then closes it.
+/// Sends each connection the next response, then closes it.
 async fn served(answers: &'static [&'static str]) -> std::io::Result<Url> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let port = listener.local_addr()?.port();
@@ -38,7 +38,7 @@ async fn served(answers: &'static [&'static str]) -> std::io::Result<Url> {
 }
 
 #[tokio::test]
-async fn every_kind_of_end_is_counted_as_what_it_is() -> anyhow::Result<()> {
+async fn every_outcome_is_counted_under_its_kind() -> anyhow::Result<()> {
     let url = served(&[
         GOOD,
         "",

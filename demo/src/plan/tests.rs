@@ -21,7 +21,7 @@ fn every_cluster_has_a_console() {
 }
 
 #[test]
-fn loopback_ranges_of_two_clusters_do_not_meet() {
+fn loopback_ranges_of_two_clusters_do_not_overlap() {
     let plan = AddressPlan { network: Network::Loopback };
     assert_ne!(plan.vip_range(DemoSite::East), plan.vip_range(DemoSite::West));
     assert!(plan.resolver(DemoSite::East).port() > 1024);

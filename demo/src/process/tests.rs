@@ -3,7 +3,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use super::*;
 use crate::FORKS;
 
-/// Stands for this program: skips `demo enter ... -- PROGRAM` and runs the rest with the shell.
+/// A stand-in for this program: skips `demo enter ... -- PROGRAM` and runs the rest with the shell.
 const PROGRAM: &str =
     "#!/bin/sh\nwhile [ \"$1\" != -- ]; do shift; done\nshift 2\nexec sh -c \"$1\"\n";
 
@@ -40,7 +40,7 @@ async fn a_process_is_started_killed_and_started_again() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn a_process_that_ends_before_it_is_ready_is_named_with_its_log() -> anyhow::Result<()> {
+async fn a_process_that_exits_before_it_is_ready_is_reported_with_its_log() -> anyhow::Result<()> {
     let _alone = FORKS.lock().await;
     let folder = tempfile::tempdir()?;
     let mut supervisor = supervisor(folder.path())?;
@@ -52,7 +52,7 @@ async fn a_process_that_ends_before_it_is_ready_is_named_with_its_log() -> anyho
 }
 
 #[tokio::test]
-async fn sigterm_lets_a_process_end_in_its_own_way() -> anyhow::Result<()> {
+async fn sigterm_lets_a_process_exit_gracefully() -> anyhow::Result<()> {
     let _alone = FORKS.lock().await;
     let folder = tempfile::tempdir()?;
     let mut supervisor = supervisor(folder.path())?;
@@ -63,7 +63,7 @@ async fn sigterm_lets_a_process_end_in_its_own_way() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn an_unknown_name_is_answered_with_the_known_ones() -> anyhow::Result<()> {
+async fn the_error_for_an_unknown_name_lists_the_known_ones() -> anyhow::Result<()> {
     let _alone = FORKS.lock().await;
     let folder = tempfile::tempdir()?;
     let mut supervisor = supervisor(folder.path())?;

@@ -5,7 +5,7 @@ use super::*;
 use crate::FORKS;
 
 #[test]
-fn a_folder_has_one_demo_at_a_time_and_starts_empty() -> anyhow::Result<()> {
+fn a_directory_has_one_demo_at_a_time_and_starts_empty() -> anyhow::Result<()> {
     let _alone = FORKS.blocking_lock();
     let parent = tempfile::tempdir()?;
     let folder = parent.path().join("demo");
@@ -44,7 +44,7 @@ fn a_directory_with_other_files_is_refused_and_left_unchanged() -> anyhow::Resul
 }
 
 #[test]
-fn an_empty_directory_and_that_of_a_released_demo_are_taken() -> anyhow::Result<()> {
+fn an_empty_directory_or_one_from_an_earlier_release_is_accepted() -> anyhow::Result<()> {
     let _alone = FORKS.blocking_lock();
     let dir = tempfile::tempdir()?;
     drop(lock_dir(dir.path())?);
@@ -73,7 +73,7 @@ fn a_demo_is_found_while_it_holds_the_lock_and_not_after() -> anyhow::Result<()>
 }
 
 #[test]
-fn who_asks_for_a_demo_never_stands_in_the_way_of_its_start() -> anyhow::Result<()> {
+fn looking_for_a_running_demo_never_blocks_its_start() -> anyhow::Result<()> {
     let _alone = FORKS.blocking_lock();
     let parent = tempfile::tempdir()?;
     let folder = parent.path().join("demo");

@@ -10,7 +10,8 @@ fn parsed_query(name: &str, kind: u16) -> DnsQuery {
     convert::read(&query(name, kind)).expect("a good query")
 }
 
-/// How many records a client gets; `None` if the name is not ours or not known yet.
+/// The number of records that a client gets; `None` if the name is outside our zone or not known
+/// yet.
 fn records(answers: &mut AnswerCache, names: &DnsZone, query: &DnsQuery) -> Option<u16> {
     let ZoneLookup::InZone(found) = answers.find(names, query) else { return None };
     let reply = found.reply(query, 65_535, 0);
@@ -18,7 +19,7 @@ fn records(answers: &mut AnswerCache, names: &DnsZone, query: &DnsQuery) -> Opti
 }
 
 #[test]
-fn what_changes_shows_at_once() {
+fn changes_are_visible_immediately() {
     let names = DnsZone::default();
     let mut answers = AnswerCache::default();
     let address = parsed_query("details.books.svc.clusterset.local", 28);
@@ -37,7 +38,7 @@ fn what_changes_shows_at_once() {
 
     names.set_routed(RoutedFamilies::Ipv4Only);
     assert_eq!(records(&mut answers, &names, &address), Some(0));
-    // The own cluster's endpoints are all gone.
+    // The local cluster has no endpoints left.
     let cluster: ClusterName = "east".parse().expect("a cluster name");
     let name = "books/names".parse().expect("a service name");
     names.set_table(Arc::new(rialto_types::local::LocalTable {
@@ -54,11 +55,11 @@ fn what_changes_shows_at_once() {
 }
 
 #[test]
-fn what_is_kept_is_bounded() {
+fn the_answer_cache_is_bounded() {
     let names = DnsZone::default();
     let mut answers = AnswerCache::default();
     names.set_snapshot(Arc::new(snapshot()));
-    // Strangers' inventions are answered and forgotten.
+    // Arbitrary names that clients make up are answered but not cached.
     for number in 0..100 {
         let name = format!("n{number}.books.svc.clusterset.local");
         assert_eq!(records(&mut answers, &names, &parsed_query(&name, 1)), Some(0));

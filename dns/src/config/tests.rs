@@ -9,7 +9,7 @@ fn config(more: &str) -> Config {
 }
 
 #[test]
-fn defaults_are_closed() {
+fn defaults_listen_on_loopback_and_allow_only_private_clients() {
     let config = config("");
     assert!(config.check().is_ok());
     assert!(config.listen.iter().all(|listen| listen.ip().is_loopback()));
@@ -28,7 +28,7 @@ fn defaults_are_closed() {
 }
 
 #[test]
-fn what_cannot_work_is_refused() {
+fn invalid_configuration_is_rejected() {
     for (more, expected) in [
         (", listen: []", "`listen` is empty"),
         (", clients: []", "`clients` is empty"),

@@ -4,9 +4,10 @@ use super::*;
 use crate::packet;
 use crate::testing::query;
 
-/// Without agent and bridge: names of ours fail, others are forwarded, and the end is good.
+/// Without an agent or a control plane, names in our zone fail, other names are forwarded, and
+/// shutdown is clean.
 #[tokio::test(flavor = "multi_thread")]
-async fn others_names_do_not_wait_for_an_identity() {
+async fn forwarding_does_not_wait_for_a_certificate() {
     let folder = tempfile::tempdir().expect("a folder");
     let upstream = UdpSocket::bind("127.0.0.1:0").await.expect("a socket");
     let listeners = bind(&[SocketAddr::from(([127, 0, 0, 1], 0))]).await.expect("a listener");
@@ -43,7 +44,7 @@ async fn others_names_do_not_wait_for_an_identity() {
     answering.abort();
 }
 
-/// The code of the answer. What is asked before the proxy reads waits at its socket.
+/// The response code. A query sent before the proxy starts reading waits in its socket buffer.
 async fn ask(server: SocketAddr, name: &str) -> u8 {
     let socket = UdpSocket::bind("127.0.0.1:0").await.expect("a socket");
     socket.connect(server).await.expect("connected");

@@ -6,7 +6,7 @@ fn read_good(bytes: &[u8]) -> DnsQuery {
 }
 
 #[test]
-fn an_upstream_s_answer_becomes_the_client_s() {
+fn an_upstream_answer_is_rewritten_for_the_client() {
     let client = read_good(&query("ExAmPlE.com", 1));
     let upstream = packet_of(
         // AA, TC would be retried, RA, AD.
@@ -23,7 +23,7 @@ fn an_upstream_s_answer_becomes_the_client_s() {
 }
 
 #[test]
-fn an_upstream_s_long_answer_is_truncated() {
+fn a_long_upstream_answer_is_truncated() {
     let client = read_good(&query_edns("example.com", 16, 4_096));
     let text = record(&[0xc0, 12], 16, 60, &[&[200][..], &[b'x'; 200]].concat());
     let parts: Vec<&[u8]> = std::iter::repeat_n(&text[..], 10).collect();
@@ -38,7 +38,7 @@ fn an_upstream_s_long_answer_is_truncated() {
 }
 
 #[test]
-fn nothing_of_the_client_but_its_question_goes_upstream() {
+fn only_the_clients_question_is_sent_upstream() {
     let client = read_good(&query_edns("secret.example.com", 1, 4_096));
     let bytes = upstream_query(7, &client);
     let header = packet::header(&bytes).expect("a header");

@@ -74,13 +74,13 @@ fn records_keep_their_values() {
         ]
     );
     assert!(message.metadata.authoritative);
-    // Each owner is a pointer, and only SRV's target is written out.
+    // Each owner name is a compression pointer; only the SRV target is written in full.
     assert_eq!(bytes.windows(10).filter(|part| part == b"clusterset").count(), 2);
 }
 
 #[test]
-fn a_label_s_bytes_are_no_border() {
-    // One label of four bytes, the last three of which could be one of two.
+fn name_compression_respects_label_boundaries() {
+    // One four-byte label, whose last three bytes look like an encoded two-byte label.
     let name = "x\u{2}oo";
     let answer = RecordGroup {
         answers: vec![record("oo.", RecordData::Txt("y".into()))],
@@ -93,9 +93,10 @@ fn a_label_s_bytes_are_no_border() {
     assert_eq!(texts(&message.answers), ["oo. 5 IN TXT y"]);
 }
 
-/// As many records as fit, whole, in turn; addresses beside them only if all of them do.
+/// The answer has as many whole records as fit, in rotation. Additional addresses are included only
+/// if all of them fit.
 #[test]
-fn what_does_not_fit_is_left_out() {
+fn records_that_do_not_fit_are_omitted() {
     let groups = |extra: bool| -> Vec<RecordGroup> {
         let group = |number: u8| {
             let target: std::sync::Arc<str> =

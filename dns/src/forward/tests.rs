@@ -30,7 +30,7 @@ fn answer_to(bytes: &[u8], flags: u16) -> Vec<u8> {
     answer
 }
 
-/// An upstream that answers by `react`: what to send for each packet.
+/// A fake upstream; `react` returns what to send for each packet.
 async fn upstream(
     react: impl FnMut(&[u8]) -> Vec<Vec<u8>> + Send + 'static,
 ) -> (SocketAddr, tokio::task::JoinHandle<()>) {
@@ -55,7 +55,7 @@ async fn closed_port() -> SocketAddr {
 }
 
 #[tokio::test]
-async fn an_answer_comes_back_and_is_kept() {
+async fn an_answer_is_returned_and_cached() {
     let (address, task) = upstream(|bytes| vec![answer_to(bytes, 0x8180)]).await;
     let forwarder = forwarder(&[address]);
     let query = parsed_query("example.com");
@@ -68,7 +68,7 @@ async fn an_answer_comes_back_and_is_kept() {
 }
 
 #[tokio::test]
-async fn forgeries_are_not_taken() {
+async fn spoofed_answers_are_ignored() {
     type Forge = fn(&[u8]) -> Vec<u8>;
     let forgeries: [(&str, Forge); 6] = [
         ("another id", |bytes| {
@@ -92,7 +92,7 @@ async fn forgeries_are_not_taken() {
         ("noise", |_| vec![0x55; 40]),
     ];
     for (what, forge) in forgeries {
-        // Two of them, then the truth: it is heard.
+        // Two spoofed answers, then the real one, which is accepted.
         let (address, task) =
             upstream(move |bytes| vec![forge(bytes), forge(bytes), answer_to(bytes, 0x8180)]).await;
         let forwarder = forwarder(&[address]);
@@ -102,7 +102,7 @@ async fn forgeries_are_not_taken() {
         assert_eq!(forwarder.metrics.forgeries.get(), 2, "{what}");
         task.abort();
 
-        // A flood: UDP is given up, and nothing of it is believed.
+        // A flood of spoofed answers: the forwarder abandons UDP and trusts none of them.
         let flood = move |bytes: &[u8]| vec![forge(bytes); limits::DNS_FORGERIES_MAX];
         let (address, task) = upstream(flood).await;
         let failed =
@@ -113,7 +113,7 @@ async fn forgeries_are_not_taken() {
 }
 
 #[tokio::test]
-async fn a_truncated_answer_is_asked_for_by_tcp() {
+async fn a_truncated_answer_is_retried_over_tcp() {
     // A port that is free for TCP may be in use for UDP.
     let (tcp, udp) = loop {
         let tcp = TcpListener::bind("127.0.0.1:0").await.expect("a socket");
@@ -141,7 +141,7 @@ async fn a_truncated_answer_is_asked_for_by_tcp() {
 }
 
 #[tokio::test]
-async fn the_next_upstream_is_asked_and_remembered() {
+async fn failover_uses_the_next_upstream_and_remembers_it() {
     let (failing, one) = upstream(|bytes| {
         let mut answer = answer_to(bytes, 0x8182);
         answer.truncate(packet::question(bytes).expect("a question").end);
@@ -154,7 +154,7 @@ async fn the_next_upstream_is_asked_and_remembered() {
     assert!(forwarder.resolve(&parsed_query("example.com"), CLIENT).await.is_ok());
     assert_eq!(forwarder.preferred.load(Ordering::Relaxed), 2);
     two.abort();
-    // Only one that cannot answer is left: its word is passed on, and not kept.
+    // Only a failing upstream is left: its answer is forwarded but not cached.
     let answer =
         forwarder.resolve(&parsed_query("example.org"), CLIENT).await.expect("its failure");
     assert_eq!(packet::header(&answer).expect("a header").code, code::SERVER_FAILURE);
@@ -163,7 +163,7 @@ async fn the_next_upstream_is_asked_and_remembered() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn silence_ends_in_time() {
+async fn an_unresponsive_upstream_times_out() {
     let socket = UdpSocket::bind("127.0.0.1:0").await.expect("a socket");
     let silent = socket.local_addr().expect("an address");
     let forwarder = forwarder(&[silent; limits::DNS_UPSTREAMS_MAX]);
@@ -174,8 +174,8 @@ async fn silence_ends_in_time() {
 }
 
 #[tokio::test]
-async fn equal_queries_are_asked_once_and_loops_end() {
-    // An upstream that asks us again, as a resolver does that forwards to us, and then answers.
+async fn identical_queries_are_coalesced_and_loops_terminate() {
+    // An upstream that queries us back, like a resolver that forwards to us, and then answers.
     let count = Arc::new(AtomicUsize::new(0));
     let counting = count.clone();
     let (address, task) = upstream(move |bytes| {
@@ -194,7 +194,7 @@ async fn equal_queries_are_asked_once_and_loops_end() {
 }
 
 #[tokio::test]
-async fn a_leader_that_leaves_has_an_heir() {
+async fn a_waiter_takes_over_a_cancelled_coalesced_query() {
     let (address, task) = upstream(|_| Vec::new()).await;
     let forwarder = Arc::new(forwarder(&[address]));
     let query = parsed_query("example.com");
@@ -211,7 +211,7 @@ async fn a_leader_that_leaves_has_an_heir() {
 }
 
 #[tokio::test]
-async fn one_client_cannot_take_all_places() {
+async fn one_client_cannot_take_all_query_slots() {
     let (address, task) = upstream(|_| Vec::new()).await;
     let forwarder = forwarder(&[address]);
     let query = parsed_query("example.com");
@@ -228,7 +228,7 @@ async fn one_client_cannot_take_all_places() {
 }
 
 #[tokio::test]
-async fn upstreams_that_are_found_later_are_asked() {
+async fn upstreams_discovered_later_are_used() {
     let forwarder = forwarder(&[]);
     assert_eq!(
         forwarder.resolve(&parsed_query("a.b"), CLIENT).await,
@@ -240,9 +240,9 @@ async fn upstreams_that_are_found_later_are_asked() {
     task.abort();
 }
 
-/// A resolver over TLS is another proxy's server, so that both sides are shown.
+/// The TLS resolver is another proxy's server, so that the test covers both sides.
 #[tokio::test]
-async fn a_resolver_is_asked_over_tls_by_its_name_and_again_when_it_was_away() {
+async fn a_tls_resolver_is_verified_by_name_and_reconnected_after_an_outage() {
     let folder = tempfile::tempdir().expect("a folder");
     let made = rcgen::generate_simple_self_signed(["dns.test".to_owned()]).expect("a certificate");
     let files = CertificateFiles {

@@ -18,18 +18,18 @@ fd5269616c746f000000000000000000 40 00000000000000000000000000000000 00 \
 ";
 
 #[test]
-fn the_kernel_s_routes_say_which_addresses_are_the_machine_s() {
+fn kernel_routes_determine_which_addresses_are_local() {
     let address: Ipv6Addr = "fd52:6961:6c74:6f00::7".parse().expect("an address");
     let judge = |routes: &[&str]| check_route(address, &local_ranges(&routes.concat()));
     assert_eq!(judge(&[LOOPBACK, OWN, VIRTUAL]), None);
-    // Two machines without the route: one has an IPv6 network, and one would not miss it.
+    // Two hosts without the route: one has an IPv6 network, and the other does not need the route.
     assert_eq!(judge(&[LOOPBACK, OWN]), Some(Unrouted { address, host_has_ipv6: true }));
     assert_eq!(judge(&[LOOPBACK]), Some(Unrouted { address, host_has_ipv6: false }));
     assert_eq!(judge(&["", "nonsense\n"]), Some(Unrouted { address, host_has_ipv6: false }));
 }
 
 #[test]
-fn people_are_told_what_to_do() {
+fn findings_include_a_fix() {
     let id: InstanceId = "one".parse().expect("an id");
     let address = "fd52:6961:6c74:6f00::7".parse().expect("an address");
     let unrouted = |is_missed| Some(Unrouted { address, host_has_ipv6: is_missed });
@@ -60,7 +60,7 @@ fn people_are_told_what_to_do() {
 }
 
 #[test]
-fn resolvers_that_do_not_answer_are_named() {
+fn unresponsive_resolvers_are_reported() {
     let silent = ["192.0.2.53:53", "192.0.2.54:53"];
     let silent = silent.map(|it| Upstream::from(it.parse::<SocketAddr>().expect("an address")));
     let seen = HostStatus {

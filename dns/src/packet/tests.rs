@@ -4,7 +4,7 @@ use super::*;
 use crate::testing::{ends_with_opt, name, opt, packet, query, question, record};
 
 #[test]
-fn an_answer_is_walked() {
+fn the_records_of_an_answer_are_scanned() {
     let owner = [0xc0, 12];
     let soa = [&name("ns.example.com")[..], &name("root.example.com"), &[0; 16], &[0, 0, 0, 9]];
     let bytes = packet(
@@ -32,7 +32,7 @@ fn an_answer_is_walked() {
 }
 
 #[test]
-fn names_are_equal_in_any_case_and_types_are_not() {
+fn questions_compare_names_case_insensitively_and_types_exactly() {
     let upper = query("EXAMPLE.com", 65);
     let lower = query("example.COM", 65);
     let other = query("example.com", 97);
@@ -42,7 +42,7 @@ fn names_are_equal_in_any_case_and_types_are_not() {
 }
 
 #[test]
-fn a_time_to_live_with_the_highest_bit_is_none() {
+fn a_ttl_with_the_high_bit_set_is_zero() {
     let owner = [0xc0, 12];
     let record = record(&owner, 1, 0x8000_0001, &[192, 0, 2, 1]);
     let bytes = packet(0x8180, [1, 1, 0, 0], &[&question("example.com", 1, 1), &record]);
@@ -51,7 +51,7 @@ fn a_time_to_live_with_the_highest_bit_is_none() {
 
 proptest! {
     #[test]
-    fn any_bytes_are_walked(bytes in proptest::collection::vec(any::<u8>(), 0..2_000)) {
+    fn scanning_arbitrary_bytes_does_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..2_000)) {
         let _ = header(&bytes);
         let _ = super::question(&bytes);
         if let Some(layout) = layout(&bytes) {

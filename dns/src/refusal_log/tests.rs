@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn a_flood_is_told_once_in_a_while() {
+fn a_flood_of_refusals_is_logged_at_a_limited_rate() {
     let strangers = RefusalLog::default();
     let start = Instant::now();
     assert!(strangers.is_due(start));

@@ -5,7 +5,7 @@ fn addresses<const N: usize>(texts: [&str; N]) -> Vec<SocketAddr> {
 }
 
 #[test]
-fn the_file_is_read_as_the_c_library_reads_it() {
+fn resolv_conf_is_parsed_like_libc() {
     for (line, expected) in [
         ("nameserver 192.0.2.1", Some("192.0.2.1:53")),
         ("nameserver\t2001:db8::1 ", Some("[2001:db8::1]:53")),
@@ -31,9 +31,9 @@ fn the_file_is_read_as_the_c_library_reads_it() {
     assert!(matches!(loopback[..], [SocketAddr::V6(one)] if one.scope_id() == 1), "{loopback:?}");
 }
 
-/// The machine's resolver is this proxy since its last start.
+/// This proxy has been the host's resolver since its last start.
 #[test]
-fn a_file_that_names_only_the_proxy_does_not_lose_the_others() {
+fn earlier_resolvers_are_retained_if_the_file_names_only_the_proxy() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = |name: &str| folder.path().join(name);
     let put = |name: &str, text: &str| std::fs::write(path(name), text).expect("a file");
@@ -50,7 +50,7 @@ fn a_file_that_names_only_the_proxy_does_not_lose_the_others() {
     put("system", "");
     assert_eq!(places.find(), first, "the file is being written");
 
-    // What the platform says now is better than what was once.
+    // The platform's current resolvers take precedence over the saved ones.
     put("platform", "nameserver 192.0.2.2\n");
     assert_eq!(places.find(), addresses(["192.0.2.2:53"]));
     put("system", "nameserver 127.0.0.1\nnameserver 192.0.2.3\n");
@@ -58,7 +58,7 @@ fn a_file_that_names_only_the_proxy_does_not_lose_the_others() {
 }
 
 #[test]
-fn without_a_file_the_machine_itself_is_asked() {
+fn a_missing_file_falls_back_to_localhost() {
     let folder = tempfile::tempdir().expect("a folder");
     let own = addresses(["192.0.2.9:53"]);
     let places =
@@ -67,7 +67,7 @@ fn without_a_file_the_machine_itself_is_asked() {
 }
 
 #[test]
-fn our_own_addresses_are_no_resolvers() {
+fn our_own_addresses_are_not_used_as_resolvers() {
     let all = ["127.0.0.1:53", "127.0.0.2:53", "127.0.0.1:5353", "192.0.2.1:53"];
     let all = addresses(all);
     let others = |own: &str| others(all.clone(), &addresses([own]));

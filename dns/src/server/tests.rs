@@ -101,12 +101,12 @@ fn hostile_headers() {
     for length in 0..packet::HEADER {
         assert_eq!(action_for(&valid[..length]), "silence", "{length} bytes");
     }
-    // An answer, with each operation and code.
+    // A response packet, with every opcode and response code.
     for operation in 0..16_u16 {
         let flags = 0x8000 | operation << 11;
         assert_eq!(action_for(&with(flags, [1, 0, 0, 0], &[])), "silence", "answer {operation}");
     }
-    // Every operation but QUERY: IQUERY, STATUS, NOTIFY, UPDATE, DSO, and unassigned ones.
+    // Every opcode but QUERY: IQUERY, STATUS, NOTIFY, UPDATE, DSO, and unassigned ones.
     for operation in 1..16_u16 {
         let bytes = with(0x0100 | operation << 11, [1, 0, 0, 0], &[]);
         assert_eq!(action_for(&bytes), "NOTIMP 0 0 0", "operation {operation}");
@@ -256,7 +256,7 @@ fn hostile_edns() {
 }
 
 #[test]
-fn strangers_are_refused() {
+fn clients_outside_the_allowed_ranges_are_refused() {
     let server = server(&[]);
     for (source, expected) in [
         ("127.0.0.1", "NOERROR aa 1 0 0"),
@@ -279,7 +279,7 @@ fn strangers_are_refused() {
     let forwarded = server.handle(&query("example.com", A), stranger, DnsTransport::Tcp);
     assert_eq!(format_action(&forwarded), "REFUSED 0 0 0");
     assert_eq!(server.metrics.refused("client"), 6);
-    // Without its question CoreDNS takes the answer for a broken one.
+    // CoreDNS treats an answer without the question as malformed.
     let QueryAction::Reply(refused) = server.handle(&query(OURS, A), stranger, DnsTransport::Udp)
     else {
         panic!("no answer")
@@ -288,7 +288,7 @@ fn strangers_are_refused() {
 }
 
 #[test]
-fn sizes_are_right_each_time() {
+fn answers_respect_the_size_limit_of_each_transport() {
     let server = server(&[]);
     let db = "db.books.svc.clusterset.local";
     let big = "big.books.svc.clusterset.local";
@@ -316,7 +316,7 @@ fn sizes_are_right_each_time() {
 }
 
 #[test]
-fn the_client_s_case_comes_back() {
+fn the_case_of_the_query_name_is_preserved() {
     let text = "dEtAiLs.bOoKs.SVC.clusterSET.local";
     let QueryAction::Reply(bytes) =
         server(&[]).handle(&query(text, A), LOOPBACK, DnsTransport::Udp)
@@ -328,7 +328,7 @@ fn the_client_s_case_comes_back() {
 }
 
 #[test]
-fn without_a_snapshot_our_names_fail_and_others_go_on() {
+fn without_a_snapshot_our_names_fail_and_others_are_forwarded() {
     let server = server_of(Arc::default(), &[]);
     let in_zone = server.handle(&query(OURS, A), LOOPBACK, DnsTransport::Udp);
     assert_eq!(format_action(&in_zone), "SERVFAIL 0 0 0");
@@ -340,12 +340,12 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
-    fn any_bytes_have_a_reaction(bytes in proptest::collection::vec(any::<u8>(), 0..600)) {
+    fn arbitrary_bytes_are_handled(bytes in proptest::collection::vec(any::<u8>(), 0..600)) {
         check_any(&bytes);
     }
 
     #[test]
-    fn any_change_of_a_good_query_has_a_reaction(
+    fn any_mutation_of_a_valid_query_is_handled(
         at in 0..80_usize,
         value: u8,
         cut in 0..80_usize,
@@ -362,7 +362,8 @@ proptest! {
     }
 }
 
-/// No panic, no amplification of what is not understood, and an answer is the query's.
+/// Checks that nothing panics, malformed queries are not amplified, and an answer matches its
+/// query.
 fn check_any(bytes: &[u8]) {
     static SERVER: LazyLock<Arc<DnsServer>> = LazyLock::new(|| server(&[]));
     let action = SERVER.handle(bytes, LOOPBACK, DnsTransport::Udp);
@@ -413,7 +414,7 @@ async fn exchange(stream: &mut TcpStream, query: &[u8]) -> Option<Vec<u8>> {
     read_message(stream).await
 }
 
-/// `None` when the server ended the connection.
+/// `None` when the server closed the connection.
 async fn read_message(stream: &mut TcpStream) -> Option<Vec<u8>> {
     let mut message = vec![0; stream.read_u16().await.ok()?.into()];
     stream.read_exact(&mut message).await.ok()?;
@@ -421,29 +422,29 @@ async fn read_message(stream: &mut TcpStream) -> Option<Vec<u8>> {
 }
 
 #[tokio::test]
-async fn tcp_takes_many_queries_and_drops_nonsense() {
+async fn tcp_serves_many_queries_and_closes_on_malformed_input() {
     let running = Running::start(&[]).await;
     let mut stream = TcpStream::connect(running.address).await.expect("a connection");
     for _ in 0..20 {
         let answer = exchange(&mut stream, &query(OURS, A)).await.expect("an answer");
         assert_eq!(packet::header(&answer).expect("a header").counts[1], 1);
     }
-    // A header cut short, an answer: the connection ends.
+    // A truncated header or a response packet closes the connection.
     for bytes in [&[0, 3, 1, 2, 3][..], &[0, 12, 0, 1, 0x80, 0, 0, 0, 0, 0, 0, 0, 0, 0]] {
         let mut stream = TcpStream::connect(running.address).await.expect("a connection");
         stream.write_all(bytes).await.expect("sent");
         assert_eq!(stream.read(&mut [0; 8]).await.unwrap_or(0), 0, "{bytes:?}");
     }
-    // A length that is larger than what comes: waits, and costs nobody else anything.
+    // A length prefix larger than the data: the server waits, and other clients are unaffected.
     let mut slow = TcpStream::connect(running.address).await.expect("a connection");
     slow.write_all(&[0xff, 0xff, 1]).await.expect("sent");
     assert!(exchange(&mut stream, &query(OURS, A)).await.is_some());
     running.stop().await;
 }
 
-/// A dead upstream holds up nobody who asks for a name of ours on the same connection.
+/// A dead upstream does not delay queries for our zone on the same connection.
 #[tokio::test]
-async fn answers_of_one_connection_come_as_they_are_ready() {
+async fn pipelined_queries_are_answered_out_of_order() {
     let dead = UdpSocket::bind("127.0.0.1:0").await.expect("a socket");
     let running = Running::start(&[dead.local_addr().expect("an address")]).await;
     let mut stream = TcpStream::connect(running.address).await.expect("a connection");
@@ -462,7 +463,7 @@ async fn answers_of_one_connection_come_as_they_are_ready() {
 }
 
 #[tokio::test]
-async fn one_source_has_so_many_connections() {
+async fn connections_are_limited_per_source() {
     let running = Running::start(&[]).await;
     let mut streams = Vec::new();
     for _ in 0..limits::DNS_TCP_CONNECTIONS_PER_SOURCE_MAX {
@@ -486,7 +487,7 @@ async fn an_idle_connection_is_closed() {
 }
 
 #[tokio::test]
-async fn dead_upstreams_do_not_hold_our_names() {
+async fn dead_upstreams_do_not_delay_our_zone() {
     // Bound and never read.
     let dead = UdpSocket::bind("127.0.0.1:0").await.expect("a socket");
     let running = Running::start(&[dead.local_addr().expect("an address")]).await;
@@ -497,20 +498,20 @@ async fn dead_upstreams_do_not_hold_our_names() {
     }
     client.send(&query(OURS, A)).await.expect("sent");
     let mut buffer = [0; 512];
-    // The first answer is ours: the others wait for upstreams until they fail.
+    // The first answer is for our zone: the other queries wait for upstreams until they fail.
     let length = tokio::time::timeout(Duration::from_secs(30), client.recv(&mut buffer)).await;
     let length = length.expect("in time").expect("an answer");
     assert_eq!(packet::header(&buffer[..length]).expect("a header").counts[1], 1);
     running.stop.cancel();
 }
 
-/// The server has no turn before all queries are sent.
+/// The server does not run until all queries are sent.
 #[tokio::test]
-async fn a_burst_of_queries_is_answered_to_the_last() {
+async fn every_query_of_a_burst_is_answered() {
     let running = Running::start(&[]).await;
     let client = std::net::UdpSocket::bind("127.0.0.1:0").expect("a socket");
     grow_receive_buffer(&client).expect("a socket option");
-    // Without privileges the kernel may grant less, and a thousand need their 800 KB.
+    // Without privileges the kernel may grant a smaller buffer, and a thousand packets need 800 KB.
     let room = socket2::SockRef::from(&client).recv_buffer_size().expect("a socket option");
     let burst = u16::try_from(room / 1024).unwrap_or(u16::MAX).min(1_000);
     for number in 0..burst {
@@ -532,9 +533,9 @@ async fn a_burst_of_queries_is_answered_to_the_last() {
     running.stop().await;
 }
 
-/// A client that knows nothing of us. `make test` installs it.
+/// Uses an independent client, which `make test` installs.
 #[tokio::test(flavor = "multi_thread")]
-async fn dig_understands_us() {
+async fn dig_accepts_our_answers() {
     Command::new("dig").arg("-v").output().expect("`dig` is installed (Debian: bind9-dnsutils)");
     let running = Running::start(&[]).await;
     let host = running.address.ip().to_string();

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn places_are_by_source_and_come_back() {
+fn permits_are_per_source_and_released_on_drop() {
     let sources = SourceLimiter::new(2);
     let one = [192, 0, 2, 1].into();
     let two = [192, 0, 2, 2].into();

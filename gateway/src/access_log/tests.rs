@@ -29,7 +29,7 @@ fn a_record_is_one_line_of_json() {
 
 proptest! {
     #[test]
-    fn every_record_is_read_as_it_was_meant(
+    fn any_record_round_trips_through_json(
         path in ".{0,40}",
         numbers in any::<[u64; 3]>(),
         flow in any::<u128>(),
@@ -62,12 +62,12 @@ proptest! {
 }
 
 #[test]
-fn what_a_slow_output_cannot_take_is_dropped_and_counted() {
+fn records_are_dropped_and_counted_when_the_output_is_slow() {
     let stuck = Stuck::default();
     let held = stuck.0.lock().expect("not poisoned");
     let (log, thread) = AccessLog::start(Box::new(stuck.clone())).expect("a thread");
     let (caller, cluster, service) = names();
-    // One buffer is in the writer's hands, the queue holds the rest.
+    // The writer holds one buffer and the queue holds the rest.
     for _ in 0..=limits::ACCESS_LOG_BUFFERS_MAX + 1 {
         log.write(&record(&caller, &cluster, &service));
         log.flush();
@@ -79,7 +79,7 @@ fn what_a_slow_output_cannot_take_is_dropped_and_counted() {
 }
 
 #[test]
-fn a_log_that_is_off_keeps_nothing() {
+fn a_disabled_log_buffers_nothing() {
     let log = AccessLog::disabled();
     let (caller, cluster, service) = names();
     log.write(&record(&caller, &cluster, &service));

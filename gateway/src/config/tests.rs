@@ -13,7 +13,7 @@ fn parse(text: &str) -> Config {
 }
 
 #[test]
-fn the_least_configuration_has_defaults_for_the_rest() {
+fn a_minimal_configuration_uses_defaults() {
     let config = parse(LEAST);
     config.check().expect("is usable");
     assert_eq!(config.capture, CaptureMode::Bind);
@@ -30,7 +30,7 @@ fn unknown_fields_are_refused() {
 }
 
 #[test]
-fn values_out_of_range_are_named() {
+fn errors_name_the_out_of_range_value() {
     let config = parse(&LEAST.replace("10.0.0.1", "0.0.0.0"));
     assert!(matches!(config.check(), Err(Error::Advertise(_))));
     let mut config = parse(LEAST);
@@ -50,7 +50,7 @@ fn values_out_of_range_are_named() {
 }
 
 #[test]
-fn http_limits_are_set_one_by_one_and_checked() {
+fn http_limits_are_set_individually_and_validated() {
     let with = |http: &str| parse(&format!("{LEAST}http: {http}\n"));
     let config = with("{idleTimeMax: 10m, http2: {streamsMax: 100}}");
     config.check().expect("is usable");

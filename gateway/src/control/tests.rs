@@ -33,7 +33,7 @@ use crate::tests::until_async;
 const PORT: u16 = 9080;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_gateway_joins_serves_and_comes_back_from_disk_with_nobody_there() {
+async fn a_gateway_joins_serves_and_restarts_from_disk_without_the_control_plane() {
     let folder = tempfile::tempdir().expect("a folder");
     let origin = origin().await;
     let vip = virtual_ip();
@@ -49,11 +49,11 @@ async fn a_gateway_joins_serves_and_comes_back_from_disk_with_nobody_there() {
     assert!(debug.contains("\"connected\":true"), "{debug}");
     assert!(debug.contains("\"workers\":[0,1]"), "{debug}");
 
-    // The table is in service before it is kept.
+    // The local table takes effect before it is persisted.
     let kept = folder.path().join("gateway/local.good");
     until_async("the table is kept", async || kept.exists()).await;
 
-    // Everybody else is gone, then the gateway too; it comes back alone.
+    // Stop the control plane and the agent, then the gateway. Only the gateway restarts.
     world.stop().await;
     stop.cancel();
     gateway.1.await.expect("no panic").expect("stops in order");
@@ -69,7 +69,7 @@ async fn a_gateway_joins_serves_and_comes_back_from_disk_with_nobody_there() {
 }
 
 #[test]
-fn an_anchor_that_is_not_base64_refuses_the_snapshot() {
+fn a_snapshot_with_a_non_base64_trust_anchor_is_rejected() {
     let mut snapshot = Snapshot::default();
     let name: ClusterName = "west".parse().expect("valid");
     let anchors = vec!["not base64!".to_owned()];
@@ -147,7 +147,7 @@ async fn origin() -> SocketAddr {
     address
 }
 
-/// An address of this process alone.
+/// A loopback address derived from this process's ID, so that other processes do not share it.
 fn virtual_ip() -> Ipv4Addr {
     let [.., high, low] = std::process::id().to_be_bytes();
     Ipv4Addr::new(127, high.max(1), low.max(1), 78)
@@ -168,7 +168,7 @@ fn cluster_entry(name: &ClusterName, anchors: Vec<String>) -> ClusterEntry {
     }
 }
 
-/// One bridge member and the agent of `east`.
+/// One control plane node and the agent of `east`.
 struct World {
     stop: CancellationToken,
     tasks: JoinSet<()>,

@@ -10,7 +10,7 @@ fn bound(address: &str) -> io::Result<UdpSocket> {
 }
 
 #[tokio::test]
-async fn datagrams_keep_their_borders_and_empty_ones_pass() -> io::Result<()> {
+async fn datagram_boundaries_and_empty_datagrams_are_preserved() -> io::Result<()> {
     let batches = UdpBatcher::new()?;
     let one = bound("127.0.0.1:0")?;
     let other = bound("127.0.0.1:0")?;

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn a_deadline_is_read_in_each_of_its_units() {
+fn grpc_timeout_is_parsed_in_every_unit() {
     let timeouts = ["1H", "2M", "3S", "4m", "5u", "6n", "99999999S"];
     let expect = [
         Duration::from_secs(3_600),
@@ -20,6 +20,6 @@ fn a_deadline_is_read_in_each_of_its_units() {
 }
 
 #[test]
-fn a_message_survives_a_field() {
+fn grpc_message_is_encoded_as_a_valid_header_value() {
     assert_eq!(encode_message("100 % `größer`\n"), "100 %25 `gr%C3%B6%C3%9Fer`%0A");
 }

@@ -8,7 +8,7 @@ use super::*;
 const LONG: Duration = Duration::from_secs(600);
 
 #[tokio::test(start_paused = true)]
-async fn it_listens_until_no_slice_names_it_and_connections_have_stopped() {
+async fn handover_waits_until_no_endpoint_slice_lists_it_and_connections_stop() {
     let routing = watch::Sender::new(Routing::Moving);
     let arrivals = ArrivalFlag::default();
     let mut waiting = pin!(wait(routing.subscribe(), &arrivals));
@@ -22,7 +22,7 @@ async fn it_listens_until_no_slice_names_it_and_connections_have_stopped() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_waits_for_no_successor_and_not_long_for_an_agent() {
+async fn handover_skips_the_wait_when_alone_and_limits_it_without_an_agent() {
     let waited = async |routing| {
         let routing = watch::Sender::new(routing);
         let began = Instant::now();

@@ -35,7 +35,7 @@ const GET: &str = "GET /reviews/1 HTTP/1.1\r\nHost: reviews\r\n\r\n";
 const POST: &str = "POST /reviews HTTP/1.1\r\nHost: reviews\r\nContent-Length: 2\r\n\r\nhi";
 
 #[test]
-fn a_request_is_told_from_what_else_clients_say_first() {
+fn http_is_distinguished_from_other_protocols_by_the_first_bytes() {
     for request in
         ["GET / HTTP/1.1\r\n", "PRI * HTTP/2.0", "M-SEARCH *", "GET http://a/", "POS", ""]
     {
@@ -73,7 +73,7 @@ async fn requests_of_one_connection_reach_the_other_cluster_in_order() {
 }
 
 #[tokio::test]
-async fn a_stream_to_another_cluster_serves_one_request_after_another() {
+async fn a_stream_to_another_cluster_is_reused_across_requests() {
     local(async {
         let origin = Server::start(|request| ok(&request)).await;
         let mut world = World::with(&[("west", &origin)]).await;
@@ -90,7 +90,7 @@ async fn a_stream_to_another_cluster_serves_one_request_after_another() {
         let open = &world.gateways["west"].metrics.open_flows;
         let open = open.get_or_create(&SideLabel { side: Side::Far }).clone();
         until("no open flow", || open.get() == 0).await;
-        // A far gateway that stops ends it, and nothing is lost on it.
+        // A stopping destination gateway closes the idle stream without losing a request.
         let stopped = world.gateways.get_mut("west").expect("there").stop();
         let mut client = Client::of(&world).await;
         client.send(POST).await;
@@ -103,7 +103,7 @@ async fn a_stream_to_another_cluster_serves_one_request_after_another() {
 }
 
 #[tokio::test]
-async fn the_own_cluster_serves_what_it_can_and_others_the_rest() {
+async fn the_local_cluster_is_preferred_with_failover_to_other_clusters() {
     local(async {
         let here = Server::start(|_| text("here")).await;
         let there = Server::start(|_| text("there")).await;
@@ -126,7 +126,7 @@ async fn the_own_cluster_serves_what_it_can_and_others_the_rest() {
 }
 
 #[tokio::test]
-async fn an_endpoint_that_refuses_connections_is_passed_over() {
+async fn an_endpoint_that_refuses_connections_is_skipped() {
     local(async {
         let gone = Server::start(|_| text("gone")).await;
         gone.origin.task.abort();
@@ -179,7 +179,7 @@ async fn a_policy_decides_by_path_and_method_on_both_sides() {
 }
 
 #[tokio::test]
-async fn requests_are_counted_near_the_caller_by_how_they_ended() {
+async fn requests_are_counted_by_outcome_at_the_source_gateway() {
     local(async {
         let origin = Server::start(|request| {
             let answer = text("done");
@@ -201,7 +201,7 @@ async fn requests_are_counted_near_the_caller_by_how_they_ended() {
             let now = std::time::Instant::now();
             gateway.worker.shared.telemetry.traffic.report(&[], &gateway.metrics.traffic, now)
         };
-        // The last answer may be with the client before its request has ended.
+        // The client may get the last response before the gateway has finished the request.
         let mut entries = Vec::new();
         let are_counted = || {
             entries.extend(report("east").entries);
@@ -246,7 +246,7 @@ async fn a_route_is_chosen_by_path_for_each_request() {
 }
 
 #[tokio::test]
-async fn a_route_bounds_the_time_of_its_requests() {
+async fn a_route_timeout_applies_to_its_requests() {
     local(async {
         let origin = Server::start(|_| String::new()).await;
         let mut world = World::with(&[("west", &origin)]).await;
@@ -262,7 +262,7 @@ async fn a_route_bounds_the_time_of_its_requests() {
 }
 
 #[tokio::test]
-async fn a_malformed_request_gets_its_answer_and_reaches_nobody() {
+async fn a_malformed_request_gets_an_error_and_is_not_forwarded() {
     local(async {
         let origin = Server::start(|_| text("reached")).await;
         let world = World::with(&[("west", &origin)]).await;
@@ -276,7 +276,7 @@ async fn a_malformed_request_gets_its_answer_and_reaches_nobody() {
         ];
         for (request, expect) in &cases {
             let mut client = Client::of(&world).await;
-            // The gateway may close before it has read all of it.
+            // The gateway may close the connection before it has read the whole request.
             let _ = client.stream.write_all(request.as_bytes()).await;
             let (status, content) = client.response().await;
             assert_eq!(status, *expect, "{content}");
@@ -293,7 +293,7 @@ async fn a_malformed_request_gets_its_answer_and_reaches_nobody() {
 }
 
 #[tokio::test]
-async fn bad_content_ends_the_request_and_its_connection() {
+async fn a_malformed_body_ends_the_request_and_its_connection() {
     local(async {
         let origin = Server::start(|_| text("answered")).await;
         let world = World::with(&[("west", &origin)]).await;
@@ -309,7 +309,7 @@ async fn bad_content_ends_the_request_and_its_connection() {
 }
 
 #[tokio::test]
-async fn an_ambiguous_answer_becomes_502_and_its_connection_is_not_used_again() {
+async fn an_ambiguous_response_becomes_502_and_its_connection_is_not_reused() {
     local(async {
         for cluster in ["east", "west"] {
             let both = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nContent-Length: 3\r\n\r\nhix";
@@ -329,7 +329,7 @@ async fn an_ambiguous_answer_becomes_502_and_its_connection_is_not_used_again() 
 }
 
 #[tokio::test]
-async fn what_comes_behind_an_answer_is_nobodys() {
+async fn extra_bytes_after_a_response_reach_no_client() {
     local(async {
         let smuggled = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok\
                         HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nevil";
@@ -348,7 +348,7 @@ async fn what_comes_behind_an_answer_is_nobodys() {
 }
 
 #[tokio::test]
-async fn an_endpoint_that_dies_without_an_answer_is_replaced_if_that_is_safe() {
+async fn a_request_is_retried_if_safe_when_its_endpoint_dies_before_responding() {
     local(async {
         let dying = Server::start(|_| "close".into()).await;
         let there = Server::start(|_| text("there")).await;
@@ -368,7 +368,7 @@ async fn an_endpoint_that_dies_without_an_answer_is_replaced_if_that_is_safe() {
 }
 
 #[tokio::test]
-async fn a_dead_gateway_costs_a_request_the_silence_bound_and_no_more() {
+async fn a_dead_gateway_delays_a_request_by_at_most_the_liveness_timeout() {
     local(async {
         let west = Server::start(|_| text("west")).await;
         let vms = Server::start(|_| text("vms")).await;
@@ -381,7 +381,7 @@ async fn a_dead_gateway_costs_a_request_the_silence_bound_and_no_more() {
             client.send(GET).await;
             assert_eq!(client.response().await, (200, "vms".into()));
         }
-        // From here on nobody asks it, so that nothing can be lost there.
+        // From here on no request goes to the dead gateway, so none can be lost there.
         for request in [POST, GET, POST] {
             client.send(request).await;
             assert_eq!(client.response().await, (200, "vms".into()));
@@ -391,7 +391,7 @@ async fn a_dead_gateway_costs_a_request_the_silence_bound_and_no_more() {
 }
 
 #[tokio::test]
-async fn a_gateway_that_was_silent_is_asked_again_when_nobody_else_can_serve() {
+async fn an_unresponsive_gateway_is_tried_again_as_a_last_resort() {
     local(async {
         let west = Server::start(|_| text("west")).await;
         let gone = Server::start(|_| text("gone")).await;
@@ -418,12 +418,13 @@ async fn a_gateway_that_was_silent_is_asked_again_when_nobody_else_can_serve() {
 }
 
 #[tokio::test]
-async fn what_is_not_safe_to_repeat_is_delivered_once_however_its_gateway_ends() {
+async fn a_non_idempotent_request_is_delivered_once_when_its_gateway_dies() {
     local(async {
         for (request, expect) in [(POST, 502), (GET, 200)] {
             let west = Server::start(|_| text("west")).await;
             let vms = Server::start(|_| text("vms")).await;
-            // West loses power when its endpoint is connected: it delivers, and nobody hears of it.
+            // West loses power as it connects to its endpoint: it delivers the request, but the
+            // source gateway never finds out.
             let power = Rc::new(OnceCell::<Power>::new());
             let cut = Rc::clone(&power);
             let endpoint = west.origin.address;
@@ -432,7 +433,7 @@ async fn what_is_not_safe_to_repeat_is_delivered_once_however_its_gateway_ends()
                 async move {
                     let mut far = TcpStream::connect(endpoint).await.expect("west listens");
                     tokio::task::spawn_local(async move {
-                        // Both end with the test.
+                        // Both connections close when the test ends.
                         let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
                     });
                 }
@@ -462,7 +463,7 @@ async fn what_is_not_safe_to_repeat_is_delivered_once_however_its_gateway_ends()
 }
 
 #[tokio::test]
-async fn large_contents_pass_in_both_directions() {
+async fn large_bodies_pass_in_both_directions() {
     local(async {
         let origin = Server::start(|request| ok(&request)).await;
         let world = World::with(&[("west", &origin)]).await;
@@ -486,7 +487,7 @@ async fn large_contents_pass_in_both_directions() {
 }
 
 #[tokio::test]
-async fn a_client_that_waits_for_continue_is_told_to_go_on() {
+async fn a_client_that_expects_100_continue_receives_it() {
     local(async {
         let origin = Server::start(|request| ok(&request)).await;
         let world = World::with(&[("west", &origin)]).await;
@@ -501,7 +502,7 @@ async fn a_client_that_waits_for_continue_is_told_to_go_on() {
 }
 
 #[tokio::test]
-async fn an_answer_that_ends_with_its_connection_is_told_from_one_that_broke_off() {
+async fn a_close_delimited_response_is_distinguishable_from_a_truncated_one() {
     local(async {
         for cluster in ["east", "west"] {
             let whole = Server::start(|_| "HTTP/1.0 200 OK\r\n\r\nwholeclose".into()).await;
@@ -513,7 +514,8 @@ async fn an_answer_that_ends_with_its_connection_is_told_from_one_that_broke_off
             assert!(answer.contains("connection: close\r\n"), "{answer}");
             assert!(answer.ends_with("\r\n\r\nwhole"), "{answer}");
 
-            // All that was sent arrives, and the length says that it is not all.
+            // Every byte that was sent arrives, and Content-Length shows that the body is
+            // truncated.
             let half = "x".repeat(200_000);
             let broken = format!("HTTP/1.1 200 OK\r\nContent-Length: 200001\r\n\r\n{half}");
             let closes = format!("{broken}close");
@@ -529,7 +531,7 @@ async fn an_answer_that_ends_with_its_connection_is_told_from_one_that_broke_off
 }
 
 #[tokio::test]
-async fn old_clients_get_plain_answers_and_an_end() {
+async fn http10_clients_get_an_unchunked_response_and_a_close() {
     local(async {
         let origin = Server::start(|_| {
             "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n".into()
@@ -548,7 +550,7 @@ async fn old_clients_get_plain_answers_and_an_end() {
 }
 
 #[tokio::test]
-async fn a_slow_client_is_told_so_and_an_idle_one_is_let_go() {
+async fn a_slow_client_gets_408_and_an_idle_one_is_disconnected() {
     local(async {
         let origin = Server::start(|request| ok(&request)).await;
         let world = World::with(&[("west", &origin)]).await;
@@ -568,7 +570,7 @@ async fn a_slow_client_is_told_so_and_an_idle_one_is_let_go() {
         slow.send(&POST[..POST.len() - 1]).await;
         let (status, content) = slow.response().await;
         assert_eq!(status, 408, "{content}");
-        // So short a time could be too short for who is quick.
+        // Restore the timeouts, because even a fast client could exceed such short ones.
         http.limits.set(limits);
         let mut quick = Client::of(&world).await;
         quick.send(GET).await;
@@ -578,7 +580,7 @@ async fn a_slow_client_is_told_so_and_an_idle_one_is_let_go() {
 }
 
 #[tokio::test]
-async fn a_client_that_stops_in_the_middle_takes_nothing_with_it() {
+async fn a_client_that_disconnects_mid_request_does_not_affect_others() {
     local(async {
         let origin = Server::start(|_| text("served")).await;
         let world = World::with(&[("west", &origin)]).await;
@@ -597,7 +599,7 @@ async fn a_client_that_stops_in_the_middle_takes_nothing_with_it() {
 }
 
 #[tokio::test]
-async fn a_gateway_that_stops_answers_and_says_that_it_closes() {
+async fn a_stopping_gateway_responds_with_connection_close() {
     local(async {
         let origin = Server::start(|_| text("served")).await;
         let mut world = World::with(&[("west", &origin)]).await;
@@ -626,7 +628,7 @@ impl World {
         world
     }
 
-    /// Clusters `east`, `west` and `vms`; the service is served by these.
+    /// Starts clusters `east`, `west` and `vms`, with `servers` as the service's endpoints.
     async fn with(servers: &[(&'static str, &Server)]) -> Self {
         let mut world = Self::of(servers);
         world.start().await;
@@ -652,7 +654,7 @@ impl Client {
         read_head(&mut self.stream).await.expect("a head")
     }
 
-    /// Status and content of a response with a length.
+    /// Reads a response that has a Content-Length and returns its status and body.
     async fn response(&mut self) -> (u16, String) {
         let head = self.head().await;
         let status = head[9..12].parse().expect("a status");
@@ -662,7 +664,7 @@ impl Client {
     }
 }
 
-/// Requests below `/reviews` go to the service itself.
+/// Routes requests with the path prefix `/reviews` to the service itself.
 fn route() -> RouteRule {
     let path = PathMatch { kind: PathMatchKind::PathPrefix, value: "/reviews".into() };
     RouteRule {
@@ -687,8 +689,8 @@ struct Server {
 }
 
 impl Server {
-    /// `answer` gets the whole request and returns the bytes to send; if they end with `close` the
-    /// connection is closed behind what stands before.
+    /// `answer` gets the whole request and returns the bytes to send. If they end with `close`, the
+    /// server sends the bytes before that suffix and closes the connection.
     async fn start(answer: impl Fn(String) -> String + Clone + 'static) -> Self {
         let requests = Rc::<RefCell<Vec<String>>>::default();
         let connections = Rc::<RefCell<usize>>::default();
@@ -704,7 +706,7 @@ impl Server {
                         seen.borrow_mut().push(request.clone());
                         let answer = answer(request);
                         let bytes = answer.strip_suffix("close").unwrap_or(&answer);
-                        // Who asks may be gone already.
+                        // The client may have disconnected already.
                         let _ = stream.write_all(bytes.as_bytes()).await;
                         if bytes.len() < answer.len() {
                             return;
@@ -730,7 +732,7 @@ fn text(content: &str) -> String {
     format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{content}", content.len())
 }
 
-/// The request itself as content.
+/// A response that echoes the request as its body.
 fn ok(request: &str) -> String {
     text(request)
 }

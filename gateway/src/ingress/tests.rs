@@ -5,7 +5,7 @@ use socket2::SockRef;
 use super::*;
 
 #[tokio::test]
-async fn accepted_connections_have_the_options_of_their_listener() {
+async fn accepted_connections_inherit_the_listeners_socket_options() {
     let listener = listen((Ipv4Addr::LOCALHOST, 0).into()).expect("listens");
     let address = listener.local_addr().expect("bound");
     let (client, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
@@ -18,7 +18,7 @@ async fn accepted_connections_have_the_options_of_their_listener() {
 }
 
 #[test]
-fn this_machine_is_known_by_one_of_its_addresses() {
+fn the_host_address_is_the_caller_address_that_is_local() {
     let caller = rialto_types::local::LocalCaller {
         namespace: "books".parse().expect("a label"),
         account: "productpage".parse().expect("a name"),
@@ -41,7 +41,7 @@ fn this_machine_is_known_by_one_of_its_addresses() {
 }
 
 #[test]
-fn a_caller_that_has_the_virtual_ip_as_its_source_is_this_machine() {
+fn a_caller_with_the_virtual_ip_as_its_source_is_the_local_host() {
     let [own, other, dialled] = [[10, 0, 0, 1], [10, 0, 0, 2], [246, 0, 0, 5]].map(IpAddr::from);
     let callers = HostAddress::default();
     assert_eq!(callers.source(dialled, dialled), dialled, "the registry does not name it");
@@ -51,7 +51,7 @@ fn a_caller_that_has_the_virtual_ip_as_its_source_is_this_machine() {
 }
 
 #[test]
-fn an_address_that_somebody_else_has_is_told_with_what_to_do() {
+fn an_address_in_use_is_reported_with_a_fix() {
     assert_eq!(findings(&BTreeMap::new()), []);
     let door = |port| ListenAddress {
         transport: Transport::Tcp,
@@ -64,10 +64,10 @@ fn an_address_that_somebody_else_has_is_told_with_what_to_do() {
     assert!(fix.contains("sport = :80'"), "{fix}");
 }
 
-/// A cluster's pods have addresses of IPv4, of IPv6 or of both.
+/// A cluster's pods may have IPv4 addresses, IPv6 addresses or both.
 #[tokio::test]
-async fn the_port_of_an_import_is_open_to_pods_of_either_family() {
-    // One that was free just now, and is not held against us: listeners share their ports.
+async fn an_import_port_accepts_pods_of_either_ip_family() {
+    // Pick a free port. The probe does not block it, because listeners share their ports.
     let probe = listen((Ipv4Addr::UNSPECIFIED, 0).into()).expect("listens");
     let own = probe.local_addr().expect("bound").port();
     let service: ServiceName = "books/reviews".parse().expect("a name");

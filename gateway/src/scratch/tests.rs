@@ -2,14 +2,14 @@ use futures::FutureExt;
 
 use super::*;
 
-/// Reads once from a socket on which these bytes have arrived.
+/// Reads once from a source that has `arrived` ready.
 fn read(scratch: &ScratchBuffer, mut arrived: &[u8], bytes_max: usize) -> Bytes {
     let read = scratch.read(&mut arrived, bytes_max).now_or_never();
     read.expect("nothing to wait for").expect("a slice does not fail")
 }
 
 #[test]
-fn what_was_read_stays_whatever_is_read_after_it() {
+fn later_reads_do_not_overwrite_earlier_data() {
     let scratch = ScratchBuffer::default();
     let sizes = [1, limits::READ_COPIED_BYTES_MAX, limits::READ_COPIED_BYTES_MAX + 1, 40_000, 7];
     let sent: Vec<Vec<u8>> = (1..).zip(sizes).map(|(byte, size)| vec![byte; size]).collect();
@@ -18,7 +18,7 @@ fn what_was_read_stays_whatever_is_read_after_it() {
 }
 
 #[test]
-fn no_more_is_read_than_was_asked_for_and_an_end_is_empty() {
+fn a_read_respects_its_size_limit_and_is_empty_at_eof() {
     let scratch = ScratchBuffer::default();
     assert_eq!(read(&scratch, &[1; 100], 60).len(), 60);
     assert_eq!(read(&scratch, &[1; 50_000], 20_000).len(), 20_000);
@@ -26,7 +26,7 @@ fn no_more_is_read_than_was_asked_for_and_an_end_is_empty() {
 }
 
 #[test]
-fn a_large_read_is_charged_until_it_is_dropped_and_holds_little_more_than_its_data() {
+fn a_large_read_is_charged_until_dropped_and_has_little_overhead() {
     let budget = MemoryBudget::default();
     let scratch = ScratchBuffer::new(budget.clone());
     for size in [10_000, 40_000, 64 * 1024] {

@@ -10,9 +10,9 @@ use crate::access_log::tests::line_of;
 use crate::access_log::{HttpRecord, otlp_sink};
 use crate::metrics::Side;
 
-/// Who searches traces and logs by a name finds the same in both.
+/// A search by attribute name finds the same value in traces and in logs.
 #[test]
-fn the_access_log_by_otlp_calls_things_as_spans_do() {
+fn the_otlp_access_log_uses_the_same_attribute_names_as_spans() {
     let caller: SpiffeId = "spiffe://east.rialto/ns/books/sa/page".parse().expect("valid");
     let cluster: ClusterName = "east".parse().expect("valid");
     let gateway: InstanceId = "g1".parse().expect("valid");
@@ -54,7 +54,7 @@ fn the_access_log_by_otlp_calls_things_as_spans_do() {
     let of_span: BTreeMap<&str, Value> =
         attributes::of_request(&record, None, None).into_iter().collect();
     let of_log: BTreeMap<&str, Value> = log.attributes.into_iter().collect();
-    // A span has its times, and no sizes.
+    // A span has its own timestamps instead of a duration attribute, and no body sizes.
     let of_log_alone = ["rialto.duration_us", "http.request.body.size", "http.response.body.size"];
     for (name, value) in &of_log {
         let is_alone = of_log_alone.contains(name);

@@ -57,7 +57,7 @@ fn rows(report: &TrafficReport) -> Vec<(String, u64, u64, u64, u64)> {
 }
 
 #[test]
-fn a_report_has_what_came_since_the_last_one() {
+fn a_report_covers_the_traffic_since_the_previous_report() {
     let traffic = TrafficCounters::new();
     count(&traffic, "reviews", Outcome::Served, 3);
     count(&traffic, "reviews", Outcome::Failed(Cause::BrokenResponse), 3);
@@ -81,7 +81,7 @@ fn a_report_has_what_came_since_the_last_one() {
 }
 
 #[test]
-fn the_same_traffic_has_the_same_counter() {
+fn the_same_traffic_key_gets_the_same_counter() {
     let traffic = TrafficCounters::new();
     let service = service("reviews");
     let between = TrafficKeyRef { service: &service, backend: None, cluster: None, caller: None };
@@ -90,13 +90,13 @@ fn the_same_traffic_has_the_same_counter() {
     let cluster = west();
     let other = TrafficKeyRef { cluster: Some(&cluster), ..between };
     assert!(!Rc::ptr_eq(&one, &traffic.counter(&other)));
-    // A flow that holds it may go on counting.
+    // A flow that holds the counter can keep using it after a report.
     report(&traffic, Duration::from_secs(2));
     assert!(Rc::ptr_eq(&one, &traffic.counter(&between)));
 }
 
 #[test]
-fn beyond_the_bound_traffic_is_summed_up() {
+fn traffic_over_the_entry_limit_is_aggregated() {
     let traffic = TrafficCounters::new();
     for number in 0..limits::TRAFFIC_ENTRIES_MAX + 3 {
         count(&traffic, &format!("s{number}"), Outcome::Served, 3);
@@ -108,7 +108,7 @@ fn beyond_the_bound_traffic_is_summed_up() {
 }
 
 #[test]
-fn codes_of_the_callers_side_are_no_errors() {
+fn caller_side_error_codes_count_as_refused_not_failed() {
     for code in [Code::AccessDenied, Code::NotExported, Code::RequestMalformed] {
         assert_eq!(Outcome::from_error(code), Outcome::Refused(code), "{code}");
     }
@@ -118,7 +118,7 @@ fn codes_of_the_callers_side_are_no_errors() {
 }
 
 #[test]
-fn links_have_the_packets_of_the_interval() {
+fn links_report_packet_counts_per_interval() {
     const LONG: TransportChoice =
         TransportChoice { by: TunnelTransport::Quic, because: TransportReason::LongPath };
     let traffic = TrafficCounters::new();
@@ -156,7 +156,7 @@ fn links_have_the_packets_of_the_interval() {
     };
     let first = [connection(one, 40, 100, 1), connection(two, 42, 50, 0)];
     assert_eq!(links(&first, 2), [link(2, 40_000, 150, 1)]);
-    // The first connection is gone: its packets are not taken back.
+    // The first connection has closed, and its packets are not subtracted.
     assert_eq!(links(&[connection(two, 44, 80, 2)], 4), [link(1, 44_000, 30, 2)]);
     assert_eq!(links(&[], 6), []);
 }
@@ -221,7 +221,7 @@ fn metrics_have_a_bounded_number_of_series() {
 }
 
 #[tokio::test]
-async fn reports_wait_for_the_bridge_and_the_oldest_gives_way() {
+async fn reports_queue_for_the_control_plane_and_the_oldest_is_dropped() {
     let outbox = Rc::new(Outbox::new(limits::TRAFFIC_REPORTS_WAITING_MAX));
     let numbered = |end_ms| TrafficReport { end_ms, ..TrafficReport::default() };
     for number in 0..limits::TRAFFIC_REPORTS_WAITING_MAX as u64 + 2 {
@@ -244,7 +244,7 @@ async fn reports_wait_for_the_bridge_and_the_oldest_gives_way() {
 }
 
 #[test]
-fn requests_without_a_response_are_reported_with_their_age_until_they_get_one() {
+fn pending_requests_are_reported_with_their_age_until_they_get_a_response() {
     let traffic = TrafficCounters::new();
     let counter = count(&traffic, "reviews", Outcome::Served, 1);
     let waiting_for = |at_s: u64, age_s: u64| {

@@ -18,7 +18,7 @@ use crate::tests::{until, until_async};
 mod memory;
 
 #[tokio::test]
-async fn an_end_in_one_direction_leaves_the_other_open() {
+async fn a_half_close_leaves_the_other_direction_open() {
     on_each_transport(async |transport| {
         let (near, far) = connected(transport).await;
         let (mut send, mut recv) = near.open().await.expect("opens");
@@ -63,7 +63,7 @@ async fn a_reset_arrives_as_a_reset_with_its_code() {
 }
 
 #[tokio::test]
-async fn a_stream_dropped_unfinished_is_a_reset_and_never_an_end() {
+async fn dropping_an_unfinished_stream_sends_a_reset_and_never_a_fin() {
     on_each_transport(async |transport| {
         let (near, far) = connected(transport).await;
         let (mut send, recv) = near.open().await.expect("opens");
@@ -84,7 +84,7 @@ async fn a_stream_dropped_unfinished_is_a_reset_and_never_an_end() {
 }
 
 #[tokio::test]
-async fn a_thousand_streams_side_by_side() {
+async fn a_thousand_streams_run_concurrently() {
     on_each_transport(async |transport| {
         let (near, far) = connected(transport).await;
         let echo = tokio::spawn(async move {
@@ -117,7 +117,7 @@ async fn a_thousand_streams_side_by_side() {
 }
 
 #[tokio::test]
-async fn bulk_arrives_whole_and_in_order() {
+async fn bulk_data_arrives_intact_and_in_order() {
     on_each_transport(async |transport| {
         const CHUNK: usize = 61_441;
         const COUNT: usize = 300;
@@ -151,7 +151,7 @@ async fn bulk_arrives_whole_and_in_order() {
 }
 
 #[tokio::test]
-async fn refused_before_any_payload_and_read_too_far_is_put_back() {
+async fn payload_read_with_the_header_is_kept_and_a_refusal_precedes_payload() {
     on_each_transport(async |transport| {
         let (near, far) = connected(transport).await;
         let open = OpenHeader {
@@ -185,7 +185,7 @@ async fn refused_before_any_payload_and_read_too_far_is_put_back() {
 }
 
 #[tokio::test]
-async fn a_header_in_pieces_survives_a_reader_that_gives_up_and_comes_back() {
+async fn reading_a_fragmented_header_is_cancel_safe() {
     on_each_transport(async |transport| {
         let (near, far) = connected(transport).await;
         let (mut send, _recv) = near.open().await.expect("opens");
@@ -230,7 +230,7 @@ async fn a_stream_that_does_not_start_with_a_header_is_an_error() {
 }
 
 #[tokio::test]
-async fn garbage_datagrams_hurt_nobody() {
+async fn garbage_datagrams_are_harmless() {
     let authority = Authority::new();
     let far = endpoint(TransportKind::Quic, &authority.tls("west.rialto"));
     let address = far.local_address().expect("bound");
@@ -255,7 +255,7 @@ async fn garbage_datagrams_hurt_nobody() {
 }
 
 #[tokio::test]
-async fn a_peer_without_a_certificate_of_ours_is_refused() {
+async fn a_peer_without_a_trusted_certificate_is_rejected() {
     on_each_transport(async |transport| {
         let authority = Authority::new();
         let stranger = Authority::new();
@@ -276,12 +276,13 @@ async fn a_peer_without_a_certificate_of_ours_is_refused() {
                     far.accept().await.expect("somebody knocks").handshake().await
                 });
             assert!(matches!(incoming, Err(ConnectionLost::Transport(_))), "{incoming:?}");
-            // The client is done before the server has looked; it learns of it at once after.
+            // The client finishes its handshake before the server has verified it, and learns of
+            // the rejection right afterwards.
             if let Ok(connection) = dialled {
                 assert!(matches!(connection.closed().await, ConnectionLost::Transport(_)));
             }
         }
-        // And the other way round: a server that is not of ours.
+        // The reverse case: a server with an untrusted certificate.
         let impostor = endpoint(transport, &stranger.tls("west.rialto"));
         let near = endpoint(transport, &authority.tls("east.rialto"));
         let address = impostor.local_address().expect("bound");
@@ -305,7 +306,7 @@ async fn both_sides_see_the_others_certificate() {
 }
 
 #[tokio::test]
-async fn a_silent_peer_is_dead_after_its_bound() {
+async fn an_unresponsive_peer_is_disconnected_after_the_idle_timeout() {
     on_each_transport(async |transport| {
         let authority = Authority::new();
         let far = endpoint(transport, &authority.tls("west.rialto"));
@@ -313,7 +314,7 @@ async fn a_silent_peer_is_dead_after_its_bound() {
         let (dialled, _accepted) = connect(&near, &far).await;
         let (send, recv) = dialled.open().await.expect("opens");
         far.freeze();
-        // Not QUIC's own timer, which is later.
+        // The gateway's idle timeout fires before QUIC's own timer.
         let lost = dialled.closed().await;
         let ConnectionLost::IdleTimeout(idle_time) = lost else { panic!("{lost:?}") };
         assert!(idle_time >= limits::PEER_SILENCE_MIN, "{idle_time:?}");
@@ -324,7 +325,7 @@ async fn a_silent_peer_is_dead_after_its_bound() {
 }
 
 #[tokio::test]
-async fn a_restarted_gateway_tells_its_old_peers_at_once() {
+async fn a_restarted_gateway_resets_its_old_connections_immediately() {
     let authority = Authority::new();
     let tls = authority.tls("west.rialto");
     let mut settings = quic::QuicOptions::new((Ipv4Addr::LOCALHOST, 0).into());
@@ -356,7 +357,7 @@ async fn a_restarted_gateway_tells_its_old_peers_at_once() {
 }
 
 #[tokio::test]
-async fn whoever_waits_for_the_end_waits_until_the_peer_has_everything() {
+async fn drain_waits_until_the_peer_has_received_everything() {
     let (near, far) = connected(TransportKind::Quic).await;
     let (mut send, recv) = near.open().await.expect("opens");
     let sent = Bytes::from(vec![7; 32 * 1024]);
@@ -364,7 +365,8 @@ async fn whoever_waits_for_the_end_waits_until_the_peer_has_everything() {
     send.finish().expect("finishes");
     drop((send, recv));
     near.load().retire();
-    // Two ask, as the pool does while a gateway stops, and neither is answered early.
+    // Two tasks wait for the drain, as in the pool while a gateway stops, and neither returns
+    // early.
     let first = tokio::spawn({
         let near = near.clone();
         async move { near.drained().await }
@@ -377,19 +379,19 @@ async fn whoever_waits_for_the_end_waits_until_the_peer_has_everything() {
 }
 
 #[tokio::test]
-async fn a_stream_that_the_peer_has_left_keeps_nobody_from_the_end() {
+async fn a_stream_abandoned_by_the_peer_does_not_block_the_drain() {
     on_each_transport(async |transport| {
         let (near, far) = connected(transport).await;
         let (mut send, recv) = near.open().await.expect("opens");
         send.write_chunk(Bytes::from_static(b"a request")).await.expect("fits the window");
         let (mut answer, mut request) = far.accept().await.expect("accepts");
-        // As a stream ends that waited for another request.
+        // Close the stream the way an idle reusable stream is closed.
         send.finish().expect("finishes");
         drop((send, recv));
         read_all(&mut request).await.expect("all of it");
         let is_stopped = async || answer.write_chunks(&mut [Bytes::new()]).await.is_err();
         until_async("a failed write", is_stopped).await;
-        // It may be told that nobody listens.
+        // This may fail because the peer has stopped reading.
         let _ = answer.finish();
         drop((answer, request));
         tokio::time::timeout(limits::PEER_SILENCE_MIN, far.drained()).await.expect("nothing left");
@@ -438,7 +440,7 @@ impl Authority {
         Self { issuer: CertifiedIssuer::self_signed(params, key).expect("signs") }
     }
 
-    /// A certificate for `GATEWAY.TRUST-DOMAIN`, good for the trust domain too.
+    /// A certificate for `GATEWAY.TRUST-DOMAIN` that is also valid for the trust domain.
     pub(super) fn issue(
         &self,
         name: &str,
@@ -452,7 +454,7 @@ impl Authority {
         (vec![certificate.der().clone(), self.issuer.der().clone()], key.into())
     }
 
-    /// Both sides' settings for a gateway that goes by this name.
+    /// The client and server TLS configuration for a gateway called `name`.
     pub(super) fn tls(&self, name: &str) -> TunnelTls {
         let verifier =
             WebPkiClientVerifier::builder_with_provider(Arc::new(self.roots()), provider())
@@ -469,7 +471,7 @@ impl Authority {
         TunnelTls { client: Arc::new(client), server: Arc::new(server) }
     }
 
-    /// A client that believes `other` and shows a certificate of ours.
+    /// A client that trusts `other` and presents a certificate from this CA.
     fn client_of(&self, other: &Self, name: &str) -> rustls::ClientConfig {
         let (chain, key) = self.issue(name);
         other.client_builder().with_client_auth_cert(chain, key).expect("matches")
@@ -495,13 +497,13 @@ pub(crate) fn provider() -> Arc<rustls::crypto::CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }
 
-/// What holds for a stream holds by whatever it is carried.
+/// Runs the test over each transport, because streams must behave the same on all of them.
 async fn on_each_transport(test: impl AsyncFn(TransportKind)) {
     test(TransportKind::Quic).await;
     test(TransportKind::Tcp).await;
 }
 
-/// That one alone.
+/// The mode that uses only this transport.
 impl From<TransportKind> for TransportMode {
     fn from(transport: TransportKind) -> Self {
         match transport {

@@ -31,7 +31,7 @@ fn a_client_at_its_limit_loses_its_own_oldest_flow() {
 }
 
 #[test]
-fn an_unanswered_flow_goes_before_a_conversation_unless_it_is_still_waiting() {
+fn an_unanswered_flow_is_evicted_before_a_session_unless_still_waiting() {
     let flows = flows();
     let start = Instant::now();
     let mut slots = Vec::from([0, 1, 9].map(|seconds| add(&flows, 1, start + seconds * SECOND)));

@@ -55,7 +55,7 @@ async fn a_flow_reaches_the_other_cluster_and_half_closes() {
 }
 
 #[tokio::test]
-async fn the_own_cluster_comes_first_and_takes_over_nothing_it_does_not_have() {
+async fn the_local_cluster_is_preferred_until_it_has_no_endpoints() {
     local(async {
         let mut world = World::new(&["east", "west"]);
         let near = Origin::saying("near").await;
@@ -72,10 +72,10 @@ async fn the_own_cluster_comes_first_and_takes_over_nothing_it_does_not_have() {
 }
 
 #[tokio::test]
-async fn an_endpoint_that_refuses_is_passed_over_without_the_client_noticing() {
+async fn an_endpoint_that_refuses_connections_is_skipped_transparently() {
     local(async {
         let mut world = World::new(&["east", "west", "vms"]);
-        // Bound and closed again: nobody listens there.
+        // The port is bound and closed again, so nothing listens on it.
         let gone = Origin::saying("gone").await;
         gone.task.abort();
         until("a closed listener", || gone.task.is_finished()).await;
@@ -91,7 +91,7 @@ async fn an_endpoint_that_refuses_is_passed_over_without_the_client_noticing() {
 }
 
 #[tokio::test]
-async fn a_caller_stays_with_its_endpoint_near_and_far_until_that_is_gone() {
+async fn client_affinity_holds_from_both_clusters_until_the_endpoint_is_gone() {
     local(async {
         let mut world = World::new(&["east", "west"]);
         world.client_affinity = true;
@@ -105,7 +105,7 @@ async fn a_caller_stays_with_its_endpoint_near_and_far_until_that_is_gone() {
         for text in [b"0", b"1", b"2", b"3"] {
             assert!(before.iter().any(|told| told == text), "{before:?}");
         }
-        // The far gateway's own callers of the same addresses come to the same.
+        // Callers with the same addresses in the destination cluster reach the same endpoints.
         assert_eq!(world.ask_from_all("west").await, before);
 
         origins[1].task.abort();
@@ -126,7 +126,7 @@ async fn flows_fail_over_from_a_dead_gateway() {
         world.serve("west", &west);
         world.serve("vms", &vms);
         world.start().await;
-        // From here on west answers nothing, as if its host had lost power.
+        // From here on west does not respond, as if its host had lost power.
         world.gateways.get_mut("west").expect("there").halt();
         // A flow that waited for `FLOW_OPEN_TIME_MAX` would fail.
         for _ in 0..10 {
@@ -137,7 +137,7 @@ async fn flows_fail_over_from_a_dead_gateway() {
 }
 
 #[tokio::test]
-async fn a_gateway_that_was_silent_is_waited_for_when_nobody_else_can_serve() {
+async fn a_flow_waits_for_an_unresponsive_gateway_as_a_last_resort() {
     local(async {
         let mut world = World::new(&["east", "west", "vms"]);
         let west = Origin::saying("west").await;
@@ -170,7 +170,8 @@ async fn a_flow_waits_for_a_peer_that_is_dialled_for_the_first_time() {
         world.serve("west", &west);
         world.serve("vms", &vms);
         world.begin();
-        // Dead before anybody reached it: the one that comes up is taken, in whatever order.
+        // West dies before any peer has connected to it. Flows use the peer that does come up,
+        // whatever the order.
         world.gateways.get_mut("west").expect("there").halt();
         let asked = futures::future::join_all((0..10).map(|_| world.ask("east"))).await;
         for said in asked {
@@ -181,7 +182,7 @@ async fn a_flow_waits_for_a_peer_that_is_dialled_for_the_first_time() {
 }
 
 #[tokio::test]
-async fn every_worker_carries_flows_and_they_end_in_their_order() {
+async fn every_worker_carries_flows_and_drains_them_gracefully() {
     local(async {
         let mut world = World::new(&["east", "west"]);
         let echo = Origin::echo().await;
@@ -216,7 +217,7 @@ async fn every_worker_carries_flows_and_they_end_in_their_order() {
 }
 
 #[tokio::test]
-async fn an_endpoint_that_one_worker_ejects_is_left_by_all() {
+async fn an_endpoint_ejected_by_one_worker_is_avoided_by_all() {
     local(async {
         let mut world = World::new(&["east"]);
         world.begin();
@@ -241,7 +242,7 @@ async fn an_endpoint_that_one_worker_ejects_is_left_by_all() {
 }
 
 #[tokio::test]
-async fn what_no_rule_allows_is_refused_with_a_reset_and_counted() {
+async fn a_flow_that_no_rule_allows_is_reset_and_counted() {
     local(async {
         let mut world = World::new(&["east", "west"]);
         let echo = Origin::saying("secret").await;
@@ -262,7 +263,7 @@ async fn what_no_rule_allows_is_refused_with_a_reset_and_counted() {
 }
 
 #[tokio::test]
-async fn a_flow_waits_for_its_caller_to_be_known_and_no_longer_than_the_bound() {
+async fn a_flow_waits_a_limited_time_for_its_caller_to_be_identified() {
     local(async {
         let mut world = World::new(&["east"]);
         world.begin();
@@ -291,7 +292,7 @@ async fn a_flow_waits_for_its_caller_to_be_known_and_no_longer_than_the_bound() 
         let waited = began.elapsed();
         assert!(waited >= limits::CALLER_WAIT_MAX, "{waited:?}");
         assert!(waited < 2 * limits::CALLER_WAIT_MAX, "{waited:?}");
-        // The next connection of the same address does not wait again.
+        // The next connection from the same address does not wait again.
         let began = Instant::now();
         worker.shared.tables.wait_for_caller(stranger.into()).await;
         assert_eq!(began.elapsed(), Duration::ZERO);
@@ -300,7 +301,7 @@ async fn a_flow_waits_for_its_caller_to_be_known_and_no_longer_than_the_bound() 
 }
 
 #[tokio::test]
-async fn a_caller_of_another_cluster_is_not_believed() {
+async fn a_peer_cannot_assert_a_caller_identity_of_another_cluster() {
     local(async {
         let mut world = World::new(&["east", "west"]);
         let echo = Origin::echo().await;
@@ -331,7 +332,7 @@ async fn a_caller_of_another_cluster_is_not_believed() {
 }
 
 #[tokio::test]
-async fn a_reset_of_the_endpoint_arrives_as_a_reset() {
+async fn an_endpoints_reset_reaches_the_client_as_a_reset() {
     local(async {
         let mut world = World::new(&["east", "west"]);
         let rude = Origin::resetting().await;
@@ -366,7 +367,7 @@ async fn a_drain_waits_for_the_flows_and_loses_nothing() {
 }
 
 #[tokio::test]
-async fn bytes_of_a_flow_are_counted_as_they_pass_and_the_flow_when_it_ends() {
+async fn bytes_are_counted_as_they_pass_and_a_flow_when_it_ends() {
     local(async {
         let mut world = World::new(&["east", "west"]);
         let echo = Origin::echo().await;
@@ -401,7 +402,7 @@ async fn bytes_of_a_flow_are_counted_as_they_pass_and_the_flow_when_it_ends() {
 }
 
 #[tokio::test]
-async fn a_virtual_ip_is_listened_on_and_leads_to_the_service() {
+async fn a_virtual_ip_has_a_listener_that_forwards_to_the_service() {
     local(async {
         let mut world = World::new(&["east", "west"]);
         let far = Origin::saying("far").await;
@@ -410,7 +411,7 @@ async fn a_virtual_ip_is_listened_on_and_leads_to_the_service() {
         let vip = Ipv4Addr::new(127, high.max(1), low.max(1), 77);
         world.virtual_ips = vec![IpAddr::V4(vip)];
         world.start().await;
-        // The kernel spreads them over the workers.
+        // The kernel spreads the connections across the workers.
         for _ in 0..16 {
             let mut client = TcpStream::connect((vip, PORT)).await.expect("somebody listens");
             assert_eq!(read_all(&mut client).await.expect("served"), b"far");
@@ -423,7 +424,7 @@ async fn a_virtual_ip_is_listened_on_and_leads_to_the_service() {
 }
 
 #[tokio::test]
-async fn a_tcp_port_that_nobody_serves_refuses_until_somebody_does() {
+async fn a_tcp_port_refuses_connections_until_it_has_a_healthy_endpoint() {
     local(async {
         let mut world = World::new(&["east", "west"]);
         let far = Origin::saying("far").await;
@@ -440,7 +441,8 @@ async fn a_tcp_port_that_nobody_serves_refuses_until_somebody_does() {
 
         world.is_healthy = false;
         world.apply();
-        // East learns of it from west's gateway, and looks at what is open now and then.
+        // East learns of the health change from west's gateway, and reconciles its listeners
+        // periodically.
         let east = &world.gateways["east"].workers[0];
         let is_closed = async || {
             east.listeners.borrow_mut().reconcile(&east.shared, 0);
@@ -455,7 +457,7 @@ async fn a_tcp_port_that_nobody_serves_refuses_until_somebody_does() {
     .await;
 }
 
-/// What answers behind a gateway.
+/// A backend server behind a gateway.
 pub(crate) struct Origin {
     pub(crate) address: SocketAddr,
     pub(crate) task: tokio::task::JoinHandle<()>,
@@ -488,7 +490,7 @@ impl Origin {
 
     async fn saying(text: &'static str) -> Self {
         Self::start(async |mut stream| {
-            // Who asks may be gone already.
+            // The client may have disconnected already.
             let _ = stream.write_all(text.as_bytes()).await;
         })
         .await
@@ -512,28 +514,28 @@ pub(crate) struct World {
     allowed: Option<String>,
     virtual_ips: Vec<IpAddr>,
     client_affinity: bool,
-    /// As each endpoint's check says.
+    /// The health check result of every endpoint.
     is_healthy: bool,
     pub(crate) protocol: AppProtocol,
     pub(crate) udp: crate::config::UdpLimits,
-    /// What the caller that is allowed may do; empty for everything.
+    /// The operations that the allowed caller may perform. Empty allows all.
     pub(crate) operations: Vec<AccessOperation>,
     pub(crate) rules: Vec<RouteRule>,
     pub(crate) order: Vec<ClusterName>,
-    /// What the service's TrafficEntry has besides its name.
+    /// The fields of the service's TrafficEntry other than its name.
     pub(crate) traffic: serde_json::Value,
     /// Where `books/static` is served.
     pub(crate) fallback_service: Option<(&'static str, SocketAddr)>,
-    /// Of the gateways that trace.
+    /// The tracers of the gateways that have tracing enabled.
     pub(crate) tracers: BTreeMap<&'static str, Tracer>,
-    /// Further entries of the snapshot.
+    /// Additional snapshot entries.
     pub(crate) entries: Vec<SnapshotEntry>,
     transports: TransportMode,
     pub(crate) http: crate::config::HttpConfig,
 }
 
 pub(crate) struct Gateway {
-    /// The one to which local workloads come, unless a test says otherwise.
+    /// The worker that local workloads connect to, unless a test picks another.
     pub(crate) worker: Rc<Worker>,
     workers: Vec<Rc<Worker>>,
     pub(crate) metrics: Arc<Metrics>,
@@ -543,7 +545,7 @@ pub(crate) struct Gateway {
 }
 
 impl Gateway {
-    /// Stops in order.
+    /// Stops gracefully.
     pub(crate) fn stop(&mut self) -> tokio::task::JoinHandle<()> {
         let within = Duration::from_secs(20);
         for commands in &self.commands {
@@ -557,7 +559,7 @@ impl Gateway {
         })
     }
 
-    /// Stops as if the host had lost power: no packet leaves, none is answered.
+    /// Stops as if the host had lost power: it sends no packets and responds to none.
     pub(crate) fn halt(&mut self) {
         self.tasks.abort_all();
         self.power().cut();
@@ -568,7 +570,7 @@ impl Gateway {
     }
 }
 
-/// What a gateway's tunnel hangs on.
+/// A simulated power switch for a gateway's tunnel.
 pub(crate) struct Power(Vec<Rc<Worker>>);
 
 impl Power {
@@ -577,7 +579,7 @@ impl Power {
         self.0.iter().for_each(|worker| worker.shared.pool.endpoint().freeze());
     }
 
-    /// It was only away for a while.
+    /// Resumes the tunnel, as after a temporary outage.
     pub(crate) fn restore(&self) {
         self.0.iter().for_each(|worker| worker.shared.pool.endpoint().thaw());
     }
@@ -633,7 +635,7 @@ impl World {
         self.allowed = Some(identity.to_owned());
     }
 
-    /// Starts every gateway and waits until all are connected with all.
+    /// Starts every gateway and waits until they form a full mesh.
     pub(crate) async fn start(&mut self) {
         self.begin();
         for worker in self.gateways.values().flat_map(|gateway| &gateway.workers) {
@@ -643,7 +645,7 @@ impl World {
         }
     }
 
-    /// Starts every gateway; nobody is connected yet.
+    /// Starts every gateway without waiting for them to connect.
     fn begin(&mut self) {
         let clusters: Vec<&'static str> = self.issuers.keys().copied().collect();
         for cluster in clusters {
@@ -653,7 +655,7 @@ impl World {
         self.apply();
     }
 
-    /// Whether the worker has heard how the service is everywhere else.
+    /// Whether the worker has received the service's health from every other cluster.
     fn is_informed(&self, worker: &Worker) -> bool {
         let own = worker.shared.tables.current().local.cluster.clone();
         let health = worker.shared.health.state.borrow();
@@ -679,8 +681,8 @@ impl World {
         let metrics = Arc::<Metrics>::default();
         let identity = Identity::new(svid, bundle);
         let any = (Ipv4Addr::LOCALHOST, 0).into();
-        // What comes from a peer reaches any of two workers. Three gateways have one each, because
-        // one thread plays them all.
+        // With two workers, a peer's traffic can reach either one. With three gateways each has one
+        // worker, because a single thread runs them all.
         let count = if self.issuers.len() > 2 { 1 } else { 2 };
         let (commands, received): (Vec<_>, Vec<_>) =
             (0..count).map(|_| mpsc::channel(limits::WORKER_COMMANDS_MAX)).unzip();
@@ -712,7 +714,7 @@ impl World {
         Gateway { worker: workers[0].clone(), workers, metrics, address, commands, tasks }
     }
 
-    /// Puts the present state into service everywhere.
+    /// Applies the current state to every gateway.
     pub(crate) fn apply(&self) {
         for (cluster, gateway) in &self.gateways {
             let snapshot = Arc::new(self.snapshot());
@@ -827,7 +829,7 @@ impl World {
         self.connect_to(&self.gateways[cluster].worker, caller).await
     }
 
-    /// As if the kernel had given the connection to this worker.
+    /// Connects as if the kernel had assigned the connection to `worker`.
     async fn connect_to(&self, worker: &Rc<Worker>, caller: Ipv4Addr) -> TcpStream {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
         let address = listener.local_addr().expect("bound");
@@ -840,7 +842,8 @@ impl World {
         client.expect("connects")
     }
 
-    /// What each of many callers is told, who asks more than once and is told the same.
+    /// Returns the response that each of many callers gets. Each caller connects more than once and
+    /// must get the same response.
     async fn ask_from_all(&self, cluster: &str) -> Vec<Vec<u8>> {
         let mut all = Vec::new();
         for caller in 2..42 {

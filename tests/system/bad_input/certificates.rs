@@ -17,7 +17,7 @@ const GATEWAY: &str = "spiffe://west.rialto/rialto/gateway/one";
 const REFUSALS: &str = "rialto_gateway_peers_refused_total";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gateway_that_proves_nothing_is_refused_and_counted() {
+async fn a_gateway_with_an_invalid_certificate_is_rejected_and_counted() {
     let east = GatewayUnderTest::start();
     let fixture = &east.fixture;
     let own = &fixture.east;
@@ -67,7 +67,8 @@ async fn a_gateway_that_proves_nothing_is_refused_and_counted() {
         let labels = reason.map(|reason| format!("reason=\"{reason}\""));
         let refusals = |label: &String| east.gateway.counted(REFUSALS, &[label.as_str()]);
         let before = (east.refused("handshake"), labels.as_ref().map(refusals));
-        // A TLS 1.3 client is done before the server has looked; it learns of it at once after.
+        // A TLS 1.3 client finishes the handshake before the server verifies its certificate; the
+        // rejection follows immediately.
         if let Ok((_endpoint, connection)) = dial(&east, shows).await {
             let lost = cut(&connection).await;
             assert_eq!(lost.label(), "carrier", "{what}: {lost:?}");
@@ -78,12 +79,12 @@ async fn a_gateway_that_proves_nothing_is_refused_and_counted() {
         let more = |count: u64| count + 1;
         assert_eq!(after, (more(before.0), before.1.map(more)), "{what}");
     }
-    // In its grace, but taken out of the snapshot; then good, and of this very cluster: a copy of our
-    // own gateway, or a loop.
+    // First a certificate within its grace period, of a gateway removed from the snapshot. Then a
+    // valid one of the local cluster: a duplicate of our own gateway, or a loop.
     let gone = fixture.svid(west, Role::Gateway, "gone", before(20 * hour));
     let copy = fixture.svid(own, Role::Gateway, "two", now());
     for (count, svid) in (1..).zip([&gone, &copy]) {
-        // As above: the refusal may come before the dial is done.
+        // As above: the rejection may arrive before the connect call returns.
         if let Ok((_endpoint, connection)) = dial(&east, shown(svid)).await {
             cut(&connection).await;
         }
@@ -92,7 +93,7 @@ async fn a_gateway_that_proves_nothing_is_refused_and_counted() {
     east.check_goes_on().await;
 }
 
-/// A certificate that no bridge would issue.
+/// A certificate that no control plane would issue.
 fn forge(uris: &[&str], signer: &Issuer) -> CertifiedKey {
     let key = KeyPair::generate().expect("a key");
     let now_s = now().unix_ms / 1000;
@@ -113,7 +114,7 @@ fn forge(uris: &[&str], signer: &Issuer) -> CertifiedKey {
     with_key(vec![leaf, anchor], &key.serialize_der())
 }
 
-/// What a good gateway shows.
+/// The certificate that a valid gateway presents.
 pub(super) fn certified(svid: &Svid) -> CertifiedKey {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("identity.pem");

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use crate::demo::PROGRAM;
 
-/// The exit code, and what was said.
+/// The exit code and the error output.
 fn run(part: &str, file: &Path, more: &[&str]) -> (Option<i32>, String) {
     let mut command = Command::new(PROGRAM);
     command.args([part, "--config"]).arg(file).args(more).stdin(Stdio::null());
@@ -16,7 +16,7 @@ fn run(part: &str, file: &Path, more: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
-fn a_bad_settings_file_is_told_by_line_and_column() {
+fn an_invalid_config_file_is_reported_with_line_and_column() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("settings.yaml");
     let gateway = "id: one\ndataFolder: /d\nagentSocket: /s\n";
@@ -58,7 +58,7 @@ fn a_bad_settings_file_is_told_by_line_and_column() {
 }
 
 #[test]
-fn settings_and_their_registry_are_checked_without_a_start() {
+fn config_and_registry_can_be_validated_without_starting() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = |name: &str| folder.path().join(name);
     let settings = path("agent.yaml");

@@ -17,7 +17,7 @@ const A: u16 = 1;
 const QUERY: u16 = 0x0100;
 const REFUSED: &str = "rialto_dns_refused_total";
 
-/// What it is, its bytes, and what it gets.
+/// A case: its description, its bytes, and the expected result.
 type Packet = (String, Vec<u8>, ExpectedResponse);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,12 +27,12 @@ enum ExpectedResponse {
     Failure,
     NotImplemented,
     Refused,
-    /// An answer without a fault: the packet is odd, and harmless.
+    /// An answer without an error: the packet is unusual but harmless.
     NoError,
 }
 
 #[test]
-fn a_hundred_hostile_packets_harm_nobody() {
+fn a_hundred_malformed_packets_do_not_affect_other_queries() {
     let (proxy, address) = start();
     let client = client(address);
     let before = proxy.counted(REFUSED, &[]);
@@ -40,7 +40,7 @@ fn a_hundred_hostile_packets_harm_nobody() {
     assert!(packets.len() >= 100, "only {} packets", packets.len());
     let mut wrong = Vec::new();
     for (number, (what, packet, expected)) in (1..).zip(&packets) {
-        // Too short for an identifier, some have none.
+        // Some packets are too short to have an ID.
         let mut packet = packet.clone();
         for (byte, id) in packet.iter_mut().zip(u16::to_be_bytes(number)) {
             *byte = id;
@@ -56,8 +56,8 @@ fn a_hundred_hostile_packets_harm_nobody() {
     assert_eq!(proxy.counted(REFUSED, &[]), before + refused, "each is counted");
 }
 
-/// Sends a packet and then a good query. The proxy takes them in turn, so that what the packet
-/// itself gets without delay has come before the good answer.
+/// Sends a packet and then a valid query. The proxy handles them in order, so any immediate
+/// response to the packet arrives before the query's answer.
 fn told(client: &UdpSocket, number: u16, packet: &[u8]) -> ExpectedResponse {
     let good_id = 0x8000 | number;
     client.send(packet).expect("sent");
@@ -96,7 +96,8 @@ fn a_thousand_lookups_at_once_are_all_answered() {
     let (proxy, address) = start();
     let client = client(address);
     let before = proxy.counted(REFUSED, &[]);
-    // The kernel counts some 800 bytes for each answer that waits; it may grant less than asked.
+    // The kernel charges about 800 bytes for each queued answer; it may grant a smaller buffer than
+    // requested.
     let room = make_room(&client) / 1_024;
     let ids: BTreeSet<u16> = (0..u16::try_from(room).unwrap_or(u16::MAX).min(1_000)).collect();
     let reading = client.try_clone().expect("a second handle");
@@ -105,7 +106,7 @@ fn a_thousand_lookups_at_once_are_all_answered() {
         let mut answered = BTreeSet::new();
         let mut buffer = [0; 1_500];
         while answered.len() < count {
-            // Whoever waits so long has lost an answer.
+            // Reaching this timeout means that an answer was lost.
             let Ok(length) = reading.recv(&mut buffer) else { break };
             assert_eq!(code(&buffer[..length]), ExpectedResponse::NoError);
             answered.insert(u16::from_be_bytes([buffer[0], buffer[1]]));
@@ -120,7 +121,7 @@ fn a_thousand_lookups_at_once_are_all_answered() {
     assert_eq!(proxy.counted(REFUSED, &[]), before);
 }
 
-/// Gives the bytes that were granted.
+/// Returns the buffer size that the kernel granted.
 fn make_room(client: &UdpSocket) -> usize {
     const WANTED: usize = 4 * 1024 * 1024;
     let options = socket2::SockRef::from(client);
@@ -145,7 +146,7 @@ fn start() -> (Process, SocketAddr) {
     let address = listens.trim_matches(['[', ']']).parse().expect("one address");
     let client = client(address);
     let mut buffer = [0; 1_500];
-    // Its documents are read after it is up.
+    // The proxy loads its cached state after it logs `up`.
     loop {
         client.send(&query(0, OURS)).expect("sent");
         let length = client.recv(&mut buffer).expect("an answer");
@@ -169,7 +170,7 @@ fn query(id: u16, name: &str) -> Vec<u8> {
     query
 }
 
-/// A message whose identifier is still to be written.
+/// A message whose ID is not set yet.
 fn packet(flags: u16, counts: [u16; 4], parts: &[&[u8]]) -> Vec<u8> {
     let counts: Vec<u8> = counts.iter().flat_map(|count| count.to_be_bytes()).collect();
     [&[0, 0][..], &flags.to_be_bytes(), &counts, &parts.concat()].concat()
@@ -216,7 +217,7 @@ fn headers() -> Vec<Packet> {
         let bytes = packet(QUERY | operation << 11, [1, 0, 0, 0], &[&ours]);
         packets.push((format!("operation {operation}"), bytes, ExpectedResponse::NotImplemented));
     }
-    // Two servers that answer each other's answers would never end.
+    // Two servers that respond to each other's responses would loop forever.
     for code in 0..16 {
         let bytes = packet(0x8180 | code, [1, 0, 0, 0], &[&ours]);
         packets.push((format!("an answer with code {code}"), bytes, ExpectedResponse::NoResponse));

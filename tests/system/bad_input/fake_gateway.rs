@@ -17,14 +17,14 @@ use serde_json::json;
 use super::fixture::{ClusterFixture, LocalService, echo};
 use crate::process::Process;
 
-/// The service that `east` has; its endpoint sends back what it gets.
+/// The service of `east`; its endpoint is an echo server.
 pub(super) const SERVICE: &str = "shop/echo";
 
 /// The real gateway of `east`, and what the test knows of it.
 pub(super) struct GatewayUnderTest {
     pub(super) gateway: Process,
     pub(super) tunnel: SocketAddr,
-    /// Of [`SERVICE`].
+    /// The port of [`SERVICE`].
     pub(super) port: u16,
     pub(super) fixture: ClusterFixture,
 }
@@ -46,14 +46,14 @@ impl GatewayUnderTest {
         Self { gateway, tunnel, port, fixture }
     }
 
-    /// Connections that were refused, by the reason that the gateway counts.
+    /// The number of rejected connections, by the gateway's reason label.
     pub(super) fn refused(&self, reason: &str) -> u64 {
         let reason = format!("reason=\"{reason}\"");
         let labels = ["event=\"refused\"", reason.as_str()];
         self.gateway.counted("rialto_gateway_peer_events_total", &labels)
     }
 
-    /// The whole way, as a good gateway of `west` goes it: greeting, header, bytes there and back.
+    /// Runs a full exchange as a valid gateway of `west`: hello, stream header, and echoed bytes.
     pub(super) async fn check_goes_on(&self) {
         let west = FakeGateway::good(self).await;
         assert_eq!(west.call(&open(self.port, &[])).await, "well");
@@ -67,7 +67,7 @@ pub(super) enum ClientCertificate {
     Certificate(CertifiedKey),
 }
 
-/// Dials `east`; the connection stands before the other side has looked at the certificate.
+/// Connects to `east`; the connection is established before the peer verifies the certificate.
 pub(super) async fn dial(
     east: &GatewayUnderTest,
     shows: ClientCertificate,
@@ -109,7 +109,7 @@ impl rustls::client::ResolvesClientCert for NoCertificate {
     }
 }
 
-/// A gateway of `west` that has completed the greeting.
+/// A gateway of `west` that has completed the hello exchange.
 pub(super) struct FakeGateway {
     connection: TunnelConnection,
     _endpoint: QuicEndpoint,
@@ -118,12 +118,12 @@ pub(super) struct FakeGateway {
 }
 
 impl FakeGateway {
-    /// With the certificate that the bridge would have given it.
+    /// Uses the certificate that the control plane would have issued.
     pub(super) async fn good(east: &GatewayUnderTest) -> Self {
         let svid = east.fixture.svid(&east.fixture.west, Role::Gateway, "good", now());
         let shows = ClientCertificate::Certificate(super::certificates::certified(&svid));
         let (endpoint, connection) = dial(east, shows).await.expect("a connection");
-        // As a gateway of the first release, which names no format.
+        // Like a gateway of the first release, which sends no format.
         let hello = r#"{"type":"hello","gateway":"good"}"#;
         let hello: PeerMessage = serde_json::from_str(hello).expect("a greeting");
         let mut control = connection.open_control().await.expect("a stream");
@@ -138,7 +138,7 @@ impl FakeGateway {
         self.connection.open().await.expect("a stream")
     }
 
-    /// Opens a flow, and gives what the service sends back, or the code of the refusal.
+    /// Opens a flow, and returns the service's response or the rejection code.
     pub(super) async fn call(&self, header: &[u8]) -> String {
         let (mut send, mut recv) = self.open_stream().await;
         send.write_chunk(Bytes::copy_from_slice(header)).await.expect("sent");
@@ -152,7 +152,7 @@ impl FakeGateway {
     }
 }
 
-/// What comes until the end.
+/// Reads until the end of the stream.
 async fn read(recv: &mut RecvStream) -> String {
     let mut bytes = Vec::new();
     while let Some(chunk) = recv.read_chunk().await.expect("bytes") {
@@ -161,13 +161,13 @@ async fn read(recv: &mut RecvStream) -> String {
     String::from_utf8(bytes).expect("text")
 }
 
-/// Waits until the other side has cut a connection, and gives its reason.
+/// Waits until the peer closes a connection, and returns its reason.
 pub(super) async fn cut(connection: &TunnelConnection) -> ConnectionLost {
     connection.closed().await
 }
 
-// The header of a stream, written from its description: a rewrite of the product's own writer must
-// not change what the test sends.
+// Stream headers are encoded here from the specification, so that a change to the product's encoder
+// cannot change what the test sends.
 
 pub(super) const MODE: u8 = 0x81;
 pub(super) const SERVICE_NAME: u8 = 0x82;
@@ -184,7 +184,7 @@ pub(super) const AFFINITY: u8 = 11;
 /// A field's number and its bytes.
 pub(super) type Field<'a> = (u8, &'a [u8]);
 
-/// An open header for [`SERVICE`] on `port`, with more fields, or others in place of the same.
+/// An open header for [`SERVICE`] on `port`, with fields added or overridden.
 pub(super) fn open(port: u16, fields: &[Field<'_>]) -> Vec<u8> {
     let port = port.to_be_bytes();
     let least: [Field<'_>; 3] = [(MODE, &[1]), (SERVICE_NAME, SERVICE.as_bytes()), (PORT, &port)];
@@ -193,7 +193,7 @@ pub(super) fn open(port: u16, fields: &[Field<'_>]) -> Vec<u8> {
     frame(1, &kept.chain(fields.iter().copied()).collect::<Vec<_>>())
 }
 
-/// A header of any kind, of these fields.
+/// A header of any kind with these fields.
 pub(super) fn frame(kind: u8, fields: &[Field<'_>]) -> Vec<u8> {
     let mut body = Vec::new();
     for (field, value) in fields {

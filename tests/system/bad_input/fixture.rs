@@ -30,19 +30,19 @@ use serde_json::Value;
 
 use crate::process::Process;
 
-/// Nobody listens there: a part that has its documents needs nobody.
+/// Nothing listens there: a component with cached state needs no other component.
 const NOBODY: &str = "127.0.0.1:1";
-/// How old the issuers are.
+/// The age of the CAs.
 const PAST: Duration = Duration::from_secs(30 * 24 * 3600);
 
 pub(super) struct ClusterFixture {
     folder: tempfile::TempDir,
     pub(super) east: Issuer,
     pub(super) west: Issuer,
-    /// Of a cluster that nobody in `east` has heard of.
+    /// The CA of a cluster that is unknown to `east`.
     pub(super) north: Issuer,
     services: Vec<LocalService>,
-    /// Where the parts find their agent.
+    /// The address at which the components reach their agent.
     pub(super) agent: String,
 }
 
@@ -67,7 +67,7 @@ impl ClusterFixture {
         Self { folder, east, west, north, services, agent: NOBODY.to_owned() }
     }
 
-    /// Whom the parts of `east` believe.
+    /// The trust bundle of the components of `east`.
     pub(super) fn bundle(&self) -> TrustBundle {
         let mut bundle = TrustBundle::default();
         for issuer in [&self.east, &self.west] {
@@ -76,7 +76,7 @@ impl ClusterFixture {
         bundle
     }
 
-    /// A certificate as the bridge issues it, from this moment on.
+    /// A certificate as the control plane issues it, valid from this time.
     pub(super) fn svid(&self, issuer: &Issuer, role: Role, id: &str, from: Timestamp) -> Svid {
         let id = SpiffeId::component(issuer.domain(), role, &id.parse().expect("a label"));
         let request = KeyRequest::new().expect("a key");
@@ -85,7 +85,8 @@ impl ClusterFixture {
         request.into_svid(chain).expect("an SVID")
     }
 
-    /// Starts a part of `east`, and gives what it logs as `up`. `extra` are settings.
+    /// Starts a component of `east`, and returns its `up` log record. `extra` is additional
+    /// configuration.
     pub(super) fn start(&self, role: Role, extra: &Value, up: &str) -> (Process, Value) {
         let data = self.path(role.as_str());
         self.write_identity(&data.join("identity"), role);
@@ -163,7 +164,7 @@ impl LocalService {
         Self { name, virtual_ip, port: endpoint.port(), protocol, endpoint }
     }
 
-    /// What a workload dials.
+    /// The address that a workload connects to.
     pub(super) fn address(&self) -> SocketAddr {
         SocketAddr::new(self.virtual_ip, self.port)
     }
@@ -202,7 +203,7 @@ impl LocalService {
     }
 }
 
-/// A workload that sends back what it gets, on each connection until its end.
+/// A workload that echoes each connection until it closes.
 pub(super) fn echo() -> TcpListener {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let accepting = listener.try_clone().expect("a second handle");
@@ -210,7 +211,7 @@ pub(super) fn echo() -> TcpListener {
         for stream in accepting.incoming().map_while(Result::ok) {
             std::thread::spawn(move || {
                 let mut writing = stream.try_clone().expect("a second handle");
-                // Who is gone needs no echo.
+                // Errors from a disconnected client do not matter.
                 let _ = std::io::copy(&mut { stream }, &mut writing);
                 let _ = writing.shutdown(Shutdown::Write);
             });
@@ -219,7 +220,7 @@ pub(super) fn echo() -> TcpListener {
     listener
 }
 
-/// What the workload behind an address sends back, or why it does not.
+/// The response of the workload behind an address, or the error.
 pub(super) fn call(address: SocketAddr, text: &str) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(Duration::from_secs(10)))?;
@@ -230,7 +231,7 @@ pub(super) fn call(address: SocketAddr, text: &str) -> std::io::Result<String> {
     Ok(answer)
 }
 
-/// So long ago.
+/// The time this long ago.
 pub(super) fn before(age: Duration) -> Timestamp {
     let age_ms = u64::try_from(age.as_millis()).expect("not long");
     Timestamp::from_unix_ms(now().unix_ms - age_ms)

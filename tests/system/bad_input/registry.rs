@@ -13,7 +13,7 @@ use crate::process::Process;
 const LAST_GOOD: &str = "the registry is invalid; keeping the last valid one";
 
 #[test]
-fn a_bad_registry_file_is_told_by_line_and_field_and_the_last_good_one_is_served() {
+fn a_bad_registry_is_reported_by_line_and_field_and_the_last_good_one_served() {
     let (echo, other) = (echo(), echo());
     let [mut home, mut later] = [("shop/echo", &echo), ("shop/later", &other)]
         .map(|(name, workload)| LocalService::of(name, AppProtocol::Tcp, workload));
@@ -35,7 +35,7 @@ fn a_bad_registry_file_is_told_by_line_and_field_and_the_last_good_one_is_served
     });
     let (agent, up) = fixture.start(Role::Agent, &settings, "agent is up");
     fixture.agent = up["listen"].as_str().expect("where it listens").to_owned();
-    // No other gateway has to find it.
+    // No other gateway needs to reach it.
     let tunnel = json!({ "listen": "127.0.0.1:0", "advertise": "127.0.0.1:1" });
     let settings = json!({ "tunnel": tunnel, "accessLog": "off" });
     let (gateway, _) = fixture.start(Role::Gateway, &settings, "gateway is up");
@@ -62,7 +62,7 @@ fn a_bad_registry_file_is_told_by_line_and_field_and_the_last_good_one_is_served
     assert_eq!(call(address, "well").expect("an answer"), "well");
 }
 
-/// Each with what is told of it, after the file's name.
+/// Each case with its expected error, which follows the file name.
 fn bad_files(good: &str) -> Vec<(String, &'static str)> {
     let service = "services:\n- namespace: shop\n  name: echo\n";
     vec![
@@ -100,7 +100,7 @@ fn registry(services: &[(&str, u16)]) -> String {
     text
 }
 
-/// As the operator's guide says: written aside, and renamed into place.
+/// As the operator's guide describes: writes a temporary file and renames it into place.
 fn replace(file: &Path, bytes: &[u8]) {
     let aside = file.with_extension("new");
     fs::write(&aside, bytes).expect("the folder takes a file");

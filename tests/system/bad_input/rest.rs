@@ -5,7 +5,8 @@ use serde_json::json;
 use super::drip;
 use crate::rest::{Answer, Bridge, SHOP, workspace};
 
-/// Status and code of each answer that should be a problem, all at once.
+/// Checks the status and error code of each expected problem response, and reports all mismatches
+/// together.
 fn check(cases: &[(&str, Answer, u16, &str)]) {
     let mut wrong = Vec::new();
     for (what, answer, status, code) in cases {
@@ -19,7 +20,7 @@ fn check(cases: &[(&str, Answer, u16, &str)]) {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Nothing was stored, and a good request does what it says.
+/// Checks that nothing was stored and that a valid request still works.
 fn check_goes_on(bridge: &Bridge) {
     assert_eq!(bridge.get("/api/v1/workspaces").json()["items"], json!([]), "nothing was stored");
     let put = bridge.put(SHOP, "", &workspace("shop", "books"));
@@ -27,7 +28,7 @@ fn check_goes_on(bridge: &Bridge) {
 }
 
 #[test]
-fn every_wrong_body_gets_its_code() {
+fn every_invalid_body_gets_its_error_code() {
     let bridge = Bridge::start();
     let good = workspace("shop", "books");
     let put = |body: &str| bridge.put(SHOP, "", body);
@@ -94,7 +95,7 @@ fn every_wrong_body_gets_its_code() {
 }
 
 #[test]
-fn every_wrong_rollout_gets_its_code() {
+fn every_invalid_rollout_gets_its_error_code() {
     let bridge = Bridge::start();
     let path = "/api/v1/namespaces/books/rollouts/reviews";
     let put = |body: &str| {
@@ -120,7 +121,7 @@ fn every_wrong_rollout_gets_its_code() {
 }
 
 #[test]
-fn every_wrong_body_of_an_action_gets_its_code() {
+fn every_invalid_action_body_gets_its_error_code() {
     let bridge = Bridge::start();
     let post = |path: &str, body: &str| {
         let head = format!("{}Content-Type: application/json\r\n", bridge.authorization());
@@ -172,7 +173,7 @@ fn every_wrong_body_of_an_action_gets_its_code() {
 }
 
 #[test]
-fn every_other_wrong_request_gets_its_code() {
+fn every_other_invalid_request_gets_its_error_code() {
     let bridge = Bridge::start();
     let good = workspace("shop", "books");
     let put = |path: &str, head: &str| bridge.put(path, head, &good);
@@ -201,7 +202,7 @@ fn every_other_wrong_request_gets_its_code() {
 }
 
 #[test]
-fn a_body_that_drips_is_given_up_and_nobody_waits_for_it() {
+fn a_slow_body_times_out_without_blocking_other_requests() {
     let bridge = Bridge::start();
     let head = format!(
         "{}Content-Type: application/json\r\nTransfer-Encoding: chunked\r\n",
@@ -217,7 +218,7 @@ fn a_body_that_drips_is_given_up_and_nobody_waits_for_it() {
 }
 
 #[test]
-fn a_body_that_is_cut_or_no_chunks_is_an_error() {
+fn a_truncated_or_badly_chunked_body_is_an_error() {
     let bridge = Bridge::start();
     let head = format!(
         "{}Content-Type: application/json\r\nTransfer-Encoding: chunked\r\n",
@@ -226,7 +227,7 @@ fn a_body_that_is_cut_or_no_chunks_is_an_error() {
     let slow = bridge.send("PUT", SHOP, &head);
     let answer = Answer::of(&drip(slow, *b"no length\r\n\r\n"));
     check(&[("chunks without length", answer, 400, "RIA6003")]);
-    // Who leaves in the middle of a body gets no answer, and leaves nothing behind.
+    // A client that disconnects in the middle of a body gets no response, and nothing is stored.
     let head = format!("{}Content-Type: application/json\r\n", bridge.authorization());
     drop(bridge.send("PUT", SHOP, &format!("{head}Content-Length: 1000\r\n")));
     check_goes_on(&bridge);

@@ -13,7 +13,7 @@ use super::fixture::{ClusterFixture, LocalService, call};
 const GOOD: &str = "GET / HTTP/1.1\r\nHost: web\r\nConnection: close\r\n\r\n";
 
 #[test]
-fn a_head_that_drips_is_given_up_and_nobody_waits_for_it() {
+fn slow_request_headers_time_out_without_blocking_other_requests() {
     let workload = web();
     let home = LocalService::of("shop/web", AppProtocol::Http, &workload);
     let address = home.address();

@@ -20,7 +20,7 @@ const REFUSALS: &str = "rialto_gateway_refusals_total";
 const STRAYS: &str = "rialto_gateway_stray_datagrams_total";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stream_header_of_every_wrong_kind_is_refused_and_counted() {
+async fn every_kind_of_invalid_stream_header_is_rejected_and_counted() {
     let east = GatewayUnderTest::start();
     let west = FakeGateway::good(&east).await;
     let mut told: BTreeMap<&str, u64> = BTreeMap::new();
@@ -34,7 +34,7 @@ async fn a_stream_header_of_every_wrong_kind_is_refused_and_counted() {
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 
-    // Half a header, and then nothing: the one fault that only time shows.
+    // Half a header, then nothing: the only error that needs a timeout to detect.
     let (mut send, mut recv) = west.open_stream().await;
     send.write_chunk(Bytes::from_static(&[1, 0])).await.expect("sent");
     let OpenResponse::Refused(refusal) = header::read_response(&mut recv).await.expect("an answer")
@@ -50,16 +50,17 @@ async fn a_stream_header_of_every_wrong_kind_is_refused_and_counted() {
         east.gateway.until_counted(REFUSALS, &labels, count);
         assert_eq!(east.gateway.counted(REFUSALS, &labels), count, "{reason}");
     }
-    // The same connection still carries what is good, and a field of a newer peer does no harm.
+    // The same connection still carries valid streams, and an unknown field from a newer peer is
+    // harmless.
     let newer = open(east.port, &[(0x7f, b"of a newer peer")]);
     assert_eq!(west.call(&newer).await, "well");
     east.check_goes_on().await;
 }
 
-/// The code of the refusal.
+/// The rejection code.
 async fn answer(west: &FakeGateway, bytes: &[u8]) -> String {
     let (mut send, mut recv) = west.open_stream().await;
-    // The answer may come, and stop the stream, before all is sent.
+    // The response may arrive, and stop the stream, before everything is sent.
     let _ = send.write_chunk(Bytes::copy_from_slice(bytes)).await;
     let _ = send.finish();
     match header::read_response(&mut recv).await {
@@ -129,15 +130,15 @@ fn wrong_headers(port: u16) -> Vec<(&'static str, Vec<u8>, &'static str)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_caller_stated_for_another_cluster_is_not_believed() {
+async fn a_caller_identity_claimed_for_another_cluster_is_not_trusted() {
     let east = GatewayUnderTest::start();
     let west = FakeGateway::good(&east).await;
     let callers = [
-        // The called cluster's own workload, which its policies trust most.
+        // A workload of the destination cluster, which its policies trust most.
         "spiffe://east.rialto/ns/shop/sa/cart",
         "spiffe://north.rialto/ns/shop/sa/cart",
         "spiffe://bridge.rialto/ns/shop/sa/cart",
-        // Of the right domain, and reserved for our own parts.
+        // In the right trust domain, but reserved for Rialto's own components.
         "spiffe://west.rialto/rialto/gateway/good",
         "spiffe://west.rialto/rialto/agent/one",
     ];
@@ -155,7 +156,7 @@ async fn a_caller_stated_for_another_cluster_is_not_believed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gateway_that_does_not_greet_is_sent_away() {
+async fn a_gateway_that_sends_no_hello_is_disconnected() {
     let east = GatewayUnderTest::start();
     let json = |text: &str| {
         let length = u32::try_from(text.len()).expect("short");
@@ -183,7 +184,7 @@ async fn a_gateway_that_does_not_greet_is_sent_away() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn garbage_datagrams_harm_nobody_and_are_counted_not_multiplied() {
+async fn garbage_datagrams_are_harmless_counted_and_not_amplified() {
     let east = GatewayUnderTest::start();
     let west = FakeGateway::good(&east).await;
     let noise = UdpSocket::bind("127.0.0.1:0").expect("a socket");
@@ -199,7 +200,7 @@ async fn garbage_datagrams_harm_nobody_and_are_counted_not_multiplied() {
         let label = format!("reason=\"{reason}\"");
         assert!(east.gateway.counted(STRAYS, &[label.as_str()]) > 0, "{reason}");
     }
-    // What the gateway says to it, while and after a good flow goes on.
+    // Collect the gateway's replies to the garbage, during and after a valid flow.
     assert_eq!(west.call(&open(east.port, &[])).await, "well");
     east.check_goes_on().await;
     noise.set_read_timeout(Some(Duration::from_millis(200))).expect("a time limit");
@@ -212,12 +213,12 @@ async fn garbage_datagrams_harm_nobody_and_are_counted_not_multiplied() {
     assert_eq!(east.gateway.counted(STRAYS, &[]), strays);
 }
 
-/// An Initial of version 1 in a datagram of full size, whatever it holds.
+/// A QUIC version 1 Initial packet in a full-size datagram, with any payload.
 fn may_open_a_connection(datagram: &[u8]) -> bool {
     datagram.len() >= 1_200 && datagram[0] & 0xf0 == 0xc0 && datagram[1..5] == [0, 0, 0, 1]
 }
 
-/// Random bytes of every length, and what looks like QUIC at first sight.
+/// Random bytes of every length, and packets that resemble QUIC.
 fn garbage() -> Vec<Vec<u8>> {
     let mut seed = 1_u32;
     let mut noise = |length: usize| -> Vec<u8> {
@@ -228,7 +229,7 @@ fn garbage() -> Vec<Vec<u8>> {
         std::iter::repeat_with(byte).take(length).collect()
     };
     let mut datagrams: Vec<Vec<u8>> = (0..1_400).step_by(5).map(&mut noise).collect();
-    // Long headers: version negotiation, version 1, version 2, and versions of nobody.
+    // Long headers: version negotiation, version 1, version 2, and unknown versions.
     for version in [0, 1, 0x6b33_43cf, 0x0a0a_0a0a, u32::MAX] {
         for first in [0xc0, 0xd0, 0xe0, 0xf0, 0xff] {
             for length in [20, 200, 1_200, 1_400] {
@@ -240,7 +241,7 @@ fn garbage() -> Vec<Vec<u8>> {
             }
         }
     }
-    // Short headers, for connections that nobody has.
+    // Short headers, for unknown connections.
     for length in [1, 8, 21, 43, 1_200] {
         let mut datagram = noise(length);
         datagram[0] = 0x40;

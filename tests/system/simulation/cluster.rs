@@ -34,10 +34,10 @@ const RESTORE_HOLD: u64 = 60;
 
 pub(super) struct Cluster {
     pub(super) name: ClusterName,
-    /// What really runs: each service with its one endpoint.
+    /// The services that actually run, each with its one endpoint.
     pub(super) services: BTreeMap<ServiceName, IpAddr>,
     pub(super) agent: Option<Agent>,
-    /// An agent that another one replaced, and that still runs with what it knew.
+    /// A replaced agent that still runs with stale state.
     pub(super) former: Option<Agent>,
     /// The join token of the current agent.
     pub(super) joined_by: String,
@@ -59,7 +59,7 @@ pub(super) struct Agent {
     uplink: Uplink,
     joined_by: String,
     stream: Option<Stream>,
-    /// A node that is behind may tell an old epoch; the agent then begins a new session.
+    /// A lagging node may report an old epoch; the agent then begins a new session.
     has_committed: bool,
 }
 
@@ -70,7 +70,7 @@ pub(super) struct Gateway {
     pub(super) certificate: Validity,
     pub(super) clock: i64,
     pub(super) format: Format,
-    /// With the second at which it began.
+    /// Includes the second at which it began.
     pub(super) subscription: Option<(Stream, DeltaCursor, u64)>,
 }
 
@@ -266,7 +266,7 @@ impl Gateway {
         !is_early && certificate.contains(certificate.verified_at(now, CERTIFICATE_GRACE))
     }
 
-    /// `node` is one that it can reach, if there is any.
+    /// `node` is a reachable control plane node, if there is one.
     fn subscribe(
         &mut self,
         key: &SubscriberKey,

@@ -28,7 +28,7 @@ pub(super) struct Node {
     pub(super) state: Option<State>,
     pub(super) heard: LivenessTracker,
     pub(super) clock: i64,
-    /// Counts its starts: streams end with each.
+    /// Counts the node's starts; each restart ends its streams.
     pub(super) run: u32,
 }
 
@@ -188,7 +188,8 @@ impl ControlPlane {
         published
     }
 
-    /// What all running nodes hear, what they say of themselves, and why somebody may be missing.
+    /// The combined liveness report of all running nodes, their own status, and the reasons why the
+    /// report may be incomplete.
     pub(super) fn gather(&self, time: Time) -> (LivenessReport, Vec<MemberReport>, Vec<String>) {
         let mut reports = Vec::new();
         let mut members = Vec::new();

@@ -13,11 +13,11 @@ use super::World;
 use super::control_plane::put;
 use super::invariants::Violation;
 
-/// Seconds by which clocks are wrong.
+/// Clock offsets, in seconds.
 const OFFSETS: [i64; 7] = [0, 0, 0, -200, -3_600, 3_600, 46_800];
 
 impl World {
-    /// One event, in words; `None` if it was not possible now.
+    /// Injects one event and returns its description; `None` if it is not possible now.
     pub(super) fn inject_fault(&mut self) -> Result<Option<String>, Violation> {
         let node = self.random.random_range(0..3);
         let at = self.random.random_range(0..2);
@@ -58,7 +58,7 @@ impl World {
         event
     }
 
-    /// Denies the other cluster a service, or lets it in again.
+    /// Denies the other cluster access to a service, or allows it again.
     fn write_policy(&mut self, node: usize, at: usize) -> Option<String> {
         let service = self.clusters[at].services.keys().choose(&mut self.random)?.clone();
         let denies = !self.observer.policies.get(&service).is_some_and(|(denies, _)| *denies);
@@ -79,7 +79,7 @@ impl World {
         Some(format!("{service} denied: {denies}, at {}", applied.revision))
     }
 
-    /// One node always runs, so that `check` can be asked.
+    /// One node always runs, so that `check` is available.
     fn restart_node(&mut self, node: usize) -> Option<String> {
         if self.control_plane.nodes[node].state.is_none() {
             self.control_plane.start(node, self.time);
@@ -134,7 +134,7 @@ impl World {
         format!("the clock of {whose} is {offset} s ahead")
     }
 
-    /// A second agent comes with a valid token. The first one does not stop.
+    /// A second agent joins with a valid token. The first one keeps running.
     fn join_again(&mut self, node: usize, at: usize) -> Option<String> {
         let (heard, _, unsettled) = self.control_plane.gather(self.time);
         let cluster = &mut self.clusters[at];

@@ -1,4 +1,4 @@
-//! What must hold, whatever happens. Each second, each cluster calls every service of the other.
+//! The invariants of the simulation. Each second, each cluster calls every service of the other.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -32,7 +32,7 @@ pub(super) enum Violation {
     CheckIsSilent(String),
 }
 
-/// By service: whether the other cluster is denied, and the revision that said so.
+/// By service: whether the other cluster is denied, and the revision that set this.
 pub(super) type Policies = BTreeMap<ServiceName, (bool, Revision)>;
 
 #[derive(Default)]
@@ -40,7 +40,8 @@ pub(super) struct Observer {
     /// The acknowledged writes.
     pub(super) policies: Policies,
     pub(super) backup: Option<(Vec<u8>, Policies)>,
-    /// By cluster and address: the service, and when a caller could last resolve it so.
+    /// By cluster and address: the service, and the last time that a caller could resolve it to
+    /// this address.
     addresses: BTreeMap<(usize, IpAddr), (ServiceName, u64)>,
     failing_since: BTreeMap<ServiceName, u64>,
 }

@@ -1,5 +1,5 @@
-//! Packages depend in one direction, as cargo itself tells it, and so do the modules of some; there
-//! is one TLS provider.
+//! Package dependencies, as cargo reports them, point in one direction, and so do the modules of
+//! some packages. There is one TLS provider.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -8,14 +8,15 @@ use std::process::Command;
 use super::report;
 use super::tree::{Kind, files, root};
 
-/// Libraries that would bring the world into a pure package.
+/// Libraries that would bring I/O or other side effects into a pure package.
 const WORLD: &[&str] = &[
     "tokio", "axum", "tonic", "prost", "kube", "quinn", "rustls", "hickory", "raft", "rand",
     "hyper", "reqwest",
 ];
 
-/// What each package must never reach, by any path of normal dependencies: its folder, our own
-/// packages, and libraries. A name stands for all packages that begin with it and a hyphen.
+/// What each package must never depend on, directly or transitively through normal dependencies:
+/// its directory, our own packages, and libraries. A name also covers all packages that begin with
+/// it and a hyphen.
 const FORBIDDEN: &[(&str, &[&str], &[&str])] = &[
     ("api/types", &["core", "wire", "bridge", "agent", "gateway", "dns", "demo", "cli"], WORLD),
     ("core", &["wire", "bridge", "agent", "gateway", "dns", "demo", "cli"], WORLD),
@@ -48,7 +49,7 @@ fn packages_depend_downwards_only() {
     report(&findings, "`cargo tree -p PACKAGE -e normal -i NAME` shows by which path");
 }
 
-/// Packages of which each module uses only what stands below it.
+/// Packages in which each module uses only the modules listed below it.
 const LAYERED: &[&str] = &["core", "dns", "gateway"];
 
 #[test]
@@ -99,7 +100,7 @@ fn there_is_one_tls_provider() {
 }
 
 #[test]
-fn manifests_are_alike() {
+fn manifests_share_the_workspace_settings() {
     const LINES: &[&str] = &[
         "version.workspace = true",
         "edition.workspace = true",

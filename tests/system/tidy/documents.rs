@@ -1,10 +1,10 @@
-//! Pages and comments name documents that are there, and every decision is in the index.
+//! The documents that pages and comments refer to exist, and every decision record is in the index.
 
 use super::report;
 use super::tree::files;
 
 #[test]
-fn a_document_that_is_named_exists() {
+fn every_referenced_document_exists() {
     let files = files();
     let is_there = |name: &str| {
         files.iter().any(|file| {

@@ -1,4 +1,4 @@
-//! Where a rule loses to a better reason. An exception that nothing needs any more is a finding.
+//! Justified exceptions to the rules. An unused exception is a finding.
 
 /// Files over 600 product lines.
 pub(super) const LONG_FILES: &[(&str, &str)] = &[];
@@ -6,11 +6,11 @@ pub(super) const LONG_FILES: &[(&str, &str)] = &[];
 /// Functions over 70 lines.
 pub(super) const LONG_FUNCTIONS: &[(&str, &str)] = &[];
 
-/// Files of tests that wait for a process or a kernel, which give no event to wait for.
+/// Test files that poll a process or the kernel, because there is no event to wait for.
 pub(super) const WAITS: &[(&str, &str)] =
     &[("gateway/src/http/exchange/tests.rs", "a silence of one millisecond is what is tested")];
 
-/// Where a bound stands beside its use.
+/// Files that define a limit next to its use.
 pub(super) const BOUNDS: &[(&str, &str)] = &[
     ("demo/src/link.rs", "the size of an Ethernet frame"),
     ("core/src/traffic/ring.rs", "computed from two bounds"),
@@ -21,7 +21,8 @@ pub(super) const BOUNDS: &[(&str, &str)] = &[
     ("gateway/src/tunnel/quic.rs", "quinn's own settings, which mean nothing outside of it"),
 ];
 
-/// Where gRPC's own types are at home: a service's two ends, and the loop that opens a stream.
+/// Files that may use gRPC types: the client and server of a service, and the loop that opens a
+/// stream.
 pub(super) const GRPC: &[&str] = &[
     "api/wire/src/",
     "bridge/src/raft/transport",
@@ -34,7 +35,7 @@ pub(super) const GRPC: &[&str] = &[
     "gateway/src/control",
 ];
 
-/// Where YAML is read or written: what people write and read.
+/// Files that read or write YAML, the user-facing format.
 pub(super) const YAML: &[&str] = &[
     "agent/src/provider/static_file",
     "agent/src/config",

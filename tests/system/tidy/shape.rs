@@ -10,7 +10,7 @@ const FUNCTION_LINES_MAX: usize = 70;
 const MAIN_LINES_MAX: usize = 60;
 
 #[test]
-fn lines_fit() {
+fn lines_are_within_the_length_limit() {
     let files = files();
     let mut findings = Vec::new();
     // What rustfmt cannot break in tests (macros, data) may be longer.
@@ -29,7 +29,7 @@ fn lines_fit() {
 }
 
 #[test]
-fn files_can_be_read_at_once() {
+fn files_are_within_the_length_limit() {
     let files = files();
     let long = files.iter().filter_map(|file| {
         let lines = file.text.lines().count();
@@ -41,7 +41,7 @@ fn files_can_be_read_at_once() {
 }
 
 #[test]
-fn functions_can_be_read_at_once() {
+fn functions_are_within_the_length_limit() {
     let files = files();
     let mut long = Vec::new();
     for file in files.iter().filter(|file| file.kind == Kind::Product) {
@@ -57,7 +57,7 @@ fn functions_can_be_read_at_once() {
 }
 
 #[test]
-fn names_of_files_say_what_is_inside() {
+fn file_names_are_descriptive() {
     const EMPTY_NAMES: &[&str] = &["mod", "util", "utils", "common", "helpers", "misc", "manager"];
     const ROOT: &[&str] = &[
         "agent", "api", "bridge", "cli", "core", "deploy", "dns", "docs", "gateway", "ui", ".ci",
@@ -82,7 +82,7 @@ fn names_of_files_say_what_is_inside() {
 }
 
 #[test]
-fn product_files_say_what_they_are_for() {
+fn product_files_have_a_module_comment() {
     let files = files();
     let product = files.iter().filter(|file| file.kind == Kind::Product);
     let silent = product.filter(|file| !file.text.starts_with("//!"));
@@ -91,7 +91,7 @@ fn product_files_say_what_they_are_for() {
 }
 
 #[test]
-fn unit_tests_stand_in_their_own_file() {
+fn unit_tests_are_in_their_own_file() {
     let files = files();
     let product = files.iter().filter(|file| file.kind == Kind::Product);
     let mixed = product.filter(|file| file.text.contains("\n    #[test]"));
@@ -100,7 +100,7 @@ fn unit_tests_stand_in_their_own_file() {
 }
 
 #[test]
-fn main_only_starts() {
+fn main_rs_is_minimal() {
     let files = files();
     let main = files.iter().find(|file| file.path == "cli/src/main.rs");
     let lines = main.map_or(0, |file| file.text.lines().count());
@@ -115,7 +115,7 @@ fn markdown_has_one_sentence_per_line() {
         let mut is_picture = false;
         for (number, line) in file.text.lines().enumerate() {
             is_picture ^= line.starts_with("```");
-            // A table's cell and a step of a list may hold more: they cannot be broken.
+            // Table cells and list items may have several sentences, because they cannot be split.
             let is_prose = line.starts_with(|first: char| first.is_ascii_uppercase());
             if !is_picture && is_prose && has_two_sentences(line) {
                 findings.push(format!("{}:{}: {line}", file.path, number + 1));
@@ -134,7 +134,7 @@ fn has_two_sentences(line: &str) -> bool {
     })
 }
 
-/// What is not excepted, and exceptions that nothing needs.
+/// The violations without an exception, and the unused exceptions.
 fn without_exceptions(found: Vec<(String, String)>, exceptions: &[(&str, &str)]) -> Vec<String> {
     let is_excepted = |name: &str| exceptions.iter().any(|(exception, _)| *exception == name);
     let stale = exceptions.iter().filter(|(name, _)| !found.iter().any(|(f, _)| f == name));

@@ -16,7 +16,7 @@ pub(crate) enum Kind {
 
 #[derive(Debug)]
 pub(crate) struct File {
-    /// From the root of the repository, with `/`.
+    /// Relative to the repository root, with `/` as the separator.
     pub(crate) path: String,
     pub(crate) text: String,
     pub(crate) kind: Kind,
@@ -27,22 +27,22 @@ impl File {
         self.kind != Kind::Text
     }
 
-    /// Lines with their numbers, and with what only a comment says left out.
+    /// Numbered lines, with comments removed.
     pub(crate) fn code(&self) -> impl Iterator<Item = (usize, &str)> {
         let lines = self.text.lines().enumerate();
         lines.map(|(index, line)| (index + 1, line.split_once("//").map_or(line, |(code, _)| code)))
     }
 }
 
-/// Folders that are made by tools, or by others.
+/// Generated and third-party directories.
 const MADE: &[&str] =
     &["target", ".git", "node_modules", "dist", "proptest-regressions", "opentelemetry"];
 
-/// Endings of files that are text.
+/// Extensions of text files.
 const TEXT: &[&str] =
     &["rs", "toml", "md", "proto", "yaml", "yml", "json", "txt", "sh", "service", "target"];
 
-/// Names of text files without an ending.
+/// Names of text files without an extension.
 const NAMED: &[&str] = &["Makefile", "run", ".gitignore", "Dockerfile"];
 
 pub(crate) fn root() -> PathBuf {

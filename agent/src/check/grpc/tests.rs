@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 
 use super::*;
 
-/// A server of the protocol in its bytes: the whole server and `shop.Cart` serve, `shop.Pay` does
+/// A byte-level gRPC health server: the whole server and `shop.Cart` are serving, `shop.Pay` is
 /// not, `old` has no health service, and other names are unknown.
 async fn server() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
@@ -44,7 +44,7 @@ async fn server() -> SocketAddr {
 }
 
 #[tokio::test]
-async fn only_serving_is_healthy_and_everything_else_says_why() {
+async fn only_serving_is_healthy_and_other_results_have_a_reason() {
     let address = server().await;
     let usage = EndpointUsage { cpu_percent: Some(50), memory_percent: None };
     assert_eq!(check(address, "").await, Ok(usage));

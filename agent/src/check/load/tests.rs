@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn an_endpoint_says_its_load_in_two_forms() {
+fn endpoint_load_is_parsed_in_two_formats() {
     let both = EndpointUsage { cpu_percent: Some(83), memory_percent: Some(40) };
     let cpu = EndpointUsage { memory_percent: None, ..both };
     for (value, said) in [

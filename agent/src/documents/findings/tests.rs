@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn a_bad_registry_and_failing_endpoints_are_told_by_name() {
+fn an_invalid_registry_and_failing_endpoints_are_reported_by_name() {
     let failing = |service: &str, last: u8, why: &str| {
         let service = service.parse().expect("a service");
         (CheckTarget { service, address: ([10, 0, 0, last], 80).into() }, why.to_owned())

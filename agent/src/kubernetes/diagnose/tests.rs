@@ -6,16 +6,16 @@ use tokio::time::timeout;
 use super::*;
 use crate::kubernetes::api::ApiServerConfig;
 
-/// Nobody writes imports there, so that nobody tells how they stand.
+/// Nothing writes imports in this mode, so nothing reports their status.
 #[tokio::test(start_paused = true)]
-async fn an_agent_that_only_observes_goes_on_looking() {
+async fn an_observe_only_agent_keeps_running_diagnostics() {
     let folder = tempfile::tempdir().expect("a folder");
     let anchor = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("one");
     let ca_file = folder.path().join("ca.crt");
     let token_file = folder.path().join("token");
     std::fs::write(&ca_file, anchor.cert.pem()).expect("written");
     std::fs::write(&token_file, "secret").expect("written");
-    // An API server that never answers.
+    // An API server that never responds.
     let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = silent.local_addr().expect("bound").to_string();
     let api = KubeClient::new(&ApiServerConfig { address: Some(address), ca_file, token_file });

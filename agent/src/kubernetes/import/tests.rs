@@ -61,7 +61,7 @@ fn each_import_with_a_gateway_port_gets_a_service_of_its_own() {
 }
 
 #[test]
-fn ports_without_a_name_get_one_where_there_are_several() {
+fn unnamed_ports_get_a_name_if_there_are_several() {
     let named = entry("books/details", &[(80, Some(20_000)), (81, Some(20_001))], false);
     let SnapshotEntry::Service(mut service) = named else { panic!("a service") };
     for port in &mut service.ports {
@@ -74,7 +74,7 @@ fn ports_without_a_name_get_one_where_there_are_several() {
 }
 
 #[test]
-fn a_number_may_be_a_port_of_both_transports() {
+fn tcp_and_udp_ports_may_share_a_number() {
     let SnapshotEntry::Service(mut service) = entry("net/dns", &[(53, Some(20_000))], false) else {
         panic!("a service")
     };
@@ -89,27 +89,27 @@ fn a_number_may_be_a_port_of_both_transports() {
 }
 
 #[test]
-fn a_long_name_still_fits() {
+fn a_long_name_stays_within_the_length_limit() {
     let long = format!("books/{}", "a".repeat(63));
     assert!(object_name(&service(&long)).len() <= 63);
 }
 
 #[test]
-fn what_is_as_it_shall_be_is_not_written_again() {
+fn an_up_to_date_service_is_not_rewritten() {
     let wanted = wanted_of(vec![entry("books/details", &[(80, Some(20_000))], false)]);
     let held = wanted.iter().map(|(name, it)| (name.clone(), Some(it.clone()))).collect();
     assert_eq!(plan(&wanted, &held, &VirtualIps::new()), [[], [], []]);
 }
 
 #[test]
-fn what_differs_is_written_and_what_nobody_exports_goes() {
+fn changed_services_are_written_and_unexported_ones_deleted() {
     let wanted = wanted_of(vec![entry("books/details", &[(80, Some(20_000))], false)]);
     let name = wanted.keys().next().expect("one").clone();
     let held = [(name.clone(), None), ("import-old-1".to_owned(), None)].into();
     let known = [(service("books/details"), vec!["10.0.0.9".parse().expect("an address")])].into();
     let steps = plan(&wanted, &held, &known);
     let derived = wanted[&name].clone();
-    // It is there and keeps its address by itself.
+    // The Service exists and retains its address without being told to.
     let apply = ServiceWrite::Apply { name, derived, addresses: Vec::new() };
     assert_eq!(
         steps,
@@ -118,7 +118,7 @@ fn what_differs_is_written_and_what_nobody_exports_goes() {
 }
 
 #[test]
-fn one_that_was_deleted_comes_back_with_its_address() {
+fn a_deleted_service_is_recreated_with_its_address() {
     let new = entry("books/a-new-one", &[(80, Some(20_001))], false);
     let wanted = wanted_of(vec![new, entry("books/details", &[(80, Some(20_000))], false)]);
     let address: IpAddr = "10.0.0.9".parse().expect("an address");
@@ -136,9 +136,9 @@ fn one_that_was_deleted_comes_back_with_its_address() {
     assert_eq!(object["spec"]["clusterIP"], "10.0.0.9");
     assert_eq!(object["spec"]["ports"][0]["targetPort"], 20_000);
     assert_eq!(object["metadata"]["ownerReferences"][0]["uid"], "7");
-    // What is written reads as what was meant.
+    // The written object parses back to the desired one.
     let held: LiveService = serde_json::from_value(object).expect("a Service");
     assert_eq!(held.derived(&owner).as_ref(), Some(derived));
-    // An earlier release had the Lease own it.
+    // In an earlier release the Lease was its owner.
     assert_eq!(held.derived(&OwnerRef { uid: "8".into(), ..owner }), None);
 }

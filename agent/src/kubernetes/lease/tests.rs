@@ -12,7 +12,7 @@ fn lease(version: &str, holder: Option<&str>) -> Lease {
 }
 
 #[test]
-fn a_free_lease_and_our_own_are_taken() {
+fn a_free_lease_or_our_own_is_acquired() {
     let now = Instant::now();
     let mut watch = LeaseObserver { holder: "me".into(), seen: None };
     for holder in [None, Some(""), Some("me")] {
@@ -21,7 +21,7 @@ fn a_free_lease_and_our_own_are_taken() {
 }
 
 #[test]
-fn another_one_s_is_taken_only_after_it_stood_still_for_its_duration() {
+fn another_holders_lease_is_acquired_only_after_it_expires() {
     let start = Instant::now();
     let mut watch = LeaseObserver { holder: "me".into(), seen: None };
     let mut read = |version, after| {
@@ -35,7 +35,7 @@ fn another_one_s_is_taken_only_after_it_stood_still_for_its_duration() {
 }
 
 #[test]
-fn times_have_six_digits() {
+fn timestamps_have_microsecond_precision() {
     let time = Timestamp::from_unix_ms(1_764_150_000_123);
     assert_eq!(micro_time(time), "2025-11-26T09:40:00.123000Z");
 }

@@ -18,7 +18,7 @@ fn authorize(status: &TokenStatus, role: Role) -> Result<(), Problem> {
 }
 
 #[test]
-fn a_pod_of_the_role_s_own_account_is_believed_for_its_own_name() {
+fn a_pod_with_the_roles_service_account_is_trusted_under_its_own_name() {
     let good = status(GATEWAY, AUDIENCE, Some("rialto-gateway-0"));
     authorize(&good, Role::Gateway).expect("authorized");
 }

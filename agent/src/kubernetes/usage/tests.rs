@@ -21,7 +21,7 @@ fn measured(name: &str, containers: Value) -> PodMetrics {
 }
 
 #[test]
-fn pods_are_as_busy_as_they_use_of_what_they_may() {
+fn pod_utilization_is_relative_to_limits_or_requests() {
     let limited = json!([
         { "name": "app", "resources": {
             "limits": { "cpu": "500m", "memory": "100Mi" }, "requests": { "cpu": "100m" },
@@ -49,7 +49,7 @@ fn pods_are_as_busy_as_they_use_of_what_they_may() {
         measured("c", json!([{ "name": "app", "usage": uses("3", "1Gi") }])),
         measured("gone", json!([{ "name": "app", "usage": uses("3", "1Gi") }])),
     ];
-    // 90 % of a limit and 150 % of a request; of memory one pod alone says what it may use.
+    // CPU is at 90 % of a limit and 150 % of a request; only one pod declares its memory allowance.
     let both = EndpointUsage { cpu_percent: Some(120), memory_percent: Some(20) };
     assert_eq!(usage(&pods, &measured), Some(both));
     assert_eq!(usage(&pods[2..], &measured), None);

@@ -12,7 +12,7 @@ fn report(revision: u64) -> VersionedReport {
     VersionedReport { revision, report: Arc::new(ClusterReport::empty(cluster)) }
 }
 
-/// The base and the number of what is sent.
+/// The base and the sequence number of the sent report.
 fn sent(next: UplinkAction) -> (Option<u64>, u64) {
     match next {
         UplinkAction::Send(change) => (change.base, change.revision),
@@ -29,14 +29,14 @@ fn open(position: (u64, u64)) -> Uplink {
 }
 
 #[test]
-fn the_first_report_is_whole_and_the_next_a_change() {
+fn the_first_report_is_full_and_the_next_is_a_delta() {
     let now = Instant::now();
     let mut uplink = Uplink::new(EPOCH);
     assert_eq!(uplink.poll(Some(&report(1)), now), UplinkAction::Nothing, "not greeted yet");
     uplink.handle_position(0, 0);
     assert_eq!(uplink.poll(None, now), UplinkAction::Nothing, "no registry yet");
     assert_eq!(sent(uplink.poll(Some(&report(1)), now)), (None, 1));
-    // What changes while it is under way waits, and goes as one.
+    // Changes made while a report is in flight wait, and are sent together.
     assert_eq!(uplink.poll(Some(&report(2)), now), UplinkAction::Nothing);
     assert_eq!(uplink.poll(Some(&report(3)), now), UplinkAction::Nothing);
     uplink.handle_committed(1);
@@ -46,7 +46,7 @@ fn the_first_report_is_whole_and_the_next_a_change() {
 }
 
 #[test]
-fn a_session_is_resumed_where_it_broke() {
+fn a_session_resumes_where_it_was_interrupted() {
     let now = Instant::now();
     for (what, position, base) in [
         ("committed before the break", (EPOCH, 1), Some(1)),
@@ -67,7 +67,7 @@ fn a_session_is_resumed_where_it_broke() {
 }
 
 #[test]
-fn a_gap_is_filled_with_everything() {
+fn a_gap_triggers_a_full_report() {
     let now = Instant::now();
     let mut uplink = open((0, 0));
     assert_eq!(sent(uplink.poll(Some(&report(1)), now)), (None, 1));
@@ -75,13 +75,13 @@ fn a_gap_is_filled_with_everything() {
     assert_eq!(sent(uplink.poll(Some(&report(2)), now)), (Some(1), 2));
     uplink.handle_need_full();
     assert_eq!(sent(uplink.poll(Some(&report(2)), now)), (None, 2));
-    // Late news of what is not under way changes nothing.
+    // A late response for a report that is not in flight changes nothing.
     uplink.handle_committed(1);
     assert_eq!(uplink.poll(Some(&report(2)), now), UplinkAction::Nothing);
 }
 
 #[test]
-fn a_refused_report_waits_for_another_or_for_better_times() {
+fn a_rejected_report_waits_for_a_newer_one_or_is_retried_after_backoff() {
     let now = Instant::now();
     let mut uplink = open((0, 0));
     sent(uplink.poll(Some(&report(1)), now));
@@ -95,7 +95,7 @@ fn a_refused_report_waits_for_another_or_for_better_times() {
 }
 
 #[test]
-fn a_report_that_is_never_decided_ends_the_session() {
+fn a_report_that_is_never_acknowledged_ends_the_session() {
     let now = Instant::now();
     let mut uplink = open((0, 0));
     sent(uplink.poll(Some(&report(1)), now));
@@ -106,7 +106,7 @@ fn a_report_that_is_never_decided_ends_the_session() {
     );
 }
 
-/// With a gateway that members of the first format cannot be told all of.
+/// Includes a gateway that the first format cannot fully represent.
 fn report_with_tcp(revision: u64) -> VersionedReport {
     let id = "g1".parse().expect("an id");
     let address = ([192, 0, 2, 1], 9443).into();
@@ -118,7 +118,7 @@ fn report_with_tcp(revision: u64) -> VersionedReport {
     }
 }
 
-/// The base of what is sent, and the format that it needs.
+/// The base of the sent report, and the format that it needs.
 fn sent_form(next: UplinkAction) -> (Option<u64>, Format) {
     match next {
         UplinkAction::Send(change) => (change.base, change.format()),
@@ -129,21 +129,21 @@ fn sent_form(next: UplinkAction) -> (Option<u64>, Format) {
 }
 
 #[test]
-fn what_an_older_member_cannot_read_is_told_when_all_can() {
+fn newer_fields_are_reported_once_all_nodes_can_read_them() {
     let now = Instant::now();
     let report = report_with_tcp(1);
     let mut uplink = open((0, 0));
     assert_eq!(sent_form(uplink.poll(Some(&report), now)), (None, Format::FIRST));
     uplink.handle_committed(1);
     assert_eq!(uplink.poll(Some(&report), now), UplinkAction::Nothing);
-    // Said again in the middle of a session.
+    // The format is announced again in the middle of a session.
     uplink.handle_format(Format::GATEWAY_TCP);
     uplink.handle_position(EPOCH, 1);
     assert_eq!(sent_form(uplink.poll(Some(&report), now)), (None, Format::GATEWAY_TCP));
     uplink.handle_committed(1);
     uplink.handle_format(Format::GATEWAY_TCP);
     assert_eq!(uplink.poll(Some(&report), now), UplinkAction::Nothing);
-    // A member that reads less takes nothing away.
+    // Connecting to a node with an older format does not remove what was already reported.
     uplink.handle_disconnected();
     uplink.handle_format(Format::FIRST);
     uplink.handle_position(EPOCH, 1);
@@ -151,7 +151,7 @@ fn what_an_older_member_cannot_read_is_told_when_all_can() {
 }
 
 #[test]
-fn a_report_under_way_in_the_older_form_is_followed_by_a_whole_one() {
+fn an_in_flight_report_in_an_older_format_is_followed_by_a_full_one() {
     let now = Instant::now();
     let report = report_with_tcp(1);
     for is_broken in [false, true] {
@@ -171,7 +171,7 @@ fn a_report_under_way_in_the_older_form_is_followed_by_a_whole_one() {
 }
 
 #[test]
-fn a_report_that_every_member_could_read_is_not_sent_again() {
+fn a_report_that_every_node_could_read_is_not_resent() {
     let now = Instant::now();
     let mut uplink = open((0, 0));
     sent(uplink.poll(Some(&report(1)), now));

@@ -20,7 +20,7 @@ fn fault(event: Option<RegistryEvent>) -> String {
 }
 
 #[test]
-fn a_change_is_told_once() {
+fn a_change_is_reported_once() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("fleet.yaml");
     fs::write(&path, GOOD).expect("a file");
@@ -34,14 +34,14 @@ fn a_change_is_told_once() {
     let (seen, event) = StaticFile::poll(&path, seen);
     assert_eq!(services(event), 1);
 
-    // Touched but equal.
+    // The file is touched, but its contents are the same.
     fs::write(&path, OTHER).expect("a file");
     let (_, event) = StaticFile::poll(&path, seen);
     assert_eq!(event, None);
 }
 
 #[test]
-fn a_fault_is_told_once_and_the_way_back_too() {
+fn an_error_and_its_recovery_are_each_reported_once() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("fleet.yaml");
     let (seen, event) = StaticFile::poll(&path, FileState::default());
@@ -63,7 +63,7 @@ fn a_fault_is_told_once_and_the_way_back_too() {
 }
 
 #[test]
-fn a_switched_link_is_a_change() {
+fn a_swapped_symlink_is_a_change() {
     let folder = tempfile::tempdir().expect("a folder");
     let link = folder.path().join("fleet.yaml");
     fs::write(folder.path().join("one"), GOOD).expect("a file");
@@ -77,7 +77,7 @@ fn a_switched_link_is_a_change() {
 }
 
 #[test]
-fn what_is_no_text_file_is_refused() {
+fn anything_but_a_text_file_is_rejected() {
     let folder = tempfile::tempdir().expect("a folder");
     let text = fault(StaticFile::poll(folder.path(), FileState::default()).1);
     assert!(text.contains("not a regular file"), "{text}");

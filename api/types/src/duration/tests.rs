@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn durations_are_read_as_gateway_api_has_them() {
+fn durations_are_parsed_in_gateway_api_format() {
     for (text, ms) in [("0s", 0), ("1m30s", 90_000), ("2h0m5s", 7_205_000), ("250ms", 250)] {
         assert_eq!(parse(text), Ok(Duration::from_millis(ms)), "{text}");
     }

@@ -4,7 +4,7 @@ use crate::snapshot::{AccessEntry, ClusterEntry, SnapshotEntry, TrafficEntry};
 
 use super::*;
 
-/// As releases write it that know no address over TCP.
+/// As written by releases that have no TCP address.
 const FIRST: &str = r#"{"id":"g1","address":"192.0.2.1:9443"}"#;
 const WITH_TCP: &str = r#"{"id":"g1","address":"192.0.2.1:9443","tcp":"192.0.2.1:443"}"#;
 
@@ -25,7 +25,7 @@ fn cluster(gateway: GatewayAddress) -> SnapshotEntry {
 }
 
 #[test]
-fn who_says_nothing_reads_the_first_format_and_a_newer_part_all_that_we_write() {
+fn an_unset_format_means_the_first_and_a_newer_one_means_the_current() {
     let formats = [0, 1, 2, 7, 8, u32::MAX].map(Format::from);
     assert_eq!(
         formats,
@@ -44,7 +44,7 @@ fn who_says_nothing_reads_the_first_format_and_a_newer_part_all_that_we_write() 
 }
 
 #[test]
-fn an_address_without_the_new_field_is_written_as_ever() {
+fn an_address_without_the_new_field_is_encoded_as_before() {
     let known = gateway(FIRST);
     assert_eq!(serde_json::to_string(&known).expect("JSON"), FIRST);
     assert_eq!((known.format(), known.tcp_address()), (Format::FIRST, known.address));
@@ -55,7 +55,7 @@ fn an_address_without_the_new_field_is_written_as_ever() {
 }
 
 #[test]
-fn an_older_reader_gets_a_cluster_without_what_it_cannot_read() {
+fn an_older_reader_gets_a_cluster_without_newer_fields() {
     let newest = cluster(gateway(WITH_TCP));
     assert_eq!(newest.format(), Format::GATEWAY_TCP);
     assert_eq!(newest.for_reader(Format::CURRENT), Some(newest.clone()));
@@ -63,7 +63,7 @@ fn an_older_reader_gets_a_cluster_without_what_it_cannot_read() {
 }
 
 #[test]
-fn what_has_no_older_form_is_left_out_and_access_to_it_denied() {
+fn entries_without_an_older_form_are_omitted_and_access_is_denied() {
     let service = "books/reviews".parse().expect("a service");
     let access = SnapshotEntry::Access(AccessEntry { service, policies: Vec::new() });
     let Some(SnapshotEntry::Access(closed)) = access.substitute() else {
@@ -75,7 +75,7 @@ fn what_has_no_older_form_is_left_out_and_access_to_it_denied() {
 }
 
 #[test]
-fn an_older_reader_passes_the_bytes_of_a_port_that_it_does_not_know() {
+fn an_older_reader_treats_an_unknown_port_protocol_as_tcp() {
     let port = |protocol: &str| -> ServicePort {
         let json = serde_json::json!({ "port": 80, "appProtocol": protocol });
         serde_json::from_value(json).expect("a port")
@@ -89,7 +89,7 @@ fn an_older_reader_passes_the_bytes_of_a_port_that_it_does_not_know() {
 }
 
 #[test]
-fn an_older_gateway_gets_nothing_of_how_calls_are_treated() {
+fn an_older_gateway_gets_no_traffic_policy() {
     let service = "books/reviews".parse().expect("a service");
     let entry = SnapshotEntry::Traffic(Box::new(TrafficEntry::new(service)));
     assert_eq!(entry.for_reader(Format::FIFTH), Some(entry.clone()));
@@ -97,7 +97,7 @@ fn an_older_gateway_gets_nothing_of_how_calls_are_treated() {
 }
 
 #[test]
-fn a_gateway_that_knows_no_balancing_gets_the_other_parts() {
+fn a_gateway_without_load_balancing_support_gets_the_other_sections() {
     let entry = |json: serde_json::Value| {
         SnapshotEntry::Traffic(serde_json::from_value(json).expect("a TrafficEntry"))
     };
@@ -113,7 +113,7 @@ fn a_gateway_that_knows_no_balancing_gets_the_other_parts() {
 }
 
 #[test]
-fn an_older_gateway_keeps_a_federated_limit_for_its_own_cluster() {
+fn an_older_gateway_enforces_a_federation_rate_limit_per_cluster() {
     let entry = |more: &str, scope: &str| -> SnapshotEntry {
         let limit = format!(r#"{{"requests":9,"per":"1s","burst":9{scope}}}"#);
         let limits = format!(r#"{{"policy":"a","says":[{limit}]}}"#);
@@ -128,7 +128,7 @@ fn an_older_gateway_keeps_a_federated_limit_for_its_own_cluster() {
 }
 
 #[test]
-fn an_older_gateway_gets_no_limit_for_busy_endpoints_and_no_importance_by_headers() {
+fn an_older_gateway_gets_no_load_based_limit_and_no_header_priority() {
     let entry = |limits: serde_json::Value, rules: serde_json::Value| -> SnapshotEntry {
         let stated = |says| serde_json::json!({ "policy": "a", "says": says });
         let mut json = serde_json::json!({ "service": "books/reviews" });
@@ -155,7 +155,7 @@ fn an_older_gateway_gets_no_limit_for_busy_endpoints_and_no_importance_by_header
 }
 
 #[test]
-fn an_older_gateway_keeps_what_it_knows_of_breakers_and_takes_no_bytes_for_requests() {
+fn an_older_gateway_gets_known_circuit_breaker_fields_and_no_byte_limits() {
     let entry = |part: &str, says: &str| {
         let json = format!(r#"{{"service":"b/a","{part}":{{"policy":"a","says":{says}}}}}"#);
         SnapshotEntry::Traffic(serde_json::from_str(&json).expect("an entry"))

@@ -44,7 +44,7 @@ fn spiffe_ids() {
 }
 
 #[test]
-fn reserved_identities_are_told_from_workloads() {
+fn reserved_identities_are_distinguished_from_workloads() {
     let part: SpiffeId = "spiffe://east/rialto/gateway/gw-1".parse().expect("valid");
     assert_eq!(part.as_component(), Some((Role::Gateway, "gw-1".parse().expect("valid"))));
     let odd: SpiffeId = "spiffe://east/rialto/king/gw-1".parse().expect("valid");
@@ -85,13 +85,13 @@ fn timestamps_of_earlier_releases_keep_their_meaning() {
 
 proptest! {
     #[test]
-    fn a_timestamp_survives_its_text(unix_ms in 0..=253_402_300_799_999_u64) {
+    fn a_timestamp_round_trips_through_text(unix_ms in 0..=253_402_300_799_999_u64) {
         let time = Timestamp::from_unix_ms(unix_ms);
         prop_assert_eq!(time.to_string().parse::<Timestamp>(), Ok(time));
     }
 
     #[test]
-    fn no_text_panics(text in ".{0,64}") {
+    fn parsing_arbitrary_text_does_not_panic(text in ".{0,64}") {
         let _ = text.parse::<SpiffeId>();
         let _ = text.parse::<Timestamp>();
         let _ = text.parse::<ServiceName>();
@@ -99,7 +99,8 @@ proptest! {
     }
 }
 
-/// What a schema lets through is taken; anchors are left out, which a generator of texts has not.
+/// Every string that matches a schema's pattern parses. Regex anchors are removed, because the
+/// string generator does not support them.
 fn matching<T: schemars::JsonSchema>() -> impl Strategy<Value = String> {
     let schema = schemars::SchemaGenerator::default().into_root_schema_for::<T>();
     let pattern = schema.get("pattern").and_then(|it| it.as_str()).expect("a pattern").to_owned();
@@ -109,7 +110,7 @@ fn matching<T: schemars::JsonSchema>() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn what_the_schema_describes_is_taken(
+    fn strings_that_match_the_schema_are_accepted(
         label in matching::<ClusterName>(),
         service in matching::<ServiceName>(),
         revision in matching::<Revision>(),

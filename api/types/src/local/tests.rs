@@ -43,7 +43,7 @@ fn table(revision: u64) -> impl Strategy<Value = LocalTable> {
 
 proptest! {
     #[test]
-    fn a_change_makes_one_table_of_the_other(before in table(1), after in table(2)) {
+    fn a_delta_transforms_one_table_into_the_other(before in table(1), after in table(2)) {
         let change = LocalChange::between(&before, &after);
         let text = serde_json::to_vec(&change).expect("text keys only");
         let received: LocalChange = serde_json::from_slice(&text).expect("as written");
@@ -51,7 +51,7 @@ proptest! {
     }
 
     #[test]
-    fn a_change_names_only_what_differs(before in table(1), after in table(2)) {
+    fn a_delta_contains_only_the_differences(before in table(1), after in table(2)) {
         let change = LocalChange::between(&before, &after);
         for (name, endpoints) in &change.services {
             prop_assert_ne!(before.services.get(name), endpoints.as_ref());
@@ -64,7 +64,7 @@ proptest! {
 }
 
 #[test]
-fn an_older_gateway_takes_who_it_cannot_be_told_for_nobody() {
+fn an_older_gateway_treats_callers_it_cannot_parse_as_anonymous() {
     let caller = |account: &str| LocalCaller {
         namespace: "shop".parse().expect("a label"),
         account: account.parse().expect("a name"),

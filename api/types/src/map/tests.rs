@@ -35,7 +35,7 @@ fn check(map: &Map<u16, u8>, model: &BTreeMap<u16, u8>) {
 
 proptest! {
     #[test]
-    fn it_is_an_ordered_map_and_a_copy_stays_as_it_was(before in writes(), after in writes()) {
+    fn it_behaves_as_an_ordered_map_and_clones_are_unaffected_by_writes(before in writes(), after in writes()) {
         let mut map = Map::default();
         let mut model = BTreeMap::new();
         write(&mut map, &mut model, &before);

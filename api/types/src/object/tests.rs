@@ -16,12 +16,12 @@ const ROUTE: &str = r#"{"apiVersion":"gateway.networking.k8s.io/v1","kind":"HTTP
                                       "name":"reviews-v1","weight":90}]}]}}"#;
 
 #[test]
-fn a_good_document_is_a_resource() {
+fn a_valid_document_parses_as_a_resource() {
     check(ROUTE, "ok HTTPRoute books/reviews");
 }
 
 #[test]
-fn every_fault_names_object_and_field() {
+fn every_error_names_object_and_field() {
     let route = |from: &str, to: &str| {
         assert!(ROUTE.contains(from), "the test changes something");
         ROUTE.replace(from, to)

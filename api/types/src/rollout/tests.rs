@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn guards_are_read_as_they_are_written() {
+fn guards_are_parsed_as_written() {
     for text in ["errors<1%", "errors<0.5%", "errors<0.0001%", "errors<100%", "p99<200ms"] {
         assert_eq!(text.parse::<Guard>().map(|guard| guard.to_string()), Ok(text.to_string()));
     }
@@ -11,7 +11,7 @@ fn guards_are_read_as_they_are_written() {
 }
 
 #[test]
-fn what_is_no_guard_is_refused_with_examples() {
+fn an_invalid_guard_is_rejected_with_examples() {
     let wrong = [
         "",
         "errors",
@@ -35,7 +35,7 @@ fn what_is_no_guard_is_refused_with_examples() {
 }
 
 #[test]
-fn a_plan_says_which_field_is_wrong() {
+fn an_invalid_plan_names_the_field() {
     let plan = |text: &str| serde_json::from_str::<RolloutPlan>(text).expect("a plan");
     let fault = |text: &str| plan(text).check().err().map(|error| error.field);
     assert_eq!(fault(r#"{"steps": [1, 10, 100], "every": "5m", "guards": ["errors<1%"]}"#), None);

@@ -5,7 +5,7 @@ use crate::format::Format;
 use crate::snapshot::{RouteEntry, RouteRule, SnapshotEntry};
 use crate::spec::ResourceSpec;
 
-/// A route of the one rule, as it is read.
+/// Parses a route with this one rule.
 pub(super) fn route(rule: Value) -> Result<HttpRouteSpec, String> {
     let parent = json!({ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "a" });
     let spec = json!({ "parentRefs": [parent], "rules": [rule] });
@@ -14,7 +14,7 @@ pub(super) fn route(rule: Value) -> Result<HttpRouteSpec, String> {
     Ok(spec)
 }
 
-/// Each of these rules is refused, and says so by field.
+/// Checks that each of these rules is rejected with an error that names the field.
 fn check_refused(rules: impl IntoIterator<Item = (Value, &'static str)>) {
     for (rule, expect) in rules {
         let fault = route(rule).expect_err(expect);
@@ -22,7 +22,7 @@ fn check_refused(rules: impl IntoIterator<Item = (Value, &'static str)>) {
     }
 }
 
-/// What a gateway of that format gets of a rule.
+/// A rule as a gateway of that format receives it.
 fn for_reader(rule: &Value, reader: Format) -> Value {
     let rule: RouteRule = serde_json::from_value(rule.clone()).expect("a rule");
     let service = "books/reviews".parse().expect("a service");
@@ -70,7 +70,7 @@ fn a_bad_regular_expression_is_refused_by_field() {
 }
 
 #[test]
-fn what_is_not_supported_is_refused_by_name() {
+fn unsupported_features_are_rejected_by_name() {
     let backend = json!({
         "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "a", "filters": [],
     });
@@ -83,7 +83,7 @@ fn what_is_not_supported_is_refused_by_name() {
 }
 
 #[test]
-fn a_gateway_that_knows_no_regular_expressions_refuses_what_might_fit() {
+fn a_gateway_without_regex_support_rejects_requests_that_might_match() {
     let condition = json!({
         "method": "GET", "path": { "type": "RegularExpression", "value": "/a.*" },
         "headers": [{ "type": "Exact", "name": "a", "value": "1" }],
@@ -96,7 +96,7 @@ fn a_gateway_that_knows_no_regular_expressions_refuses_what_might_fit() {
 }
 
 #[test]
-fn times_and_repeats_are_bounded() {
+fn timeouts_and_retries_are_limited() {
     let of_attempt = |request: &str| json!({ "request": request, "backendRequest": "2s" });
     for fine in [
         json!({ "timeouts": of_attempt("2s"), "retry": {} }),
@@ -116,7 +116,7 @@ fn times_and_repeats_are_bounded() {
 }
 
 #[test]
-fn a_gateway_that_cannot_bound_an_attempt_bounds_the_request_by_its_time() {
+fn an_older_gateway_uses_the_per_try_timeout_as_the_request_timeout() {
     let rule = json!({ "timeout": "10s", "attemptTimeout": "2s", "retry": { "codes": [503] } });
     assert_eq!(for_reader(&compiled(rule), Format::FOURTH), compiled(json!({ "timeout": "2s" })));
     let rule = json!({ "attemptTimeout": "2s" });
@@ -124,7 +124,7 @@ fn a_gateway_that_cannot_bound_an_attempt_bounds_the_request_by_its_time() {
 }
 
 #[test]
-fn an_older_gateway_lets_no_page_of_another_origin_read() {
+fn an_older_gateway_allows_no_cross_origin_reads() {
     let cors = json!({ "type": "CORS", "cors": { "allowOrigins": ["https://a.example"] } });
     let modifier = |fields: Value| json!({ "type": "ResponseHeaderModifier", "responseHeaderModifier": fields });
     let removed = json!(["access-control-allow-origin"]);
@@ -141,7 +141,7 @@ fn an_older_gateway_lets_no_page_of_another_origin_read() {
 }
 
 #[test]
-fn sessions_are_taken_as_gateway_api_writes_them() {
+fn session_persistence_is_parsed_in_gateway_api_format() {
     let permanent = json!({ "lifetimeType": "Permanent" });
     let of = |session: Value| json!({ "sessionPersistence": session });
     let fine = of(json!({
@@ -165,7 +165,7 @@ fn sessions_are_taken_as_gateway_api_writes_them() {
 }
 
 #[test]
-fn a_route_of_grpc_is_refused_by_its_own_fields() {
+fn grpc_route_errors_name_grpc_route_fields() {
     let fault = |rule: Value| {
         let parent =
             json!({ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "a" });

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn a_ports_name_says_what_is_stated_nowhere() {
+fn the_port_name_implies_the_protocol_if_none_is_set() {
     use AppProtocol::{Auto, Detect, Http2, Tcp};
     let expected = [
         ("http", Auto),

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn what_editors_write_is_the_same_text() {
+fn editor_specific_encodings_decode_to_the_same_text() {
     let text = "name: Zoë\r\n";
     let utf16 = |to: fn(u16) -> [u8; 2], mark| {
         std::iter::once(mark).chain(text.encode_utf16()).flat_map(to).collect::<Vec<u8>>()
@@ -17,7 +17,7 @@ fn what_editors_write_is_the_same_text() {
 }
 
 #[test]
-fn what_is_no_text_is_told_by_its_line() {
+fn invalid_text_is_reported_with_its_line() {
     let told = decode(b"a: 1\nb: Zo\xeb\n".to_vec()).expect_err("Latin-1").to_string();
     assert_eq!(told, "line 2 is not UTF-8 (byte 0xEB); save it as UTF-8");
     assert!(decode(b"\xff\xfea".to_vec()).is_err());
@@ -26,7 +26,7 @@ fn what_is_no_text_is_told_by_its_line() {
 }
 
 #[test]
-fn what_a_parser_says_names_no_type_of_our_code() {
+fn parser_errors_contain_no_rust_type_names() {
     for (said, told) in [
         ("invalid type: string \"lots\", expected u32", "expected a whole number, found \"lots\""),
         (

@@ -24,7 +24,7 @@ fn entry(counts: TrafficCounts) -> TrafficRecord {
 }
 
 #[test]
-fn a_report_has_a_short_form() {
+fn a_report_has_a_compact_encoding() {
     let latency = histogram(&[90, 250, 250, 70_000]);
     let counts = TrafficCounts {
         requests: 4,
@@ -46,7 +46,7 @@ fn a_report_has_a_short_form() {
 }
 
 #[test]
-fn a_refusal_with_a_code_of_another_release_is_counted_without_it() {
+fn a_rejection_with_an_unknown_code_is_counted_without_the_code() {
     let told = br#"{"epoch":1,"endMs":1,"spanMs":1,"other":
         {"requests":3,"refused":3,"refusedBy":{"RIA2002":1,"RIA2999":2}}}"#;
     let report = TrafficReport::parse(told).expect("valid");
@@ -56,7 +56,7 @@ fn a_refusal_with_a_code_of_another_release_is_counted_without_it() {
 }
 
 #[test]
-fn what_cannot_be_is_refused() {
+fn invalid_reports_are_rejected() {
     let good =
         TrafficReport { epoch: 7, end_ms: 4_000, span_ms: 2_000, ..TrafficReport::default() };
     let bad = |change: &dyn Fn(&mut TrafficReport)| {
@@ -90,7 +90,7 @@ fn what_cannot_be_is_refused() {
 }
 
 #[test]
-fn a_time_that_is_not_kept_is_refused() {
+fn a_window_outside_the_retention_range_is_rejected() {
     let over = |seconds| {
         TrafficQuery { over: Some(Duration::from_secs(seconds)), ..TrafficQuery::default() }.over()
     };
@@ -104,7 +104,7 @@ fn a_time_that_is_not_kept_is_refused() {
 }
 
 #[test]
-fn bounds_grow_evenly_and_end_above_every_timeout() {
+fn bucket_bounds_grow_evenly_and_exceed_every_timeout() {
     let bounds = Histogram::BOUNDS_US;
     for pair in bounds.windows(2) {
         let ratio = pair[1] as f64 / pair[0] as f64;
@@ -114,13 +114,13 @@ fn bounds_grow_evenly_and_end_above_every_timeout() {
 }
 
 #[test]
-fn nothing_has_no_quantile() {
+fn an_empty_histogram_has_no_quantile() {
     assert_eq!(Histogram::default().quantile_ms(0.5), None);
 }
 
 proptest! {
     #[test]
-    fn a_latency_is_in_the_bucket_of_its_bounds(us in 0u64..200_000_000) {
+    fn a_latency_falls_within_the_bounds_of_its_bucket(us in 0u64..200_000_000) {
         let bucket = Histogram::bucket_of(Duration::from_micros(us));
         let bounds = Histogram::BOUNDS_US;
         prop_assert!(bounds.get(bucket).is_none_or(|upper| us <= *upper));
@@ -128,7 +128,7 @@ proptest! {
     }
 
     #[test]
-    fn merging_is_adding_all(
+    fn merging_histograms_equals_recording_all_samples(
         one in prop::collection::vec(0u64..100_000_000, 0..50),
         two in prop::collection::vec(0u64..100_000_000, 0..50),
     ) {
@@ -152,7 +152,7 @@ proptest! {
     }
 
     #[test]
-    fn quantiles_rise_with_their_share(
+    fn quantiles_are_monotonic(
         all in prop::collection::vec(0u64..200_000_000, 1..200),
         one in 0f64..=1.0,
         two in 0f64..=1.0,
@@ -164,7 +164,7 @@ proptest! {
     }
 
     #[test]
-    fn a_histogram_survives_its_text(all in prop::collection::vec(0u64..200_000_000, 0..50)) {
+    fn a_histogram_round_trips_through_text(all in prop::collection::vec(0u64..200_000_000, 0..50)) {
         let before = histogram(&all);
         let text = serde_json::to_string(&before).expect("text");
         let after: Histogram = serde_json::from_str(&text).expect("its own text");
@@ -172,12 +172,12 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_bytes_are_parsed_or_rejected(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let _ = TrafficReport::parse(&bytes);
     }
 
     #[test]
-    fn every_cut_of_a_report_is_refused(cut in 0usize..1_000) {
+    fn every_truncation_of_a_report_is_rejected(cut in 0usize..1_000) {
         let latency = histogram(&[90, 250]);
         let counts = TrafficCounts { requests: 2, latency, ..TrafficCounts::default() };
         let report = TrafficReport { epoch: 1, end_ms: 2, span_ms: 2, entries: vec![entry(counts)], ..TrafficReport::default() };
@@ -188,7 +188,7 @@ proptest! {
 }
 
 #[test]
-fn a_carrier_of_a_newer_gateway_refuses_no_report() {
+fn an_unknown_transport_does_not_invalidate_a_report() {
     let link = |carried: &str| {
         let link = r#"{"cluster":"west","gateway":"g1","connections":2,"roundTripUs":300,
             "packetsSent":9,"packetsLost":0"#;

@@ -33,7 +33,7 @@ fn a_certificate_from_the_future_is_replaced_at_once() {
 }
 
 #[test]
-fn the_grace_extends_validity_at_both_ends() {
+fn the_grace_period_extends_validity_at_both_ends() {
     let trusts = |now| hours(100, 124).contains(hours(100, 124).verified_at(at(now), HOUR * 10));
     assert_eq!([89, 90, 110, 134, 135].map(trusts), [false, true, true, true, false]);
 }

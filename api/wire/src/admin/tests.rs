@@ -6,7 +6,7 @@ use prometheus_client::registry::Registry;
 use super::*;
 
 #[test]
-fn who_asks_for_plain_text_gets_metrics_as_prometheus_had_them_first() {
+fn a_plain_text_request_gets_the_classic_prometheus_format() {
     let mut registry = Registry::with_prefix("rialto");
     let flows: CounterWithExemplar<_> = CounterWithExemplar::default();
     flows.inc_by(3, Some([("trace_id", "4bf92f3577b34da6")]), None);

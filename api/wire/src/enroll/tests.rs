@@ -50,7 +50,7 @@ fn enrolled_from(issuer: &Issuer, ttl: Duration, from: Timestamp) -> Enrolled {
 }
 
 #[test]
-fn what_is_kept_comes_back() {
+fn persisted_credentials_are_loaded_again() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = IdentityDir::new(folder.path().join("identity"));
     assert!(folder.load().expect("nothing is no error").is_none());
@@ -74,7 +74,7 @@ fn a_certificate_for_another_key_is_refused() {
 }
 
 #[tokio::test]
-async fn half_a_life_is_the_time_to_renew() {
+async fn renewal_is_due_at_half_the_lifetime() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = IdentityDir::new(folder.path());
     let issuer = issuer();
@@ -110,9 +110,9 @@ async fn half_a_life_is_the_time_to_renew() {
     assert_eq!(kept.svid.not_after(), identity.svid().not_after());
 }
 
-/// Every certificate that comes is past half of its life, as the part's clock has it.
+/// By the component's clock, every new certificate is already past half of its lifetime.
 #[tokio::test(start_paused = true)]
-async fn a_clock_that_is_ahead_does_not_ask_without_a_pause() {
+async fn a_fast_clock_does_not_cause_a_tight_renewal_loop() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = IdentityDir::new(folder.path());
     let issuer = issuer();
@@ -133,7 +133,7 @@ async fn a_clock_that_is_ahead_does_not_ask_without_a_pause() {
 }
 
 #[tokio::test]
-async fn calls_persist_until_the_answer_is_final() {
+async fn calls_are_retried_until_the_response_is_final() {
     let mut answers = vec![
         Err(problem_status(&Problem::new(Code::TokenUsed, "again"))),
         Err(tonic::Status::unavailable("nobody is there")),
@@ -144,14 +144,14 @@ async fn calls_persist_until_the_answer_is_final() {
     assert_eq!(problem.code, Code::TokenUsed);
 }
 
-/// So long ago.
+/// The time this long ago.
 fn ago(age: Duration) -> Timestamp {
     let age_ms = u64::try_from(age.as_millis()).expect("not long");
     Timestamp::from_unix_ms(identity::now().unix_ms - age_ms)
 }
 
 #[test]
-fn who_is_refused_is_told_what_to_do() {
+fn a_rejection_includes_a_hint() {
     let mut problem = Problem::new(Code::Invalid, "member bridge-3 has the Raft id 3, not 4");
     problem.hint = Some("give the new member another name".into());
     let told = Chain(&Error::Refused(Box::new(problem))).to_string();
@@ -161,7 +161,7 @@ fn who_is_refused_is_told_what_to_do() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_disk_that_takes_nothing_stops_no_renewal_and_is_told_until_it_does() {
+async fn a_failing_disk_does_not_stop_renewal_and_is_reported_until_it_recovers() {
     let parent = tempfile::tempdir().expect("a folder");
     let path = parent.path().join("data");
     let folder = IdentityDir::new(&path);

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 
 use super::*;
 
-/// All messages of a file, each of which is written again as it came.
+/// All messages of a file; each must re-encode to the same bytes.
 fn recorded<M: Message + Default>(file: &str) -> Vec<M> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/messages-1").join(file);
     let bytes = std::fs::read(path).expect("a fixture");
@@ -66,7 +66,7 @@ fn gateways_and_dns_proxies_of_the_first_release_are_understood() {
 }
 
 #[test]
-fn a_bridge_and_an_agent_of_the_first_release_are_understood() {
+fn a_control_plane_and_an_agent_of_the_first_release_are_understood() {
     let mut entries = 0;
     for message in recorded::<BridgeMessage>("to-subscriber.bin") {
         let message = message.message.expect("a kind that is known");

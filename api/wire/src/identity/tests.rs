@@ -18,16 +18,16 @@ use super::*;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const EAST: &str = "spiffe://east.rialto/rialto/gateway/g1";
 
-/// A macro, because the type of rcgen's times is of a package that is not among ours.
+/// A macro, because rcgen's time type comes from a crate that is not a direct dependency.
 macro_rules! at {
     ($unix_s:expr) => {
         rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs($unix_s)
     };
 }
 
-// What a peer may present, and why it is refused.
+// Certificates that a peer may present, and why each is rejected.
 
-/// Forges a certificate from a good one of east's gateway `g1`; `break_it` makes it bad.
+/// Forges a certificate from a valid one of east's gateway `g1`; `break_it` makes it invalid.
 #[track_caller]
 fn check_refused(reason: &str, break_it: impl FnOnce(&mut Forgery)) {
     let world = World::new();
@@ -39,7 +39,7 @@ fn check_refused(reason: &str, break_it: impl FnOnce(&mut Forgery)) {
 }
 
 #[test]
-fn a_good_certificate_is_believed() {
+fn a_valid_certificate_is_trusted() {
     let world = World::new();
     let (chain, _) = world.forgery().sign();
     let id = peer::verify(&chain, &world.bundle(), &gateways_of_east(), now());
@@ -47,7 +47,7 @@ fn a_good_certificate_is_believed() {
 }
 
 #[test]
-fn a_certificate_is_believed_for_a_grace_after_its_end() {
+fn a_certificate_is_trusted_for_a_grace_period_after_expiry() {
     let world = World::new();
     let (chain, _) = world.forgery().sign();
     let end = peer::not_after(&chain).expect("a certificate");
@@ -55,13 +55,13 @@ fn a_certificate_is_believed_for_a_grace_after_its_end() {
     let believed = |at| own.verify(&chain, &gateways_of_east(), at).map_err(|it| it.reason());
     assert!(believed(end.plus(DAY)).is_ok());
     assert_eq!(believed(end.plus(DAY + Duration::from_secs(1))), Err("expired"));
-    // It is the same certificate: who vouched for it is asked as ever.
+    // The certificate's CA is still verified during the grace period.
     own.set_bundle(TrustBundle::default());
     assert_eq!(believed(end.plus(DAY)), Err("unknown_trust_domain"));
 }
 
 #[test]
-fn a_certificate_that_nothing_renews_is_told_before_its_end() {
+fn an_unrenewed_certificate_is_reported_before_it_expires() {
     let world = World::new();
     let own = Identity::new(world.svid(EAST), world.bundle()).with_grace(DAY);
     let due = own.svid().renew_at();
@@ -73,7 +73,7 @@ fn a_certificate_that_nothing_renews_is_told_before_its_end() {
 }
 
 #[test]
-fn no_certificate_is_refused() {
+fn a_missing_certificate_is_rejected() {
     let verdict = peer::verify(&[], &World::new().bundle(), &ExpectedPeer::Anyone, now());
     assert_eq!(verdict, Err(peer::Error::NoCertificate));
 }
@@ -131,7 +131,7 @@ fn a_name_that_cannot_be_decoded_makes_the_certificate_malformed() {
 }
 
 #[test]
-fn validity_is_kept_to_the_second() {
+fn validity_is_enforced_to_the_second() {
     check_refused("expired", |it| {
         it.params.not_before = at!(now_s() - 7200);
         it.params.not_after = at!(now_s() - 3600);
@@ -146,12 +146,12 @@ fn validity_is_kept_to_the_second() {
     assert_eq!(verify(late).expect_err("late").reason(), "expired");
     assert!(verify(svid.not_before()).is_ok());
     let early = Timestamp::from_unix_ms(svid.not_before().unix_ms - 1000);
-    // The issuer is as old as its first leaf here, so that no anchor is valid yet either.
+    // Here the CA is as old as its first leaf, so no trust anchor is valid yet either.
     assert_eq!(verify(early).expect_err("early").reason(), "anchor_not_yet_valid");
 }
 
 #[test]
-fn usages_are_needed_and_issuers_prove_nothing() {
+fn key_usages_are_required_and_ca_certificates_are_rejected_as_leaves() {
     check_refused("issuer", |it| it.params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0)));
     check_refused("issuer", |it| it.params.key_usages.push(KeyUsagePurpose::KeyCertSign));
     check_refused("issuer", |it| it.params.key_usages.push(KeyUsagePurpose::CrlSign));
@@ -166,7 +166,7 @@ fn usages_are_needed_and_issuers_prove_nothing() {
 }
 
 #[test]
-fn only_the_domains_own_issuer_speaks_for_it() {
+fn only_a_trust_domains_own_ca_is_trusted_for_it() {
     check_refused("unknown_trust_domain", |it| {
         it.params.subject_alt_names = vec![uri("spiffe://north.rialto/rialto/gateway/g1")];
     });
@@ -191,7 +191,7 @@ fn a_long_chain_is_refused_before_it_is_parsed() {
 }
 
 #[test]
-fn no_changed_bit_goes_unnoticed() {
+fn every_flipped_bit_is_detected() {
     let world = World::new();
     let (chain, _) = world.forgery().sign();
     let bundle = world.bundle();
@@ -209,7 +209,7 @@ fn no_changed_bit_goes_unnoticed() {
 }
 
 #[test]
-fn a_pin_needs_its_issuer_in_the_chain() {
+fn a_pinned_ca_must_be_in_the_chain() {
     let world = World::new();
     let svid = world.svid(EAST);
     let pin = Fingerprint::of(world.east.certificate());
@@ -220,18 +220,18 @@ fn a_pin_needs_its_issuer_in_the_chain() {
     assert_eq!(verify(&svid.chain()[..1], pin), Err(peer::Error::Fingerprint));
     let other = Fingerprint::of(world.west.certificate());
     assert_eq!(verify(svid.chain(), other), Err(peer::Error::Fingerprint));
-    // The fingerprint of a leaf is no issuer's, even if the leaf is there twice.
+    // A leaf's fingerprint does not count as a CA's, even if the leaf appears twice.
     let twice = [svid.chain()[0].clone(), svid.chain()[0].clone()];
     let verdict = verify(&twice, Fingerprint::of(&twice[0]));
     assert_eq!(verdict.expect_err("no issuer").reason(), "malformed");
-    // The right issuer beside a leaf that it did not sign.
+    // The right CA, with a leaf that it did not sign.
     let west = world.svid("spiffe://west.rialto/rialto/gateway/g1");
     let mixed = [west.chain()[0].clone(), svid.chain()[1].clone()];
     assert_eq!(verify(&mixed, pin).expect_err("west's").reason(), "unknown_trust_domain");
 }
 
 #[test]
-fn clusters_under_one_root_cannot_speak_for_each_other() {
+fn clusters_under_one_root_cannot_impersonate_each_other() {
     use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
     use rcgen::{
         BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, KeyUsagePurpose, SanType,
@@ -274,7 +274,7 @@ fn clusters_under_one_root_cannot_speak_for_each_other() {
     assert!(!is_trusted(&signed("spiffe://east.rialto", true, &west.1)), "a CA under that of west");
 }
 
-// Handshakes over TCP, each side in turn the forger.
+// Handshakes over TCP, in which each side in turn presents the forged certificate.
 
 #[tokio::test]
 async fn every_forgery_fails_in_the_handshake_on_either_side() {
@@ -329,7 +329,7 @@ async fn a_client_without_certificate_passes_only_where_allowed() {
 }
 
 #[tokio::test]
-async fn a_server_with_another_issuer_than_the_pinned_one_is_refused() {
+async fn a_server_without_the_pinned_ca_is_rejected() {
     let world = World::new();
     let honest = world.identity(EAST);
     let pin = Fingerprint::of(world.west.certificate());
@@ -340,7 +340,7 @@ async fn a_server_with_another_issuer_than_the_pinned_one_is_refused() {
 }
 
 #[tokio::test]
-async fn configurations_follow_rotation_and_bundle() {
+async fn tls_configs_pick_up_rotated_certificates_and_bundles() {
     let world = World::new();
     let server = world.identity(EAST);
     let client = world.identity("spiffe://west.rialto/rialto/gateway/g1");
@@ -365,10 +365,10 @@ async fn configurations_follow_rotation_and_bundle() {
     assert_eq!(refusal(seen).as_deref(), Some("unknown_trust_domain"));
 }
 
-// Issuers.
+// CAs.
 
 #[test]
-fn a_request_gets_our_name_our_usages_and_our_validity() {
+fn the_ca_sets_the_name_usages_and_validity_of_a_csr() {
     let world = World::new();
     let key = KeyPair::generate().expect("a key");
     let mut wish = CertificateParams::new(["evil.example".to_owned()]).expect("params");
@@ -402,7 +402,7 @@ fn a_request_gets_our_name_our_usages_and_our_validity() {
 }
 
 #[test]
-fn an_issuer_refuses_what_it_must_not_sign() {
+fn a_ca_rejects_requests_that_it_must_not_sign() {
     let issuer = World::new().east;
     let id: SpiffeId = EAST.parse().expect("an id");
     let request = KeyRequest::new().expect("a key");
@@ -435,7 +435,7 @@ fn an_issuer_refuses_what_it_must_not_sign() {
 }
 
 #[test]
-fn an_issuer_comes_back_from_its_parts_and_only_from_those_that_fit() {
+fn a_ca_is_loaded_only_from_a_matching_key_and_certificate() {
     let world = World::new();
     let again = Issuer::from_parts(world.east.certificate(), &world.east.key()).expect("fits");
     assert_eq!(again.domain(), world.east.domain());
@@ -444,7 +444,7 @@ fn an_issuer_comes_back_from_its_parts_and_only_from_those_that_fit() {
 }
 
 #[test]
-fn an_anchor_is_an_issuer_of_one_domain() {
+fn a_trust_anchor_is_a_ca_of_one_trust_domain() {
     let world = World::new();
     let west = world.west.domain();
     let mut bundle = TrustBundle::default();
@@ -520,7 +520,7 @@ fn a_bundle_survives_on_disk() {
 // Tokens and fingerprints.
 
 #[test]
-fn a_token_survives_its_text() {
+fn a_token_round_trips_through_text() {
     let token = join_token();
     let text = token::encode(&token);
     assert!(text.starts_with("rialto1."));
@@ -529,7 +529,7 @@ fn a_token_survives_its_text() {
 }
 
 #[test]
-fn a_damaged_token_says_how() {
+fn the_error_for_a_damaged_token_describes_the_damage() {
     let text = token::encode(&join_token());
     #[track_caller]
     fn check(text: &str, expected: &str) {
@@ -557,7 +557,7 @@ fn a_damaged_token_says_how() {
 
 // Helpers.
 
-/// Two clusters, east and west, each with its issuer.
+/// Two clusters, east and west, each with its own CA.
 pub(crate) struct World {
     pub(crate) east: Issuer,
     pub(crate) west: Issuer,
@@ -681,7 +681,7 @@ fn join_token() -> JoinToken {
     }
 }
 
-/// What each side says: the server also whom it saw.
+/// The handshake result of each side; the server's includes the client's identity.
 async fn handshake(
     client: rustls::ClientConfig,
     server: rustls::ServerConfig,

@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 use super::*;
 
 #[tokio::test]
-async fn who_came_is_served_and_who_comes_now_is_refused() {
+async fn closing_serves_queued_connections_and_refuses_new_ones() {
     check((Ipv4Addr::LOCALHOST, 0).into()).await;
     check((Ipv6Addr::LOCALHOST, 0).into()).await;
 }

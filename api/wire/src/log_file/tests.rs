@@ -3,7 +3,7 @@ use std::fs;
 use super::*;
 
 #[test]
-fn a_file_that_is_moved_away_is_followed_by_a_new_one_and_no_line_is_lost() {
+fn a_rotated_log_file_is_reopened_without_losing_a_line() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("access.log");
     let moved = folder.path().join("access.log.1");
@@ -22,7 +22,7 @@ fn a_file_that_is_moved_away_is_followed_by_a_new_one_and_no_line_is_lost() {
 }
 
 #[test]
-fn without_its_folder_a_log_goes_on_in_the_old_file() {
+fn logging_continues_in_the_old_file_if_its_directory_is_gone() {
     let folder = tempfile::tempdir().expect("a folder");
     let place = folder.path().join("logs");
     let moved = folder.path().join("moved");
@@ -34,7 +34,7 @@ fn without_its_folder_a_log_goes_on_in_the_old_file() {
 }
 
 #[test]
-fn a_torn_line_is_ended_before_the_next() {
+fn a_partial_line_is_terminated_before_the_next() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("access.log");
     fs::write(&path, "whole\nto").expect("written");
@@ -45,7 +45,7 @@ fn a_torn_line_is_ended_before_the_next() {
 }
 
 #[test]
-fn a_pipe_that_nobody_reads_any_longer_is_an_error() {
+fn a_broken_pipe_is_an_error() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("pipe");
     let made = std::process::Command::new("mkfifo").arg(&path).status().expect("mkfifo runs");

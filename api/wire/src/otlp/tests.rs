@@ -77,7 +77,7 @@ async fn spans_and_logs_arrive_with_their_source_and_the_headers_of_a_file() {
 }
 
 #[tokio::test]
-async fn a_collector_that_is_away_costs_a_bounded_queue_and_every_loss_is_counted() {
+async fn the_queue_is_bounded_while_the_collector_is_down_and_drops_are_counted() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("binds");
     let address = listener.local_addr().expect("bound");
     drop(listener);
@@ -96,7 +96,7 @@ async fn a_collector_that_is_away_costs_a_bounded_queue_and_every_loss_is_counte
 }
 
 #[test]
-fn an_address_is_read_or_refused_with_what_is_expected() {
+fn an_address_is_parsed_or_rejected_with_the_expected_format() {
     for (text, expect) in [
         ("http://collector", "http://collector:4317"),
         ("https://otlp.example.com:443/", "https://otlp.example.com:443"),
@@ -123,7 +123,7 @@ fn an_address_is_read_or_refused_with_what_is_expected() {
 }
 
 #[test]
-fn a_refusal_is_retried_only_as_the_protocol_says() {
+fn only_errors_that_otlp_defines_as_retryable_are_retried() {
     use std::time::Duration;
 
     use send::{ExportRetry, retry};

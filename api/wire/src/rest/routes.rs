@@ -8,8 +8,8 @@ use axum::{Extension, Router};
 use http::Method;
 use rialto_types::api::{
     Convergence, DocumentList, DrainResult, ExplainRequest, Explanation, FederationStatus, History,
-    MemberRemoved, RevertResult, ShiftRequest, ShiftResult, TokenReplaced,
-    TokenReplacement, UnshiftRequest, UnshiftResult, WriteResponse,
+    MemberRemoved, RevertResult, ShiftRequest, ShiftResult, TokenReplaced, TokenReplacement,
+    UnshiftRequest, UnshiftResult, WriteResponse,
 };
 use rialto_types::backup::Backup;
 use rialto_types::check::CheckReport;

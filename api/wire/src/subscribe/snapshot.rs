@@ -16,7 +16,7 @@ use tonic::transport::Channel;
 
 use super::error::StreamError;
 use super::journal::{Journal, JournalContents};
-use super::{AgentLink, HandlerError, AssembledSnapshot, Assembler, Backoff, ConfigHandler};
+use super::{AgentLink, AssembledSnapshot, Assembler, Backoff, ConfigHandler, HandlerError};
 use crate::control_plane::ControlPlaneNodes;
 use crate::grpc::bridge_message::Message as FromBridge;
 use crate::grpc::control_client::ControlClient;

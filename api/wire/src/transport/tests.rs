@@ -21,7 +21,7 @@ const MEMBER: &str = "spiffe://east.rialto/rialto/member/m1";
 const AGENT: &str = "spiffe://west.rialto/rialto/agent/a1";
 
 #[tokio::test]
-async fn the_service_sees_who_calls() {
+async fn the_service_sees_the_client_identity() {
     let world = World::new();
     let server = Server::start(&world, ClientAuth::Required(ExpectedPeer::Role(Role::Agent))).await;
     let channel = connect(server.addresses(), &world.identity(AGENT), expected_member());
@@ -30,7 +30,7 @@ async fn the_service_sees_who_calls() {
 }
 
 #[tokio::test]
-async fn a_client_without_certificate_is_nobody() {
+async fn a_client_without_a_certificate_is_anonymous() {
     let world = World::new();
     let server = Server::start(&world, ClientAuth::Optional(ExpectedPeer::Anyone)).await;
     let pin = Fingerprint::of(world.east.certificate());
@@ -40,7 +40,7 @@ async fn a_client_without_certificate_is_nobody() {
 }
 
 #[tokio::test]
-async fn a_wrong_server_is_refused_with_its_reason() {
+async fn an_untrusted_server_is_rejected_with_the_reason() {
     let world = World::new();
     let server = Server::start(&world, ClientAuth::Optional(ExpectedPeer::Anyone)).await;
     let pin = Fingerprint::of(world.west.certificate());
@@ -53,7 +53,7 @@ async fn a_wrong_server_is_refused_with_its_reason() {
 }
 
 #[tokio::test]
-async fn a_wrong_client_is_refused_and_counted_and_others_go_on() {
+async fn an_untrusted_client_is_rejected_and_counted_without_affecting_others() {
     let world = World::new();
     let server = Server::start(&world, ClientAuth::Required(ExpectedPeer::Role(Role::Agent))).await;
 
@@ -80,7 +80,7 @@ async fn a_wrong_client_is_refused_and_counted_and_others_go_on() {
 }
 
 #[tokio::test]
-async fn rotation_keeps_an_open_connection_and_withdrawn_trust_cuts_it() {
+async fn an_open_connection_survives_rotation_and_closes_when_trust_is_revoked() {
     let world = World::new();
     let server = Server::start(&world, ClientAuth::Required(ExpectedPeer::Anyone)).await;
     let identity = world.identity(AGENT);
@@ -103,7 +103,7 @@ async fn rotation_keeps_an_open_connection_and_withdrawn_trust_cuts_it() {
 }
 
 #[tokio::test]
-async fn a_dead_address_is_passed_over() {
+async fn a_dead_address_is_skipped() {
     let world = World::new();
     let server = Server::start(&world, ClientAuth::Required(ExpectedPeer::Anyone)).await;
     let unused = TcpListener::bind("127.0.0.1:0").await.expect("bound");
@@ -205,7 +205,7 @@ async fn who(channel: &Channel) -> Result<String, String> {
     post_to(channel, "/who").await
 }
 
-/// The body of the answer, or the reason of the refusal, or the error with its causes.
+/// The response body, the reason for the rejection, or the error with its causes.
 async fn post_to(channel: &Channel, path: &str) -> Result<String, String> {
     let request = http::Request::post(path).body(tonic::body::Body::empty()).expect("a request");
     let response = channel.clone().oneshot(request).await.map_err(|error| {

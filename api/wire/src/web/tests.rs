@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn the_url_of_a_server_may_have_a_path_but_no_login() {
+fn a_server_url_may_have_a_path_but_no_credentials() {
     let read = |text: &str| BaseUrl::try_from(text.to_owned());
     for (text, shown) in [
         ("http://prometheus:9090", "http://prometheus:9090"),
@@ -23,7 +23,7 @@ fn the_url_of_a_server_may_have_a_path_but_no_login() {
 }
 
 #[test]
-fn headers_are_lines_of_a_file() {
+fn headers_are_read_from_the_lines_of_a_file() {
     let read =
         headers("# for Mimir\r\nX-Scope-OrgID: books\r\n\r\nno header\nAuthorization: Basic eA==");
     assert_eq!(read.len(), 2);

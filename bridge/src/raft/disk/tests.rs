@@ -1,7 +1,7 @@
 use super::{Disk, OpenDirError, RaftDir};
 
 #[test]
-fn a_file_is_made_whole_and_written_in_place() {
+fn a_file_is_created_atomically_and_written_in_place() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut disk = RaftDir::open(folder.path()).expect("an empty folder");
     disk.create("a", b"head", 8).expect("space for 8 bytes");
@@ -14,7 +14,7 @@ fn a_file_is_made_whole_and_written_in_place() {
 }
 
 #[test]
-fn a_folder_has_one_owner_and_no_half_made_files() {
+fn a_directory_has_one_owner_and_no_partial_files() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     std::fs::write(folder.path().join("log-0000000001.wal.aside"), b"half").expect("a small file");
     let disk = RaftDir::open(folder.path()).expect("a free folder");

@@ -8,13 +8,13 @@ const SMALL: Sizes = Sizes { segment: 4 * 1024, frame: 1024 };
 const LARGE: Sizes = Sizes { segment: 16 * 1024, frame: 8 * 1024 };
 
 #[test]
-fn what_was_appended_is_found_again() {
+fn appended_entries_survive_a_reopen() {
     let (disk, expected) = written(40, SMALL);
     assert_eq!(opened(&disk).expect("an undamaged log"), expected);
 }
 
 #[test]
-fn a_later_entry_with_a_lower_index_replaces_what_followed() {
+fn a_later_entry_with_a_lower_index_truncates_the_log() {
     let (disk, _) = written(5, SMALL);
     let mut log = reopen(&disk, SMALL);
     log.append(&mut disk.clone(), batch(3..=3, 9, 2)).expect("a working disk");
@@ -33,7 +33,7 @@ fn one_batch_is_one_flush() {
 }
 
 #[test]
-fn segments_below_the_snapshot_go_and_nothing_else_changes() {
+fn compaction_removes_only_segments_below_the_snapshot() {
     let (disk, mut expected) = written(100, SMALL);
     let mut log = reopen(&disk, SMALL);
     let segments = log.segment_count();
@@ -49,7 +49,7 @@ fn segments_below_the_snapshot_go_and_nothing_else_changes() {
     expected.entries.drain(..70);
     let found = opened(&disk).expect("a compacted log");
     assert_eq!(found, expected);
-    // A second look finds the same, and a segment less is noticed.
+    // Reopening gives the same result, and a missing segment is detected.
     assert_eq!(opened(&disk).expect("a compacted log"), expected);
     let mut disk = disk.fork();
     let first = disk.names().remove(0);
@@ -58,7 +58,7 @@ fn segments_below_the_snapshot_go_and_nothing_else_changes() {
 }
 
 #[test]
-fn an_installed_snapshot_ends_the_old_history() {
+fn an_installed_snapshot_discards_the_old_log() {
     let (disk, _) = written(10, SMALL);
     let mut log = reopen(&disk, SMALL);
     let base = LogPosition { index: 50, term: 3 };
@@ -71,7 +71,7 @@ fn an_installed_snapshot_ends_the_old_history() {
 }
 
 #[test]
-fn a_tail_that_was_replaced_across_segments_is_no_damage_after_a_compaction() {
+fn a_tail_replaced_across_segments_is_not_corruption_after_compaction() {
     for base in 60..120 {
         let disk = MemoryDisk::default();
         let mut log = begun(&disk);
@@ -94,7 +94,7 @@ fn a_tail_that_was_replaced_across_segments_is_no_damage_after_a_compaction() {
 }
 
 #[test]
-fn every_flipped_byte_is_harmless_or_named() {
+fn every_flipped_byte_is_harmless_or_reported() {
     let (disk, expected) = written(12, SMALL);
     let mut refused = 0;
     for name in disk.names() {
@@ -119,7 +119,7 @@ fn every_flipped_byte_is_harmless_or_named() {
 }
 
 #[test]
-fn a_file_cut_anywhere_is_refused() {
+fn a_file_truncated_at_any_offset_is_rejected() {
     let (disk, _) = written(12, SMALL);
     for name in disk.names() {
         let whole = disk.content(&name);
@@ -132,7 +132,7 @@ fn a_file_cut_anywhere_is_refused() {
 }
 
 #[test]
-fn a_zeroed_tail_loses_the_unfinished_write_alone() {
+fn a_zeroed_tail_loses_only_the_unfinished_write() {
     let (disk, before) = written(5, LARGE);
     let name = disk.names().remove(0);
     let mut log = reopen(&disk, LARGE);
@@ -154,7 +154,7 @@ fn a_zeroed_tail_loses_the_unfinished_write_alone() {
 }
 
 #[test]
-fn a_power_cut_keeps_what_was_acknowledged_whatever_sectors_stay() {
+fn acknowledged_entries_survive_power_loss_whichever_sectors_persist() {
     for mask in 0..64_u32 {
         let (disk, expected) = written(5, SMALL);
         let mut log = reopen(&disk, SMALL);
@@ -168,7 +168,7 @@ fn a_power_cut_keeps_what_was_acknowledged_whatever_sectors_stay() {
 }
 
 #[test]
-fn what_a_failed_flush_left_to_be_read_is_on_the_disk_before_it_counts() {
+fn data_readable_after_a_failed_flush_is_synced_before_use() {
     let (disk, _) = written(3, SMALL);
     let mut log = reopen(&disk, SMALL);
     disk.fail_next_sync();
@@ -190,7 +190,7 @@ fn a_crash_before_the_first_flush_leaves_no_log() {
 }
 
 #[test]
-fn a_lost_commit_is_noticed() {
+fn a_commit_index_beyond_the_log_is_detected() {
     let (disk, _) = written(5, SMALL);
     let mut log = reopen(&disk, SMALL);
     let hard_state = HardState { commit: 9, ..HardState::default() };
@@ -199,22 +199,22 @@ fn a_lost_commit_is_noticed() {
     assert!(matches!(opened(&disk), Err(Error::Short { commit: 9, last: 5, .. })));
 }
 
-/// What raft may ask of a log.
+/// The operations that Raft may perform on a log.
 #[derive(Debug, Clone)]
 enum Step {
     Append {
         count: u64,
     },
-    /// A new leader replaces what is not committed.
+    /// A new leader overwrites uncommitted entries.
     Replace {
         back: u64,
         count: u64,
     },
-    /// An own snapshot, which leaves some entries before it.
+    /// A local snapshot, which retains some earlier entries.
     Snapshot {
         trailing: u64,
     },
-    /// A leader's snapshot, of what this member does not have.
+    /// A snapshot from the leader, covering entries that this member lacks.
     Install {
         ahead: u64,
     },
@@ -287,17 +287,17 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn what_is_found_does_not_depend_on_the_segments_that_went(
+    fn recovery_does_not_depend_on_which_segments_were_compacted(
         steps in prop::collection::vec(step(), 1..16),
     ) {
         let whole = opened(&run(&steps, false)).expect("an undamaged log");
         prop_assert_eq!(opened(&run(&steps, true)).expect("a compacted log"), whole);
     }
 
-    /// Random batches, then a power cut in one more and a flipped bit: never less than was
-    /// acknowledged, never other bytes.
+    /// Writes random batches, cuts the power during one more, and flips a bit. Recovery never loses
+    /// an acknowledged entry or returns different bytes.
     #[test]
-    fn crashes_and_flips_lose_nothing_silently(
+    fn crashes_and_bit_flips_lose_nothing_silently(
         batches in prop::collection::vec((1_u64..6, 0_usize..900), 1..12),
         mask in any::<u64>(),
         flip in prop::option::of((any::<prop::sample::Index>(), 0_u8..8)),
@@ -348,7 +348,7 @@ fn open(disk: &MemoryDisk) -> Option<(Wal, Recovered)> {
     Wal::open(&mut disk.clone(), SMALL).expect("an undamaged log")
 }
 
-/// Opens, leaving `owner` out of the comparison: it counts openings.
+/// Opens the log. `owner` is left out of the comparison because it counts opens.
 fn opened(disk: &MemoryDisk) -> Result<Recovered, Error> {
     let (_, mut recovered) = Wal::open(&mut disk.clone(), SMALL)?.expect("a log that was begun");
     assert_eq!(recovered.owner.member, 7);
@@ -356,7 +356,7 @@ fn opened(disk: &MemoryDisk) -> Result<Recovered, Error> {
     Ok(recovered)
 }
 
-/// A log of `count` entries in batches of one, and what must be found in it.
+/// A log of `count` entries in batches of one, and its expected contents.
 fn written(count: u64, sizes: Sizes) -> (MemoryDisk, Recovered) {
     let disk = MemoryDisk::default();
     let mut beginning = InitialState::default();

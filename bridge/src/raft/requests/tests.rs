@@ -3,7 +3,7 @@ use super::*;
 type Answer = oneshot::Receiver<Result<AppliedEntry, Error>>;
 
 #[test]
-fn who_leads_again_keeps_the_callers_of_now_and_frees_those_of_before() {
+fn a_reelected_leader_keeps_current_proposals_and_fails_stale_ones() {
     let mut requests = PendingRequests::new(MemberId::new(1).expect("an id"), 1);
     let mut before = [7, 8, 9].map(|index| propose(&mut requests, index, 1).1);
     let (id, mut now) = propose(&mut requests, 9, 3);

@@ -6,7 +6,7 @@ use super::super::log::LogPosition;
 use super::*;
 
 #[test]
-fn a_snapshot_is_found_again() {
+fn a_snapshot_survives_a_reopen() {
     let disk = MemoryDisk::default();
     for length in [0, 1, BLOCK - 1, BLOCK, 3 * BLOCK + 5] {
         let snapshot = snapshot(10 + length as u64, length);
@@ -16,7 +16,7 @@ fn a_snapshot_is_found_again() {
 }
 
 #[test]
-fn every_flipped_byte_is_named() {
+fn every_flipped_byte_is_reported() {
     let disk = MemoryDisk::default();
     let snapshot = snapshot(10, 300);
     let file = snapshot.encode();
@@ -37,7 +37,7 @@ fn every_flipped_byte_is_named() {
 }
 
 #[test]
-fn a_file_cut_anywhere_is_refused() {
+fn a_file_truncated_at_any_offset_is_rejected() {
     let file = snapshot(10, 300).encode();
     for length in 0..file.len() {
         assert!(RaftSnapshot::decode(&file[..length]).is_err(), "{length} bytes were taken");
@@ -45,7 +45,7 @@ fn a_file_cut_anywhere_is_refused() {
 }
 
 #[test]
-fn the_last_two_are_kept_and_what_no_log_refers_to_goes() {
+fn the_last_two_snapshots_are_retained_and_unreferenced_ones_removed() {
     let disk = MemoryDisk::default();
     for index in [10, 20, 30, 40] {
         let snapshot = snapshot(index, 1);
@@ -58,7 +58,7 @@ fn the_last_two_are_kept_and_what_no_log_refers_to_goes() {
 }
 
 #[test]
-fn a_missing_file_is_named() {
+fn a_missing_file_is_reported() {
     let disk = MemoryDisk::default();
     assert_eq!(disk.list().expect("a working disk").len(), 0);
     let missing = load(&disk, LogPosition { index: 1, term: 1 });

@@ -5,7 +5,7 @@ use super::super::log::{Membership, Recovered};
 use super::*;
 
 #[test]
-fn the_base_moves_by_entries_and_by_bytes() {
+fn the_log_base_advances_by_entry_count_and_by_size() {
     let state = state(10);
     let base = |index, entries, bytes| state.base_before(index, entries, bytes).index;
     assert_eq!(base(10, 3, 1_000), 7);
@@ -16,7 +16,7 @@ fn the_base_moves_by_entries_and_by_bytes() {
 }
 
 #[test]
-fn what_is_below_the_base_is_compacted_and_what_is_above_the_end_unavailable() {
+fn entries_below_the_base_are_compacted_and_beyond_the_end_unavailable() {
     let mut state = state(10);
     state.set_snapshot(SnapshotInfo::default(), LogPosition { index: 5, term: 1 });
     assert_eq!((state.first_index(), state.last_index()), (Ok(6), Ok(10)));
@@ -29,7 +29,7 @@ fn what_is_below_the_base_is_compacted_and_what_is_above_the_end_unavailable() {
 }
 
 #[test]
-fn a_snapshot_is_offered_only_to_whom_it_names() {
+fn a_snapshot_is_offered_only_to_members_in_its_configuration() {
     let mut state = state(2);
     let mut conf_state = ConfState::default();
     conf_state.voters.push(1);

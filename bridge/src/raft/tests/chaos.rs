@@ -11,7 +11,7 @@ const MEMBERS: u64 = 3;
 #[test]
 fn nothing_acknowledged_is_lost_and_nothing_is_applied_twice() {
     let acknowledged: usize = (1..=SEEDS).map(|seed| Run::new(seed).play()).sum();
-    // Else the members were down all the time and nothing was shown.
+    // Otherwise the members were down all the time and the test proved nothing.
     assert!(acknowledged > 10 * SEEDS as usize, "only {acknowledged} writes in all");
 }
 
@@ -21,7 +21,7 @@ struct Run {
     cluster: Cluster,
     waiting: Vec<(String, Answer<Result<AppliedEntry, Error>>)>,
     acknowledged: Vec<(String, u64)>,
-    /// Surely without effect.
+    /// Known to have had no effect.
     refused: Vec<String>,
     /// With the highest index that was acknowledged when the read began.
     reads: Vec<(u64, Answer<Result<u64, Error>>)>,
@@ -44,7 +44,7 @@ impl Run {
         }
     }
 
-    /// How much was acknowledged.
+    /// Returns the number of acknowledged writes.
     fn play(mut self) -> usize {
         for _ in 0..STEPS {
             self.step();
@@ -93,7 +93,7 @@ impl Run {
         }
     }
 
-    /// To everyone who thinks it leads: one of them may be wrong.
+    /// Sends to every member that considers itself leader: one of them may be stale.
     fn propose(&mut self) {
         for member in 1..=MEMBERS {
             let running = self.cluster.members.get(&member);

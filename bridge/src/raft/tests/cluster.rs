@@ -27,12 +27,12 @@ pub(super) struct Cluster {
     pub(super) snapshot_interval: u64,
     network: Network,
     isolated: BTreeSet<u64>,
-    /// One message in so many is lost; zero for none.
+    /// One in this many messages is lost; zero disables loss.
     loss: u64,
     random: Random,
 }
 
-/// Linear congruential, so that a seed repeats a run.
+/// A linear congruential generator, so that a seed reproduces a run.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Random(u64);
 
@@ -97,7 +97,8 @@ impl Cluster {
         let disk = self.disks.entry(member).or_default().clone();
         let words = Words::default();
         let mut options = RaftOptions::new(id(member), start);
-        // Each its own, certain timeout: elections have one winner, and runs repeat.
+        // Each member has its own fixed timeout, so elections have one winner and runs are
+        // reproducible.
         let election = 10 + 3 * member as usize;
         options.timing =
             RaftTiming { election_ticks: election..election + 1, ..RaftTiming::default() };
@@ -112,7 +113,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Ends a member as SIGKILL does.
+    /// Kills a member as SIGKILL does.
     pub(super) fn kill(&mut self, member: u64) {
         self.members.remove(&member).expect("a running member");
     }
@@ -158,7 +159,7 @@ impl Cluster {
         }
     }
 
-    /// Delivers until nobody has anything to say.
+    /// Delivers messages until none is pending.
     pub(super) fn deliver(&mut self) {
         loop {
             let Some(sent) = self.network.lock().pop_front() else { return };

@@ -18,7 +18,7 @@ use super::super::{
 use super::cluster::{Words, id};
 
 #[tokio::test]
-async fn a_member_answers_stops_and_starts_again() {
+async fn a_member_responds_stops_and_restarts() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let raft = start(folder.path(), StartMode::Bootstrap);
     let proposals = (0..100).map(|number| raft.propose(Bytes::from(format!("w{number}"))));
@@ -38,7 +38,7 @@ async fn a_member_answers_stops_and_starts_again() {
 }
 
 #[tokio::test]
-async fn a_command_too_large_is_refused_by_size() {
+async fn an_oversized_command_is_rejected() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let raft = start(folder.path(), StartMode::Bootstrap);
     let largest = raft.propose(Bytes::from(vec![b'x'; RAFT_COMMAND_BYTES_MAX])).await;
@@ -50,7 +50,7 @@ async fn a_command_too_large_is_refused_by_size() {
 }
 
 #[tokio::test]
-async fn a_failed_flush_is_reported_once_and_nothing_is_answered() {
+async fn a_failed_flush_is_reported_once_and_nothing_is_acknowledged() {
     let disk = MemoryDisk::default();
     let (failed, failure) = tokio::sync::oneshot::channel();
     let options = options(StartMode::Bootstrap);
@@ -68,7 +68,7 @@ async fn a_failed_flush_is_reported_once_and_nothing_is_answered() {
 }
 
 #[tokio::test]
-async fn a_change_in_the_hands_of_a_member_that_ends_may_yet_come() {
+async fn a_proposal_in_flight_at_shutdown_has_an_unknown_outcome() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let (raft, inbox) = with_test_queue(&start(folder.path(), StartMode::Bootstrap));
     let forward = LeaderForwarder::new(raft, Arc::new(|_| None));

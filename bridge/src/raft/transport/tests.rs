@@ -29,7 +29,7 @@ use super::{NoPeers, Peers, Unreachable, convert};
 const MEMBERS: [u64; 3] = [1, 2, 3];
 
 #[tokio::test]
-async fn three_members_over_grpc_survive_their_leader() {
+async fn three_members_over_grpc_survive_the_loss_of_their_leader() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut members = BTreeMap::new();
     for member in MEMBERS {
@@ -43,7 +43,7 @@ async fn three_members_over_grpc_survive_their_leader() {
         let applied = members[&member].forward.propose(Bytes::from(word.clone())).await;
         let AppliedEntry { index, result } = applied.expect("a majority");
         assert_eq!(result, format!("{word} at {index}"));
-        // It is applied where it was asked for.
+        // The write is applied on the member that received the request.
         assert!(members[&member].words.get().contains(&word));
     }
     let read = members[&3].raft.read_index().await.expect("a leader");
@@ -60,7 +60,7 @@ async fn three_members_over_grpc_survive_their_leader() {
 }
 
 #[tokio::test]
-async fn a_large_answer_comes_through_a_follower() {
+async fn a_large_response_is_forwarded_through_a_follower() {
     const USUAL_MAX: usize = 4 * 1024 * 1024;
     let folder = tempfile::tempdir().expect("a temporary folder");
     let leader = Running::start(folder.path(), 1, StartMode::Bootstrap);
@@ -87,7 +87,7 @@ async fn only_members_may_call() {
 }
 
 #[tokio::test]
-async fn a_change_that_nobody_took_is_said_to_be_none() {
+async fn a_proposal_that_no_leader_accepted_is_reported_as_not_applied() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut options = RaftOptions::new(id(2), StartMode::Join);
     options.timing.request_timeout = Duration::from_millis(50);
@@ -102,7 +102,7 @@ async fn a_change_that_nobody_took_is_said_to_be_none() {
 }
 
 #[tokio::test]
-async fn a_full_queue_drops_and_says_so() {
+async fn a_full_queue_drops_messages_and_reports_it() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut options = RaftOptions::new(id(1), StartMode::Bootstrap);
     options.timing = RaftTiming { tick: Duration::from_millis(20), ..RaftTiming::default() };
@@ -111,7 +111,7 @@ async fn a_full_queue_drops_and_says_so() {
     let raft = Raft::start(disk, options, Words::default(), |_| NoPeers, on_failure)
         .expect("an empty folder");
     let peers = GrpcPeers::new(raft.clone(), Arc::new(|_| None));
-    // The peer's task has not had its turn yet.
+    // The peer's task has not run yet.
     for _ in 0..RAFT_PEER_QUEUE_MAX {
         assert_eq!(peers.send(id(2), Bytes::from("message")), Ok(()));
     }
@@ -121,7 +121,7 @@ async fn a_full_queue_drops_and_says_so() {
 }
 
 #[test]
-fn every_refusal_survives_the_wire() {
+fn every_error_round_trips_over_the_wire() {
     let errors = [
         MembershipError::Request(Error::NotLeader { leader: Some(id(3)) }),
         MembershipError::Request(Error::NotLeader { leader: None }),
@@ -171,7 +171,7 @@ impl Running {
             .expect("an empty folder");
         let shutdown = CancellationToken::new();
         let servers = TaskTracker::new();
-        // Caller 0 is a stranger.
+        // Caller 0 is not a member.
         for caller in (0..=3).filter(|caller| *caller != member) {
             let listener = bind_local(&socket(folder, caller, member)).expect("a path of our own");
             let identify =

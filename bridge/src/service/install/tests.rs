@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn commands_hold_all_that_is_needed() {
+fn install_commands_are_self_contained() {
     let install = JoinCommand::Kubernetes {
         cluster: "east".parse().expect("a cluster"),
         anchor: Fingerprint::of(b"a certificate"),

@@ -30,7 +30,7 @@ fn names(events: &[WatchEvent]) -> Vec<String> {
 }
 
 #[test]
-fn changes_come_in_their_order_and_each_object_once() {
+fn changes_arrive_in_order_with_each_object_once() {
     let mut state = State::default();
     put(&mut state, 1, "c");
     let sent = Some(state.revision());
@@ -41,7 +41,7 @@ fn changes_come_in_their_order_and_each_object_once() {
 }
 
 #[test]
-fn whoever_breaks_off_anywhere_and_resumes_from_its_last_bookmark_misses_nothing() {
+fn a_watch_resumed_from_its_last_bookmark_misses_nothing() {
     let mut state = State::default();
     put(&mut state, 1, "c");
     let sent = Some(state.revision());

@@ -3,7 +3,7 @@ use rialto_types::error::Code;
 use super::*;
 
 #[tokio::test]
-async fn a_view_is_sent_when_it_changed_and_now_and_then() {
+async fn a_view_is_sent_on_change_and_periodically() {
     let topic = Topic {
         name: "overview".into(),
         query: rialto_types::view::ViewQuery::Overview(Default::default()),

@@ -1,7 +1,7 @@
 use super::WriteBatch;
 
 #[test]
-fn five_hundred_warnings_are_a_screen_of_them_and_a_number() {
+fn five_hundred_warnings_are_truncated_to_one_screen_and_a_count() {
     let mut done = WriteBatch::default();
     let two = ["no cluster has it".to_string(), "its port is not known".to_string()];
     let shown: usize = (0..250).map(|_| done.warnings_to_show(&two).len()).sum();

@@ -18,7 +18,7 @@ fn refusal(arguments: &[&str]) -> (Exit, String) {
 }
 
 #[test]
-fn a_connection_that_cannot_work_is_a_usage_error_with_the_next_step() {
+fn invalid_connection_options_are_a_usage_error_with_a_hint() {
     let cases = [
         (vec!["--server", "bridge:7601"], "expected `http://HOST:PORT`"),
         (vec!["--server", "http://10.0.0.1:7601"], "plain HTTP would show the token"),
@@ -34,7 +34,7 @@ fn a_connection_that_cannot_work_is_a_usage_error_with_the_next_step() {
 }
 
 #[test]
-fn a_token_of_more_than_one_word_is_no_token() -> std::io::Result<()> {
+fn a_token_containing_whitespace_is_rejected() -> std::io::Result<()> {
     let mut file = tempfile::NamedTempFile::new()?;
     file.write_all(b"two words\n")?;
     let path = file.path().display().to_string();
@@ -45,7 +45,7 @@ fn a_token_of_more_than_one_word_is_no_token() -> std::io::Result<()> {
 }
 
 #[test]
-fn what_is_about_the_connection_may_stand_before_the_verb() {
+fn connection_options_may_precede_the_command() {
     for (typed, read) in [
         ("rialto --server http://a:1 status", "rialto status --server http://a:1"),
         (

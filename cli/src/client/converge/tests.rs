@@ -43,7 +43,7 @@ fn text(waited: &WaitResult) -> String {
 }
 
 #[test]
-fn all_serve_it() {
+fn the_wait_succeeds_when_all_components_have_converged() {
     let waited = waited(vec![]);
     assert_eq!(waited.exit(), Exit::Done);
     expect![[r#"
@@ -54,7 +54,7 @@ fn all_serve_it() {
 }
 
 #[test]
-fn one_that_is_heard_and_late_is_a_timeout() {
+fn a_connected_but_lagging_component_causes_a_timeout() {
     let late = subscriber("gw-2", Some(40), ContactState::Connected);
     let silent = subscriber("gw-3", None, ContactState::Unknown);
     let waited = waited(vec![late, silent]);
@@ -71,13 +71,13 @@ fn one_that_is_heard_and_late_is_a_timeout() {
 }
 
 #[test]
-fn if_only_the_unheard_are_missing_it_is_partly_done() {
+fn convergence_is_partial_if_only_unreachable_components_are_missing() {
     let waited = waited(vec![subscriber("gw-3", Some(40), ContactState::Unknown)]);
     assert_eq!(waited.exit(), Exit::Partial);
 }
 
 #[test]
-fn a_refusal_ends_the_wait() {
+fn a_rejection_ends_the_wait() {
     let mut refusing = subscriber("gw-2", Some(40), ContactState::Connected);
     refusing.refused = Some("an entry of an unknown kind".into());
     let waited = waited(vec![refusing]);
@@ -86,7 +86,7 @@ fn a_refusal_ends_the_wait() {
 }
 
 #[test]
-fn waiting_adds_a_tenth_to_the_time_that_a_change_takes() {
+fn the_poll_interval_is_a_tenth_of_the_elapsed_time() {
     let pauses =
         [0, 500, 60_000].map(|ms| super::poll_interval(Duration::from_millis(ms)).as_millis());
     assert_eq!(pauses, [10, 50, 200]);

@@ -21,7 +21,7 @@ fn check(before: Option<&Document>, after: Option<&Document>, expect: Expect) {
 }
 
 #[test]
-fn the_intent_is_compared_and_not_what_the_server_adds() {
+fn diff_compares_desired_state_and_ignores_server_fields() {
     check(Some(&document(1, &["a"])), Some(&document(2, &["a"])), expect![""]);
     check(
         Some(&document(1, &["a", "b"])),
@@ -40,7 +40,7 @@ fn the_intent_is_compared_and_not_what_the_server_adds() {
 }
 
 #[test]
-fn what_is_created_differs_from_nothing() {
+fn a_new_object_is_diffed_against_an_empty_one() {
     check(
         None,
         Some(&document(1, &["a"])),

@@ -57,7 +57,7 @@ fn json_and_lists_as_the_api_prints_them_are_read_too() {
 }
 
 #[test]
-fn every_fault_names_its_line_and_field() {
+fn every_error_names_its_line_and_field() {
     check(
         &ROUTE.replace("weight", "wieght"),
         expect![
@@ -99,7 +99,7 @@ fn a_file_may_hold_thousands_of_documents() {
 }
 
 #[test]
-fn the_faults_of_all_documents_are_told_at_once() {
+fn errors_of_all_documents_are_reported_together() {
     let both = format!("{}---\n{}", ROUTE.replace("kind: HTTPRoute", "kind: Rute"), "a: 1\n");
     check(
         &both,
@@ -110,7 +110,7 @@ fn the_faults_of_all_documents_are_told_at_once() {
 }
 
 #[test]
-fn what_is_no_object_is_told() {
+fn a_document_that_is_not_an_object_is_reported() {
     for text in ["- a\n", "hello\n", "---\n[]\n"] {
         let faults = parse("a.yaml", text, None).expect_err("no object");
         assert!(faults[0].contains(": expected a resource, with `apiVersion`"), "{faults:?}");
@@ -123,7 +123,7 @@ fn what_is_no_object_is_told() {
 }
 
 #[test]
-fn what_kubectl_prints_is_read() {
+fn kubectl_output_is_accepted() {
     let export = "apiVersion: multicluster.x-k8s.io/v1beta1
   kind: ServiceExport
   metadata: {name: a, namespace: books, uid: 11-22, resourceVersion: \"123\", generation: 1,
@@ -138,7 +138,7 @@ fn what_kubectl_prints_is_read() {
 }
 
 #[test]
-fn aliases_are_written_out_and_a_bomb_is_refused() {
+fn aliases_are_expanded_and_an_alias_bomb_is_rejected() {
     check(
         "apiVersion: &v rialto.dev/v1alpha1\nkind: Workspace\nmetadata: {name: a}\n\
          spec: {namespaces: &n [x]}\n---\napiVersion: rialto.dev/v1alpha1\nkind: Workspace\n\
@@ -157,7 +157,7 @@ fn aliases_are_written_out_and_a_bomb_is_refused() {
 }
 
 #[test]
-fn folders_are_read_by_name_and_an_object_stands_in_one_place() -> std::io::Result<()> {
+fn directories_are_read_in_name_order_and_duplicates_are_rejected() -> std::io::Result<()> {
     let folder = tempfile::tempdir()?;
     std::fs::write(folder.path().join("b.yaml"), ROUTE)?;
     std::fs::write(folder.path().join("c.yml"), WORKSPACE)?;
@@ -177,7 +177,7 @@ fn folders_are_read_by_name_and_an_object_stands_in_one_place() -> std::io::Resu
 }
 
 #[test]
-fn no_resource_at_all_is_said() -> std::io::Result<()> {
+fn input_without_resources_is_an_error() -> std::io::Result<()> {
     let folder = tempfile::tempdir()?;
     let failure = read(&[folder.path().to_path_buf()], None).expect_err("the folder is empty");
     assert!(failure.text.starts_with("no resource in "), "{failure:?}");
@@ -185,7 +185,7 @@ fn no_resource_at_all_is_said() -> std::io::Result<()> {
 }
 
 #[test]
-fn a_section_that_its_defaults_would_turn_on_needs_a_value() {
+fn a_section_that_defaults_would_enable_must_not_be_null() {
     let with = |key: &str| parse("a.yaml", &format!("{ROUTE}    {key}\n"), None).map(drop);
     for key in ["retry", "sessionPersistence"] {
         let faults = with(&format!("{key}:")).expect_err("no value");
@@ -204,7 +204,7 @@ fn an_export_from_an_empty_list_of_clusters_is_rejected() {
 }
 
 #[test]
-fn ordinary_forms_give_the_same_resource() {
+fn equivalent_notations_give_the_same_resource() {
     let policy = |namespace: &str, bytes: &str| {
         format!(
             "apiVersion: rialto.dev/v1alpha1\nkind: TrafficPolicy\nmetadata:\n  name: a\n{namespace}\
@@ -235,9 +235,10 @@ fn a_cluster_that_does_not_mention_its_drain_is_sent_without_it() {
 }
 
 #[test]
-fn deep_nesting_is_named() {
+fn excessive_nesting_is_reported() {
     let deep = || parse("a.yaml", &format!("{}{}", "[".repeat(99), "]".repeat(99)), None);
-    // The stack of a main thread: without optimisation, that of a test is too small.
+    // Use the stack size of a main thread: a test thread's stack is too small in an unoptimised
+    // build.
     let thread = std::thread::Builder::new().stack_size(8 << 20).spawn(deep).expect("a thread");
     let faults = thread.join().expect("no panic").expect_err("too deep");
     assert!(faults[0].contains("nested more than 64 levels"), "{faults:?}");

@@ -24,7 +24,7 @@ fn a_caller_is_a_workload_of_a_cluster_or_the_cluster() {
 }
 
 #[test]
-fn a_port_is_a_port() {
+fn the_port_argument_is_validated() {
     let ExplainTarget { service, port, udp } =
         callee("books/reviews:9080").expect("a service's port");
     assert_eq!((service.to_string().as_str(), port, udp), ("books/reviews", Some(9080), false));
@@ -35,7 +35,7 @@ fn a_port_is_a_port() {
 }
 
 #[test]
-fn a_header_has_a_name() {
+fn a_header_argument_needs_a_name() {
     assert_eq!(header("End-User: jason"), Ok(("end-user".into(), "jason".into())));
     assert!(header("jason").is_err());
     assert!(header(": jason").is_err());
@@ -63,7 +63,7 @@ fn the_steps_are_numbered_and_the_outcome_stands_out() {
 }
 
 #[test]
-fn a_call_that_is_refused_or_that_nobody_judged_is_no_success() {
+fn a_denied_or_unevaluated_call_is_not_a_success() {
     let explained = |outcome: &str, allowed, gateway: Option<&str>| Explanation {
         steps: vec![],
         outcome: outcome.into(),

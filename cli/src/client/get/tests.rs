@@ -43,7 +43,7 @@ fn service() -> Document {
 }
 
 #[test]
-fn services_show_who_has_them_and_what_is_unknown() {
+fn services_show_their_clusters_and_unknown_values() {
     check(
         Kind::Service,
         OutputFormat::Table,
@@ -93,7 +93,7 @@ fn routes_show_their_weights_rule_by_rule() {
 }
 
 #[test]
-fn clusters_show_whether_they_are_heard() {
+fn clusters_show_whether_they_are_connected() {
     let status = json!({
         "trustDomain": "east.rialto",
         "anchorFingerprint": null,
@@ -115,7 +115,7 @@ fn clusters_show_whether_they_are_heard() {
 }
 
 #[test]
-fn every_kind_has_columns_and_a_next_step_when_empty() {
+fn every_kind_has_columns_and_a_hint_when_empty() {
     for kind in Kind::ALL {
         let item = document(kind, "x", Value::Null, Value::Null);
         assert_eq!(

@@ -5,7 +5,7 @@ use rialto_types::id::{Revision, Timestamp};
 use super::{table, user_changes};
 
 #[test]
-fn a_refused_change_is_told_as_refused() {
+fn a_rejected_change_is_shown_as_rejected() {
     let entry = HistoryEntry {
         revision: Revision::new(1, 7),
         time: Timestamp::from_unix_ms(1_000),
@@ -26,7 +26,7 @@ fn a_refused_change_is_told_as_refused() {
 }
 
 #[test]
-fn what_people_changed_does_not_drown_among_reports() {
+fn agent_reports_do_not_crowd_out_user_changes() {
     let entry = |at, actor: &str| HistoryEntry {
         revision: Revision::new(1, at),
         time: Timestamp::from_unix_ms(1_000),

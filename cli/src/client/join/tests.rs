@@ -1,7 +1,7 @@
 use super::loopback_warning;
 
 #[test]
-fn a_token_that_only_the_bridges_own_machine_can_use_is_told() {
+fn a_token_usable_only_on_the_control_plane_host_is_reported() {
     for (addresses, is_told) in [
         (&["127.0.0.1:7600"][..], true),
         (&["[::1]:7600", "localhost:7600"], true),

@@ -12,7 +12,7 @@ fn rollout(phase: RolloutPhase, why: &str) -> Rollout {
 }
 
 #[test]
-fn a_rollout_that_went_back_says_why_in_the_list_and_beside_its_service() {
+fn a_rolled_back_rollout_shows_its_reason_in_the_list_and_its_service() {
     let why = "12 of 100 requests failed, against `errors<1%`";
     let rollout = rollout(RolloutPhase::WentBack, why);
     let described = render(&rollout, Style::default());

@@ -19,7 +19,7 @@ fn a_weight_is_a_name_and_a_number() {
 }
 
 #[test]
-fn drain_says_what_moves_what_stays_and_how_to_go_back() {
+fn drain_shows_what_moves_what_stays_and_how_to_undo_it() {
     let result = DrainResult {
         cluster: "west".parse().expect("a cluster"),
         drained: true,

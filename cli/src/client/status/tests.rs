@@ -31,7 +31,7 @@ pub(crate) fn status() -> FederationStatus {
 }
 
 #[test]
-fn one_screen_for_the_whole_federation() {
+fn status_shows_the_whole_federation_on_one_screen() {
     expect![[r#"
         MEMBER    ADDRESS        ROLE     STATE      TERM  APPLIED  LAG
         bridge-1  10.0.0.1:7600  leader   Connected  3     42       0
@@ -48,7 +48,7 @@ fn one_screen_for_the_whole_federation() {
 }
 
 #[test]
-fn gateways_that_may_live_are_not_counted_as_dead() {
+fn gateways_of_unknown_liveness_are_not_counted_as_dead() {
     let mut status = status();
     status.clusters[0].gateways_live = 0;
     let of_east = |status: &FederationStatus| {
@@ -62,7 +62,7 @@ fn gateways_that_may_live_are_not_counted_as_dead() {
 }
 
 #[test]
-fn what_carries_calls_is_told_with_its_reason() {
+fn the_transport_is_shown_with_its_reason() {
     let link = |from: &str, to: &str, by: &str, because: &str| {
         let value = json!({
             "from": from, "fromGateway": "g1", "to": to, "toGateway": "g1", "connections": 4,

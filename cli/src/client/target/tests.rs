@@ -11,7 +11,7 @@ fn check_kind(text: &str, expect: Expect) {
 }
 
 #[test]
-fn kinds_are_known_by_every_spelling_and_near_misses_are_told() {
+fn kinds_accept_every_spelling_and_typos_get_a_suggestion() {
     check_kind("httproutes", expect!["HTTPRoute"]);
     check_kind("HTTPRoute", expect!["HTTPRoute"]);
     check_kind("service", expect!["Service"]);
@@ -39,7 +39,7 @@ fn check_key(wanted: Kind, namespace: Option<&str>, text: &str, expect: Expect) 
 }
 
 #[test]
-fn a_namespace_stands_in_the_name_or_in_its_option() {
+fn the_namespace_comes_from_the_name_or_the_option() {
     check_key(Kind::Service, None, "books/reviews", expect!["Service books/reviews"]);
     check_key(Kind::Service, Some("books"), "reviews", expect!["Service books/reviews"]);
     check_key(Kind::Cluster, None, "east", expect!["Cluster east"]);

@@ -25,7 +25,7 @@ fn traffic(flows: Vec<FlowRates>, total: Option<Rates>) -> TrafficSummary {
 }
 
 #[test]
-fn each_flow_has_a_row_and_what_is_not_known_is_no_zero() {
+fn each_flow_has_a_row_and_unknown_values_are_not_zero() {
     let rates = Rates {
         requests: 600,
         errors: 12,
@@ -65,7 +65,7 @@ fn each_flow_has_a_row_and_what_is_not_known_is_no_zero() {
 }
 
 #[test]
-fn nothing_is_told_from_not_known() {
+fn no_traffic_is_distinguished_from_no_data() {
     let style = Style::default();
     let nothing = super::flows(&traffic(vec![], Some(Rates::default())), Columns::Default, style);
     assert_eq!(nothing, "no traffic in the last 30s\n");
@@ -74,7 +74,7 @@ fn nothing_is_told_from_not_known() {
 }
 
 #[test]
-fn links_have_round_trip_and_loss() {
+fn links_show_round_trip_time_and_loss() {
     let link = LinkRates {
         from: "east".parse().expect("valid"),
         from_gateway: "g1".parse().expect("valid"),

@@ -1,6 +1,6 @@
 use super::*;
 
-/// What `--help` of both releases lists, of what an uninstallation may need.
+/// The flags relevant to uninstalling that `--help` lists in both releases.
 const OF_HELM_3_AND_4: [&str; 8] = [
     "--namespace",
     "--filter",

@@ -2,7 +2,7 @@ use super::*;
 use crate::serve::config::NodeConfig;
 
 #[test]
-fn what_is_written_are_settings_that_work() {
+fn the_generated_configuration_is_valid() {
     for address in ["203.0.113.20", "2001:db8::20"] {
         let address: IpAddr = address.parse().expect("an address");
         let reached =
@@ -20,7 +20,7 @@ const PLACES: NodePaths =
     NodePaths { registry: "fleet.yaml", data: "node", run: "node", token: Some("join.token") };
 
 #[test]
-fn the_address_is_the_one_that_leads_to_the_bridge() {
+fn the_address_is_the_one_that_routes_to_the_control_plane() {
     assert_eq!(address_towards("127.0.0.1:7600"), Some(Ipv4Addr::LOCALHOST.into()));
     assert_eq!(address_towards("no port"), None);
 }

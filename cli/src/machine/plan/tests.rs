@@ -34,7 +34,7 @@ fn joined(machine: &MachineState, dns_port: u16) -> MachinePlan {
 }
 
 #[test]
-fn a_machine_with_the_package_needs_settings_a_start_and_names() {
+fn a_machine_with_the_package_needs_only_config_start_and_dns() {
     check(
         &joined(&machine(), 53),
         &expect![[r#"
@@ -114,7 +114,7 @@ fn a_machine_with_the_binary_alone_gets_user_and_unit() {
 }
 
 #[test]
-fn without_systemd_the_rest_is_done_and_the_resolvers_come_back() {
+fn the_plan_works_without_systemd_and_restores_the_resolvers() {
     let before = MachineState { has_systemd: false, has_resolved: false, ..machine() };
     let plan = joined(&before, 53);
     check(
@@ -140,7 +140,7 @@ fn without_systemd_the_rest_is_done_and_the_resolvers_come_back() {
 }
 
 #[test]
-fn a_registry_file_that_somebody_wrote_stays() {
+fn an_existing_registry_file_is_preserved() {
     let machine = MachineState { registry: Some("services: [theirs]".into()), ..machine() };
     for plan in [joined(&machine, 53), leave(&machine)] {
         assert!(!show(&plan).contains(PATHS.registry));
@@ -148,7 +148,7 @@ fn a_registry_file_that_somebody_wrote_stays() {
 }
 
 #[test]
-fn a_list_of_resolvers_that_people_wrote_is_left_alone() {
+fn a_hand_written_resolver_list_is_left_alone() {
     let machine = MachineState { has_global_dns: true, ..machine() };
     let plan = joined(&machine, 53);
     assert_eq!((written(&plan, RESOLVED), written(&plan, RESOLV_CONF)), (None, None));

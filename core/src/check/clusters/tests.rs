@@ -34,7 +34,7 @@ fn examined(ahead_ms: i64, findings: Value) -> Value {
 }
 
 #[test]
-fn what_agents_found_is_told_with_what_to_do() {
+fn agent_findings_are_reported_with_their_fix() {
     let findings = json!([
         {"about": "permissions", "level": "Good", "text": "the agent may do what it needs to"},
         {"about": "ServiceExports", "level": "Good", "text": "the cluster has the kind in v1beta1"},
@@ -83,7 +83,7 @@ fn traffic(links: Value) -> TrafficSummary {
 }
 
 #[test]
-fn clusters_whose_gateways_do_not_connect_are_named_with_their_addresses() {
+fn clusters_with_disconnected_gateways_are_reported_with_their_addresses() {
     let documents = [
         cluster("east", "10.0.0.1:9443", Value::Null),
         cluster("vms", "10.0.0.2:9443", Value::Null),
@@ -106,7 +106,7 @@ fn clusters_whose_gateways_do_not_connect_are_named_with_their_addresses() {
 }
 
 #[test]
-fn a_gateway_that_no_other_cluster_reaches_is_named_with_its_address() {
+fn an_unreachable_gateway_is_reported_with_its_address() {
     let mut east = cluster("east", "10.0.0.1:9443", Value::Null);
     let status = east.status.as_mut().expect("a status");
     let mut second = status["subscribers"][0].clone();

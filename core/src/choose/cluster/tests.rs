@@ -6,7 +6,7 @@ use super::*;
 
 const DRAWS: u64 = 20_000;
 
-/// Usable and all endpoints, or nothing known; level; drained.
+/// Usable and total endpoints, if known; the priority level; and whether the cluster is drained.
 fn candidate() -> impl Strategy<Value = (Option<(u32, u32)>, usize, bool)> {
     let counts = (0..6_u32, 0..6_u32).prop_map(|(usable, more)| (usable, usable + more));
     (prop::option::of(counts), 0..3_usize, any::<bool>())
@@ -15,9 +15,10 @@ fn candidate() -> impl Strategy<Value = (Option<(u32, u32)>, usize, bool)> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// What the page says of shares is what gateways do, draw by draw and caller by caller.
+    /// The shares that the web UI shows match what gateways do, both per random draw and per
+    /// caller.
     #[test]
-    fn shares_are_what_spill_does(
+    fn displayed_shares_match_actual_spillover(
         made in prop::collection::vec(candidate(), 1..6),
         overprovisioning in 100..300_u64,
         is_by_caller: bool,

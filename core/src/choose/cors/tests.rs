@@ -35,7 +35,7 @@ fn an_origin_is_allowed_by_scheme_host_and_port() {
 }
 
 #[test]
-fn a_browser_is_told_what_it_may_send() {
+fn a_preflight_response_lists_what_the_browser_may_send() {
     let headers: [(&str, &[u8]); 3] = [
         ("Origin", b"https://shop.example"),
         ("Access-Control-Request-Method", b"PUT"),
@@ -67,7 +67,7 @@ fn a_browser_is_told_what_it_may_send() {
             "access-control-max-age: 5",
         ]
     );
-    // With credentials a star is no permission.
+    // With credentials, `*` is not a wildcard.
     let mut all = cors(all);
     all.allow_credentials = true;
     assert_eq!(
@@ -86,7 +86,7 @@ fn a_browser_is_told_what_it_may_send() {
 }
 
 #[test]
-fn the_routes_word_replaces_the_services() {
+fn the_routes_cors_headers_replace_the_services() {
     let headers: [(&str, &[u8]); 1] = [("Origin", b"https://shop.example")];
     let set = json!([{ "name": "Access-Control-Allow-Origin", "value": "*" }]);
     let mut answer: HeaderModifier =

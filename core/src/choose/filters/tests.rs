@@ -38,7 +38,7 @@ fn a_prefix_is_replaced_by_whole_segments() {
 }
 
 #[test]
-fn a_redirect_keeps_what_it_does_not_name() {
+fn a_redirect_preserves_unspecified_url_components() {
     let http = HttpRequest::new("GET", "/old/a", Some("b=c"), &[]);
     for (redirect, expect) in [
         (json!({}), "http://reviews:9080/old/a?b=c"),

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn the_stated_share_of_requests_is_copied() {
+fn the_configured_share_of_requests_is_mirrored() {
     let mirror = |numerator| MirrorEntry {
         service: "books/v2".parse().expect("a service"),
         port: None,

@@ -12,7 +12,7 @@ fn stated(stated: Value) -> SessionPersistence {
     serde_json::from_value(stated).expect("Gateway API's shape")
 }
 
-/// The session's key, and what the client is told, when it sends this.
+/// The session key, and the token returned to the client, for this request.
 fn check(stated: &SessionPersistence, sent: &[(&str, &str)], now_s: u64) -> (u64, Option<String>) {
     let headers: Vec<(&str, &[u8])> = sent.iter().map(|(n, v)| (*n, v.as_bytes())).collect();
     let http = HttpRequest::new("GET", "/", None, &headers);
@@ -25,7 +25,7 @@ fn check(stated: &SessionPersistence, sent: &[(&str, &str)], now_s: u64) -> (u64
 }
 
 #[test]
-fn a_client_is_told_its_session_once() {
+fn a_client_gets_its_session_token_once() {
     let cookie = stated(json!({}));
     let told = "set-cookie: rialto-session=00000000000000ab; Path=/; HttpOnly";
     assert_eq!(check(&cookie, &[], 7), (0xab, Some(told.into())));
@@ -41,7 +41,7 @@ fn a_client_is_told_its_session_once() {
 }
 
 #[test]
-fn a_session_ends_by_its_age_and_by_silence() {
+fn a_session_expires_by_absolute_and_idle_timeout() {
     let permanent = json!({ "lifetimeType": "Permanent" });
     let stated = stated(json!({
         "sessionName": "s", "absoluteTimeout": "100s", "idleTimeout": "10s",
@@ -52,7 +52,7 @@ fn a_session_ends_by_its_age_and_by_silence() {
     };
     assert_eq!(check(&stated, &[], 0x10), (0xab, told("00000000000000ab-10-10", 100)));
     let sent = [("cookie", "s=00000000000000cd-10-20")];
-    // Its use is told anew with each answer.
+    // Each response refreshes the session's last-use time.
     assert_eq!(check(&stated, &sent, 0x29), (0xcd, told("00000000000000cd-10-29", 75)));
     assert_eq!(check(&stated, &sent, 0x2a).0, 0xab, "silent for 10 s");
     let sent = [("cookie", "s=00000000000000cd-10-74")];
@@ -138,7 +138,7 @@ fn get_all(browsers: &mut [Browser], world: &World, path: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_session_stays_while_its_endpoint_serves_whatever_else_changes() {
+fn a_session_sticks_to_its_endpoint_while_it_is_available() {
     let mut world = shop();
     let mut browsers = Browser::many();
     let first = get_all(&mut browsers, &world, "/");

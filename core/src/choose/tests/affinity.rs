@@ -14,14 +14,14 @@ use crate::choose::{
 };
 use crate::testing::world::{World, parse};
 
-/// So many that a part of them that is wrong by a tenth is noticed.
+/// Enough callers to detect a share that is off by a tenth.
 const CALLERS: u32 = 4_000;
 
 fn callers() -> impl Iterator<Item = IpAddr> {
     (0..CALLERS).map(|nth| Ipv4Addr::from_bits(0x0a64_0000 + nth).into())
 }
 
-/// Cluster `east` with so many endpoints of the sticky `b/s`; `more` lines come before them.
+/// Cluster `east` with this many endpoints of the sticky `b/s`; the `more` lines come before them.
 fn east(endpoints: usize, more: &str) -> World {
     let mut lines =
         format!("own east\nservice b/s ports=80/tcp clusters=east,west sticky\n{more}\n");
@@ -35,11 +35,11 @@ fn address(at: usize) -> SocketAddr {
     parse(&format!("10.9.0.{at}:8080"))
 }
 
-/// Where a caller goes, in a form that outlives the world.
+/// A caller's destination, in a form that outlives the fixture.
 #[derive(Debug, Clone, PartialEq)]
 struct Place {
     backend: ServiceName,
-    /// Of another cluster.
+    /// Set if the destination is in another cluster.
     cluster: Option<ClusterName>,
     endpoint_or_gateway: SocketAddr,
 }
@@ -76,7 +76,7 @@ fn spread<T: Ord>(choice: impl Fn(IpAddr) -> T) -> BTreeMap<T, u32> {
     counts
 }
 
-/// Within a fiftieth of all; the callers are the same in every run.
+/// The tolerance is 2 % of all callers; the callers are the same in every run.
 fn check_share(count: u32, percent: u32) {
     let wanted = CALLERS * percent / 100;
     assert!(count.abs_diff(wanted) < CALLERS / 50, "{count} of {CALLERS}, expected {wanted}");
@@ -84,7 +84,7 @@ fn check_share(count: u32, percent: u32) {
 
 proptest! {
     #[test]
-    fn a_caller_is_served_by_the_same_endpoint_whatever_is_drawn(
+    fn a_caller_gets_the_same_endpoint_regardless_of_the_random_draw(
         caller: Ipv4Addr, draws: [u64; 4], endpoints in 1..9_usize,
     ) {
         let world = east(endpoints, "");
@@ -92,13 +92,13 @@ proptest! {
         let first = near(&world, caller, &[], draws[0]);
         for draw in draws {
             prop_assert_eq!(&near(&world, caller, &[], draw), &first);
-            // A gateway of another cluster that sends the caller here comes to the same.
+            // A caller that another cluster's gateway sends here gets the same endpoint.
             prop_assert_eq!(far(&world, caller, draw), first.endpoint_or_gateway);
         }
     }
 
     #[test]
-    fn an_endpoint_that_is_lost_moves_its_own_callers_and_no_others(
+    fn removing_an_endpoint_moves_only_its_own_callers(
         caller: Ipv4Addr, endpoints in 2..9_usize, lost in 0..9_usize,
         how in prop::sample::select(vec!["removed", "unhealthy", "ejected", "tried"]),
     ) {
@@ -135,7 +135,7 @@ proptest! {
     }
 
     #[test]
-    fn an_endpoint_that_comes_takes_callers_and_moves_none_between_the_others(
+    fn adding_an_endpoint_moves_callers_only_to_it(
         caller: Ipv4Addr, endpoints in 1..9_usize,
     ) {
         let caller = IpAddr::V4(caller);
@@ -145,7 +145,7 @@ proptest! {
     }
 
     #[test]
-    fn a_cluster_that_grows_takes_callers_and_moves_none_between_the_others(
+    fn growing_a_cluster_moves_callers_only_to_it(
         caller: Ipv4Addr, counts in prop::collection::vec(1..9_u32, 3), grown in 0..3_usize,
     ) {
         let caller = IpAddr::V4(caller);
@@ -160,7 +160,7 @@ proptest! {
 
 const REMOTE: [&str; 3] = ["north", "vms", "west"];
 
-/// Clusters of one rank, with so many endpoints each, and none in the own one.
+/// Clusters of equal priority with these endpoint counts, and no local endpoints.
 fn remote(counts: &[u32]) -> World {
     let mut lines = String::from("own east\nservice b/s ports=80/tcp clusters=");
     lines += &format!("{} sticky\n", REMOTE[..counts.len()].join(","));
@@ -184,7 +184,7 @@ fn callers_are_spread_evenly_over_endpoints() {
 }
 
 #[test]
-fn clusters_of_one_rank_get_callers_by_their_endpoints() {
+fn equal_priority_clusters_get_callers_in_proportion_to_their_endpoints() {
     let world = remote(&[1, 3, 6]);
     let counts = spread(|caller| near(&world, caller, &[], 0).cluster);
     for (name, percent) in REMOTE.iter().zip([10, 30, 60]) {
@@ -193,7 +193,7 @@ fn clusters_of_one_rank_get_callers_by_their_endpoints() {
 }
 
 #[test]
-fn backends_of_a_route_get_callers_by_weight_and_a_shift_moves_no_more_than_it_must() {
+fn backends_get_callers_by_weight_and_a_shift_moves_as_few_as_possible() {
     let world = |weights: [u32; 2]| {
         let [one, two] = weights;
         World::of(&format!(
@@ -217,9 +217,10 @@ fn backends_of_a_route_get_callers_by_weight_and_a_shift_moves_no_more_than_it_m
     assert_eq!(moved("b/v2", "b/v1"), 0);
 }
 
-/// Each level has what it has without affinity, although those who spill are picked.
+/// Each priority level gets the same share as without affinity, although the callers that spill
+/// over are chosen deterministically.
 #[test]
-fn what_spills_is_as_much_as_without_affinity() {
+fn affinity_does_not_change_the_spillover_share() {
     let west = "cluster west gateways=w@10.2.0.1:7000\npeer west w connected\n\
                 summary west b/s 80 2/2";
     let mut world = east(5, west);
@@ -227,13 +228,13 @@ fn what_spills_is_as_much_as_without_affinity() {
         assert_eq!(world.run(&format!("endpoint b/s 10.9.0.{at} 80=8080 unhealthy")), "");
     }
     let counts = spread(|caller| near(&world, caller, &[], 0).cluster);
-    // Two of five by the overprovisioning factor of 1.4.
+    // Two of five endpoints, times the overprovisioning factor of 1.4.
     check_share(counts[&None], 56);
 }
 
-/// Gateways of two releases must agree: a change of the arithmetic is a change of the protocol.
+/// Gateways of different releases must agree, so a change to the hashing is a protocol change.
 #[test]
-fn the_arithmetic_stays() {
+fn affinity_hashing_is_stable_across_releases() {
     let key = |caller: &str| AffinityKey::of(parse(caller), &parse("b/s")).number();
     assert_eq!(key("::ffff:10.1.2.3"), key("10.1.2.3"));
     assert_ne!(key("10.1.2.3"), key("10.1.2.4"));

@@ -34,7 +34,7 @@ fn chosen(world: &World, user: &str, draw: u64) -> SocketAddr {
 
 proptest! {
     #[test]
-    fn a_value_moves_only_from_an_endpoint_that_goes_or_to_one_that_comes(
+    fn a_hash_key_moves_only_from_a_removed_endpoint_or_to_an_added_one(
         user in "[a-z0-9]{1,20}", count in 2..12_usize, changed in 0..12_usize, draws: [u64; 3],
     ) {
         let hash = "ConsistentHash header=x-user";
@@ -66,7 +66,7 @@ proptest! {
 }
 
 #[test]
-fn values_are_spread_evenly() {
+fn hash_keys_are_spread_evenly() {
     let world = world(0..5, "ConsistentHash header=x-user");
     let mut counts = std::collections::BTreeMap::<SocketAddr, u32>::new();
     for user in 0..5_000 {

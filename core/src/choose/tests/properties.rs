@@ -16,7 +16,7 @@ use crate::testing::world::{World, parse};
 
 const CLUSTERS: [&str; 4] = ["east", "north", "vms", "west"];
 
-/// A cluster of a made-up federation.
+/// A cluster of a generated federation.
 #[derive(Debug, Clone)]
 struct Cluster {
     exports: bool,
@@ -29,7 +29,7 @@ struct Cluster {
 struct Plan {
     clusters: Vec<Cluster>,
     order: Vec<&'static str>,
-    /// The own cluster's endpoints: health, and outcomes in a row.
+    /// The local cluster's endpoints: their health and consecutive outcomes.
     endpoints: Vec<(&'static str, &'static str, u32)>,
     tried_endpoints: Vec<usize>,
     tried_clusters: Vec<usize>,
@@ -102,7 +102,7 @@ fn address(at: usize) -> std::net::SocketAddr {
     parse(&format!("10.9.0.{at}:8080"))
 }
 
-/// What a test needs to know of the made-up federation, computed in another way than `choose` does.
+/// The expected facts about the generated federation, computed independently of `choose`.
 struct Truth<'a> {
     plan: &'a Plan,
     world: &'a World,
@@ -113,7 +113,7 @@ impl Truth<'_> {
         self.plan.tried_endpoints.contains(&at)
     }
 
-    /// Own endpoints that are neither unhealthy nor ejected nor tried.
+    /// Local endpoints that are not unhealthy, ejected or already tried.
     fn usable(&self) -> usize {
         let endpoints = self.plan.endpoints.iter().enumerate();
         let usable = endpoints.filter(|(at, (health, ..))| {
@@ -127,7 +127,7 @@ impl Truth<'_> {
         usable.count()
     }
 
-    /// Whether a cluster is able, or might be for all that is known.
+    /// Whether a cluster can serve, or might as far as is known.
     fn may_serve(&self, at: usize) -> bool {
         let cluster = &self.plan.clusters[at];
         if !cluster.exports || self.plan.tried_clusters.contains(&at) {

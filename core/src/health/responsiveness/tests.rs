@@ -31,7 +31,7 @@ fn a_frozen_endpoint_is_ejected() {
 }
 
 #[test]
-fn an_impatient_caller_ejects_nobody() {
+fn an_impatient_caller_does_not_cause_an_ejection() {
     assert!(!is_ejected(Some(0), 1, false));
     assert!(!is_ejected(None, 100, false));
     assert!(!is_ejected(Some(800), 1_000, false), "the service is known to be slow");

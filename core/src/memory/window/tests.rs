@@ -22,7 +22,7 @@ impl Gateway {
         Self { usage: MemoryUsage { limit: 256 * MIB, used: 0 }, path, now }
     }
 
-    /// One round trip in which the reader takes at most `bytes_max`. Returns what it took.
+    /// One round trip in which the reader consumes at most `bytes_max`. Returns the bytes consumed.
     fn round(&mut self, window: &mut ReceiveWindow, bytes_max: usize) -> usize {
         let arrived = window.outstanding().min(bytes_max);
         let mut left = arrived;
@@ -53,7 +53,7 @@ impl Gateway {
         window
     }
 
-    /// Round trips until a new stream carries `bytes` in one.
+    /// The number of round trips until a new stream carries `bytes` in one round trip.
     fn rounds_to_reach(&mut self, bytes: usize) -> usize {
         let mut window = self.open();
         (1..1_000).find(|_| self.round(&mut window, bytes) == bytes).expect("the window grows")

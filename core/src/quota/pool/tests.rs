@@ -28,7 +28,7 @@ fn expect_served(federation: &mut Federation, seconds: u64, expected: RangeInclu
 }
 
 #[test]
-fn one_connection_gets_the_whole_limit_of_its_cluster_and_may_move() {
+fn one_connection_can_use_its_clusters_whole_limit_at_any_gateway() {
     let mut federation = federation(per_second(50), &PAIR);
     federation.ask("east/g1", 45);
     expect_served(&mut federation, 10, 450..=450);
@@ -38,10 +38,10 @@ fn one_connection_gets_the_whole_limit_of_its_cluster_and_may_move() {
 }
 
 #[test]
-fn a_flood_at_every_gateway_gets_the_limit_once_in_each_cluster() {
+fn a_flood_at_every_gateway_is_held_to_the_limit_per_cluster() {
     let mut federation = federation(per_second(50), &FOUR);
     PAIR.iter().for_each(|name| federation.ask(name, 500));
-    // The burst, and at most one second's requests more until the first division.
+    // The burst, plus at most one second of requests until the quota is first allocated.
     expect_served(&mut federation, 10, 540..=600);
     FOUR.iter().for_each(|name| federation.ask(name, 500));
     federation.pass(Duration::from_secs(5));
@@ -49,7 +49,7 @@ fn a_flood_at_every_gateway_gets_the_limit_once_in_each_cluster() {
 }
 
 #[test]
-fn a_caller_that_floods_takes_nothing_from_another_in_the_federation() {
+fn a_flooding_caller_does_not_use_another_callers_federation_quota() {
     let mut limit = per_second(20);
     limit["scope"] = "Federation".into();
     limit["each"] = "cluster".into();
@@ -63,7 +63,7 @@ fn a_caller_that_floods_takes_nothing_from_another_in_the_federation() {
 }
 
 #[test]
-fn a_limit_for_an_hour_is_not_granted_again_by_each_gateway() {
+fn an_hourly_limit_is_not_granted_again_by_each_gateway() {
     let limit = json!({ "requests": 100, "per": "1h", "burst": 100, "each": "cluster" });
     let mut federation = federation(limit, &PAIR);
     PAIR.iter().for_each(|name| federation.ask(name, 1));

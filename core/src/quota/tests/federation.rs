@@ -1,5 +1,5 @@
-//! A made-up federation that keeps one limit: gateways, the messages between them and the control
-//! plane, and time.
+//! A simulated federation that enforces one rate limit: gateways, their messages to and from the
+//! control plane, and time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write as _;
@@ -21,7 +21,7 @@ use crate::testing::world::{World, parse};
 use crate::traffic::GatewayKey;
 
 const STEP: Duration = Duration::from_millis(50);
-/// Steps that a message takes.
+/// The message delay, in steps.
 const WAY: u32 = 1;
 
 pub(in crate::quota) struct Federation {
@@ -31,12 +31,12 @@ pub(in crate::quota) struct Federation {
     gateways: BTreeMap<String, Member>,
     leader: Option<QuotaAllocator>,
     term: u64,
-    /// What the members heard last of each gateway.
+    /// The last report that the control plane nodes received from each gateway.
     told: BTreeMap<String, DemandReport>,
     /// When each message arrives.
     to_members: VecDeque<(u32, String, Demands)>,
     to_gateways: VecDeque<(u32, String, QuotaShares)>,
-    /// The most that all gateways had together since it was asked last.
+    /// The peak total quota of all gateways since this was last read.
     pub(in crate::quota) most: u32,
 }
 
@@ -47,7 +47,7 @@ struct Member {
     holder: Option<QuotaClient>,
     part: u32,
     is_cut: bool,
-    /// By the caller's cluster: requests a second, and those that are due in thousandths.
+    /// By the caller's cluster: requests per second, and the requests that are due, in thousandths.
     asked: BTreeMap<ClusterName, (u32, u32)>,
     served: u32,
     refused: u32,
@@ -113,13 +113,13 @@ impl Federation {
         snapshot
     }
 
-    /// Another member leads from now on.
+    /// Changes the leader.
     pub(in crate::quota) fn elect(&mut self) {
         self.term += 1;
         self.leader = Some(QuotaAllocator::new(self.term, self.world.now));
     }
 
-    /// Nobody leads.
+    /// Removes the leader.
     pub(in crate::quota) fn depose(&mut self) {
         self.leader = None;
     }
@@ -135,7 +135,7 @@ impl Federation {
             return;
         }
         let mut holder = QuotaClient::new(now);
-        // What was spent is forgotten, too.
+        // The consumed tokens are forgotten too.
         member.runtime = Runtime::default().for_snapshot(&member.snapshot);
         holder.handle_snapshot(&member.snapshot, &member.runtime, &cluster(name), now);
         member.part = holder.shares().map(|(_, part)| part).sum();
@@ -147,17 +147,17 @@ impl Federation {
         (member.holder, member.part) = (None, 0);
     }
 
-    /// Whether the control plane and the gateway hear each other.
+    /// Whether the control plane and the gateway are connected.
     pub(in crate::quota) fn connect(&mut self, name: &str, is_connected: bool) {
         self.gateways.get_mut(name).expect("a gateway").is_cut = !is_connected;
     }
 
-    /// So many requests a second come to the gateway.
+    /// Sets the requests per second that arrive at the gateway.
     pub(in crate::quota) fn ask(&mut self, name: &str, requests: u32) {
         self.ask_as("callers", name, requests);
     }
 
-    /// The same from callers of this cluster.
+    /// Sets the requests per second from callers of this cluster.
     pub(in crate::quota) fn ask_as(&mut self, caller: &str, name: &str, requests: u32) {
         let member = self.gateways.get_mut(name).expect("a gateway");
         member.asked.entry(parse(caller)).or_default().0 = requests;
@@ -259,12 +259,12 @@ impl Federation {
         }
     }
 
-    /// What was served since this was asked last.
+    /// The requests served since the last call.
     pub(in crate::quota) fn served(&mut self) -> u32 {
         self.gateways.values_mut().map(|member| std::mem::take(&mut member.served)).sum()
     }
 
-    /// What each gateway has and served in the seconds that passed.
+    /// Each gateway's quota, and what it served in the elapsed seconds.
     pub(in crate::quota) fn show(&mut self, time: Duration) -> String {
         let rate = |count: &mut u32| f64::from(std::mem::take(count)) / time.as_secs_f64();
         let percent = |part: u32| 100.0 * f64::from(part) / f64::from(WHOLE);

@@ -4,7 +4,7 @@ use rialto_types::object::{Document, Kind, Metadata};
 use super::*;
 
 #[test]
-fn large_changes_push_out_old_ones_before_memory_fills() {
+fn large_changes_evict_old_ones_to_limit_memory() {
     let name = || "w".parse().expect("a name");
     let text = "x".repeat(limits::HISTORY_BYTES_MAX / 4);
     let mut history = HistoryLog::default();

@@ -5,7 +5,7 @@ use rialto_types::service::AppProtocol;
 
 use super::*;
 
-/// What one cluster says: its name, its age, its ports, whether it is headless.
+/// One cluster's export: its name, its age, its ports, and whether it is headless.
 type Stated = (ClusterName, u64, ReportedService);
 
 fn services() -> impl Strategy<Value = Vec<Stated>> {
@@ -58,7 +58,7 @@ proptest! {
     }
 
     #[test]
-    fn saying_it_twice_changes_nothing(stated in services()) {
+    fn merging_is_idempotent(stated in services()) {
         prop_assert_eq!(merged(&stated), merged(stated.iter().chain(&stated)));
     }
 
@@ -83,7 +83,7 @@ proptest! {
     }
 
     #[test]
-    fn the_oldest_export_is_served_whole(stated in services()) {
+    fn all_ports_of_the_oldest_export_are_served(stated in services()) {
         let definition = merged(&stated);
         let oldest = stated.iter().min_by_key(|(cluster, since, _)| (*since, cluster.clone()));
         let Some((cluster, _, service)) = oldest else { return Ok(()) };

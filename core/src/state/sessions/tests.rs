@@ -5,7 +5,7 @@ fn at(unix_ms: u64) -> Timestamp {
 }
 
 #[test]
-fn what_signed_out_is_ended_and_nothing_else() {
+fn only_signed_out_sessions_are_revoked() {
     let mut ended = RevokedSessions::default();
     assert!(ended.is_empty());
     ended.insert("one".into(), at(100));
@@ -14,10 +14,10 @@ fn what_signed_out_is_ended_and_nothing_else() {
 }
 
 #[test]
-fn beyond_the_bound_the_oldest_end_together_and_none_comes_back() {
+fn beyond_the_limit_the_oldest_sessions_all_end_and_none_becomes_valid_again() {
     let mut ended = RevokedSessions::default();
     let count = u64::try_from(limits::SESSIONS_ENDED_MAX).expect("small");
-    // Two a moment, so that those of one moment go together.
+    // Two sessions per expiry time, so that those with the same expiry are evicted together.
     let expires = |number: u64| at(1_000 + number / 2);
     for number in 0..2 * count {
         ended.insert(number.to_string(), expires(number));

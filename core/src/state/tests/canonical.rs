@@ -1,4 +1,5 @@
-//! The shortest way to a state: what is compiled must not depend on how it came about.
+//! Builds a state by the shortest command sequence: the compiled result must not depend on the
+//! history.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,7 @@ use rialto_types::object::Kind;
 use crate::state::{Action, Command, State};
 use crate::testing::random::{put_of, report};
 
-/// What is there, written into an empty state in the order of its ages, with no detours.
+/// Writes the current objects directly into an empty state, oldest first.
 pub(crate) fn replay(state: &State) -> State {
     let mut actions: Vec<(Timestamp, u8, Action)> = Vec::new();
     for kind in Kind::ALL {

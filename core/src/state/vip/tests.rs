@@ -22,7 +22,7 @@ fn service(at: usize) -> ServiceName {
     format!("n/s{at}").parse().expect("a service name")
 }
 
-/// Five numbers for eight services: they run out, rest and come round.
+/// Five addresses for eight services, so that they run out, are quarantined and are reused.
 const CAPACITY: u64 = 5;
 
 fn number(table: &Allocator<ServiceName>, service: &ServiceName) -> Option<u64> {
@@ -39,10 +39,10 @@ fn step(table: &mut Allocator<ServiceName>, now: &mut Timestamp, step: &Step) {
 
 proptest! {
     #[test]
-    fn an_address_has_one_owner_is_stable_and_rests(steps in steps()) {
+    fn an_address_has_one_owner_is_stable_and_is_quarantined_before_reuse(steps in steps()) {
         let mut table = Allocator::default();
         let mut now = Timestamp::default();
-        // By number: its last owner, and when that gave it up.
+        // By address number: its last owner, and when that owner released it.
         let mut owners: BTreeMap<u64, (ServiceName, Option<Timestamp>)> = BTreeMap::new();
         for at in &steps {
             let before: Vec<Option<u64>> = (0..8).map(|s| number(&table, &service(s))).collect();
@@ -82,7 +82,7 @@ proptest! {
 }
 
 #[test]
-fn the_first_and_last_address_of_a_range_are_never_given() {
+fn the_first_and_last_address_of_a_range_are_never_allocated() {
     let spec =
         ClusterSpec { vip_range: "10.9.0.0/28".parse().expect("a range"), ..Default::default() };
     let mut table = Allocator::default();
@@ -101,7 +101,7 @@ fn the_first_and_last_address_of_a_range_are_never_given() {
 }
 
 #[test]
-fn the_smaller_range_counts() {
+fn the_smaller_range_determines_the_capacity() {
     let spec = ClusterSpec {
         vip_range: "10.0.0.0/8".parse().expect("a range"),
         vip_range6: "fd00::/112".parse().expect("a range"),
@@ -111,7 +111,7 @@ fn the_smaller_range_counts() {
 }
 
 #[test]
-fn gateway_ports_are_unique_outside_the_ephemeral_range_and_rest_before_reuse() {
+fn gateway_ports_are_unique_non_ephemeral_and_quarantined_before_reuse() {
     let mut table = Allocator::<PortKey>::default();
     let mut now = Timestamp::default();
     assert!(table.set(&service(1), &[80, 443].into(), now));

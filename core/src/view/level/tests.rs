@@ -3,11 +3,11 @@ use rialto_types::view::Level;
 use super::CallCounts;
 
 #[test]
-fn few_requests_that_fail_are_no_more_healthy_than_many() {
+fn failures_affect_health_even_with_few_requests() {
     let judged = |requests, errors| CallCounts { requests, errors }.problem();
     let expected = |level, text: &str| Some((level, text.to_owned()));
     assert_eq!(judged(0, 0), None);
-    // A single one may be chance, and is not hidden.
+    // A single failure may be chance, but is still shown.
     assert_eq!(judged(1, 1), expected(Level::Degraded, "the only request failed"));
     assert_eq!(judged(2, 2), expected(Level::Failing, "2 of 2 requests fail"));
     assert_eq!(judged(19, 19), expected(Level::Failing, "19 of 19 requests fail"));

@@ -42,7 +42,7 @@ fn window(gateways_of: &[&str]) -> (Arc<MetricsWindow>, Catalog) {
     window_with(gateways_of, TrafficCounts::default())
 }
 
-/// `other` is what the gateway of east counted without a name each time.
+/// `other` is the unattributed traffic that east's gateway counted in each interval.
 #[expect(clippy::disallowed_methods, reason = "a starting point; only differences count")]
 fn window_with(gateways_of: &[&str], other: TrafficCounts) -> (Arc<MetricsWindow>, Catalog) {
     let mut session = StateFixture::default();
@@ -81,7 +81,7 @@ fn window_with(gateways_of: &[&str], other: TrafficCounts) -> (Arc<MetricsWindow
 }
 
 #[test]
-fn another_time_has_other_rates_and_the_same_levels() {
+fn a_different_time_window_changes_rates_but_not_health_levels() {
     let (window, catalog) = window(&["east", "west"]);
     let metrics = ViewMetrics::new(window, &catalog);
     let picture = FederationView::new(
@@ -122,7 +122,7 @@ fn another_time_has_other_rates_and_the_same_levels() {
 }
 
 #[test]
-fn what_nobody_called_is_zero_where_every_gateway_reports_and_unknown_elsewhere() {
+fn an_uncalled_service_is_zero_if_all_gateways_report_and_otherwise_unknown() {
     let requests = |metrics: ViewMetrics| {
         let idle = metrics.of_service(&parse("books/idle")).map(|rates| rates.requests);
         (idle, metrics.of_cluster(&parse("elsewhere")).map(|rates| rates.requests))
@@ -150,7 +150,7 @@ fn what_nobody_called_is_zero_where_every_gateway_reports_and_unknown_elsewhere(
 }
 
 #[test]
-fn a_window_is_summed_up_by_what_views_ask_for() {
+fn a_window_is_aggregated_by_the_dimensions_that_views_use() {
     let metrics = view_metrics();
     let requests = |service: &str| metrics.of_service(&parse(service)).map(|r| r.requests);
     assert_eq!(requests("books/reviews"), Some(20), "dialled");
@@ -168,7 +168,7 @@ fn a_window_is_summed_up_by_what_views_ask_for() {
 }
 
 #[test]
-fn flows_are_by_the_service_that_served() {
+fn flows_are_grouped_by_the_serving_service() {
     let mut flows = view_metrics().flows;
     flows.sort_by(|a, b| a.service.cmp(&b.service));
     let told: Vec<String> = flows

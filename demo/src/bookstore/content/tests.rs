@@ -13,7 +13,7 @@ fn sum(pieces: &[&[u8]]) -> u32 {
 }
 
 #[test]
-fn content_has_the_size_asked_for_and_shorter_content_begins_longer() {
+fn a_body_has_the_requested_size_and_is_a_prefix_of_longer_ones() {
     for size in [0, 1, 7, 8, 9, 65_535, 65_536, 65_537, 200_001] {
         let content = whole(size);
         assert_eq!(content.len() as u64, size);
@@ -23,7 +23,7 @@ fn content_has_the_size_asked_for_and_shorter_content_begins_longer() {
 }
 
 #[test]
-fn the_checksum_does_not_depend_on_how_the_bytes_come() {
+fn the_checksum_does_not_depend_on_chunking() {
     let content = whole(1_000);
     let at_once = sum(&[&content]);
     for cut in 0..40 {
@@ -32,7 +32,7 @@ fn the_checksum_does_not_depend_on_how_the_bytes_come() {
 }
 
 #[test]
-fn a_changed_missing_or_swapped_byte_is_seen() {
+fn a_changed_missing_or_swapped_byte_is_detected() {
     let content = whole(100);
     let good = sum(&[&content]);
     for at in 0..content.len() {

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn units_are_read_and_nonsense_is_refused() {
+fn units_are_parsed_and_invalid_values_are_rejected() {
     assert_eq!(parse_duration("50ms"), Ok(Duration::from_millis(50)));
     assert_eq!(parse_duration("1.5s"), Ok(Duration::from_millis(1_500)));
     for text in ["50", "-1ms", "fast", "ms", "2000m"] {
@@ -19,7 +19,7 @@ fn units_are_read_and_nonsense_is_refused() {
 }
 
 #[test]
-fn a_change_leaves_the_rest_alone() {
+fn a_change_preserves_the_other_parameters() {
     let shape = Shape { loss_ppm: 7, ..Shape::default() };
     let change = LinkChange { delay: Some(Duration::from_millis(50)), ..LinkChange::default() };
     let changed = change.applied_to(shape);

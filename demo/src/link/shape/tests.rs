@@ -28,7 +28,7 @@ fn a_packet_arrives_after_the_delay_and_not_before() {
 }
 
 #[test]
-fn a_shorter_delay_does_not_overtake() {
+fn reducing_the_delay_does_not_reorder_packets() {
     let (mut line, start) = line(Shape { delay: 100 * MS, ..Shape::default() });
     assert!(line.handle_packet(vec![1; 100], start).is_ok());
     line.reshape(Shape { delay: MS, ..Shape::default() });
@@ -64,7 +64,7 @@ fn a_full_queue_drops_the_newest_and_drains_at_the_rate() {
 }
 
 #[test]
-fn loss_is_the_same_for_the_same_seed_and_near_what_was_asked() {
+fn loss_is_deterministic_per_seed_and_near_the_configured_rate() {
     let first = which_are_lost(3, 5_000, 100_000);
     assert_eq!(first, which_are_lost(3, 5_000, 100_000));
     assert_ne!(first, which_are_lost(4, 5_000, 100_000));
@@ -72,7 +72,7 @@ fn loss_is_the_same_for_the_same_seed_and_near_what_was_asked() {
 }
 
 #[test]
-fn full_loss_is_a_cut_and_none_is_none() {
+fn full_loss_drops_every_packet_and_zero_loss_drops_none() {
     assert_eq!(which_are_lost(1, 1_000_000, 1_000).len(), 1_000);
     assert_eq!(which_are_lost(1, 0, 1_000).len(), 0);
 }

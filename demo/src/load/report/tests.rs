@@ -9,7 +9,7 @@ fn good(at: u32, took: u32, version: &str) -> Observation {
 }
 
 #[test]
-fn answers_are_counted_by_who_gave_them_and_failures_by_kind() {
+fn responses_are_counted_by_server_and_failures_by_kind() {
     let mut report = LoadReport::default();
     report.observe(good(1, 1, "v1"));
     report.observe(good(2, 1, "v3"));
@@ -28,7 +28,7 @@ fn answers_are_counted_by_who_gave_them_and_failures_by_kind() {
 }
 
 #[test]
-fn the_longest_gap_counts_the_silence_before_the_end_and_skips_failures() {
+fn the_longest_gap_includes_the_final_gap_and_ignores_failures() {
     let mut report = LoadReport::default();
     report.observe(good(10, 1, "v1"));
     report.observe(Observation {
@@ -44,7 +44,7 @@ fn the_longest_gap_counts_the_silence_before_the_end_and_skips_failures() {
 }
 
 #[test]
-fn quantiles_are_near_the_truth() {
+fn quantiles_are_close_to_the_exact_values() {
     let mut report = LoadReport::default();
     for took in 1..=1_000 {
         report.observe(good(took, took, "v1"));
@@ -58,7 +58,7 @@ fn quantiles_are_near_the_truth() {
 }
 
 #[test]
-fn a_report_survives_its_text() -> Result<(), serde_json::Error> {
+fn a_report_round_trips_through_text() -> Result<(), serde_json::Error> {
     let mut report = LoadReport::default();
     report.observe(good(10, 3, "v1"));
     report.finish(20 * MS);
@@ -69,6 +69,6 @@ fn a_report_survives_its_text() -> Result<(), serde_json::Error> {
 }
 
 #[test]
-fn an_answer_of_somebody_else_is_counted_as_unknown() {
+fn a_response_from_an_unidentified_server_is_counted_as_unknown() {
     assert_eq!(Responder::from_body(b"hello", 5).version, "?");
 }

@@ -26,7 +26,7 @@ fn address(ttl: u32) -> Vec<u8> {
 }
 
 #[test]
-fn answers_live_as_long_as_they_say() {
+fn answers_are_cached_for_their_ttl() {
     let start = Instant::now();
     for (what, answer, seconds) in [
         ("the least", answer(0, &[address(300), address(20)], None), Some(20)),
@@ -54,7 +54,7 @@ fn answers_live_as_long_as_they_say() {
 }
 
 #[test]
-fn times_to_live_run_down() {
+fn cached_ttls_count_down() {
     let mut cache = Cache::default();
     let start = Instant::now();
     cache.insert(key(1), &answer(0, &[address(300), address(20)], None), start);
@@ -64,7 +64,7 @@ fn times_to_live_run_down() {
 }
 
 #[test]
-fn the_cache_is_bounded_and_keeps_what_is_asked_for() {
+fn the_cache_is_bounded_and_retains_entries_in_use() {
     let mut cache = Cache::default();
     let start = Instant::now();
     let answer = answer(0, &[address(300)], None);

@@ -7,7 +7,7 @@ fn address(ip: impl Into<IpAddr>, port: u16) -> SocketAddr {
 }
 
 #[test]
-fn another_resolver_s_address_is_not_shared() {
+fn an_address_bound_by_another_resolver_is_not_shared() {
     let any = address(Ipv4Addr::LOCALHOST, 0);
     let sockets = DnsUdpSocket::bind(any, 3).expect("three sockets");
     let bound = sockets[0].address().expect("an address");
@@ -16,9 +16,9 @@ fn another_resolver_s_address_is_not_shared() {
     assert_eq!(refused.kind(), io::ErrorKind::AddrInUse);
 }
 
-/// A client takes an answer only from where it asked.
+/// A client accepts an answer only from the address that it queried.
 #[test]
-fn answers_leave_from_the_address_that_was_asked() {
+fn answers_are_sent_from_the_queried_address() {
     let asked = [
         (Ipv4Addr::UNSPECIFIED.into(), IpAddr::from([127, 0, 0, 9])),
         (IpAddr::from(Ipv6Addr::UNSPECIFIED), IpAddr::from([127, 0, 0, 9])),
@@ -54,7 +54,7 @@ fn answers_leave_from_the_address_that_was_asked() {
 }
 
 #[test]
-fn who_waits_is_woken() {
+fn a_waiting_receiver_is_woken() {
     let any = address(Ipv4Addr::LOCALHOST, 0);
     let socket = std::sync::Arc::new(DnsUdpSocket::bind(any, 1).expect("a socket").remove(0));
     let waiting = socket.clone();

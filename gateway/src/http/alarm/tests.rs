@@ -6,7 +6,7 @@ use super::*;
 const LONG: Duration = Duration::from_secs(100);
 
 #[tokio::test(start_paused = true)]
-async fn each_wait_has_its_own_time() {
+async fn each_sleep_uses_its_own_deadline() {
     let timer = pin!(LazyAlarm::timer());
     let mut alarm = LazyAlarm::new(timer);
     for wait in [LONG / 2, LONG, LONG / 10, 2 * LONG] {
@@ -14,7 +14,7 @@ async fn each_wait_has_its_own_time() {
         alarm.sleep_until(began + wait).await;
         assert_eq!(began.elapsed(), wait);
     }
-    // One that is broken off does not shorten the next.
+    // A cancelled sleep does not shorten the next one.
     let began = Instant::now();
     assert!(tokio::time::timeout(LONG / 4, alarm.sleep_until(began + LONG / 2)).await.is_err());
     alarm.sleep_until(began + LONG).await;
@@ -22,7 +22,7 @@ async fn each_wait_has_its_own_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn work_that_takes_too_long_is_given_up() {
+async fn slow_work_times_out() {
     let timer = pin!(LazyAlarm::timer());
     let mut alarm = LazyAlarm::new(timer);
     assert_eq!(alarm.timeout(LONG, pin!(async { 7 })).await, Some(7));

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
-fn contents_end_where_their_framing_says() {
+fn bodies_end_according_to_their_framing() {
     check(Framing::None, "rest", "", "rest");
     check(Framing::Length(0), "rest", "", "rest");
     check(Framing::Length(4), "bodyrest", "body", "rest");
@@ -14,7 +14,7 @@ fn contents_end_where_their_framing_says() {
 }
 
 #[test]
-fn chunk_lines_with_two_readings_are_refused() {
+fn ambiguous_chunk_lines_are_rejected() {
     let cases: &[(&str, CodecError)] = &[
         ("\r\n", CodecError::ChunkSize),
         (";x\r\n", CodecError::ChunkSize),
@@ -66,7 +66,7 @@ fn chunk_lines_with_two_readings_are_refused() {
 }
 
 #[test]
-fn extensions_and_trailers_are_bounded() {
+fn chunk_extensions_and_trailers_are_limited() {
     let extension = format!("4;{}", "x".repeat(limits::HTTP_CHUNK_EXTENSION_BYTES_MAX + 1));
     let found = relay(Framing::Chunked, BodyOutput::AsReceived, extension.as_bytes(), 0);
     assert_eq!(found.err(), Some(CodecError::ChunkExtension));
@@ -97,7 +97,7 @@ fn a_response_may_have_any_trailer_that_does_not_affect_framing() {
 }
 
 #[test]
-fn frames_reach_each_kind_of_reader_however_they_are_cut() {
+fn frames_convert_to_each_output_format_at_any_split() {
     let frames = b"\0\0\0\0\x02hi\x01\0\0\0\x18set-cookie: a\r\nx-t: 12\r\n";
     let sent = [&frames[..], b"rest"].concat();
     for cut in 0..=sent.len() {
@@ -129,7 +129,7 @@ fn frames_that_an_http1_endpoint_would_misread_are_refused() {
 }
 
 #[test]
-fn nothing_of_refused_trailers_is_passed_on() {
+fn rejected_trailers_are_not_forwarded() {
     let mut body = BodyDecoder::new(Framing::Chunked, BodyOutput::AsReceived);
     let mut input = Bytes::from_static(b"0\r\nX-Good: a\r\nContent-Le");
     let mut passed = Chunks::default();
@@ -138,7 +138,7 @@ fn nothing_of_refused_trailers_is_passed_on() {
 }
 
 #[test]
-fn clients_of_http10_get_the_data_alone() {
+fn http10_clients_get_the_body_without_chunk_framing() {
     let input = b"4\r\nbody\r\n6;x=y\r\n, more\r\n0\r\nX: a\r\n\r\nrest";
     for cut in 0..=input.len() {
         let found = relay(Framing::Chunked, BodyOutput::DataOnly, input, cut);
@@ -147,7 +147,7 @@ fn clients_of_http10_get_the_data_alone() {
 }
 
 #[test]
-fn only_contents_without_a_length_may_end_with_their_connection() {
+fn only_bodies_without_a_length_may_end_at_eof() {
     let mut until_close = BodyDecoder::new(Framing::UntilClose, BodyOutput::AsReceived);
     assert!(!until_close.is_complete());
     assert_eq!(until_close.on_eof(), Ok(()));
@@ -157,7 +157,7 @@ fn only_contents_without_a_length_may_end_with_their_connection() {
 }
 
 #[test]
-fn bodies_are_cut_and_not_copied() {
+fn bodies_are_sliced_without_copying() {
     let input = Bytes::from_static(b"4\r\nbody\r\n0\r\n\r\n");
     let mut rest = input.clone();
     let mut body = BodyDecoder::new(Framing::Chunked, BodyOutput::AsReceived);
@@ -182,7 +182,7 @@ proptest! {
     }
 
     #[test]
-    fn chunks_arrive_as_they_were_sent_however_they_are_cut(
+    fn chunks_arrive_unchanged_at_any_split(
         chunks in proptest::collection::vec("[a-z\r\n]{1,40}", 0..6),
         trailers in "(X-[a-z]{1,3}: [a-z]{0,5}\r\n){0,3}",
         rest in "[A-Z\r\n]{0,20}",
@@ -210,7 +210,7 @@ fn check(framing: Framing, input: &str, passed: &str, rest: &str) {
     }
 }
 
-/// Feeds `input` in two chunks and then the end; returns what was passed on and what was left.
+/// Feeds `input` in two chunks, then EOF. Returns the forwarded bytes and the leftover bytes.
 fn relay(
     framing: Framing,
     output: BodyOutput,

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
-fn chunks_are_written_from_the_front_and_keep_count() {
+fn chunks_are_written_in_order_and_track_their_length() {
     let mut chunks = Chunks::default();
     chunks.push(Bytes::from_static(b"ab"));
     chunks.push(Bytes::new());
@@ -18,7 +18,7 @@ fn chunks_are_written_from_the_front_and_keep_count() {
 }
 
 #[test]
-fn many_chunks_are_offered_to_one_call() {
+fn many_chunks_go_into_one_vectored_write() {
     let mut chunks = Chunks::default();
     for _ in 0..3 {
         chunks.push(Bytes::from_static(b"ab"));
@@ -28,7 +28,7 @@ fn many_chunks_are_offered_to_one_call() {
     assert_eq!(&slices[1][..], b"ab");
 }
 
-/// What is done to a queue.
+/// An operation on the queue.
 #[derive(Debug, Clone, Copy)]
 enum Step {
     Push,
@@ -50,9 +50,10 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
-    /// However many there are, in place or not, they are those of a plain queue.
+    /// `Chunks` matches a plain queue for any number of chunks, whether or not they are stored
+    /// inline.
     #[test]
-    fn chunks_are_a_queue(steps in steps()) {
+    fn chunks_behave_like_a_queue(steps in steps()) {
         let mut chunks = Chunks::default();
         let mut model = VecDeque::<Vec<u8>>::new();
         for (number, step) in (0_u8..).zip(steps) {

@@ -38,7 +38,7 @@ async fn a_client_that_half_closes_gets_each_byte_once() {
 }
 
 #[tokio::test]
-async fn a_client_that_closes_during_a_silent_response_is_given_up() {
+async fn a_client_that_closes_during_an_idle_response_is_dropped() {
     let (mut gateway, mut client) = connect().await;
     let mut sink = ClientSink::new(gateway.split().1, Duration::from_millis(1));
     write(&mut sink, "HTTP/1.1 200 OK\r\n\r\n").await;

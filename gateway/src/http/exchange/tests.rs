@@ -13,7 +13,7 @@ const CHUNKED: &str = "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi";
 
 #[tokio::test]
-async fn a_response_is_relayed_and_leaves_its_connection_clean() {
+async fn a_response_is_relayed_and_its_connection_stays_reusable() {
     let mut case = Case::new(GET, [Step::Bytes(OK)]);
     let response = case.run().await.expect("a response");
     let clean = Response {
@@ -30,7 +30,7 @@ async fn a_response_is_relayed_and_leaves_its_connection_clean() {
 }
 
 #[tokio::test]
-async fn bytes_behind_a_response_never_reach_a_client() {
+async fn extra_bytes_after_a_response_never_reach_the_client() {
     for response in [
         "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhiHTTP/1.1 200 OK\r\n\r\nevil",
         "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\nevil",
@@ -48,7 +48,7 @@ async fn bytes_behind_a_response_never_reach_a_client() {
 }
 
 #[tokio::test]
-async fn content_until_close_ends_both_connections() {
+async fn a_close_delimited_body_closes_both_connections() {
     let steps = [Step::Bytes("HTTP/1.1 200 OK\r\n\r\nso"), Step::Bytes(" long"), Step::End];
     let mut case = Case::new(GET, steps);
     let response = case.run().await.expect("a response");
@@ -57,7 +57,7 @@ async fn content_until_close_ends_both_connections() {
 }
 
 #[tokio::test]
-async fn a_client_of_http10_gets_plain_data() {
+async fn an_http10_client_gets_an_unchunked_body() {
     let steps =
         [Step::Bytes("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n")];
     let mut case = Case::new("GET / HTTP/1.0\r\n\r\n", steps);
@@ -67,7 +67,7 @@ async fn a_client_of_http10_gets_plain_data() {
 }
 
 #[tokio::test]
-async fn interim_responses_are_passed_on_within_bounds() {
+async fn interim_responses_are_forwarded_up_to_a_limit() {
     let hints = "HTTP/1.1 103 Early Hints\r\nLink: x\r\n\r\n";
     let steps = [Step::Bytes("HTTP/1.1 100 Continue\r\n\r\n"), Step::Bytes(hints), Step::Bytes(OK)];
     let mut case = Case::new(GET, steps);
@@ -91,7 +91,7 @@ async fn an_ambiguous_response_reaches_no_client() {
 }
 
 #[tokio::test]
-async fn how_far_an_upstream_got_is_told_apart() {
+async fn upstream_failures_are_classified_by_response_progress() {
     let head = "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n";
     let half = &format!("{head}hi");
     let interrupted = |gap| ExchangeError::Interrupted { status: 200, truncation: gap };
@@ -102,7 +102,7 @@ async fn how_far_an_upstream_got_is_told_apart() {
             &[Step::Bytes("HTTP/1.1 2"), Step::End],
             ExchangeError::BadResponse(CodecError::Truncated),
         ),
-        // Until something was said, the client can be told.
+        // The client can still get an error response while nothing has been sent to it.
         (&[Step::Bytes(head), Step::End], ExchangeError::BadResponse(CodecError::Truncated)),
         (&[Step::Bytes(half), Step::End], interrupted(Truncation::Detectable)),
         (&[Step::Bytes(half), Step::Break], interrupted(Truncation::Detectable)),
@@ -127,7 +127,7 @@ async fn how_far_an_upstream_got_is_told_apart() {
 }
 
 #[tokio::test]
-async fn the_last_words_of_a_service_arrive() {
+async fn data_sent_before_an_upstream_failure_reaches_the_client() {
     let head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n1\n\r\n";
     for end in [Step::End, Step::Break] {
         let steps = [Step::Bytes(head), Step::Pause, Step::Bytes("2\r\n2\n\r\n"), end];
@@ -157,7 +157,7 @@ async fn a_refusal_is_returned_with_nothing_delivered_to_the_client() {
 }
 
 #[tokio::test]
-async fn silence_is_left_only_for_somebody_else() {
+async fn an_accept_timeout_aborts_only_if_there_is_another_upstream() {
     let mut case = Case::new(GET, []);
     case.upstream.accepts = Accepts::Never;
     let silence = AcceptTimeout { time_max: BRIEF, bytes_received: &|| 0, on_timeout: &|| true };
@@ -174,7 +174,7 @@ async fn silence_is_left_only_for_somebody_else() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_route_bounds_the_time_of_an_answer() {
+async fn only_a_route_timeout_limits_response_time() {
     let begun = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nhi";
     let steps = [Step::Silence, Step::Bytes(begun), Step::Silence, Step::Bytes("ho")];
     let mut case = Case::new(GET, steps);
@@ -191,7 +191,7 @@ async fn only_a_route_bounds_the_time_of_an_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_word_that_is_held_leaves_with_the_response_or_soon() {
+async fn a_deferred_acceptance_is_sent_with_the_response_or_after_a_delay() {
     for (steps, releases) in [(&[Step::Bytes(OK)][..], 0), (&[Step::Silence, Step::Bytes(OK)], 1)] {
         let mut case = Case::new(GET, steps.iter().copied());
         case.client.is_holding = true;
@@ -201,7 +201,7 @@ async fn a_word_that_is_held_leaves_with_the_response_or_soon() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_waits_for_a_client_that_has_left() {
+async fn an_exchange_ends_when_the_client_disconnects() {
     let begun = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nhi";
     for steps in [&[Step::Wait][..], &[Step::Bytes(begun), Step::Wait]] {
         let mut case = Case::new(GET, steps.iter().copied());
@@ -211,14 +211,14 @@ async fn nobody_waits_for_a_client_that_has_left() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_may_stop_reading_for_as_long_as_it_likes() {
+async fn a_client_may_pause_reading_indefinitely() {
     let mut case = Case::new(GET, [Step::Bytes(OK)]);
     case.client.is_slow = true;
     assert_eq!(case.run().await.expect("a response").body_bytes, 2);
 }
 
 #[tokio::test]
-async fn content_that_breaks_the_rules_ends_the_request() {
+async fn a_malformed_body_ends_the_request() {
     let mut case = Case::new(CHUNKED, [Step::Wait]);
     case.content = vec![Step::Bytes("2\r\nhi\r\n"), Step::Bytes("x")];
     assert_eq!(case.run().await, Err(ExchangeError::BadRequest(CodecError::ChunkSize)));
@@ -235,7 +235,7 @@ async fn content_that_breaks_the_rules_ends_the_request() {
 }
 
 #[tokio::test]
-async fn an_answer_before_the_whole_request_closes_both_connections() {
+async fn an_early_response_closes_both_connections() {
     let mut case = Case::new(POST, [Step::Bytes(OK)]);
     case.content = vec![Step::Bytes("hi"), Step::Wait];
     let response = case.run().await.expect("a response");
@@ -244,7 +244,7 @@ async fn an_answer_before_the_whole_request_closes_both_connections() {
 }
 
 #[tokio::test]
-async fn an_upstream_that_takes_no_more_may_still_answer() {
+async fn an_upstream_that_stops_reading_may_still_respond() {
     let mut case = Case::new(POST, [Step::Bytes(OK)]);
     case.upstream_sink.is_broken = true;
     case.content = vec![Step::Bytes("body")];
@@ -253,7 +253,7 @@ async fn an_upstream_that_takes_no_more_may_still_answer() {
 }
 
 #[tokio::test]
-async fn what_has_arrived_leaves_in_one_write() {
+async fn available_data_is_sent_in_one_write() {
     let head = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n";
     let mut case = Case::new(POST, [Step::Bytes(head), Step::Bytes("an"), Step::Bytes("sw")]);
     case.content = vec![Step::Bytes("bo"), Step::Bytes("dy")];
@@ -267,7 +267,7 @@ async fn what_has_arrived_leaves_in_one_write() {
 }
 
 #[tokio::test]
-async fn another_attempt_sends_everything_again() {
+async fn a_retry_resends_the_whole_request() {
     let head = parse(POST);
     let mut client_source = Script::new([Step::Bytes("bo"), Step::Bytes("dyGET /next")]);
     let bytes = Bytes::copy_from_slice(POST.as_bytes());
@@ -290,7 +290,7 @@ async fn another_attempt_sends_everything_again() {
 }
 
 #[tokio::test]
-async fn no_more_than_the_bound_is_read_before_somebody_accepts() {
+async fn reads_stop_at_the_replay_limit_until_the_upstream_accepts() {
     let chunk = "x".repeat(limits::HTTP_READ_BYTES_MAX);
     let head = format!("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: {}\r\n\r\n", 8 * chunk.len());
     let mut case = Case::new(&head, []);
@@ -303,10 +303,10 @@ async fn no_more_than_the_bound_is_read_before_somebody_accepts() {
 }
 
 const BRIEF: Duration = Duration::from_millis(1);
-/// Of the paused clock; longer than any bound of our own.
+/// A duration on the paused clock that exceeds all of the gateway's own timeouts.
 const SILENCE: Duration = Duration::from_secs(600);
 
-/// One request, what its upstream does, and what came out.
+/// A test case: one request, the upstream's behaviour, and the result.
 struct Case<'a> {
     head: String,
     content: Vec<Step<'a>>,
@@ -364,13 +364,13 @@ fn parse(head: &str) -> RequestHead {
 #[derive(Debug, Clone, Copy)]
 enum Step<'a> {
     Bytes(&'a str),
-    /// What follows comes a moment later.
+    /// The next step runs after a short delay.
     Pause,
-    /// What follows comes after `SILENCE`.
+    /// The next step runs after `SILENCE`.
     Silence,
     End,
     Break,
-    /// Nothing happens any more.
+    /// Blocks forever.
     Wait,
 }
 
@@ -401,7 +401,7 @@ enum Accepts {
     Resets,
 }
 
-/// A source that does what is written.
+/// A source that follows a script.
 #[derive(Debug)]
 struct Script {
     steps: VecDeque<Owned>,
@@ -474,7 +474,7 @@ impl ChunkSource for Script {
     }
 }
 
-/// A sink that keeps what it gets.
+/// A sink that records what is written to it.
 #[derive(Debug, Default)]
 struct Written {
     bytes: Vec<u8>,

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn small_pieces_and_the_end_share_one_chunk() {
+fn small_data_and_the_end_frame_share_one_chunk() {
     let mut writer = FrameEncoder::default();
     for piece in ["a", "", "bc"] {
         writer.data(piece.into());
@@ -12,7 +12,7 @@ fn small_pieces_and_the_end_share_one_chunk() {
 }
 
 #[test]
-fn a_large_piece_is_not_copied() {
+fn large_data_is_not_copied() {
     let large = Bytes::from(vec![7; 16_384]);
     let mut writer = FrameEncoder::default();
     writer.data(large.clone());
@@ -21,14 +21,14 @@ fn a_large_piece_is_not_copied() {
 }
 
 #[test]
-fn a_window_of_single_bytes_takes_little_more_than_its_size() {
+fn a_window_of_one_byte_writes_has_little_overhead() {
     let mut writer = FrameEncoder::default();
     (0..65_536).for_each(|_| writer.data("x".into()));
     assert!(writer.queued_bytes() < 65_536 + 64, "{}", writer.queued_bytes());
 }
 
 #[test]
-fn a_reset_keeps_its_code_and_its_place() {
+fn a_reset_keeps_its_code_and_follows_the_data() {
     let mut writer = FrameEncoder::default();
     writer.data("ab".into());
     writer.reset(0x0102_030b);

@@ -7,7 +7,7 @@ use crate::http::error::CodecError;
 use crate::http::head_reader::HeadReader;
 
 #[test]
-fn attacks_on_requests_get_their_status_and_reason() {
+fn malicious_requests_get_the_expected_status_and_reason() {
     let cases: &[(&str, u16, CodecError)] = &[
         (
             "POST / HTTP/1.0\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n",
@@ -62,7 +62,7 @@ fn attacks_on_requests_get_their_status_and_reason() {
 }
 
 #[test]
-fn attacks_by_fields_get_their_status_and_reason() {
+fn malicious_headers_get_the_expected_status_and_reason() {
     let cases: &[(&str, u16, CodecError)] = &[
         ("Content-Length: 5\r\nContent-Length: 6", 400, CodecError::ContentLengthRepeated),
         ("Content-Length: 5\r\nContent-Length: 5", 400, CodecError::ContentLengthRepeated),
@@ -119,7 +119,7 @@ fn attacks_by_fields_get_their_status_and_reason() {
 }
 
 #[test]
-fn heads_beyond_a_bound_are_refused() {
+fn headers_over_a_limit_are_rejected() {
     let mut many = String::from("GET / HTTP/1.1\r\nHost: a\r\n");
     for index in 0..limits::HTTP1_HEADER_COUNT_MAX {
         many.push_str(&format!("x-{index}: 1\r\n"));
@@ -138,7 +138,7 @@ fn heads_beyond_a_bound_are_refused() {
 }
 
 #[test]
-fn targets_that_servers_accept_are_passed_on() {
+fn request_targets_that_servers_accept_are_forwarded() {
     let cases: [(&[u8], &str, Option<&str>); 4] = [
         ("/caf\u{e9}?q=caf\u{e9}".as_bytes(), "/caf\u{e9}", Some("q=caf\u{e9}")),
         (b"/a{b}\"c\"`<d>", "/a{b}\"c\"`<d>", None),
@@ -153,7 +153,7 @@ fn targets_that_servers_accept_are_passed_on() {
 }
 
 #[test]
-fn more_headers_than_fit_on_the_stack_are_read_where_the_limit_allows() {
+fn headers_beyond_the_stack_buffer_are_parsed_up_to_the_limit() {
     let lines = "x: 1\r\n".repeat(500);
     let request = RequestHead::parse(format!("GET / HTTP/1.1\r\nHost: a\r\n{lines}\r\n").into());
     assert_eq!(request.expect("valid").headers().count(), 501);
@@ -188,7 +188,7 @@ fn a_neutral_request_that_http1_would_read_differently_is_refused() {
 }
 
 #[test]
-fn good_requests_are_read_as_they_were_meant() {
+fn valid_requests_are_parsed_correctly() {
     check_request(
         "GET /reviews/1?a=b HTTP/1.1\r\nHost: reviews.books:9080\r\nX-Y:  z \r\n\r\n",
         "GET /reviews/1 ?a=b host reviews.books:9080 None persistent idempotent",
@@ -234,7 +234,7 @@ fn good_requests_are_read_as_they_were_meant() {
 }
 
 #[test]
-fn fields_named_in_connection_disappear() {
+fn headers_listed_in_connection_are_removed() {
     let request = parse_request(
         b"GET / HTTP/1.1\r\nHost: a\r\nX-Hop: 1\r\nX-End: 2\r\nConnection: x-hop, ,close\r\n\r\n",
     )
@@ -253,7 +253,7 @@ fn the_trace_context_is_read_if_there_is_one() {
 }
 
 #[test]
-fn another_protocol_is_asked_for_by_who_can_have_it() {
+fn only_eligible_requests_count_as_upgrades() {
     let asks = |request: &str| {
         let head = parse_request(request.as_bytes()).expect("a valid head");
         head.upgrade()
@@ -277,7 +277,7 @@ fn another_protocol_is_asked_for_by_who_can_have_it() {
 }
 
 #[test]
-fn ambiguous_answers_of_origins_are_refused() {
+fn ambiguous_upstream_responses_are_rejected() {
     let cases: &[(&str, CodecError)] = &[
         (
             "HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n",
@@ -301,7 +301,7 @@ fn ambiguous_answers_of_origins_are_refused() {
 }
 
 #[test]
-fn ambiguous_fields_of_answers_are_refused() {
+fn ambiguous_response_headers_are_rejected() {
     let cases: &[(&str, CodecError)] = &[
         ("Content-Length: 5\r\nContent-Length: 6", CodecError::ContentLengthRepeated),
         ("Content-Length: 5, 5", CodecError::ContentLength),
@@ -319,7 +319,7 @@ fn ambiguous_fields_of_answers_are_refused() {
 }
 
 #[test]
-fn the_framing_of_answers_follows_status_and_method() {
+fn response_framing_depends_on_status_and_method() {
     let cases: &[(&str, bool, Framing)] = &[
         ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n", false, Framing::Length(5)),
         ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n", true, Framing::None),
@@ -343,7 +343,7 @@ fn the_framing_of_answers_follows_status_and_method() {
 }
 
 #[test]
-fn only_http11_answers_without_close_keep_their_connection() {
+fn only_http11_responses_without_close_are_keep_alive() {
     let keeps = |bytes: &str| parse_response(bytes.as_bytes()).expect(bytes).is_persistent();
     assert!(keeps("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"));
     assert!(keeps("HTTP/1.1 200 OK\r\nUpgrade: h2\r\nConnection: Upgrade\r\n\r\n"));
@@ -361,7 +361,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_heads_never_panic(
+    fn corrupted_headers_never_panic(
         position in 0..GOOD_REQUEST.len(),
         byte in any::<u8>(),
     ) {
@@ -371,7 +371,7 @@ proptest! {
     }
 
     #[test]
-    fn heads_made_of_hostile_parts_parse_alike_however_they_are_cut(
+    fn malicious_headers_parse_the_same_at_any_split(
         parts in proptest::collection::vec(proptest::sample::select(HOSTILE_PARTS), 0..12),
         cut in 0usize..200,
     ) {
@@ -383,7 +383,7 @@ proptest! {
 }
 
 #[test]
-fn every_cut_gives_the_same_head() {
+fn headers_parse_the_same_at_any_split() {
     let whole = describe(&parse_request(GOOD_REQUEST.as_bytes()).expect("a valid head"));
     for cut in 0..=GOOD_REQUEST.len() {
         let split = parse_split(GOOD_REQUEST.as_bytes(), cut).expect("a valid head");
@@ -392,7 +392,7 @@ fn every_cut_gives_the_same_head() {
 }
 
 #[test]
-fn a_head_leaves_what_follows_in_its_chunk() {
+fn bytes_after_the_headers_stay_in_the_chunk() {
     let mut collector = HeadReader::for_request();
     let mut chunk = Bytes::from_static(b"GET / HTTP/1.1\r\nHost: a\r\n\r\nGET /next");
     let head = collector.push(&mut chunk).expect("a valid head").expect("a whole head");
@@ -429,7 +429,7 @@ fn parse_request(bytes: &[u8]) -> Result<RequestHead, CodecError> {
     parse_split(bytes, bytes.len())
 }
 
-/// An end of the bytes inside a head counts as truncation.
+/// Input that ends inside the headers counts as truncated.
 fn parse_split(bytes: &[u8], cut: usize) -> Result<RequestHead, CodecError> {
     let mut collector = HeadReader::for_request();
     for part in [&bytes[..cut], &bytes[cut..]] {

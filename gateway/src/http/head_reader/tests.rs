@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn a_head_in_one_chunk_is_not_copied() {
+fn headers_in_one_chunk_are_not_copied() {
     let chunk = Bytes::from_static(b"HTTP/1.1 200 OK\r\n\r\nbody");
     let mut rest = chunk.clone();
     let head = HeadReader::for_response().push(&mut rest).expect("no defect").expect("whole");
@@ -10,7 +10,7 @@ fn a_head_in_one_chunk_is_not_copied() {
 }
 
 #[test]
-fn a_head_in_single_bytes_is_joined() {
+fn headers_sent_byte_by_byte_are_reassembled() {
     let input = b"\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n";
     let mut collector = HeadReader::for_request();
     for (index, byte) in input.iter().enumerate() {
@@ -22,7 +22,7 @@ fn a_head_in_single_bytes_is_joined() {
 }
 
 #[test]
-fn a_connection_is_idle_until_a_line_begins() {
+fn a_connection_is_idle_until_a_request_line_begins() {
     let mut collector = HeadReader::for_request();
     assert!(collector.is_idle());
     assert_eq!(collector.push(&mut Bytes::from_static(b"\r\n")), Ok(None));

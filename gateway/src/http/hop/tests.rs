@@ -4,7 +4,7 @@ use super::*;
 use crate::http::head_reader::HeadReader;
 
 #[test]
-fn requests_lose_what_ends_at_this_connection_and_nothing_else() {
+fn only_hop_by_hop_request_headers_are_removed() {
     check_request(
         "GET http://a.b:80/x?y HTTP/1.1\r\nHost: c\r\nConnection: keep-alive, X-Hop\r\n\
          Keep-Alive: timeout=5\r\nX-Hop: 1\r\nTE: trailers\r\nTrailer: X\r\n\
@@ -17,7 +17,7 @@ fn requests_lose_what_ends_at_this_connection_and_nothing_else() {
 }
 
 #[test]
-fn framing_and_expectation_of_requests_are_kept() {
+fn request_framing_and_expect_headers_are_preserved() {
     check_request(
         "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n",
         "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n",
@@ -33,7 +33,7 @@ fn framing_and_expectation_of_requests_are_kept() {
 }
 
 #[test]
-fn requests_of_http10_become_http11_with_a_host() {
+fn http10_requests_become_http11_with_a_host() {
     check_request(
         "GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n",
         "GET / HTTP/1.1\r\nhost: reviews.books\r\n\r\n",
@@ -41,7 +41,7 @@ fn requests_of_http10_become_http11_with_a_host() {
 }
 
 #[test]
-fn what_was_written_is_read_again_as_the_same_request() {
+fn a_serialized_request_parses_as_the_same_request() {
     let first = request("PUT /a?b HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nX: y\r\n\r\n");
     let mut once = BytesMut::new();
     write_request(&first, b"unused", &RequestChanges::default(), &mut once);
@@ -52,7 +52,7 @@ fn what_was_written_is_read_again_as_the_same_request() {
 }
 
 #[test]
-fn responses_say_what_their_connection_does() {
+fn the_connection_header_of_a_response_reflects_the_client_connection() {
     let origin = "HTTP/1.0 200 Fine\r\nConnection: close, X-Hop\r\nX-Hop: 1\r\nUpgrade: h2\r\n\
                   Proxy-Authenticate: x\r\nContent-Length: 5\r\nSet-Cookie: a=b\r\n\r\n";
     check_response(
@@ -70,7 +70,7 @@ fn responses_say_what_their_connection_does() {
 }
 
 #[test]
-fn interim_and_empty_responses_state_no_length() {
+fn interim_and_empty_responses_have_no_content_length() {
     check_response(
         "HTTP/1.1 204\r\nContent-Length: 0\r\n\r\n",
         Framing::None,
@@ -92,7 +92,7 @@ fn interim_and_empty_responses_state_no_length() {
 }
 
 #[test]
-fn white_space_before_a_colon_of_a_response_is_removed() {
+fn whitespace_before_a_response_header_colon_is_removed() {
     check_response(
         "HTTP/1.1 200 OK\r\nContent-Length : 5\r\nX\t: y\r\n\r\n",
         Framing::Length(5),
@@ -102,7 +102,7 @@ fn white_space_before_a_colon_of_a_response_is_removed() {
 }
 
 #[test]
-fn chunked_responses_for_http10_lose_their_coding() {
+fn chunked_responses_to_http10_clients_lose_transfer_encoding() {
     check_response(
         "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nX: y\r\n\r\n",
         Framing::UntilClose,

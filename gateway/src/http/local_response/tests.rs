@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn an_answer_has_its_code_its_text_and_an_end() {
+fn a_local_response_has_a_code_a_message_and_complete_framing() {
     let answer = LocalResponse::new(Code::NoHealthyEndpoint, "no_endpoint", "nobody is there");
     let bytes = answer.encode(ClientConnection::Close, None);
     assert_eq!(
@@ -13,7 +13,7 @@ fn an_answer_has_its_code_its_text_and_an_end() {
 }
 
 #[test]
-fn the_answer_to_head_has_no_content() {
+fn the_response_to_a_head_request_has_no_body() {
     let answer = LocalResponse::from_error(CodecError::Connect);
     let head = request("HEAD / HTTP/1.1\r\nHost: a\r\n\r\n");
     let bytes = answer.encode(ClientConnection::KeepAlive, Some(&head));
@@ -23,7 +23,7 @@ fn the_answer_to_head_has_no_content() {
 }
 
 #[test]
-fn a_call_of_grpc_gets_a_status_of_its_own() {
+fn a_grpc_call_gets_a_grpc_status() {
     let answer = LocalResponse::new(Code::NoHealthyEndpoint, "no_endpoint", "100 % gone");
     let head =
         request("POST /a.B/C HTTP/1.1\r\nHost: a\r\nContent-Type: application/grpc+proto\r\n\r\n");
@@ -36,7 +36,7 @@ fn a_call_of_grpc_gets_a_status_of_its_own() {
 }
 
 #[test]
-fn an_error_to_grpc_web_has_its_content_type_and_the_routes_headers() {
+fn a_grpc_web_error_has_its_content_type_and_the_routes_headers() {
     let mut answer = LocalResponse::new(Code::AccessDenied, "denied", "no");
     let fields = [("access-control-allow-origin", "*"), ("Content-Type", "text/html")];
     answer.headers =

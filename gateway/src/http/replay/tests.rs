@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn content_within_the_bound_can_be_sent_again() {
+fn a_body_within_the_limit_can_be_replayed() {
     let mut replay = ReplayBuffer::default();
     replay.record(&Bytes::from_static(b"ab"));
     replay.record(&Bytes::from_static(b"c"));
@@ -10,7 +10,7 @@ fn content_within_the_bound_can_be_sent_again() {
 }
 
 #[test]
-fn content_beyond_the_bound_is_given_up_and_freed() {
+fn a_body_over_the_limit_is_discarded_and_freed() {
     let mut replay = ReplayBuffer::default();
     replay.record(&Bytes::from(vec![0; limits::REPLAY_BYTES_MAX]));
     assert!(replay.can_replay() && replay.is_full());
@@ -21,7 +21,7 @@ fn content_beyond_the_bound_is_given_up_and_freed() {
 }
 
 #[test]
-fn a_client_is_not_read_further_when_the_next_read_could_overrun() {
+fn the_buffer_is_full_when_the_next_read_could_overflow_it() {
     let mut replay = ReplayBuffer::default();
     assert!(!replay.is_full());
     replay.record(&Bytes::from(vec![0; limits::REPLAY_BYTES_MAX - limits::HTTP_READ_BYTES_MAX]));
@@ -31,7 +31,7 @@ fn a_client_is_not_read_further_when_the_next_read_could_overrun() {
 }
 
 #[test]
-fn a_request_can_be_repeated_if_its_method_and_its_content_allow_it() {
+fn a_request_is_retryable_if_its_method_and_body_allow_it() {
     let check = |text: &str, expect: bool| {
         let head = Bytes::from(format!("{text}Host: a\r\n\r\n"));
         assert_eq!(is_replayable(&RequestHead::parse(head).expect(text)), expect, "{text}");
@@ -44,7 +44,7 @@ fn a_request_can_be_repeated_if_its_method_and_its_content_allow_it() {
 }
 
 #[test]
-fn a_larger_body_is_kept_and_charged_until_the_excess_is_dropped() {
+fn a_larger_body_is_buffered_and_charged_until_the_excess_is_dropped() {
     let budget = MemoryBudget::default();
     let mut replay = ReplayBuffer::default();
     replay.allow_excess(&budget);

@@ -5,14 +5,14 @@ use serde_json::json;
 use super::traffic::{slow_server, stated};
 use super::*;
 
-/// Waits until so many requests have come in all.
+/// Waits until the servers have received `count` requests in total.
 async fn arrived(servers: &[&Server], count: usize) {
     let total = || servers.iter().map(|server| server.request_count()).sum::<usize>();
     until("the requests", || total() >= count).await;
 }
 
 #[tokio::test]
-async fn least_request_leaves_a_slow_endpoint_alone() {
+async fn least_request_avoids_a_slow_endpoint() {
     local(async {
         for cluster in ["east", "west"] {
             let (slow, _shut) = slow_server().await;
@@ -31,7 +31,7 @@ async fn least_request_leaves_a_slow_endpoint_alone() {
             assert_eq!((slow.request_count(), quick.request_count()), (3, 3), "{cluster}");
             (0..3).for_each(|_| gate.notify_one());
             let mut client = Client::of(&world).await;
-            // One of those that were answered may still be counted when the next one comes.
+            // A completed request may still count as in flight when the next one arrives.
             for _ in 0..50 {
                 client.send(GET).await;
                 assert_eq!(client.response().await, (200, "served".into()), "{cluster}");
@@ -43,7 +43,7 @@ async fn least_request_leaves_a_slow_endpoint_alone() {
 }
 
 #[tokio::test]
-async fn a_new_endpoint_starts_slowly() {
+async fn a_new_endpoint_gets_slow_start() {
     local(async {
         for cluster in ["east", "west"] {
             let old = Server::start(|_| text("old")).await;
@@ -59,7 +59,7 @@ async fn a_new_endpoint_starts_slowly() {
                 client.send(GET).await;
                 assert_eq!(client.response().await.0, 200);
             }
-            // Half of them would be its share; a tenth of that it has at first.
+            // Its full share would be half of the requests. Slow start begins at a tenth of that.
             let count = new.request_count();
             assert!((1..80).contains(&count), "{cluster} {count}");
         }
@@ -68,7 +68,7 @@ async fn a_new_endpoint_starts_slowly() {
 }
 
 #[tokio::test]
-async fn of_two_clusters_one_dies_and_the_other_gets_no_more_than_it_said() {
+async fn failover_does_not_exceed_the_remaining_clusters_capacity() {
     local(async {
         let lost = Server::start(|_| text("served"));
         let left = Server::start(|_| text("served"));
@@ -104,7 +104,7 @@ async fn of_two_clusters_one_dies_and_the_other_gets_no_more_than_it_said() {
             assert!(head.contains("\r\nretry-after: 1\r\n"), "{head}");
             assert!(content.starts_with(b"RIA2013 "), "{}", String::from_utf8_lossy(&content));
         }
-        // A tenth of a second's requests may come ahead.
+        // The limit allows a burst of a tenth of a second's requests.
         let most = 100.0 * began.elapsed().as_secs_f64() + 10.0 + 1.0;
         let count = left.request_count();
         assert_eq!(count, served);
@@ -114,7 +114,7 @@ async fn of_two_clusters_one_dies_and_the_other_gets_no_more_than_it_said() {
 }
 
 #[tokio::test]
-async fn what_the_own_cluster_has_no_room_for_goes_to_another_one() {
+async fn requests_over_the_local_capacity_spill_to_another_cluster() {
     local(async {
         let here = slow_server().await;
         let there = Server::start(|_| text("there")).await;

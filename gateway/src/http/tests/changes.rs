@@ -13,7 +13,7 @@ async fn world(cluster: &'static str, server: &Server, filters: serde_json::Valu
 }
 
 #[tokio::test]
-async fn the_service_and_the_client_get_what_the_route_says() {
+async fn route_filters_modify_the_request_and_the_response() {
     local(async {
         for cluster in ["east", "west"] {
             let server = Server::start(|request| {
@@ -35,7 +35,7 @@ async fn the_service_and_the_client_get_what_the_route_says() {
                 }},
             ]);
             let mut world = world(cluster, &server, filters).await;
-            // What policies judge is what the service gets.
+            // Policies evaluate the rewritten request, which is what the service receives.
             world.allow("spiffe://east.rialto/ns/books/sa/productpage");
             world.operations =
                 vec![AccessOperation { methods: vec![], paths: vec!["/v2/*".into()] }];
@@ -55,7 +55,7 @@ async fn the_service_and_the_client_get_what_the_route_says() {
 }
 
 #[tokio::test]
-async fn a_redirect_is_answered_at_once_and_reaches_nobody() {
+async fn a_redirect_is_served_by_the_gateway_and_not_forwarded() {
     local(async {
         let server = Server::start(|_| text("reached")).await;
         let redirect = json!({ "scheme": "https", "statusCode": 301 });
@@ -74,7 +74,7 @@ async fn a_redirect_is_answered_at_once_and_reaches_nobody() {
 }
 
 #[tokio::test]
-async fn a_browser_is_answered_near_it_and_told_who_may_read() {
+async fn the_source_gateway_serves_cors_preflights_and_sets_allow_origin() {
     local(async {
         let server = Server::start(|_| {
             "HTTP/1.1 200 OK\r\nAccess-Control-Allow-Origin: *\r\nContent-Length: 2\r\n\r\nhi"
@@ -103,7 +103,7 @@ async fn a_browser_is_answered_near_it_and_told_who_may_read() {
             assert!(told == may_read && !head.contains('*'), "{head}");
             client.stream.read_exact(&mut [0; 2]).await.expect("content");
         }
-        // A page can tell the gateway's own errors, too.
+        // The gateway's own errors also carry CORS headers, so that a web page can read them.
         world.unserve("west");
         world.apply();
         let asks = GET.replace("\r\n\r\n", "\r\nOrigin: https://shop.example\r\n\r\n");

@@ -1,11 +1,12 @@
-//! An HTTP/1.1 client that leaves frees its request at once; one that half-closes is served.
+//! An HTTP/1.1 client that disconnects releases its request immediately. A client that half-closes
+//! is still served.
 
 use tokio::sync::mpsc;
 
 use super::*;
 
 #[tokio::test]
-async fn the_service_learns_that_its_caller_has_left_and_nothing_is_retried() {
+async fn a_client_disconnect_reaches_the_service_and_is_not_retried() {
     local(async {
         for cluster in ["east", "west"] {
             let (events, mut seen) = mpsc::channel(4);

@@ -12,7 +12,7 @@ mod floods;
 mod neutral;
 mod sharing;
 
-/// A call's answer: status, content, trailers.
+/// A call's response: status, body and trailers.
 type Told = (StatusCode, String, HeaderMap);
 
 struct Caller(SendRequest<Bytes>);
@@ -22,13 +22,13 @@ impl Caller {
         let stream = world.connect("east").await;
         let (requests, connection) = h2::client::handshake(stream).await.expect("a handshake");
         tokio::task::spawn_local(async move {
-            // Its end is for those who make requests.
+            // Connection errors surface through the requests.
             let _ = connection.await;
         });
         Self(requests)
     }
 
-    /// Sends the head of a call.
+    /// Sends the request headers of a call.
     async fn begin(&self, request: Request<()>) -> (h2::client::ResponseFuture, SendStream<Bytes>) {
         let mut requests = self.0.clone().ready().await.expect("takes requests");
         requests.send_request(request, false).expect("a valid request")
@@ -62,7 +62,7 @@ fn grpc(path: &str) -> Request<()> {
     request.header("content-type", "application/grpc").body(()).expect("a valid request")
 }
 
-/// An endpoint that speaks HTTP/2 and serves each call by `serve`.
+/// An HTTP/2 endpoint that handles each call with `serve`.
 pub(super) async fn endpoint<F: Future<Output = ()>>(
     serve: impl Fn(Request<RecvStream>, SendResponse<Bytes>) -> F + Clone + 'static,
 ) -> Origin {
@@ -81,7 +81,7 @@ pub(super) async fn endpoint<F: Future<Output = ()>>(
     .await
 }
 
-/// Says its name and what it was asked, with the trailers of gRPC.
+/// An endpoint that responds with its name and the request it received, followed by gRPC trailers.
 async fn saying(name: &'static str) -> Origin {
     endpoint(move |mut request, mut respond| async move {
         let asked = format!("{name}: {} {}", request.method(), request.uri().path());
@@ -105,7 +105,7 @@ async fn world(protocol: AppProtocol, cluster: &'static str, origins: &[Origin])
 }
 
 #[tokio::test]
-async fn calls_of_one_connection_reach_all_endpoints_whole() {
+async fn calls_on_one_connection_reach_all_endpoints_intact() {
     local(async {
         let protocols = [AppProtocol::Http2, AppProtocol::Auto, AppProtocol::Detect];
         for (cluster, protocol) in protocols.into_iter().flat_map(|it| [("east", it), ("west", it)])
@@ -131,7 +131,7 @@ async fn calls_of_one_connection_reach_all_endpoints_whole() {
 }
 
 #[tokio::test]
-async fn each_version_reaches_services_of_the_other() {
+async fn http1_and_http2_clients_reach_services_of_the_other_version() {
     local(async {
         let server = Server::start(|request| text(&request)).await;
         for cluster in ["east", "west"] {
@@ -155,7 +155,7 @@ async fn each_version_reaches_services_of_the_other() {
 }
 
 #[tokio::test]
-async fn both_sides_of_a_call_speak_as_they_like() {
+async fn a_call_streams_in_both_directions() {
     local(async {
         for cluster in ["east", "west"] {
             let echo = endpoint(async |mut request, mut respond| {
@@ -183,7 +183,7 @@ async fn both_sides_of_a_call_speak_as_they_like() {
 }
 
 #[tokio::test]
-async fn a_call_that_is_given_up_ends_at_its_endpoint() {
+async fn a_cancelled_call_is_cancelled_at_its_endpoint() {
     local(async {
         for cluster in ["east", "west"] {
             let (began, mut begun) = tokio::sync::mpsc::channel(2);
@@ -210,7 +210,7 @@ async fn a_call_that_is_given_up_ends_at_its_endpoint() {
 }
 
 #[tokio::test]
-async fn callers_that_stop_reading_hold_up_nobody_else() {
+async fn callers_that_stop_reading_do_not_block_others() {
     local(async {
         let large = endpoint(async |request, mut respond| {
             let mut stream = respond.send_response(Response::new(()), false).expect("open");
@@ -234,7 +234,7 @@ async fn callers_that_stop_reading_hold_up_nobody_else() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_a_status_of_grpc_and_a_deadline_is_kept() {
+async fn gateway_errors_become_grpc_statuses_and_deadlines_are_enforced() {
     local(async {
         let never = endpoint(async |_, respond| {
             let _respond = respond;
@@ -262,7 +262,7 @@ async fn a_refusal_is_a_status_of_grpc_and_a_deadline_is_kept() {
 }
 
 #[tokio::test]
-async fn a_stopping_gateway_finishes_calls_and_takes_no_other() {
+async fn a_stopping_gateway_finishes_calls_and_accepts_no_new_ones() {
     local(async {
         let (answer, answered) = tokio::sync::watch::channel(false);
         let patient = endpoint(move |_, mut respond| {
@@ -287,7 +287,7 @@ async fn a_stopping_gateway_finishes_calls_and_takes_no_other() {
 }
 
 #[tokio::test]
-async fn a_websocket_over_http2_reaches_a_service_of_http1() {
+async fn a_websocket_over_http2_reaches_an_http1_service() {
     local(async {
         let protocols = [AppProtocol::Http, AppProtocol::Http2, AppProtocol::Auto];
         for (cluster, protocol) in protocols.into_iter().flat_map(|it| [("east", it), ("west", it)])
@@ -309,7 +309,7 @@ async fn a_websocket_over_http2_reaches_a_service_of_http1() {
 }
 
 #[tokio::test]
-async fn what_is_no_request_goes_through_a_port_of_http_as_it_is() {
+async fn non_http_traffic_passes_through_an_http_port_unchanged() {
     local(async {
         for protocol in [AppProtocol::Http2, AppProtocol::Auto] {
             let echo = Origin::start(async |mut stream| {
@@ -341,7 +341,7 @@ async fn what_is_no_request_goes_through_a_port_of_http_as_it_is() {
 }
 
 #[tokio::test]
-async fn a_call_that_an_endpoint_of_http2_refuses_is_repeated_as_its_route_says() {
+async fn a_call_refused_by_an_http2_endpoint_is_retried_per_its_route() {
     local(async {
         for cluster in ["east", "west"] {
             let count = Rc::new(std::cell::Cell::new(0));
@@ -371,7 +371,7 @@ async fn a_call_that_an_endpoint_of_http2_refuses_is_repeated_as_its_route_says(
 }
 
 #[tokio::test]
-async fn trailers_follow_content_of_a_stated_length() {
+async fn trailers_follow_a_body_with_content_length() {
     local(async {
         for (name, value) in [("content-type", "application/grpc"), ("trailer", "grpc-status")] {
             let counting = endpoint(move |mut request, mut respond| async move {
@@ -393,7 +393,7 @@ async fn trailers_follow_content_of_a_stated_length() {
 }
 
 #[tokio::test]
-async fn a_stream_that_outlasts_its_deadline_is_told_so_and_ejects_nobody() {
+async fn a_stream_past_its_deadline_gets_deadline_exceeded_without_ejection() {
     local(async {
         for cluster in ["east", "west"] {
             let watch = endpoint(async |_request, mut respond| {
@@ -414,7 +414,7 @@ async fn a_stream_that_outlasts_its_deadline_is_told_so_and_ejects_nobody() {
 }
 
 #[tokio::test]
-async fn a_client_that_speaks_http2_to_an_endpoint_that_does_not_ejects_nobody() {
+async fn an_http2_client_of_a_non_http2_endpoint_causes_no_ejection() {
     local(async {
         let old = Origin::start(async |mut stream| {
             let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
@@ -431,12 +431,12 @@ async fn a_client_that_speaks_http2_to_an_endpoint_that_does_not_ejects_nobody()
 }
 
 #[tokio::test]
-async fn uploads_that_wait_in_line_do_not_starve_the_one_whose_turn_it_is() {
+async fn queued_uploads_do_not_starve_the_active_one() {
     uploads_take_turns("east", 24, 600_000).await;
 }
 
 #[tokio::test]
-async fn a_few_uploads_or_many_small_calls_of_another_cluster_wait_and_arrive_whole() {
+async fn cross_cluster_uploads_and_small_calls_queue_and_arrive_intact() {
     uploads_take_turns("west", 12, 600_000).await;
     uploads_take_turns("west", 90, 20_000).await;
 }

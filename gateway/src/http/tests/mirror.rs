@@ -16,14 +16,14 @@ fn shadow() -> ServiceName {
     "books/shadow".parse().expect("a service")
 }
 
-/// A route of which the shadow gets all requests.
+/// A route that mirrors all requests to the shadow service.
 fn mirrored() -> RouteRule {
     let mirror = MirrorEntry { service: shadow(), port: None, numerator: 1, denominator: 1 };
     RouteRule { mirrors: vec![mirror], ..route() }
 }
 
 impl World {
-    /// Has a cluster serve the shadow, beside the service that all tests have.
+    /// Serves the shadow service in `cluster`, in addition to the default test service.
     fn serve_shadow(&self, cluster: &str, server: &Server) {
         for (own, gateway) in &self.gateways {
             let tables = gateway.worker.shared.tables.current();
@@ -50,7 +50,7 @@ impl World {
         }
     }
 
-    /// Waits until so many copies had this end.
+    /// Waits until `count` mirrored requests have ended with `reason`.
     async fn until_mirrored(&self, reason: &'static str, count: u64) {
         let counter = self.gateways["east"].metrics.mirrored.clone();
         until(reason, || counter.get_or_create(&ReasonLabel { reason }).get() >= count).await;
@@ -58,7 +58,7 @@ impl World {
 }
 
 #[tokio::test]
-async fn a_mirror_gets_what_the_service_got_and_its_answer_reaches_nobody() {
+async fn a_mirror_gets_the_same_request_and_its_response_is_discarded() {
     local(async {
         for cluster in ["east", "west"] {
             let server = Server::start(|_| text("served")).await;
@@ -82,14 +82,14 @@ async fn a_mirror_gets_what_the_service_got_and_its_answer_reaches_nobody() {
 }
 
 #[tokio::test]
-async fn a_mirror_that_is_dead_or_silent_harms_nobody() {
+async fn a_dead_or_unresponsive_mirror_does_not_affect_requests() {
     local(async {
         let server = Server::start(|_| text("served")).await;
         let mut world = World::with(&[("west", &server)]).await;
         world.rules = vec![mirrored()];
         world.apply();
         let mut client = Client::of(&world).await;
-        // Nobody serves it.
+        // The shadow service has no endpoints.
         client.send(GET).await;
         assert_eq!(client.response().await, (200, "served".into()));
         world.until_mirrored("failed", 1).await;
@@ -107,7 +107,7 @@ async fn a_mirror_that_is_dead_or_silent_harms_nobody() {
 }
 
 #[tokio::test]
-async fn what_is_not_kept_is_not_copied() {
+async fn a_body_over_the_replay_limit_is_not_mirrored() {
     local(async {
         let server = Server::start(|_| text("served")).await;
         let shadow = Server::start(|_| text("mirrored")).await;

@@ -25,12 +25,12 @@ async fn left_after(
     patience.expect_err("the response never ends");
     crate::socket::reset(&client.stream);
     drop(client);
-    // The source gateway has counted the request by the time that the endpoint hears of it.
+    // The source gateway has counted the request by the time the endpoint sees the disconnect.
     progress.notified().await;
     counts(&world)
 }
 
-/// What the source gateway has counted since it was last asked.
+/// The source gateway's counts since the previous call.
 pub(super) fn counts(world: &World) -> TrafficCounts {
     let east = &world.gateways["east"];
     let now = std::time::Instant::now();
@@ -41,7 +41,7 @@ pub(super) fn counts(world: &World) -> TrafficCounts {
 }
 
 #[tokio::test]
-async fn a_request_that_hangs_has_failed_and_a_stream_that_its_caller_leaves_was_served() {
+async fn a_hung_request_counts_as_failed_and_a_cancelled_stream_as_served() {
     local(async {
         for cluster in ["east", "west"] {
             let hung = left_after(cluster, "", Duration::from_millis(100)).await;
@@ -58,7 +58,7 @@ async fn a_request_that_hangs_has_failed_and_a_stream_that_its_caller_leaves_was
 }
 
 #[tokio::test]
-async fn a_request_over_a_rate_limit_is_refused_whichever_gateway_keeps_the_limit() {
+async fn a_rate_limited_request_counts_as_refused_whichever_gateway_limits_it() {
     local(async {
         for cluster in ["east", "west"] {
             let server = Server::start(|_| text("")).await;

@@ -45,7 +45,7 @@ async fn falling_back(cluster: &'static str, server: &Server) -> World {
 }
 
 #[tokio::test]
-async fn a_fallback_is_a_call_of_its_service_with_that_services_route_and_policies() {
+async fn a_fallback_call_uses_the_fallback_services_route_and_policies() {
     local(async {
         for cluster in ["east", "west"] {
             let server = Server::start(|_| text("")).await;
@@ -75,8 +75,8 @@ async fn a_fallback_is_a_call_of_its_service_with_that_services_route_and_polici
     .await;
 }
 
-/// Sends `response` for each request and then stays silent. Notifies when it has done so, and again
-/// when the gateway has closed the connection.
+/// Sends `response` for each request and then stalls. Notifies after sending, and again when the
+/// gateway has closed the connection.
 pub(super) async fn stalling(response: &'static str) -> (Origin, Rc<Notify>) {
     let progress = Rc::new(Notify::new());
     let notified = Rc::clone(&progress);
@@ -133,7 +133,7 @@ async fn a_deny_ends_open_requests_streams_and_websockets_on_both_ends() {
 }
 
 #[tokio::test]
-async fn a_deny_of_the_service_dialled_ends_the_stream_that_its_fallback_serves() {
+async fn denying_the_original_service_ends_a_stream_served_by_its_fallback() {
     local(async {
         let (origin, progress) = stalling(STREAM).await;
         let server = Server { origin, requests: Rc::default(), connections: Rc::default() };
@@ -151,7 +151,7 @@ async fn a_deny_of_the_service_dialled_ends_the_stream_that_its_fallback_serves(
 }
 
 #[tokio::test]
-async fn the_rate_limit_of_the_service_dialled_holds_while_its_fallback_serves() {
+async fn the_original_services_rate_limit_applies_while_its_fallback_serves() {
     local(async {
         let server = Server::start(|_| text("")).await;
         let mut world = falling_back("west", &server).await;

@@ -4,7 +4,8 @@ use serde_json::json;
 
 use super::*;
 
-/// A service that answers the first requests with these, and all others with `served`.
+/// A service that sends the responses in `first` to the first requests, and `served` to all later
+/// ones.
 async fn failing(first: &[&str]) -> Server {
     let left = Rc::new(RefCell::new(first.iter().rev().map(|it| (*it).to_owned()).collect()));
     Server::start(move |_| {
@@ -29,14 +30,14 @@ fn retry(retry: serde_json::Value) -> RouteRule {
 const BUSY: &str = "HTTP/1.1 503 Busy\r\nContent-Length: 4\r\n\r\nbusy";
 
 #[tokio::test]
-async fn a_request_is_sent_again_after_the_statuses_that_its_route_names() {
+async fn a_request_is_retried_on_the_statuses_that_its_route_lists() {
     local(async {
         for cluster in ["east", "west"] {
             let server = failing(&[BUSY, BUSY, BUSY]).await;
             let rule = retry(json!({ "codes": [503], "attempts": 2, "backoff": "1ms" }));
             let world = world(cluster, &server, rule).await;
             let mut client = Client::of(&world).await;
-            // The answer to the last attempt is the client's.
+            // The client gets the response to the last attempt.
             client.send(POST).await;
             assert_eq!(client.response().await, (503, "busy".into()));
             assert_eq!(server.request_count(), 3);
@@ -51,7 +52,7 @@ async fn a_request_is_sent_again_after_the_statuses_that_its_route_names() {
 }
 
 #[tokio::test]
-async fn repeats_end_with_the_budget_and_with_what_is_kept() {
+async fn retries_are_limited_by_the_retry_budget_and_the_replay_buffer() {
     local(async {
         let server = Server::start(|_| BUSY.into()).await;
         let rule = retry(json!({ "codes": [503], "attempts": 7, "backoff": "0s" }));
@@ -76,7 +77,7 @@ async fn repeats_end_with_the_budget_and_with_what_is_kept() {
 }
 
 #[tokio::test]
-async fn an_attempt_that_takes_too_long_is_made_anew_if_that_is_safe() {
+async fn an_attempt_that_times_out_is_retried_if_safe() {
     local(async {
         for cluster in ["east", "west"] {
             for (request, expect) in [(GET, 200), (POST, 504)] {
@@ -98,7 +99,7 @@ async fn an_attempt_that_takes_too_long_is_made_anew_if_that_is_safe() {
 }
 
 #[tokio::test]
-async fn a_route_may_forbid_repeats() {
+async fn a_route_can_disable_retries() {
     local(async {
         let dying = Server::start(|_| "close".into()).await;
         let there = Server::start(|_| text("there")).await;
@@ -115,7 +116,7 @@ async fn a_route_may_forbid_repeats() {
 }
 
 #[tokio::test]
-async fn a_retry_avoids_the_endpoint_that_failed_and_grpc_statuses_count_as_their_http_codes() {
+async fn a_retry_avoids_the_failed_endpoint_and_maps_grpc_statuses_to_http() {
     const UNAVAILABLE: &str = "HTTP/1.1 200 OK\r\ncontent-type: application/grpc\r\n\
                                grpc-status: 14\r\nContent-Length: 0\r\n\r\n";
     local(async {

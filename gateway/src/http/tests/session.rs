@@ -5,7 +5,8 @@ use rialto_types::snapshot::SessionSecret;
 
 use super::*;
 
-/// What a request with this cookie gets: the endpoint's name, and the cookie that it is told.
+/// Sends a request with `cookie`. Returns the endpoint's name and the cookie that the response
+/// sets.
 async fn ask(world: &World, cookie: Option<&str>) -> (String, Option<String>) {
     let mut client = Client::of(world).await;
     let cookie = cookie.map(|cookie| format!("\r\nCookie: a=b; {cookie}")).unwrap_or_default();
@@ -20,7 +21,7 @@ async fn ask(world: &World, cookie: Option<&str>) -> (String, Option<String>) {
 }
 
 #[tokio::test]
-async fn a_session_stays_with_its_endpoint_in_either_cluster_when_endpoints_are_added() {
+async fn session_affinity_holds_in_either_cluster_when_endpoints_are_added() {
     local(async {
         for cluster in ["east", "west"] {
             let mut origins = Vec::new();

@@ -11,7 +11,7 @@ use crate::trace::Tracer;
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 const PARENT: &str = "00f067aa0ba902b7";
 
-/// Gateways of which each sends its spans to one collector.
+/// Gateways that all export their spans to one collector.
 struct Traced {
     world: World,
     collector: TestCollector,
@@ -23,7 +23,7 @@ impl Traced {
         Self::of(World::of(servers), share).await
     }
 
-    /// The gateways of a world that has not begun.
+    /// Enables tracing on the gateways of a `World` that has not started yet.
     async fn of(mut world: World, share: f64) -> Self {
         let collector = TestCollector::start().await.expect("listens");
         let endpoint = format!("http://{}", collector.address).parse().expect("an address");
@@ -50,7 +50,7 @@ fn with_field(request: &str, field: &str) -> String {
     request.replace("Host: reviews\r\n", &format!("Host: reviews\r\n{field}\r\n"))
 }
 
-/// The one whose parent is this span.
+/// Returns the only child span of `parent`.
 fn child<'a>(told: &'a [ReceivedRecord], parent: &str) -> &'a ReceivedRecord {
     let mut children = told.iter().filter(|span| span.parent == parent);
     let child = children.next().unwrap_or_else(|| panic!("no child of {parent}: {told:#?}"));
@@ -59,7 +59,7 @@ fn child<'a>(told: &'a [ReceivedRecord], parent: &str) -> &'a ReceivedRecord {
 }
 
 #[tokio::test]
-async fn a_request_is_one_trace_from_its_client_to_the_service_of_another_cluster() {
+async fn a_cross_cluster_request_is_one_trace_from_client_to_service() {
     local(async {
         let origin = Server::start(|request| ok(&request)).await;
         let traced = Traced::start(&[("west", &origin)], 0.0).await;
@@ -97,7 +97,7 @@ async fn a_request_is_one_trace_from_its_client_to_the_service_of_another_cluste
 }
 
 #[tokio::test]
-async fn a_trace_begins_here_or_stays_in_b3_and_what_goes_well_is_not_told() {
+async fn traces_start_here_or_stay_b3_and_unsampled_successes_are_not_exported() {
     local(async {
         let origin = Server::start(|request| ok(&request)).await;
         let traced = Traced::start(&[("east", &origin)], 0.0).await;
@@ -123,7 +123,7 @@ async fn a_trace_begins_here_or_stays_in_b3_and_what_goes_well_is_not_told() {
 }
 
 #[tokio::test]
-async fn what_fails_is_told_whatever_the_share_with_each_attempt_and_its_reason() {
+async fn failures_are_exported_with_attempts_and_reasons_at_any_sample_rate() {
     local(async {
         let origin = Server::start(|request| {
             if request.contains("/broken") { text("no").replace("200", "503") } else { text("yes") }
@@ -165,7 +165,7 @@ async fn what_fails_is_told_whatever_the_share_with_each_attempt_and_its_reason(
 }
 
 #[tokio::test]
-async fn a_service_that_speaks_http2_is_told_its_trace_as_well() {
+async fn an_http2_service_also_receives_the_trace_context() {
     local(async {
         let origin = http2::endpoint(|request, mut respond| async move {
             let context = request.headers()["traceparent"].as_bytes().to_vec();

@@ -16,7 +16,7 @@ pub(super) fn stated(says: Value) -> Value {
     json!({ "policy": "reviews", "says": says })
 }
 
-/// Answers requests for `/slow` only when it is told to.
+/// A server that responds to `/slow` only when notified.
 pub(super) async fn slow_server() -> (Server, Rc<Notify>) {
     let requests = Rc::<RefCell<Vec<String>>>::default();
     let seen = Rc::clone(&requests);
@@ -32,7 +32,7 @@ pub(super) async fn slow_server() -> (Server, Rc<Notify>) {
                     if request.contains("/slow") {
                         opened.notified().await;
                     }
-                    // Who asks may be gone already.
+                    // The client may have disconnected already.
                     let _ = stream.write_all(text("served").as_bytes()).await;
                 }
             });
@@ -42,7 +42,7 @@ pub(super) async fn slow_server() -> (Server, Rc<Notify>) {
 }
 
 #[tokio::test]
-async fn requests_beyond_the_breakers_bound_are_refused_at_once() {
+async fn requests_over_the_circuit_breaker_limit_are_rejected_immediately() {
     local(async {
         for cluster in ["east", "west"] {
             let (server, gate) = slow_server().await;
@@ -61,7 +61,7 @@ async fn requests_beyond_the_breakers_bound_are_refused_at_once() {
             assert!(content.starts_with(b"RIA2013 "), "{cluster}");
             assert_eq!(server.request_count(), 1);
 
-            // What ends makes room, and the connection of who was refused goes on.
+            // A finished request frees its slot, and the rejected client's connection stays usable.
             gate.notify_one();
             assert_eq!(slow.response().await, (200, "served".into()));
             loop {
@@ -78,7 +78,7 @@ async fn requests_beyond_the_breakers_bound_are_refused_at_once() {
 }
 
 #[tokio::test]
-async fn calls_of_grpc_beyond_the_bound_are_refused_as_unavailable() {
+async fn grpc_calls_over_the_circuit_breaker_limit_get_unavailable() {
     local(async {
         let (server, _gate) = slow_server().await;
         let breaker = json!({ "breaker": stated(json!({ "maxRequests": 1 })) });
@@ -95,7 +95,7 @@ async fn calls_of_grpc_beyond_the_bound_are_refused_as_unavailable() {
 }
 
 #[tokio::test]
-async fn requests_beyond_a_limit_get_429_with_the_time_to_wait() {
+async fn requests_over_a_rate_limit_get_429_with_retry_after() {
     local(async {
         for cluster in ["east", "west"] {
             let (server, _gate) = slow_server().await;
@@ -107,7 +107,7 @@ async fn requests_beyond_a_limit_get_429_with_the_time_to_wait() {
                 client.send(GET).await;
                 assert_eq!(client.response().await, (200, "served".into()));
             }
-            // Content that is still on its way harms nobody.
+            // A request body that is still in transit causes no problem.
             for request in [GET, POST, GET] {
                 let mut client = Client::of(&world).await;
                 client.send(request).await;
@@ -138,7 +138,7 @@ fn fault(fault: Value, ends_in: Duration) -> Value {
 }
 
 #[tokio::test]
-async fn a_fault_on_demand_meets_calls_until_its_end() {
+async fn fault_injection_applies_until_it_expires() {
     local(async {
         for cluster in ["east", "west"] {
             let (server, _gate) = slow_server().await;
@@ -168,7 +168,7 @@ async fn a_fault_on_demand_meets_calls_until_its_end() {
 }
 
 #[tokio::test]
-async fn a_call_that_waits_on_demand_is_served_behind_its_delay_or_out_of_time() {
+async fn a_call_with_an_injected_delay_is_served_late_or_times_out() {
     local(async {
         let (server, _gate) = slow_server().await;
         let delay = Duration::from_millis(50);
@@ -189,7 +189,7 @@ async fn a_call_that_waits_on_demand_is_served_behind_its_delay_or_out_of_time()
 }
 
 #[tokio::test]
-async fn a_stated_answer_stands_in_for_a_service_that_nobody_can_serve() {
+async fn a_static_fallback_response_is_sent_when_no_endpoint_is_available() {
     local(async {
         let (server, _gate) = slow_server().await;
         let answer = json!({ "status": 200, "body": "[]", "contentType": "application/json" });
@@ -221,7 +221,7 @@ async fn a_stated_answer_stands_in_for_a_service_that_nobody_can_serve() {
 }
 
 #[tokio::test]
-async fn another_service_stands_in_for_one_that_nobody_can_serve() {
+async fn a_fallback_service_is_used_when_no_endpoint_is_available() {
     local(async {
         for cluster in ["east", "west"] {
             let (server, _gate) = slow_server().await;
@@ -247,7 +247,7 @@ async fn another_service_stands_in_for_one_that_nobody_can_serve() {
 }
 
 #[tokio::test]
-async fn a_request_waits_for_room_until_it_is_served_or_its_time_is_up() {
+async fn a_queued_request_waits_until_it_is_served_or_times_out() {
     local(async {
         for cluster in ["east", "west"] {
             let (server, gate) = slow_server().await;
@@ -280,7 +280,8 @@ async fn a_request_waits_for_room_until_it_is_served_or_its_time_is_up() {
     .await;
 }
 
-/// Gives the client whose request takes the only place, behind which so many may wait.
+/// Returns the client whose request holds the only slot. Up to `pending_max` requests may queue
+/// behind it.
 async fn occupy(world: &mut World, server: &Server, pending_max: u32) -> Client {
     let says = json!({ "maxRequests": 1, "maxPending": pending_max, "pendingTimeout": "1m" });
     world.traffic = json!({ "breaker": stated(says) });
@@ -292,7 +293,7 @@ async fn occupy(world: &mut World, server: &Server, pending_max: u32) -> Client 
 }
 
 #[tokio::test]
-async fn uploads_in_line_are_refused_before_they_could_fill_the_tunnels_window() {
+async fn queued_uploads_are_rejected_before_they_fill_the_tunnel_window() {
     local(async {
         let (server, _gate) = slow_server().await;
         let mut world = World::with(&[("west", &server)]).await;
@@ -313,12 +314,12 @@ async fn uploads_in_line_are_refused_before_they_could_fill_the_tunnels_window()
 }
 
 #[tokio::test]
-async fn a_request_whose_endpoint_left_while_it_waited_goes_to_another_cluster() {
+async fn a_queued_request_whose_endpoint_is_removed_goes_to_another_cluster() {
     wait_while(|world| world.unserve("east"), "west").await;
 }
 
 #[tokio::test]
-async fn a_request_keeps_the_place_that_it_waited_for_when_another_cluster_is_preferred() {
+async fn a_queued_request_keeps_its_slot_when_another_cluster_is_preferred() {
     let west = "west".parse().expect("a name");
     wait_while(|world| world.order = vec![west], "served").await;
 }
@@ -345,7 +346,7 @@ async fn wait_while(change: impl FnOnce(&mut World), answer: &str) {
 }
 
 #[tokio::test]
-async fn an_answer_comes_whole_and_no_faster_than_a_limit_of_bytes_allows() {
+async fn a_response_arrives_intact_and_within_the_bandwidth_limit() {
     local(async {
         for cluster in ["east", "west"] {
             let server = Server::start(|_| text(&"0123456789".repeat(3_000))).await;
@@ -362,7 +363,7 @@ async fn an_answer_comes_whole_and_no_faster_than_a_limit_of_bytes_allows() {
 }
 
 #[tokio::test]
-async fn a_request_that_is_lost_on_demand_gets_nothing_until_its_client_gives_up() {
+async fn a_request_dropped_by_fault_injection_hangs_until_its_client_gives_up() {
     local(async {
         let (server, _gate) = slow_server().await;
         let lost = fault(json!({ "loss": true }), Duration::from_secs(3_600));
@@ -370,7 +371,7 @@ async fn a_request_that_is_lost_on_demand_gets_nothing_until_its_client_gives_up
         let mut client = Client::of(&world).await;
         client.send(GET).await;
         client.stream.shutdown().await.expect("half-closes");
-        // The gateway holds the request, and asks whether the client is still there.
+        // The gateway holds the request and probes whether the client is still connected.
         assert_eq!(client.stream.read_u8().await.expect("the probe"), b'H');
         drop(client);
         world.gateways.get_mut("east").expect("there").stop().await.expect("no flow is left");
@@ -380,7 +381,7 @@ async fn a_request_that_is_lost_on_demand_gets_nothing_until_its_client_gives_up
 }
 
 #[tokio::test]
-async fn an_endpoint_that_lets_its_callers_wait_is_ejected() {
+async fn an_endpoint_that_stalls_requests_is_ejected() {
     local(async {
         let (server, _gate) = slow_server().await;
         let ejection = stated(json!({ "latency": "1ms", "sample": 1, "breaks": 1_000 }));

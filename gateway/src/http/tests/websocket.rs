@@ -10,7 +10,8 @@ const OFFER: &str = "GET /chat HTTP/1.1\r\nHost: reviews\r\nConnection: keep-ali
 const ACCEPTED: &str = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\n\
                         Upgrade: websocket\r\nSec-WebSocket-Accept: x\r\n\r\n";
 
-/// Accepts any offer, says back what it hears, and goes on to speak after its client has ended.
+/// Accepts any upgrade, echoes what it receives, and keeps sending after the client has
+/// half-closed.
 pub(super) async fn echo() -> Origin {
     Origin::start(async |mut stream| {
         tokio::task::spawn_local(async move {
@@ -55,7 +56,7 @@ async fn a_websocket_passes_both_ways_until_both_sides_have_ended() {
 }
 
 #[tokio::test]
-async fn what_stands_behind_a_refused_offer_is_a_request_of_its_own() {
+async fn bytes_after_a_rejected_upgrade_are_handled_as_a_separate_request() {
     local(async {
         for cluster in ["east", "west"] {
             let origin = Server::start(|request| {
@@ -85,7 +86,7 @@ fn frame(payload: &[u8; 4]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn a_gateway_that_stops_says_goodbye_between_two_frames() {
+async fn a_stopping_gateway_sends_a_close_frame_at_a_frame_boundary() {
     local(async move {
         for (cluster, stopping) in [("east", "east"), ("west", "east"), ("west", "west")] {
             let half = Rc::new(Notify::new());
@@ -101,7 +102,7 @@ async fn a_gateway_that_stops_says_goodbye_between_two_frames() {
                     half.notify_one();
                     rest.notified().await;
                     stream.write_all(b"ews").await.expect("writes");
-                    // What the client says last.
+                    // The client's final bytes.
                     assert_eq!(read_all(&mut stream).await.expect("an end"), b"bye");
                 });
                 std::future::ready(())
@@ -131,7 +132,7 @@ async fn a_gateway_that_stops_says_goodbye_between_two_frames() {
 }
 
 #[tokio::test]
-async fn a_websocket_on_which_nothing_passes_is_told_to_go() {
+async fn an_idle_websocket_gets_a_close_frame() {
     local(async {
         for cluster in ["east", "west"] {
             let origin = Origin::start(|mut stream| {

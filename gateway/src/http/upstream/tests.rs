@@ -14,7 +14,7 @@ const POST: &str = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
 const OK: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi";
 
 #[tokio::test]
-async fn a_connection_is_used_again() {
+async fn a_connection_is_reused() {
     let (origins, listener) = start().await;
     let server = async {
         let (mut stream, _) = listener.accept().await.expect("a connection");
@@ -48,7 +48,7 @@ async fn an_idle_connection_is_closed_after_the_configured_time() {
 }
 
 #[tokio::test]
-async fn a_connection_on_which_something_arrived_is_not_used_again() {
+async fn a_connection_with_unexpected_data_is_not_reused() {
     let (origins, listener) = start().await;
     let answered = Notify::new();
     let server = async {
@@ -78,14 +78,14 @@ async fn a_connection_on_which_something_arrived_is_not_used_again() {
 }
 
 #[tokio::test]
-async fn a_request_that_met_a_closing_connection_is_repeated_if_that_is_safe() {
+async fn a_request_on_a_closing_connection_is_retried_if_safe() {
     for (request, is_repeated) in [(GET, true), (POST, false)] {
         let (origins, listener) = start().await;
         let server = async {
             let (mut first, _) = listener.accept().await.expect("a connection");
             read_head(&mut first).await;
             first.write_all(OK).await.expect("written");
-            // The server takes the next request and closes without an answer.
+            // The server reads the next request and closes without a response.
             read_head(&mut first).await;
             drop(first);
             if is_repeated {
@@ -114,7 +114,8 @@ async fn a_get_on_a_pooled_connection_to_a_vanished_host_is_retried() {
         let (mut first, _) = listener.accept().await.expect("a connection");
         read_head(&mut first).await;
         first.write_all(OK).await.expect("written");
-        // From here on its kernel sees no segment of this connection, and answers none.
+        // From here on the server's kernel drops all segments of this connection and acknowledges
+        // none.
         let drop_all = socket2::SockFilter::new(0x06, 0, 0, 0);
         SockRef::from(&first).attach_filter(&[drop_all]).expect("a filter");
         let (mut second, _) = listener.accept().await.expect("a new connection");
@@ -131,7 +132,7 @@ async fn a_get_on_a_pooled_connection_to_a_vanished_host_is_retried() {
 }
 
 #[tokio::test]
-async fn a_connection_that_closes_or_breaks_the_rules_is_not_kept() {
+async fn a_connection_that_closes_or_violates_the_protocol_is_not_pooled() {
     for response in [
         &b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nhi"[..],
         b"HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\nhi",
@@ -150,7 +151,7 @@ async fn a_connection_that_closes_or_breaks_the_rules_is_not_kept() {
 }
 
 #[tokio::test]
-async fn a_connection_on_which_somebody_logged_in_serves_nobody_else() {
+async fn a_connection_with_ntlm_or_negotiate_auth_is_not_pooled() {
     for (login, count) in [("NTLM TlRMTVNTUAAD", 0), ("negotiate YII=", 0), ("Bearer ntlm", 1)] {
         let (origins, listener) = start().await;
         let server = async {
@@ -165,7 +166,7 @@ async fn a_connection_on_which_somebody_logged_in_serves_nobody_else() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_repeated_gets_no_connection_that_may_be_about_to_close() {
+async fn a_non_retryable_request_avoids_connections_that_may_be_about_to_close() {
     let (origins, listener) = start().await;
     let endpoint = address(&listener);
     let connect_time_max = RequestLimits::default().connect;
@@ -185,7 +186,7 @@ async fn what_cannot_be_repeated_gets_no_connection_that_may_be_about_to_close()
 }
 
 #[tokio::test]
-async fn idle_connections_are_bounded_per_endpoint() {
+async fn idle_connections_are_limited_per_endpoint() {
     let (origins, listener) = start().await;
     let endpoint = address(&listener);
     for _ in 0..limits::HTTP_UPSTREAM_IDLE_PER_ENDPOINT_MAX + 1 {
@@ -246,7 +247,7 @@ async fn ask(
     serve(origins, connection, (&head, &mut request), client, options, scratch).await
 }
 
-/// A client that has sent its head and sends no more.
+/// A client that has sent its headers and sends nothing more.
 struct Nothing;
 
 impl ChunkSource for Nothing {

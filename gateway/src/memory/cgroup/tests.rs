@@ -11,7 +11,7 @@ fn limit(memberships: &str, mounts: &str, files: &[(&str, &str)]) -> Option<usiz
 }
 
 #[test]
-fn version_2_in_a_container() {
+fn cgroup_v2_limit_is_read_in_a_container() {
     assert_eq!(limit("0::/", V2, &[("/cg/memory.max", "1073741824")]), Some(1 << 30));
     assert_eq!(limit("0::/", V2, &[("/cg/memory.max", "max")]), None);
 }
@@ -28,7 +28,7 @@ fn the_lowest_limit_of_all_ancestors_counts() {
 }
 
 #[test]
-fn version_1_in_a_container_beside_an_empty_version_2() {
+fn cgroup_v1_limit_is_read_in_a_container_with_an_empty_v2_hierarchy() {
     let memberships = "5:cpu,cpuacct:/other\n4:memory:/docker/f00\n0::/";
     let mounts = format!(
         "{V2}\n35 32 0:32 /other /v1/cpu rw - cgroup cgroup rw,cpu,cpuacct\n\

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn two_workers_add_to_one_counter_each_count_once() {
+fn two_workers_share_a_counter_without_double_counting() {
     let counter = Counter::default();
     let workers = [LocalCounter::new(counter.clone()), LocalCounter::new(counter.clone())];
     workers[0].inc();

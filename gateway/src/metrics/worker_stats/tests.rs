@@ -3,7 +3,7 @@ use prometheus_client::registry::Registry;
 use super::*;
 
 #[test]
-fn two_workers_are_shown_as_one_gateway() {
+fn stats_of_two_workers_are_aggregated_as_one_gateway() {
     let peer = |connections, round_trip_ms, packets_lost| {
         let label = PeerLabel { cluster: "west".into(), gateway: "w1".into() };
         let round_trip = Duration::from_millis(round_trip_ms);

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn a_stranger_is_remembered_for_a_while_and_only_so_many_are() {
+fn unknown_sources_are_cached_with_a_time_and_size_limit() {
     let now = Instant::now();
     let address = |number: u32| IpAddr::from(number.to_be_bytes());
     let mut strangers = UnknownSources::default();

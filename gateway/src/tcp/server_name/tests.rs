@@ -5,7 +5,7 @@ use tokio::net::TcpListener;
 
 use super::*;
 
-/// What a client sends first.
+/// A TLS ClientHello for `name`.
 fn greeting(name: &str) -> Vec<u8> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = rustls::ClientConfig::builder_with_provider(provider)
@@ -21,7 +21,7 @@ fn greeting(name: &str) -> Vec<u8> {
 }
 
 #[test]
-fn a_name_is_read_from_a_whole_greeting_only() {
+fn sni_is_read_only_from_a_complete_client_hello() {
     let greeting = greeting("db.example.com");
     for end in 0..greeting.len() {
         assert_eq!(parse_server_name(&greeting[..end]), None, "of {end} bytes");
@@ -32,7 +32,7 @@ fn a_name_is_read_from_a_whole_greeting_only() {
 }
 
 #[tokio::test]
-async fn a_greeting_may_come_in_pieces_and_stays_in_the_socket() -> io::Result<()> {
+async fn a_client_hello_may_be_fragmented_and_stays_in_the_socket() -> io::Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let (client, accepted) =
         tokio::join!(TcpStream::connect(listener.local_addr()?), listener.accept());
@@ -56,7 +56,7 @@ async fn a_greeting_may_come_in_pieces_and_stays_in_the_socket() -> io::Result<(
 }
 
 #[tokio::test]
-async fn clients_of_postgresql_ask_for_tls_before_they_name_the_server() -> io::Result<()> {
+async fn postgresql_clients_request_tls_before_they_send_sni() -> io::Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let (client, accepted) =
         tokio::join!(TcpStream::connect(listener.local_addr()?), listener.accept());

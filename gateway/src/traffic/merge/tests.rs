@@ -27,7 +27,7 @@ fn link(gateway: &str, connections: u32, round_trip_us: u64) -> LinkReport {
 }
 
 #[test]
-fn the_same_traffic_of_two_workers_is_one_entry_and_the_same_peer_one_link() {
+fn merging_workers_combines_equal_entries_and_links_to_the_same_peer() {
     let first = TrafficReport {
         epoch: 7,
         end_ms: 4_000,
@@ -53,7 +53,7 @@ fn the_same_traffic_of_two_workers_is_one_entry_and_the_same_peer_one_link() {
 }
 
 #[test]
-fn what_is_too_much_for_one_report_is_summed_up() {
+fn entries_over_the_report_limit_are_aggregated_as_other() {
     let many = |from: usize, requests| TrafficReport {
         entries: (from..from + limits::TRAFFIC_ENTRIES_MAX)
             .map(|number| entry(&format!("s{number}"), requests))

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use super::*;
 
-/// Passes `bytes` every `pause`, `count` times, from `start` on; returns when it ended.
+/// Records `bytes` every `pause`, `count` times, beginning at `start`. Returns the end time.
 fn pass(
     burst: &mut BulkDetector,
     start: Instant,
@@ -18,7 +18,7 @@ fn pass(
 const MILLISECOND: Duration = Duration::from_millis(1);
 
 #[test]
-fn a_download_is_bulk_after_its_first_bytes_and_questions_never_are() {
+fn a_download_soon_becomes_bulk_and_small_requests_never_do() {
     let start = Instant::now();
     let mut download = BulkDetector::new(start);
     pass(&mut download, start, (64 * 1024, MILLISECOND), 4);
@@ -30,7 +30,7 @@ fn a_download_is_bulk_after_its_first_bytes_and_questions_never_are() {
 }
 
 #[test]
-fn questions_after_a_download_are_small_again() {
+fn small_requests_after_a_download_are_no_longer_bulk() {
     let start = Instant::now();
     let mut flow = BulkDetector::new(start);
     let later = pass(&mut flow, start, (64 * 1024, MILLISECOND), 1_000);
@@ -40,7 +40,7 @@ fn questions_after_a_download_are_small_again() {
 }
 
 #[test]
-fn bulk_on_a_slow_path_stays_bulk_while_it_waits_for_room() {
+fn a_bulk_flow_on_a_slow_path_stays_bulk_under_backpressure() {
     let start = Instant::now();
     let mut flow = BulkDetector::new(start);
     let later = pass(&mut flow, start, (64 * 1024, MILLISECOND), 4);

@@ -1,4 +1,4 @@
-//! Flows over a simulated link, seeded: what each gets, and how long the queue is.
+//! Runs flows over a seeded link simulation and checks each flow's throughput and the queue length.
 
 mod link;
 mod neighbours;
@@ -9,12 +9,13 @@ use super::CongestionController;
 use link::{Link, Sender, World};
 use neighbours::{Bbr, Cubic};
 
-/// 100 Mbit/s over 20 ms hold 250 KB: this queue as much again and a half, or a fifth of it.
+/// The bandwidth-delay product of 100 Mbit/s and 20 ms is 250 KB. The deep queue is about 1.5 times
+/// that, the shallow queue a fifth of it.
 const DEEP: f64 = 400.0 * 1024.0;
 const SHALLOW: f64 = 50.0 * 1024.0;
 
 #[test]
-fn a_lossy_path_is_filled_and_its_queue_stays_short() {
+fn a_lossy_path_is_saturated_and_its_queue_stays_short() {
     for (loss, share) in [(0.0, 0.95), (0.005, 0.95), (0.02, 0.9)] {
         let seen = run(Link { loss, ..link(DEEP) }, &[ours], 8);
         assert!(seen.rates[0] > 100.0 * share, "{loss}: {seen:?}");
@@ -23,14 +24,14 @@ fn a_lossy_path_is_filled_and_its_queue_stays_short() {
 }
 
 #[test]
-fn late_timers_of_the_carrier_cost_little() {
+fn late_transport_timers_cost_little_throughput() {
     let late = Duration::from_millis(2);
     let seen = run(Link { late, loss: 0.005, ..link(DEEP) }, &[ours], 8);
     assert!(seen.rates[0] > 75.0, "{seen:?}");
 }
 
 #[test]
-fn two_of_ours_share_evenly() {
+fn two_flows_with_our_controller_share_the_link_evenly() {
     for queue in [DEEP, SHALLOW] {
         let seen = run(link(queue), &[ours, ours], 20);
         assert!(seen.rates.iter().all(|rate| *rate > 38.0), "{queue}: {seen:?}");
@@ -38,7 +39,7 @@ fn two_of_ours_share_evenly() {
 }
 
 #[test]
-fn beside_cubic_both_get_a_fifth() {
+fn competing_with_cubic_each_flow_gets_at_least_a_fifth() {
     for queue in [DEEP, SHALLOW] {
         let seen = run(link(queue), &[ours, cubic], 40);
         assert!(seen.rates.iter().all(|rate| *rate > 20.0), "{queue}: {seen:?}");
@@ -46,7 +47,7 @@ fn beside_cubic_both_get_a_fifth() {
 }
 
 #[test]
-fn beside_bbr_ours_gets_more_than_cubic_would() {
+fn competing_with_bbr_our_controller_gets_more_than_cubic_would() {
     for queue in [DEEP, SHALLOW] {
         let ours = run(link(queue), &[ours, bbr], 30).rates[0];
         let cubic = run(link(queue), &[cubic, bbr], 30).rates[0];
@@ -54,7 +55,7 @@ fn beside_bbr_ours_gets_more_than_cubic_would() {
     }
 }
 
-/// Makes a flow's controller, from the time and a seed.
+/// Creates a flow's congestion controller from the start time and a seed.
 type Start = fn(Instant, u64) -> Box<dyn Sender>;
 
 #[derive(Debug)]
@@ -121,7 +122,7 @@ impl Sender for Ours {
         self.0.window()
     }
 
-    /// As `quinn-proto` does.
+    /// Paces the same way as `quinn-proto`.
     fn pace(&self, smoothed: Duration) -> Option<f64> {
         Some(1.25 * self.0.window() as f64 / smoothed.as_secs_f64())
     }

@@ -78,7 +78,7 @@ fn an_idle_stream_and_an_idle_connection_free_the_budget() {
 }
 
 #[test]
-fn a_peer_cannot_borrow_what_it_was_not_granted() {
+fn a_peer_cannot_use_credit_that_it_was_not_granted() {
     let mut pair = Pair::open();
     let update = CreditUpdate { kind: CreditKind::Borrow, stream: 1, bytes: u32::MAX };
     assert_eq!(pair.receiver.0.handle(update, Some(&mut pair.receiver.1)), Err(CreditExceeded));

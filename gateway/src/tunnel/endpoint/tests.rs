@@ -9,7 +9,7 @@ impl TunnelEndpoint {
         self.tls.iter().for_each(|tls| tls.freeze(true));
     }
 
-    /// As if the host had only been slow.
+    /// Resumes sending and receiving, as if the host had only been slow.
     pub(crate) fn thaw(&self) {
         self.quic.iter().for_each(quic::QuicEndpoint::thaw);
         self.tls.iter().for_each(|tls| tls.freeze(false));

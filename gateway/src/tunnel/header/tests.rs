@@ -27,7 +27,8 @@ fn decode_answer(frame: &[u8]) -> Result<OpenResponse, Error> {
     OpenResponse::decode(kind, &frame[PREFIX_BYTES..PREFIX_BYTES + length])
 }
 
-/// A header of the mandatory fields with one field replaced, added or (empty list) left out.
+/// Builds a header from the mandatory fields, with one field replaced, added or (for an empty list)
+/// omitted.
 fn fields(replaced: u8, with: &[(u8, &[u8])]) -> Vec<u8> {
     let mandatory: [(u8, &[u8]); 3] =
         [(FIELD_MODE, &[1]), (FIELD_SERVICE, b"books/reviews"), (FIELD_PORT, &[0x23, 0x78])];
@@ -64,7 +65,7 @@ fn round_trip() {
 }
 
 #[test]
-fn a_stream_that_may_be_kept_is_one_of_http_to_who_does_not_know_that() {
+fn a_reusable_stream_looks_like_plain_http_to_an_older_peer() {
     let kept = OpenHeader { mode: StreamMode::HttpReusable, ..open() };
     assert_eq!(decode_open(&kept.encode()), Ok(kept.clone()));
     let plain = open().encode();
@@ -91,7 +92,7 @@ fn next_requests_round_trip() {
 }
 
 #[test]
-fn answers_round_trip() {
+fn responses_round_trip() {
     for answer in [OpenResponse::Accepted, OpenResponse::Reusable] {
         assert_eq!(decode_answer(&answer.encode()), Ok(answer));
     }
@@ -105,7 +106,7 @@ fn answers_round_trip() {
 }
 
 #[test]
-fn a_long_reason_is_cut_at_a_character() {
+fn a_long_reason_is_truncated_at_a_character_boundary() {
     let refusal = StreamRefusal::new(RefusalCode::Denied, "ä".repeat(5_000));
     let Ok(OpenResponse::Refused(read)) = decode_answer(&OpenResponse::Refused(refusal).encode())
     else {
@@ -115,7 +116,7 @@ fn a_long_reason_is_cut_at_a_character() {
 }
 
 #[test]
-fn every_fault_has_its_error() {
+fn each_kind_of_malformed_header_has_its_own_error() {
     check(FIELD_MODE, &[], Error::Missing("mode"));
     check(FIELD_SERVICE, &[], Error::Missing("service"));
     check(FIELD_PORT, &[], Error::Missing("port"));
@@ -125,7 +126,7 @@ fn every_fault_has_its_error() {
     check(FIELD_PORT, &[(FIELD_PORT, &[1])], Error::Length { field: "port", length: 1 });
     check(FIELD_SERVICE, &[(FIELD_SERVICE, &[0xff])], Error::NotText("service"));
     check(0, &[(FIELD_MODE, &[1])], Error::Duplicate(FIELD_MODE));
-    // The same number without the top bit is the same field.
+    // The same field number without the critical bit is the same field.
     check(0, &[(FIELD_MODE & !CRITICAL, &[1])], Error::Duplicate(FIELD_MODE & !CRITICAL));
     check(0, &[(FIELD_BACKEND, &[1])], Error::Length { field: "backend", length: 1 });
     check(0, &[(FIELD_BACKEND, b"\0\0books/x")], Error::PortZero("backend"));
@@ -143,12 +144,12 @@ fn every_fault_has_its_error() {
 }
 
 #[test]
-fn an_unknown_field_without_the_top_bit_is_skipped() {
+fn an_unknown_non_critical_field_is_skipped() {
     assert!(OpenHeader::decode(&fields(0, &[(0x7f, b"of a newer peer")])).is_ok());
 }
 
 #[test]
-fn cut_off_anywhere_it_is_an_error_or_waits_for_more() {
+fn a_truncated_header_is_an_error_or_incomplete() {
     let frame = open().encode();
     for end in 0..frame.len() {
         let cut = &frame[..end];
@@ -156,7 +157,7 @@ fn cut_off_anywhere_it_is_an_error_or_waits_for_more() {
             None => assert!(end < PREFIX_BYTES),
             Some((_, length)) => assert!(end < PREFIX_BYTES + length),
         }
-        // Between two optional fields the rest is a header, but never the same one.
+        // A header truncated between two optional fields is valid, but never equals the original.
         if end > PREFIX_BYTES {
             assert_ne!(OpenHeader::decode(&cut[PREFIX_BYTES..]), Ok(open()), "cut at {end}");
         }
@@ -169,7 +170,7 @@ fn an_over_long_header_is_refused_by_its_length_alone() {
 }
 
 #[test]
-fn every_error_becomes_a_refusal_that_is_worth_a_retry_or_not() {
+fn every_error_maps_to_a_retryable_or_non_retryable_refusal() {
     assert_eq!(
         Error::NotUnderstood(0xff).refusal().code.retry(),
         rialto_core::refusal::RetryScope::OtherGateway
@@ -199,7 +200,7 @@ proptest! {
     }
 
     #[test]
-    fn any_header_survives(
+    fn any_header_round_trips(
         service in "[a-z0-9]{1,63}/[a-z0-9]{1,63}",
         port in 1u16..,
         backend in prop::option::of(("[a-z]{1,63}/[a-z]{1,63}", 1u16..)),

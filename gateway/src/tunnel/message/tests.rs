@@ -36,7 +36,7 @@ fn messages_round_trip_one_after_the_other() {
 }
 
 #[test]
-fn a_message_in_pieces_waits_for_its_end() {
+fn a_fragmented_message_is_decoded_once_complete() {
     let whole = encode(&summary()).expect("encodes");
     let mut buffer = BytesMut::new();
     for byte in &whole[..whole.len() - 1] {
@@ -64,7 +64,7 @@ fn an_over_long_message_is_refused_by_its_length_alone() {
 
 /// `testdata/messages-1/peer.jsonl` was recorded between two gateways of the first release.
 #[test]
-fn gateways_of_the_first_release_are_understood() {
+fn messages_from_first_release_gateways_are_decoded() {
     let recorded = include_str!("../../../testdata/messages-1/peer.jsonl");
     for line in recorded.lines() {
         let mut bytes = BytesMut::new();

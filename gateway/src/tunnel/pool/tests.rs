@@ -9,7 +9,7 @@ use crate::tunnel::TransportMode;
 use crate::tunnel::header::{self, FirstHeader, OpenHeader, OpenResponse, StreamMode};
 use crate::tunnel::tests::{Authority, endpoint};
 
-/// A gateway with its pool, and what its owner was told.
+/// A gateway with its pool and the pool's events.
 struct Gateway {
     id: PeerId,
     pool: TunnelPool,
@@ -26,7 +26,7 @@ impl Gateway {
         Self::start_with(transports, authority, cluster, gateway, |_| true)
     }
 
-    /// `admits` decides on the cluster that a certificate names.
+    /// `admits` decides whether to accept the cluster named in a peer's certificate.
     fn start_with(
         transports: impl Into<TransportMode>,
         authority: &Authority,
@@ -62,7 +62,7 @@ impl Gateway {
         self.pool.set_peers(&BTreeMap::from([(other.id.clone(), other.address())]));
     }
 
-    /// The first event that `wanted` likes; the others are dropped.
+    /// Returns the first event that `wanted` matches and discards earlier ones.
     async fn until<T>(&mut self, wanted: impl Fn(PoolEvent) -> Option<T>) -> T {
         loop {
             let event = self.events.recv().await.expect("the pool lives");
@@ -164,7 +164,8 @@ async fn two_connections_per_peer_and_a_flow_over_them() {
         let answer = header::read_response(&mut recv).await.expect("an answer");
         assert_eq!(answer, OpenResponse::Accepted);
 
-        // The dialled one serves both directions, and the second flow takes the other connection.
+        // A dialled connection carries flows in both directions, and the second flow uses the other
+        // connection.
         let second = east.pool.open(&west.id).await.expect("opens");
         let busy: Vec<usize> =
             east.pool.connections().iter().map(|member| member.streams).collect();
@@ -176,7 +177,7 @@ async fn two_connections_per_peer_and_a_flow_over_them() {
 }
 
 #[tokio::test]
-async fn summaries_reach_those_that_are_there_and_those_that_come_later() {
+async fn health_summaries_reach_current_and_future_peers() {
     local(async |transport| {
         let authority = Authority::new();
         let west = Gateway::start(transport, &authority, "west", "w1");
@@ -205,7 +206,7 @@ async fn summaries_reach_those_that_are_there_and_those_that_come_later() {
 }
 
 #[tokio::test]
-async fn a_peer_whose_identity_is_refused_gets_nowhere() {
+async fn a_peer_with_a_rejected_identity_cannot_connect() {
     local(async |transport| {
         let authority = Authority::new();
         let mut west =
@@ -222,7 +223,7 @@ async fn a_peer_whose_identity_is_refused_gets_nowhere() {
 }
 
 #[tokio::test]
-async fn another_gateway_at_the_address_is_not_taken_for_the_dialled_one() {
+async fn a_different_gateway_at_the_dialled_address_is_rejected() {
     local(async |transport| {
         let authority = Authority::new();
         let west = Gateway::start(transport, &authority, "west", "w2");
@@ -239,7 +240,7 @@ async fn another_gateway_at_the_address_is_not_taken_for_the_dialled_one() {
 }
 
 #[tokio::test]
-async fn renewal_opens_new_connections_and_the_old_end_with_their_flows() {
+async fn renewal_opens_new_connections_and_drains_the_old_ones() {
     local(async |transport| {
         let authority = Authority::new();
         let mut west = Gateway::start(transport, &authority, "west", "w1");
@@ -255,7 +256,7 @@ async fn renewal_opens_new_connections_and_the_old_end_with_their_flows() {
 
         east.pool.renew();
         east.up(2).await;
-        // The idle one of the old two goes, the one with the flow stays.
+        // Of the two old connections, the idle one closes and the one with the flow stays open.
         east.until(|event| matches!(event, PoolEvent::Down { .. }).then_some(())).await;
         let fresh = east.pool.open(&west.id).await.expect("opens");
         assert!(!old.contains(&fresh.connection.id()));
@@ -277,7 +278,7 @@ async fn renewal_opens_new_connections_and_the_old_end_with_their_flows() {
 }
 
 #[tokio::test]
-async fn drain_tells_the_peer_and_waits_for_the_flows() {
+async fn drain_notifies_the_peer_and_waits_for_the_flows() {
     local(async |transport| {
         let authority = Authority::new();
         let mut west = Gateway::start(transport, &authority, "west", "w1");
@@ -324,7 +325,8 @@ async fn a_gateway_that_comes_back_is_dialled_again() {
         };
         cut.iter().for_each(|connection| connection.close("cut by the test"));
         let reason = east.until(down).await;
-        // The pool may let go of a connection whose peer is gone before it reads why.
+        // The pool may close a connection to a departed peer before it reads the peer's close
+        // reason.
         let cut = ConnectionLost::ClosedByPeer("cut by the test".into());
         assert!(reason == cut || reason == ConnectionLost::ClosedLocally, "{reason:?}");
         east.up(2).await;
@@ -334,7 +336,7 @@ async fn a_gateway_that_comes_back_is_dialled_again() {
 }
 
 #[tokio::test]
-async fn a_peer_is_suspect_until_it_is_heard() {
+async fn a_peer_is_suspect_until_a_packet_arrives_from_it() {
     local(async |transport| {
         let authority = Authority::new();
         let mut east = Gateway::start(transport, &authority, "east", "e1");
@@ -353,7 +355,7 @@ async fn a_peer_is_suspect_until_it_is_heard() {
 }
 
 #[tokio::test]
-async fn bulk_leaves_the_connection_of_small_flows_without_a_byte_lost_or_doubled() {
+async fn a_bulk_flow_migrates_away_from_small_flows_without_loss_or_duplication() {
     local(async |transport| {
         let authority = Authority::new();
         let mut west = Gateway::start(transport, &authority, "west", "w1");
@@ -386,7 +388,7 @@ async fn bulk_leaves_the_connection_of_small_flows_without_a_byte_lost_or_double
 }
 
 #[tokio::test]
-async fn bulk_stays_where_it_is_alone_and_new_flows_keep_away() {
+async fn a_lone_bulk_flow_does_not_migrate_and_new_flows_avoid_its_connection() {
     local(async |transport| {
         let authority = Authority::new();
         let mut west = Gateway::start(transport, &authority, "west", "w1");
@@ -417,13 +419,13 @@ async fn bulk_stays_where_it_is_alone_and_new_flows_keep_away() {
 }
 
 #[tokio::test]
-async fn a_dial_that_is_given_up_keeps_the_flows_that_the_peer_has_opened() {
+async fn a_cancelled_dial_keeps_the_flows_that_the_peer_has_opened() {
     local(async |transport| {
         let authority = Authority::new();
         let mut west = Gateway::start(transport, &authority, "west", "w1");
         let mut east = Gateway::start(transport, &authority, "east", "e1");
         east.dial(&west);
-        // The accepting side has the greeting first, and uses the connection at once.
+        // The accepting side receives the hello first and uses the connection immediately.
         west.up(1).await;
         east.pool.set_peers(&BTreeMap::new());
         let mut opened = west.pool.open(&east.id).await.expect("connected");
@@ -491,7 +493,7 @@ async fn open_flow(near: &Gateway, far: &mut Gateway) -> Both {
     Both { near: opened, far: (send, recv) }
 }
 
-/// What the owner of a pool does with flows that go on elsewhere.
+/// Accepts migrated flows, as the owner of a pool does.
 async fn take_rests(gateway: &mut Gateway) {
     loop {
         let (peer, send, mut recv) = gateway.until(stream).await;
@@ -501,7 +503,7 @@ async fn take_rests(gateway: &mut Gateway) {
     }
 }
 
-/// Sends numbers until some went over another connection; returns how many there were.
+/// Sends numbers until some have gone over another connection. Returns how many it sent.
 async fn send_until_moved(send: &mut SendStream) -> u64 {
     let mut count = 0;
     let mut left = 10;
@@ -537,7 +539,8 @@ async fn once(test: impl Future<Output = ()>) {
     LocalSet::new().run_until(bounded).await.expect("the test ends in its time");
 }
 
-/// As if its peers were next door: on a busy machine loopback is not.
+/// Simulates a short round trip to every peer, because loopback is not fast enough on a busy
+/// machine.
 fn be_near(gateway: &Gateway) {
     let path = PathSample { round_trip: Duration::from_micros(100), sent: 1_000, lost: 0 };
     let now = std::time::Instant::now();
@@ -553,7 +556,7 @@ fn carried(gateway: &Gateway) -> Vec<(TransportKind, String)> {
     members.iter().map(|member| (member.transport, member.preferred.to_string())).collect()
 }
 
-/// One word there and one back, on a new flow; returns what carried them.
+/// Exchanges one request and response on a new flow. Returns the transport that was used.
 async fn ask(near: &Gateway, far: &mut Gateway) -> TransportKind {
     let OpenedStream { mut send, mut recv, connection } =
         near.pool.open(&far.id).await.expect("connected");
@@ -567,7 +570,7 @@ async fn ask(near: &Gateway, far: &mut Gateway) -> TransportKind {
 }
 
 #[tokio::test]
-async fn where_udp_finds_no_answer_tcp_serves() {
+async fn tcp_is_used_when_udp_gets_no_response() {
     once(async {
         let authority = Authority::new();
         let mut west = Gateway::start(TransportMode::Tcp, &authority, "west", "w1");
@@ -582,7 +585,7 @@ async fn where_udp_finds_no_answer_tcp_serves() {
 }
 
 #[tokio::test]
-async fn on_a_short_path_new_flows_take_tcp_and_the_old_go_on() {
+async fn on_a_short_path_new_flows_use_tcp_and_existing_flows_continue() {
     once(async {
         let authority = Authority::new();
         let mut west = Gateway::start(TransportMode::Auto, &authority, "west", "w1");
@@ -607,7 +610,7 @@ async fn on_a_short_path_new_flows_take_tcp_and_the_old_go_on() {
         east.pool.explain_transports(&mut steps);
         assert!(steps[0].text.contains(": Up, by tcp ("), "{steps:?}");
         drop((send, recv, far_send, far_recv));
-        // Nothing is kept up that nobody needs.
+        // Connections that are no longer needed are closed.
         connection.closed().await;
         while carried(&east).iter().any(|(transport, _)| *transport == TransportKind::Quic) {
             east.until(down).await;
@@ -617,7 +620,7 @@ async fn on_a_short_path_new_flows_take_tcp_and_the_old_go_on() {
 }
 
 #[tokio::test]
-async fn an_older_gateway_is_served_by_quic_and_loses_nothing_by_the_attempt() {
+async fn a_failed_tcp_dial_to_an_older_gateway_keeps_its_quic_connections() {
     once(async {
         let authority = Authority::new();
         let mut west = Gateway::start(TransportMode::Quic, &authority, "west", "w1");

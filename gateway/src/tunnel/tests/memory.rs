@@ -9,7 +9,7 @@ const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
 
 #[tokio::test]
-async fn stalled_readers_stay_within_the_budget_and_hold_up_nobody() {
+async fn stalled_readers_stay_within_the_budget_and_do_not_block_others() {
     on_each_transport(async |transport| {
         let budget = MemoryBudget::new(16 * MIB);
         let (near, far) = connected_as(transport, [TunnelVersion::V2; 2], &budget).await;
@@ -73,7 +73,7 @@ async fn a_stalled_reader_learns_that_its_writer_reset() {
 }
 
 #[tokio::test]
-async fn version_1_is_spoken_with_an_older_peer_whoever_dials() {
+async fn version_1_is_negotiated_with_an_older_peer_whichever_side_dials() {
     on_each_transport(async |transport| {
         for versions in
             [[TunnelVersion::V1, TunnelVersion::V2], [TunnelVersion::V2, TunnelVersion::V1]]
@@ -89,7 +89,7 @@ async fn version_1_is_spoken_with_an_older_peer_whoever_dials() {
 }
 
 #[tokio::test]
-async fn the_window_for_an_older_peer_makes_room_for_its_stalled_readers() {
+async fn the_window_for_an_older_peer_grows_to_cover_its_stalled_readers() {
     let budget = MemoryBudget::default();
     let (near, far) =
         connected_as(TransportKind::Quic, [TunnelVersion::V2, TunnelVersion::V1], &budget).await;
@@ -167,7 +167,7 @@ impl Flow {
         written.expect("writes");
     }
 
-    /// Writes what the stream takes without waiting, and returns how much that was.
+    /// Writes as much as the stream accepts without blocking, and returns the byte count.
     fn fill(&mut self) -> usize {
         let write = || self.far.0.write_chunks(&mut [vec![0; 64 * KIB].into()]).now_or_never();
         std::iter::from_fn(write).map(|written| written.expect("writes").bytes).sum()

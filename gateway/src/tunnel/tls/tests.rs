@@ -7,7 +7,7 @@ use crate::tunnel::TransportKind;
 use crate::tunnel::tests::{Authority, endpoint};
 
 #[tokio::test]
-async fn garbage_and_silence_of_strangers_hurt_nobody() {
+async fn garbage_and_idle_connections_from_unauthenticated_clients_are_harmless() {
     let authority = Authority::new();
     let far = endpoint(TransportKind::Tcp, &authority.tls("west.rialto"));
     let near = endpoint(TransportKind::Tcp, &authority.tls("east.rialto"));
@@ -38,7 +38,7 @@ async fn a_client_of_another_protocol_is_refused() {
     let stranger = async {
         let client = rustls::ClientConnection::new(client, name).expect("valid");
         let socket = TcpStream::connect(address).await.expect("connects");
-        // Without a protocol's name TLS itself has nothing to object to.
+        // Without an ALPN protocol, the TLS handshake itself has no reason to fail.
         TlsSession::new(client.into()).handshake(&socket).await
     };
     let (_, accepted) = tokio::join!(stranger, async {
@@ -48,7 +48,7 @@ async fn a_client_of_another_protocol_is_refused() {
 }
 
 #[tokio::test]
-async fn the_kernel_tells_of_the_path() {
+async fn path_statistics_are_read_from_the_kernel() {
     let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
     let address = listener.local_addr().expect("bound");
     let (near, far) = tokio::join!(TcpStream::connect(address), listener.accept());

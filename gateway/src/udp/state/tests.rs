@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn a_question_and_its_answer_are_forgotten_soon_a_conversation_is_not() {
+fn a_single_exchange_expires_quickly_and_a_longer_session_does_not() {
     assert_eq!(idle_timeout(7, 0), limits::UDP_UNANSWERED_IDLE);
     assert_eq!(idle_timeout(1, 1), limits::UDP_EXCHANGE_IDLE);
     assert_eq!(idle_timeout(1, 3), limits::UDP_EXCHANGE_IDLE, "an answer may have several parts");
@@ -9,7 +9,7 @@ fn a_question_and_its_answer_are_forgotten_soon_a_conversation_is_not() {
 }
 
 #[test]
-fn what_was_answered_is_not_sent_again() {
+fn a_response_clears_the_replay_buffer() {
     let mut life = UdpFlowState::new();
     let mut sent = vec![Bytes::from_static(b"who")];
     life.record_requests(&mut sent);

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::*;
 
 #[tokio::test]
-async fn connections_beyond_the_breakers_bound_are_refused_until_one_ends() {
+async fn connections_over_the_circuit_breaker_limit_are_refused_until_one_ends() {
     local(async {
         for cluster in ["east", "west"] {
             let mut world = World::new(&["east", "west"]);
@@ -24,7 +24,7 @@ async fn connections_beyond_the_breakers_bound_are_refused_until_one_ends() {
             assert_eq!(read_all(&mut first).await.expect("an end"), b"");
             loop {
                 let mut next = world.connect("east").await;
-                // A refusal may come before or behind this byte.
+                // The refusal may arrive before or after this byte is written.
                 let _ = next.write_all(b"2").await;
                 if next.read_u8().await.is_ok_and(|byte| byte == b'2') {
                     break;
@@ -36,7 +36,7 @@ async fn connections_beyond_the_breakers_bound_are_refused_until_one_ends() {
 }
 
 #[tokio::test]
-async fn connections_on_which_nothing_passes_end() {
+async fn idle_connections_are_closed() {
     local(async {
         for cluster in ["east", "west"] {
             let mut world = World::new(&["east", "west"]);
@@ -55,7 +55,7 @@ async fn connections_on_which_nothing_passes_end() {
 }
 
 #[tokio::test]
-async fn connections_and_their_bytes_keep_to_limits() {
+async fn connection_rate_limits_and_bandwidth_limits_are_enforced() {
     local(async {
         for cluster in ["east", "west"] {
             let mut world = World::new(&["east", "west"]);

@@ -10,7 +10,7 @@ use crate::datagrams;
 use crate::ingress::{HostAddress, UdpListener as Port};
 use crate::metrics::SideReason;
 
-/// Answers each datagram with its own name in front.
+/// Echoes each datagram, prefixed with the server's name.
 struct Server {
     origin: Origin,
 }
@@ -23,21 +23,21 @@ impl Server {
             let mut buffer = vec![0; 65_536];
             while let Ok((length, from)) = socket.recv_from(&mut buffer).await {
                 let answer = [name.as_bytes(), &buffer[..length]].concat();
-                // Who asked may be gone already.
+                // The client may be gone already.
                 let _ = socket.send_to(&answer, from).await;
             }
         });
         Self { origin: Origin { address, task } }
     }
 
-    /// From here on its host refuses what is sent to it.
+    /// Stops the server, so that its host refuses further datagrams.
     async fn stop(&mut self) {
         self.origin.task.abort();
         let _ = (&mut self.origin.task).await;
     }
 }
 
-/// What workloads of a cluster send to.
+/// Opens the UDP port that the workloads of `cluster` send to.
 pub(super) fn open(world: &World, cluster: &str) -> SocketAddr {
     let socket = datagrams::open(Ipv4Addr::LOCALHOST.into()).expect("a socket");
     socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into()).expect("binds");
@@ -69,7 +69,8 @@ async fn datagrams_pass(transports: TransportMode) -> io::Result<()> {
     (world.protocol, world.transports) = (AppProtocol::Udp, transports);
     let servers = [Server::start("one").await, Server::start("two").await];
     world.serve_all("west", &servers.map(|server| server.origin));
-    // The kernel spreads connections over TCP as it likes; a flow waits for the first.
+    // Over TCP, the kernel assigns connections to workers arbitrarily. A flow waits for the first
+    // connection.
     world.begin();
     let port = open(&world, "east");
     let mut seen = std::collections::BTreeSet::new();
@@ -86,17 +87,17 @@ async fn datagrams_pass(transports: TransportMode) -> io::Result<()> {
 }
 
 #[tokio::test]
-async fn a_flow_of_datagrams_of_any_size_stays_with_one_endpoint_of_another_cluster() {
+async fn a_udp_flow_of_any_datagram_size_stays_with_one_remote_endpoint() {
     local(async { datagrams_pass(TransportMode::default()).await.expect("answered") }).await;
 }
 
 #[tokio::test]
-async fn the_same_over_tcp() {
+async fn a_udp_flow_stays_with_one_remote_endpoint_over_the_tcp_transport() {
     local(async { datagrams_pass(TransportMode::Tcp).await.expect("answered") }).await;
 }
 
 #[tokio::test]
-async fn a_question_that_an_endpoint_refuses_is_answered_by_another_cluster() {
+async fn a_datagram_refused_by_an_endpoint_is_retried_in_another_cluster() {
     local(async {
         let mut world = World::new(&["east", "west", "vms"]);
         world.protocol = AppProtocol::Udp;
@@ -107,14 +108,14 @@ async fn a_question_that_an_endpoint_refuses_is_answered_by_another_cluster() {
         world.serve("vms", &Server::start("here").await.origin);
         world.start().await;
         let port = open(&world, "east");
-        // Sent once: the gateways still have it.
+        // The client sends only once, because the gateways keep the datagram for a retry.
         assert_eq!(ask(&client(port).await, b"who").await.expect("answered"), "here");
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_flow_goes_on_with_another_endpoint_when_its_own_ends_or_is_withdrawn() {
+async fn a_flow_fails_over_when_its_endpoint_dies_or_is_removed() {
     local(async {
         let mut world = World::new(&["east", "west"]);
         world.protocol = AppProtocol::Udp;
@@ -129,13 +130,13 @@ async fn a_flow_goes_on_with_another_endpoint_when_its_own_ends_or_is_withdrawn(
         world.apply();
         assert_ne!(ask(&client, b"who").await.expect("answered"), first);
 
-        // Back to both, and the one that serves now dies.
+        // Restore both endpoints, then stop the one that is serving.
         world.endpoints.insert("east", addresses.to_vec());
         world.apply();
         servers[other].stop().await;
         let again = async {
             loop {
-                // What was sent to the dead one before its host spoke may be lost.
+                // Datagrams sent to the dead endpoint may be lost until its host reports the error.
                 let asked = timeout(Duration::from_millis(200), ask(&client, b"who"));
                 if let Ok(Ok(name)) = asked.await {
                     return name;
@@ -148,7 +149,7 @@ async fn a_flow_goes_on_with_another_endpoint_when_its_own_ends_or_is_withdrawn(
 }
 
 #[tokio::test]
-async fn callers_that_no_policy_allows_get_no_answer_and_are_counted() {
+async fn callers_that_no_policy_allows_get_no_response_and_are_counted() {
     local(async {
         let mut world = World::new(&["east", "west"]);
         world.protocol = AppProtocol::Udp;
@@ -165,11 +166,11 @@ async fn callers_that_no_policy_allows_get_no_answer_and_are_counted() {
 }
 
 #[tokio::test]
-async fn datagrams_are_dropped_on_demand_and_beyond_a_limit_until_the_policy_goes() {
+async fn fault_injection_and_rate_limits_drop_datagrams_until_the_policy_is_removed() {
     local(async {
         let end = rialto_wire::identity::now().plus(Duration::from_secs(3_600));
         let loss = json!({ "until": end, "percent": 100, "loss": true });
-        // One question and its answer overdraw it.
+        // One request and its response exceed this limit.
         let limit = json!({ "requests": 10, "unit": "bytes", "per": "1s", "burst": 1 });
         for cluster in ["east", "west"] {
             for (part, says) in [("faults", &loss), ("limits", &limit)] {
@@ -182,7 +183,7 @@ async fn datagrams_are_dropped_on_demand_and_beyond_a_limit_until_the_policy_goe
                 if part == "limits" {
                     ask(&client, b"overdraws").await.expect("answered");
                 }
-                // Whenever it comes, there is no room for its answer.
+                // Whenever this datagram arrives, the rate limit leaves no tokens for its response.
                 client.send(&[0; 1_000]).await.expect("sends");
                 let throttled = &world.gateways[cluster].metrics.throttled_bytes;
                 until("a drop", || refused(&world, "fault") + throttled.get() > 0).await;
@@ -201,7 +202,7 @@ fn refused(world: &World, reason: &'static str) -> u64 {
 }
 
 #[tokio::test]
-async fn a_flow_goes_on_in_another_cluster_when_its_gateway_dies() {
+async fn a_flow_fails_over_to_another_cluster_when_its_gateway_dies() {
     local(async {
         let mut world = World::new(&["east", "west", "vms"]);
         world.protocol = AppProtocol::Udp;
@@ -212,7 +213,7 @@ async fn a_flow_goes_on_in_another_cluster_when_its_gateway_dies() {
         let client = client(open(&world, "east")).await;
         let first = ask(&client, b"who").await.expect("answered");
         world.gateways.get_mut(first.as_str()).expect("there").power().cut();
-        // What is sent until the silence is noticed is lost.
+        // Datagrams are lost until the gateway is detected as unreachable.
         let again = async || timeout(Duration::from_millis(200), ask(&client, b"who")).await;
         while !matches!(again().await, Ok(Ok(name)) if name != first) {}
     })

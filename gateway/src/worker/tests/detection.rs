@@ -6,7 +6,7 @@ use super::*;
 use crate::worker::detect::{DetectedProtocol, ProtocolDetector};
 
 #[tokio::test]
-async fn a_silent_client_is_carried_as_tcp_only_once_either_end_shows_another_protocol() {
+async fn a_silent_client_falls_back_to_tcp_only_once_either_end_sends_non_http() {
     local(async {
         let settings = "\0\0\0\x04\0\0\0\0\0";
         let cases = [
@@ -62,7 +62,7 @@ async fn a_silent_client_is_carried_as_tcp_only_once_either_end_shows_another_pr
 }
 
 #[tokio::test]
-async fn a_silent_client_is_reset_if_no_endpoint_serves() {
+async fn a_silent_client_is_reset_if_no_endpoint_is_available() {
     local(async {
         let mut world = World::new(&["east", "west"]);
         world.protocol = AppProtocol::Detect;
@@ -95,7 +95,7 @@ async fn silent_client() -> (TcpStream, Downstream) {
 }
 
 #[tokio::test]
-async fn where_a_route_needs_requests_none_passes_as_tcp() {
+async fn no_request_bypasses_an_http_route_as_plain_tcp() {
     local(async {
         let request = "GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
         let requests = [
@@ -122,7 +122,8 @@ async fn where_a_route_needs_requests_none_passes_as_tcp() {
                 String::from_utf8(read_all(&mut client).await.expect("answered")).expect("text")
             };
             assert_eq!(ask(&world, &requests[3]).await, "unseen", "without a route");
-            // Without a backend, the gateway answers every request that it sees.
+            // The route has no backend, so the gateway itself responds to every request that it
+            // detects.
             world.rules = vec![RouteRule { backends: Vec::new(), ..http_rule() }];
             world.apply();
             for request in &requests {

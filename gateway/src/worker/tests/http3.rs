@@ -10,7 +10,7 @@ use crate::tunnel::tests::provider;
 const NAME: &str = "reviews.example.com";
 const PAGE_BYTES: usize = 300_000;
 
-/// Serves one page to whoever asks.
+/// Serves the same page to every client.
 fn serve(endpoint: quinn::Endpoint) -> tokio::task::JoinHandle<()> {
     tokio::task::spawn_local(async move {
         while let Some(incoming) = endpoint.accept().await {
@@ -49,7 +49,7 @@ async fn fetch(endpoint: &quinn::Endpoint, address: SocketAddr) -> anyhow::Resul
 }
 
 #[tokio::test]
-async fn http3_passes_as_the_datagrams_that_it_is() {
+async fn http3_passes_through_as_udp_datagrams() {
     local(async {
         let made = rcgen::generate_simple_self_signed([NAME.to_owned()]).expect("a certificate");
         let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());

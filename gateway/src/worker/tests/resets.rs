@@ -14,7 +14,7 @@ async fn idle_origin() -> (Origin, mpsc::Receiver<TcpStream>) {
     (origin.await, connections)
 }
 
-/// Writes until every buffer on the way is full, and returns how much that was.
+/// Writes until every buffer on the path is full, and returns the byte count.
 async fn flood(sender: &mut TcpStream) -> usize {
     let mut sent = 0;
     while let Ok(written) = timeout(Duration::from_millis(300), sender.write(&[0; 65536])).await {
@@ -33,7 +33,7 @@ fn is_fin_acknowledged(socket: &TcpStream) -> bool {
 }
 
 #[tokio::test]
-async fn a_reset_reaches_a_stalled_reader_and_is_an_error_only_if_the_endpoint_sent_it() {
+async fn a_reset_reaches_a_stalled_reader_and_is_an_error_only_from_the_endpoint() {
     local(async {
         for (cluster, is_upload) in
             [("east", true), ("west", true), ("east", false), ("west", false)]
@@ -65,7 +65,7 @@ async fn a_reset_reaches_a_stalled_reader_and_is_an_error_only_if_the_endpoint_s
 }
 
 #[tokio::test]
-async fn a_stalled_reader_gets_all_that_was_sent_before_a_fin_even_if_a_reset_follows() {
+async fn a_stalled_reader_gets_all_data_before_a_fin_even_if_a_reset_follows() {
     local(async {
         let mut world = World::new(&["east"]);
         let (origin, mut connections) = idle_origin().await;

@@ -8,7 +8,7 @@ async fn echoes(client: &mut TcpStream) -> std::io::Result<u8> {
 }
 
 #[tokio::test]
-async fn a_deny_or_a_removed_export_resets_open_connections_and_other_changes_do_not() {
+async fn only_a_deny_or_a_removed_export_resets_open_connections() {
     local(async {
         let deny: fn(&mut World, &'static str) =
             |world, _| world.allow("spiffe://east.rialto/ns/books/sa/someone-else");

@@ -17,7 +17,7 @@ fn seen(own: &str, shown: &str) -> SourceAddresses {
     }
 }
 
-/// A cluster in which all is well.
+/// A healthy cluster.
 fn facts() -> ClusterFacts {
     let granted = READ.iter().chain(WRITE);
     let mut rules: Vec<RbacRule> =
@@ -38,7 +38,7 @@ fn facts() -> ClusterFacts {
     }
 }
 
-/// The findings that are not good, as `LEVEL ABOUT: TEXT`.
+/// The findings that report a problem, as `LEVEL ABOUT: TEXT`.
 fn check(facts: &ClusterFacts, expected: &[&str]) {
     let bad = evaluate(facts).into_iter().filter(|finding| finding.level != FindingLevel::Good);
     let told: Vec<String> = bad
@@ -52,7 +52,7 @@ fn check(facts: &ClusterFacts, expected: &[&str]) {
 }
 
 #[test]
-fn where_all_is_well_nothing_is_to_be_done() {
+fn a_healthy_cluster_needs_no_action() {
     check(&facts(), &[]);
     assert_eq!(evaluate(&facts()).len(), 6);
     let watching = ClusterFacts {
@@ -66,7 +66,7 @@ fn where_all_is_well_nothing_is_to_be_done() {
 }
 
 #[test]
-fn missing_permissions_are_named() {
+fn missing_permissions_are_reported() {
     let mut rules = facts().rules.expect("all of them");
     rules.retain(|rule| rule.resources != ["pods"] && rule.resources != ["secrets"]);
     rules.push(rule("", "secrets", Some("another"), &["get", "patch"]));
@@ -78,7 +78,7 @@ fn missing_permissions_are_named() {
 }
 
 #[test]
-fn what_could_not_be_looked_at_is_not_called_good() {
+fn a_check_that_could_not_run_is_not_reported_as_ok() {
     let facts = ClusterFacts {
         rules: Err(Unchecked("it is silent".into())),
         exports: Err(Unchecked("it is silent".into())),
@@ -98,7 +98,7 @@ fn what_could_not_be_looked_at_is_not_called_good() {
 }
 
 #[test]
-fn a_cluster_that_cannot_take_part_is_told_so() {
+fn an_unsupported_cluster_is_reported() {
     let facts = ClusterFacts {
         exports: Ok(vec!["v1".into()]),
         names: Some(Ok(ForwardingStatus::NxDomain)),
@@ -122,7 +122,7 @@ fn a_cluster_that_cannot_take_part_is_told_so() {
 }
 
 #[test]
-fn who_else_makes_imports_is_named() {
+fn other_controllers_that_create_imports_are_reported() {
     let stopped = Some("`other-mcs` makes ServiceImports here, such as shop/web".to_owned());
     let imports = Some(ImportHealth { stopped, ..ImportHealth::default() });
     let told = "Failed ServiceImports: `other-mcs` makes ServiceImports here, such as shop/web, so \
@@ -131,7 +131,7 @@ fn who_else_makes_imports_is_named() {
 }
 
 #[test]
-fn ports_that_are_not_carried_are_named_some_of_them() {
+fn unsupported_ports_are_reported_up_to_a_limit() {
     let left_off = (0..10).map(|at| format!("shop/web-{at} sctp 53/SCTP")).collect();
     let imports = Some(ImportHealth { unsupported: left_off, ..ImportHealth::default() });
     let bad = evaluate(&ClusterFacts { imports, ..facts() });

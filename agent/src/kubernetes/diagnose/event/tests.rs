@@ -5,7 +5,7 @@ fn finding(about: &str, level: FindingLevel, text: &str) -> Finding {
 }
 
 #[test]
-fn what_went_wrong_and_what_is_right_again_is_told_once() {
+fn failures_and_recoveries_are_each_reported_once() {
     use FindingLevel::{Failed, Good, Unknown, Warning};
     let all_good = [finding("names", Good, "well"), finding("permissions", Good, "well")];
     assert!(changed(&[], &all_good).is_empty(), "nobody asks for good news");
@@ -22,7 +22,7 @@ fn what_went_wrong_and_what_is_right_again_is_told_once() {
 }
 
 #[test]
-fn an_event_says_what_to_do() {
+fn an_event_includes_a_fix() {
     let finding = finding("source addresses", FindingLevel::Failed, "seen").with_fix("stop it");
     let event = manifest(&finding, "rialto", "rialto-agent", Timestamp::from_unix_ms(1_500));
     assert_eq!(event["reason"], "SourceAddresses");

@@ -1,7 +1,7 @@
 use super::*;
 use tokio::net::UdpSocket;
 
-/// Answers one question with this code and, if wanted, a text.
+/// Answers one query with this response code and an optional TXT record.
 async fn serve(server: &UdpSocket, code: u8, text: Option<&str>) -> std::io::Result<()> {
     let mut buffer = [0; 512];
     let (size, client) = server.recv_from(&mut buffer).await?;
@@ -10,7 +10,7 @@ async fn serve(server: &UdpSocket, code: u8, text: Option<&str>) -> std::io::Res
     message[3] |= code;
     if let Some(text) = text {
         message[7] = 1;
-        // The name by a pointer, TXT, IN, five seconds.
+        // A compression pointer to the name, type TXT, class IN, a TTL of five seconds.
         message.extend([0xc0, 12, 0, 16, 0, 1, 0, 0, 0, 5, 0, text.len() as u8 + 1]);
         message.push(text.len() as u8);
         message.extend(text.as_bytes());
@@ -19,7 +19,7 @@ async fn serve(server: &UdpSocket, code: u8, text: Option<&str>) -> std::io::Res
 }
 
 #[tokio::test]
-async fn a_resolver_is_ours_if_it_knows_the_version() -> std::io::Result<()> {
+async fn a_resolver_is_recognized_by_its_version_record() -> std::io::Result<()> {
     let cases = [
         (0, Some("1.1.0"), ForwardingStatus::Forwarded),
         (0, None, ForwardingStatus::NxDomain),
@@ -37,7 +37,7 @@ async fn a_resolver_is_ours_if_it_knows_the_version() -> std::io::Result<()> {
 }
 
 #[test]
-fn the_first_server_of_the_file_is_asked() {
+fn the_first_nameserver_in_the_file_is_queried() {
     let text = "search shop.svc.cluster.local\nnameserver 10.101.0.10\nnameserver 9.9.9.9\n";
     assert_eq!(first_server(text), "10.101.0.10:53".parse().ok());
     assert_eq!(first_server("nameserver fd00::a"), "[fd00::a]:53".parse().ok());
@@ -45,7 +45,7 @@ fn the_first_server_of_the_file_is_asked() {
 }
 
 #[tokio::test]
-async fn a_file_without_a_server_is_told() {
+async fn a_file_without_a_nameserver_is_reported() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("resolv.conf");
     std::fs::write(&file, "search shop\n").expect("written");

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn an_answer_is_an_address_or_nothing() {
+fn a_response_parses_to_an_address_or_none() {
     let ok = |body: &str| format!("HTTP/1.0 200 OK\r\ncontent-length: 9\r\n\r\n{body}");
     let cases = [
         (ok("10.0.0.7\n"), "10.0.0.7".parse().ok()),

@@ -14,7 +14,7 @@ fn port(name: &str, protocol: PortProtocol, number: u16) -> ImportPort {
     ImportPort { name, protocol, port, app_protocol: None }
 }
 
-/// Exported by east, whose ports those are, and by west, which serves none.
+/// Exported by east, which defines the ports, and by west, which serves none of them.
 fn entry(ports: Vec<ImportPort>, conflicts: &[(ConflictReason, &str)]) -> ImportEntry {
     let conflict = |(reason, message): &(ConflictReason, &str)| Conflict {
         reason: *reason,
@@ -62,7 +62,7 @@ fn an_external_name_is_refused() {
 }
 
 #[test]
-fn an_export_is_pending_until_the_bridge_has_it() {
+fn an_export_is_pending_until_the_control_plane_has_it() {
     let lines = condition_lines(ExportValidity::Valid, None, "east");
     assert_eq!(lines[0], "Valid=true Valid: ");
     assert!(lines[1].starts_with("Ready=false Pending: "), "{lines:?}");
@@ -70,7 +70,7 @@ fn an_export_is_pending_until_the_bridge_has_it() {
 }
 
 #[test]
-fn what_every_cluster_agrees_on_has_no_conflict() {
+fn matching_exports_have_no_conflict() {
     let entry = entry(vec![port("http", PortProtocol::Tcp, 80)], &[]);
     let lines = condition_lines(ExportValidity::Valid, Some(&entry), "east");
     assert_eq!(
@@ -80,7 +80,7 @@ fn what_every_cluster_agrees_on_has_no_conflict() {
 }
 
 #[test]
-fn conflicts_are_told_on_all_exporting_clusters_each_reason_once() {
+fn conflicts_are_reported_once_per_reason_on_all_exporting_clusters() {
     let conflicts = [
         (ConflictReason::TypeConflict, "a"),
         (ConflictReason::PortConflict, "b"),
@@ -96,7 +96,7 @@ fn conflicts_are_told_on_all_exporting_clusters_each_reason_once() {
 }
 
 #[test]
-fn a_port_that_gateways_do_not_carry_is_named() {
+fn an_unsupported_port_is_reported() {
     let ports = vec![port("dns", PortProtocol::Udp, 42), port("calls", PortProtocol::Sctp, 42)];
     let mut entry = entry(ports, &[]);
     let ready = condition_lines(ExportValidity::Valid, Some(&entry), "east")[1].clone();
@@ -107,7 +107,7 @@ fn a_port_that_gateways_do_not_carry_is_named() {
 }
 
 #[test]
-fn a_condition_keeps_its_time_while_its_status_stays() {
+fn the_transition_time_changes_only_with_the_status() {
     let claim = |holds, reason: &str| ConditionSpec::new("Ready", holds, reason, String::new());
     let first =
         merge_conditions(&[claim(false, "Pending")], &[], 1, Timestamp::from_unix_ms(1_500));
@@ -122,7 +122,7 @@ fn a_condition_keeps_its_time_while_its_status_stays() {
 }
 
 #[test]
-fn conditions_of_others_are_theirs() {
+fn conditions_of_other_controllers_are_preserved() {
     let others = Condition {
         kind: "Audited".into(),
         status: "True".into(),

@@ -92,7 +92,7 @@ fn only(desired: &Desired) -> &Import {
 }
 
 #[test]
-fn an_import_has_what_the_exporting_service_has() {
+fn an_import_has_the_properties_of_the_exported_service() {
     let desired = build(&snapshot(None, traits()), &address("10.0.0.9"), &Exports::new());
     let import = only(&desired);
     let expected = json!({
@@ -136,7 +136,7 @@ fn a_headless_import_has_no_address_ever() {
 }
 
 #[test]
-fn a_label_that_is_none_keeps_no_import_from_being_written() {
+fn an_invalid_label_does_not_block_an_import() {
     let labels = [("app", "web"), ("no label", "x"), ("a", "-"), ("Example.com/x", "y"), ("b", "")];
     let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     let traits = ImportProperties { labels, ..traits() };
@@ -207,7 +207,7 @@ fn slices_of_a_headless_service_have_its_pods_and_their_host_names() {
 }
 
 #[test]
-fn pods_that_listen_elsewhere_have_slices_of_their_own() {
+fn pods_with_different_target_ports_get_separate_slices() {
     let mut moved = endpoint("west", None, "10.2.0.1");
     moved.ports = [(42, 4242)].into();
     let mut moved_by_udp = endpoint("east", None, "10.1.0.1");
@@ -241,7 +241,7 @@ fn a_large_headless_service_has_several_slices() {
 }
 
 #[test]
-fn ports_that_lead_nowhere_and_a_pod_of_each_other_cluster_are_known() {
+fn unsupported_ports_and_one_pod_per_remote_cluster_are_recorded() {
     let mut with_sctp = traits();
     with_sctp.ports.push(port("calls", PortProtocol::Sctp, 42));
     let desired = build(&snapshot(None, with_sctp), &VirtualIps::new(), &Exports::new());
@@ -257,7 +257,7 @@ fn ports_that_lead_nowhere_and_a_pod_of_each_other_cluster_are_known() {
 }
 
 #[test]
-fn exports_are_told_how_they_fare() {
+fn exports_get_status_conditions() {
     let state =
         ExportState { validity: ExportValidity::NoService, generation: 1, conditions: Vec::new() };
     let exports: Exports = [(parse("shop/missing"), state)].into();
@@ -266,7 +266,7 @@ fn exports_are_told_how_they_fare() {
 }
 
 #[test]
-fn what_stands_as_written_is_not_written_again_and_what_was_changed_is() {
+fn only_changed_objects_are_rewritten() {
     let desired = build(&snapshot(None, traits()), &address("10.0.0.9"), &Exports::new());
     let name: ServiceName = parse("shop/web");
     let owner = OwnerRef {
@@ -299,7 +299,7 @@ fn what_stands_as_written_is_not_written_again_and_what_was_changed_is() {
 }
 
 #[test]
-fn an_import_that_somebody_else_made_is_his() {
+fn an_import_created_by_another_controller_is_not_ours() {
     let held: LiveImport = serde_json::from_value(json!({
         "metadata": {
             "name": "web", "namespace": "shop",

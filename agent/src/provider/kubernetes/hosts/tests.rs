@@ -5,7 +5,7 @@ fn address(last: u8) -> IpAddr {
 }
 
 #[test]
-fn an_address_stays_for_as_long_as_the_name_has_it() {
+fn an_address_is_retained_while_the_name_resolves_to_it() {
     let of = |last: &[u8]| last.iter().copied().map(address).collect::<BTreeSet<_>>();
     assert_eq!(pick(None, &of(&[])), None);
     assert_eq!(pick(None, &of(&[7, 3])), Some(address(3)));
@@ -15,7 +15,7 @@ fn an_address_stays_for_as_long_as_the_name_has_it() {
 }
 
 #[tokio::test]
-async fn a_name_is_looked_up_when_it_is_wanted_and_told_once() {
+async fn a_name_is_resolved_on_demand_and_reported_once() {
     let (want, wanted) = watch::channel(BTreeSet::new());
     let (updates, mut told) = mpsc::channel(4);
     let resolving = tokio::spawn(resolve(wanted, updates));

@@ -7,7 +7,7 @@ use crate::kubernetes::object::Watched;
 
 type Pods = HashMap<ObjectKey, Pod>;
 
-/// Pods by name, node and whether they are ready; their containers are.
+/// Pods by name, node and readiness; their containers are always ready.
 fn pods(list: &[(&str, &str, bool)]) -> Pods {
     let pod = |(at, (name, node, is_ready)): (usize, &(&str, &str, bool))| {
         let ready = if *is_ready { "True" } else { "False" };
@@ -29,7 +29,7 @@ fn pods(list: &[(&str, &str, bool)]) -> Pods {
 }
 
 #[test]
-fn there_is_doubt_while_pods_of_our_node_are_called_not_ready_and_for_a_while_after() {
+fn the_grace_period_lasts_while_local_pods_are_not_ready_and_a_while_after() {
     let own: ObjectKey = ("rialto".into(), "agent".into());
     let other_node = pods(&[("agent", "one", true), ("web", "two", false)]);
     let own_node = pods(&[("agent", "one", true), ("dns", "one", false), ("web", "two", false)]);
@@ -54,7 +54,7 @@ fn there_is_doubt_while_pods_of_our_node_are_called_not_ready_and_for_a_while_af
 }
 
 #[test]
-fn doubt_goes_on_as_long_as_its_reason() {
+fn the_grace_period_continues_while_its_cause_persists() {
     let own: ObjectKey = ("rialto".into(), "agent".into());
     let lost = pods(&[("agent", "one", false)]);
     let mut doubt = NodeGrace::default();
@@ -62,7 +62,7 @@ fn doubt_goes_on_as_long_as_its_reason() {
     doubt.handle_pod(None);
     for _ in 0..3 {
         assert_eq!(doubt.presumed_ready(&lost, &own, now, false).len(), 1);
-        // Nothing is heard, but it is looked at again.
+        // No event arrives, but the state is evaluated again.
         now = doubt.until().expect("there is doubt");
     }
     let heard = pods(&[("agent", "one", true)]);

@@ -11,7 +11,7 @@ use crate::kubernetes::object::{Pod, Watched};
 use crate::provider::kubernetes::callers::CallerIndex;
 use crate::provider::kubernetes::node_grace::NodeGrace;
 
-/// Each block: Kubernetes objects as a YAML list, `----`, and what becomes of them.
+/// Each block has Kubernetes objects as a YAML list, `----`, and the expected result.
 #[test]
 fn transcripts() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kubernetes");
@@ -91,7 +91,7 @@ fn read(text: &str) -> CachedObjects {
             "EndpointSlice" => put(&mut cached.slices, object),
             "Pod" => put(&mut cached.pods, object),
             "ServiceExport" => put(&mut cached.exports, object),
-            // Not an object of Kubernetes: what a name was looked up to be.
+            // Not a Kubernetes object: the result of a DNS lookup.
             "Host" => {
                 let text = |field: &str| object[field].as_str().expect("a text").to_owned();
                 let address = text("address").parse().expect("an address");
@@ -150,7 +150,7 @@ fn format_registry(built: Result<Registry, Vec<RegistryError>>) -> String {
 }
 
 #[test]
-fn more_endpoints_than_a_cluster_may_have_is_a_fault() {
+fn exceeding_the_endpoint_limit_of_a_cluster_is_an_error() {
     let mut cached = read(
         "- {kind: Namespace, metadata: {name: books}}
 - {kind: Service, metadata: {namespace: books, name: many},

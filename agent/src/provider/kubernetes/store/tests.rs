@@ -20,7 +20,7 @@ fn now() -> Instant {
     *START
 }
 
-/// One of the pods that may come and go.
+/// One of the pods that the test may add and remove.
 fn home() -> AgentContext {
     AgentContext { namespace: "shop".into(), pod: "stock".into(), mode: AgentMode::Control }
 }
@@ -57,7 +57,7 @@ fn there_is_no_registry_before_every_kind_was_listed() {
 }
 
 #[test]
-fn changes_and_lists_replace_what_was_known() {
+fn watch_events_and_lists_replace_the_stored_objects() {
     let mut store = ObjectCache::default();
     list_all(&mut store);
     let names = |store: &mut ObjectCache| -> Vec<String> {
@@ -76,7 +76,7 @@ fn changes_and_lists_replace_what_was_known() {
 }
 
 #[test]
-fn trouble_is_told_once_and_ends_when_the_kind_is_watched_again() {
+fn a_watch_error_is_reported_once_and_clears_when_the_watch_recovers() {
     let mut store = ObjectCache::default();
     list_all(&mut store);
     let trouble = || CacheUpdate::Failed { kind: "Pod", what: "it is gone".into() };
@@ -97,17 +97,17 @@ enum PodIs {
     OnLostNode,
 }
 
-/// One object comes, is another one, or goes (no value).
+/// One object is added, modified, or deleted (no value).
 #[derive(Debug, Clone)]
 enum Step {
     Namespace(String, bool),
     Service(String, String, Option<u16>),
     /// The Service that it belongs to, and its endpoints, ready or not.
     Slice(String, String, Option<(String, Vec<(u8, bool)>)>),
-    /// Its address and account, and how it is.
+    /// The pod's address, service account and state.
     Pod(String, String, Option<(u8, String, PodIs)>),
     Export(String, String, bool),
-    /// Nothing new, but the registry is asked for.
+    /// Nothing changes, but the registry is read.
     Look,
 }
 
@@ -128,7 +128,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// All objects of one kind, as a list would have them.
+/// All objects of one kind, as a list request would return them.
 type Listed<T> = HashMap<ObjectKey, T>;
 
 fn change<T: DeserializeOwned + Watched + Clone>(
@@ -211,7 +211,7 @@ impl Lists {
         })
     }
 
-    /// A store that knows nothing but these lists.
+    /// A store built only from these lists.
     fn store(self) -> ObjectCache {
         let mut store = ObjectCache::default();
         store.handle(CacheUpdate::Namespaces(Delta::All(self.namespaces)));
@@ -225,7 +225,7 @@ impl Lists {
 
 proptest! {
     #[test]
-    fn changes_lead_to_the_registry_that_a_list_would_give(steps in vec(step(), 0..60)) {
+    fn watch_events_give_the_same_registry_as_a_list(steps in vec(step(), 0..60)) {
         let mut store = ObjectCache::default();
         let mut lists = Lists::default();
         list_all(&mut store);
@@ -235,7 +235,7 @@ proptest! {
                 None => drop(store.registry(&home(), now())),
             }
         }
-        // What was doubted on the way is not any more.
+        // Any grace period that began along the way has ended.
         let later = now() + 2 * limits::KUBERNETES_NODE_GRACE;
         let listed = lists.store().registry(&home(), later);
         prop_assert_eq!(store.registry(&home(), later), listed);

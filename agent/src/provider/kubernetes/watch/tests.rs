@@ -1,4 +1,4 @@
-//! Faults that a real API server cannot be made to show at will; everything else is tested with
+//! Tests failures that a real API server cannot produce on demand; everything else is tested with
 //! real ones (`docs/testing.md`).
 
 use std::collections::VecDeque;
@@ -18,18 +18,18 @@ use super::*;
 use crate::kubernetes::api::ApiServerConfig;
 use crate::kubernetes::object::{Namespace, ServiceExport};
 
-/// What is answered to the next request: status, headers, body.
+/// The response to the next request: status, headers, body.
 type Answer = (u16, &'static [(&'static str, &'static str)], String);
 
 struct Stub {
     api: KubeClient,
-    /// The paths that were asked for.
+    /// The requested paths.
     requests: Arc<Mutex<Vec<String>>>,
     _folder: tempfile::TempDir,
     _serving: JoinSet<()>,
 }
 
-/// An API server that gives `answers` in turn, and then none any more.
+/// An API server that sends the given responses in order, and then stops responding.
 async fn stub(answers: Vec<Answer>) -> Stub {
     let folder = tempfile::tempdir().expect("a folder");
     let key = rcgen::KeyPair::generate().expect("a key");
@@ -83,7 +83,7 @@ fn answer(
     let token = request.headers().get("authorization").and_then(|value| value.to_str().ok());
     assert_eq!(token, Some("Bearer secret"));
     let query = request.uri().path_and_query().expect("a path").to_string();
-    // The end of a watch is drawn.
+    // The watch timeout is random.
     let (query, _) = query.split_once("&timeoutSeconds").unwrap_or((&query, ""));
     let position = request.uri().query().and_then(|it| it.split("resourceVersion=").nth(1));
     let position = position.map(|position| format!(" from {position}")).unwrap_or_default();
@@ -166,7 +166,7 @@ const LIST: &str = "/api/v1/namespaces?limit=500";
 const WATCH: &str = "/api/v1/namespaces?watch=1&allowWatchBookmarks=true";
 
 #[tokio::test]
-async fn a_watch_that_ends_goes_on_from_its_last_bookmark_without_a_list() {
+async fn a_closed_watch_resumes_from_its_last_bookmark_without_a_list() {
     let answers = vec![
         page("5", "more", &["books"]),
         page("5", "", &["shop"]),
@@ -191,7 +191,7 @@ async fn a_watch_that_ends_goes_on_from_its_last_bookmark_without_a_list() {
 }
 
 #[tokio::test]
-async fn a_position_that_is_gone_is_answered_by_one_list() {
+async fn an_expired_resource_version_triggers_one_relist() {
     let answers = vec![
         page("5", "", &["books"]),
         changes(&[("ERROR", status(410, "too old resource version"))]),
@@ -225,7 +225,7 @@ async fn errors_keep_the_resource_version() {
 }
 
 #[tokio::test]
-async fn a_line_that_is_cut_or_no_json_is_trouble_and_not_a_change() {
+async fn a_truncated_or_non_json_line_is_an_error_and_not_an_event() {
     let answers = vec![
         page("5", "", &[]),
         (200, &[], "{\"type\":\"ADDED\",\"object\":{\"metadata\":{\"name\":\"cut".into()),
@@ -239,14 +239,14 @@ async fn a_line_that_is_cut_or_no_json_is_trouble_and_not_a_change() {
 }
 
 #[tokio::test]
-async fn a_refusal_by_rbac_says_what_is_missing() {
+async fn an_rbac_denial_names_the_missing_permission() {
     let answers = vec![(403, &[][..], status(403, "forbidden").to_string())];
     let (actual, _) = first_updates::<Namespace>(answers, 1, CacheUpdate::Namespaces).await;
     assert!(actual[0].contains("let the agent's ClusterRole get, list and watch Namespaces"));
 }
 
 #[tokio::test]
-async fn an_older_version_is_used_and_a_kind_that_is_not_there_is_empty() {
+async fn an_older_api_version_is_used_and_a_missing_kind_is_empty() {
     let missing = || (404, &[][..], "404 page not found".to_owned());
     let listed = vec![missing(), page("5", "", &["a", "b"])];
     let (exports, requests) = first_updates::<ServiceExport>(listed, 1, CacheUpdate::Exports).await;
@@ -260,7 +260,7 @@ async fn an_older_version_is_used_and_a_kind_that_is_not_there_is_empty() {
 }
 
 #[tokio::test]
-async fn a_kind_that_is_no_longer_served_is_empty_and_in_another_version_it_is_read_there() {
+async fn a_kind_no_longer_served_is_empty_or_read_from_another_api_version() {
     let missing = || (404, &[][..], "404 page not found".to_owned());
     let listed = page("5", "", &["a", "b"]);
     let ended = changes(&[]);
@@ -279,7 +279,7 @@ async fn a_kind_that_is_no_longer_served_is_empty_and_in_another_version_it_is_r
 }
 
 #[tokio::test]
-async fn an_object_that_cannot_be_read_costs_only_itself_and_is_named_until_it_is_gone() {
+async fn an_unparsable_object_is_skipped_and_reported_until_it_is_gone() {
     use crate::kubernetes::object::EndpointSlice;
 
     let slice = |name: &str, port: u32| {

@@ -7,7 +7,7 @@ use super::*;
 /// Each block of `testdata/static_file/faults.txt` is a file (above its `----` line) and what is
 /// wrong with it.
 #[test]
-fn faults() {
+fn invalid_files_give_the_expected_errors() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/static_file/faults.txt");
     let text = std::fs::read_to_string(&path).expect("a readable transcript");
     let mut output = String::new();
@@ -40,7 +40,7 @@ fn defaults() {
 }
 
 #[test]
-fn a_file_of_as_many_services_as_a_cluster_may_have_is_read() {
+fn a_file_with_the_maximum_number_of_services_is_read() {
     let service = |number| {
         format!(
             "- {{namespace: books, name: s{number}, ports: [{{port: 80}}], \
@@ -69,13 +69,13 @@ fn an_alias_bomb_is_refused() {
 }
 
 #[test]
-fn a_document_of_brackets_is_refused() {
+fn deeply_nested_brackets_are_rejected() {
     assert!(parse("fleet.yaml", &"[".repeat(100_000)).is_err());
     assert!(parse("fleet.yaml", &"{a: ".repeat(100_000)).is_err());
 }
 
 #[test]
-fn too_many_faults_are_cut() {
+fn a_long_error_list_is_truncated() {
     let mut yaml = String::from("services:\n");
     for _ in 0..100 {
         yaml += "- {namespace: books, name: details, ports: [{port: 80}]}\n";

@@ -23,7 +23,7 @@ fn policy(mut spec: Value) -> Result<Resource, Error> {
 }
 
 #[test]
-fn a_policy_states_nothing_that_was_not_written() {
+fn a_policy_serializes_only_the_fields_that_were_set() {
     let written = json!({ "breaker": { "maxRequests": 5 }, "ejection": { "errors": 3 } });
     let resource = policy(written).expect("a policy");
     assert_eq!(resource.format(), Format::FIFTH);
@@ -54,7 +54,7 @@ fn hash(mut by: Value) -> Value {
 }
 
 #[test]
-fn only_a_policy_with_newer_parts_needs_the_newest_members() {
+fn only_a_policy_with_newer_sections_needs_the_newest_format() {
     let format = |spec| policy(spec).expect("a policy").format();
     assert_eq!(format(json!({ "limits": [{ "requests": 1, "scope": "Cluster" }] })), Format::FIFTH);
     let newer = [
@@ -77,7 +77,7 @@ fn only_a_policy_with_newer_parts_needs_the_newest_members() {
 }
 
 #[test]
-fn a_value_out_of_bounds_is_told_by_its_field() {
+fn an_out_of_range_value_is_reported_with_its_field() {
     let nameless = json!({ "class": "Low", "headers": [{ "name": " ", "value": "" }] });
     let cases = [
         (json!({ "targetRefs": [] }), "spec.targetRefs"),
@@ -146,7 +146,7 @@ fn a_value_out_of_bounds_is_told_by_its_field() {
 }
 
 #[test]
-fn fields_that_do_not_go_together_or_do_nothing_alone_are_refused() {
+fn conflicting_or_incomplete_fields_are_rejected() {
     let fault = json!({ "until": UNTIL, "loss": true, "reset": true });
     let cases = [
         (json!({ "limits": [{ "per": "1s" }] }), "spec.limits[0]"),

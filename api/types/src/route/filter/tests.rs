@@ -16,7 +16,7 @@ fn headers(name: &str, value: &str) -> Value {
 }
 
 #[test]
-fn filters_are_taken_as_gateway_api_writes_them() {
+fn filters_are_parsed_in_gateway_api_format() {
     let redirect = json!({ "type": "RequestRedirect", "requestRedirect": {
         "scheme": "https", "path": { "type": "ReplacePrefixMatch", "replacePrefixMatch": "/new" },
     }});
@@ -29,7 +29,7 @@ fn filters_are_taken_as_gateway_api_writes_them() {
 }
 
 #[test]
-fn what_cannot_work_is_refused_by_field() {
+fn invalid_filters_are_rejected_by_field() {
     let rewrite = json!({ "type": "URLRewrite", "urlRewrite": {
         "path": { "type": "ReplacePrefixMatch", "replacePrefixMatch": "/b" },
     }});

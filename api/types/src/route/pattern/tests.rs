@@ -6,7 +6,7 @@ fn of_path(value: &str) -> HttpMatch {
 }
 
 #[test]
-fn a_regular_expression_fits_a_whole_value() {
+fn a_regular_expression_must_match_the_whole_value() {
     for (pattern, fitting, other) in [
         ("/v[0-9]+", "/v12", "/v12/a"),
         ("/v[0-9]+", "/v1", "/a/v1"),
@@ -23,7 +23,7 @@ fn a_regular_expression_fits_a_whole_value() {
 }
 
 #[test]
-fn what_is_none_or_too_large_is_refused_with_the_reason() {
+fn an_invalid_or_oversized_pattern_is_rejected_with_the_reason() {
     for (pattern, expect) in [
         ("/a(", "is not a valid regular expression: unclosed group"),
         ("a)(b", "is not a valid regular expression: unopened group"),
@@ -36,7 +36,7 @@ fn what_is_none_or_too_large_is_refused_with_the_reason() {
         assert!(reason.contains(expect), "{reason}");
         assert!(!reason.contains('\n'), "{reason}");
     }
-    // An ordinary long one is none of these.
+    // An ordinary long pattern is accepted.
     let long = format!("/({})/[a-z0-9-]{{1,64}}", vec!["reviews"; 64].join("|"));
     assert_eq!(check("f", &long), Ok(()));
 }

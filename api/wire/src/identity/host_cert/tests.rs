@@ -10,7 +10,7 @@ use crate::identity::{ExpectedPeer, Fingerprint, tls};
 const MEMBER: &str = "spiffe://east.rialto/rialto/member/one";
 
 #[tokio::test]
-async fn who_names_a_host_gets_its_certificate_and_who_names_none_the_members_own() {
+async fn sni_selects_the_host_certificate_and_no_sni_selects_the_nodes_own() {
     let world = World::new();
     let folder = tempfile::tempdir().expect("a folder");
     let files = CertificateFiles {

@@ -5,7 +5,7 @@ use tokio::sync::Notify;
 use super::*;
 
 #[tokio::test]
-async fn a_call_under_way_gets_its_answer_after_the_stop() {
+async fn an_in_flight_request_completes_after_shutdown_begins() {
     let begun = Arc::new(Notify::new());
     let go_on = Arc::new(Notify::new());
     let told = begun.clone();

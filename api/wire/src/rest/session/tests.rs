@@ -29,7 +29,7 @@ fn the_cookie_is_found_among_others() {
 }
 
 #[test]
-fn a_write_shows_what_only_the_page_knows() {
+fn a_write_needs_the_csrf_token_and_a_matching_origin() {
     let session = BrowserSession {
         actor: "token:admin".into(),
         expires_at: Default::default(),
@@ -60,7 +60,7 @@ fn a_write_shows_what_only_the_page_knows() {
 }
 
 #[test]
-fn a_cookie_over_a_plain_connection_can_be_kept() {
+fn the_cookie_is_marked_secure_only_over_tls() {
     let plain = cookie_text("abc", 60, RestPeer::default());
     assert_eq!(plain, "rialto_session=abc; HttpOnly; SameSite=Strict; Path=/; Max-Age=60");
     let encrypted = RestPeer { is_encrypted: true, ..RestPeer::default() };

@@ -65,7 +65,7 @@ fn rendered(json: &str) -> u64 {
 }
 
 #[test]
-fn ages_alone_are_no_news() {
+fn changes_to_age_fields_alone_do_not_count_as_updates() {
     let first =
         rendered(r#"{"a": [{"ageMs": 1, "x": 1}], "sinceMs": 4, "series": {"endAgeMs": 1}}"#);
     let later =

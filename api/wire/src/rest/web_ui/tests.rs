@@ -31,7 +31,7 @@ async fn text(response: Response) -> String {
 }
 
 #[tokio::test]
-async fn a_document_has_a_nonce_of_its_own_and_a_policy_that_names_it() {
+async fn each_document_has_a_unique_nonce_that_its_csp_names() {
     let mut seen = Vec::new();
     for path in ["/", "/services/books/reviews", "/index.html", "/topology?group=none"] {
         let response = page().serve(&request("GET", path, "br"));
@@ -51,7 +51,7 @@ async fn a_document_has_a_nonce_of_its_own_and_a_policy_that_names_it() {
 }
 
 #[tokio::test]
-async fn files_are_sent_as_the_client_takes_them() {
+async fn files_are_sent_in_an_encoding_that_the_client_accepts() {
     let cases = [
         ("gzip, deflate, br, zstd", "br", "brotli"),
         ("gzip", "gzip", "gzip"),
@@ -72,7 +72,7 @@ async fn files_are_sent_as_the_client_takes_them() {
 }
 
 #[tokio::test]
-async fn what_is_no_page_is_a_problem() {
+async fn a_request_for_something_other_than_a_page_gets_a_problem_response() {
     let cases = [
         ("GET", "/assets/gone.js"),
         ("GET", "/../index.css"),
@@ -90,7 +90,7 @@ async fn what_is_no_page_is_a_problem() {
 }
 
 #[tokio::test]
-async fn a_binary_without_a_page_says_how_to_get_one() {
+async fn a_binary_without_the_web_ui_explains_how_to_get_it() {
     let response = WebUi::default().serve(&request("GET", "/services", ""));
     assert_eq!(response.status(), StatusCode::NOT_FOUND);
     let body = text(response).await;

@@ -28,7 +28,7 @@ fn part(index: u64, entries: Vec<Entry>, removed: &[&str], last: bool) -> Delta 
 }
 
 #[test]
-fn parts_become_valid_as_a_whole() {
+fn chunks_are_applied_atomically() {
     let mut assembly = Assembler::default();
     assert!(assembly.receive(part(5, vec![names()], &[], false)).expect("taken").is_none());
     assert_eq!(assembly.revision(), Revision::default(), "nothing is in service yet");
@@ -79,7 +79,7 @@ fn an_unreadable_access_entry_denies_its_service_and_no_other() {
 }
 
 #[test]
-fn parts_of_two_revisions_do_not_mix() {
+fn chunks_of_two_revisions_do_not_mix() {
     let mut assembly = Assembler::default();
     assembly.receive(part(5, vec![names()], &[], false)).expect("taken");
     assert!(matches!(assembly.receive(part(6, vec![], &[], true)), Err(DeltaError::Mixed { .. })));

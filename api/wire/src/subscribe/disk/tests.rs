@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn the_newest_good_document_comes_first() {
+fn the_newest_valid_document_comes_first() {
     let folder = tempfile::tempdir().expect("a temp folder");
     let disk = DiskCache::new(folder.path(), "snapshot");
     assert!(disk.load().is_empty());
@@ -11,7 +11,7 @@ fn the_newest_good_document_comes_first() {
 }
 
 #[test]
-fn a_flipped_bit_falls_back_to_the_generation_before() {
+fn a_flipped_bit_falls_back_to_the_previous_generation() {
     let folder = tempfile::tempdir().expect("a temp folder");
     let disk = DiskCache::new(folder.path(), "snapshot");
     disk.store(b"one").expect("stored");

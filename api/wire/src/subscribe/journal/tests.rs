@@ -6,7 +6,7 @@ fn kept(folder: &Path) -> Vec<(String, Vec<String>)> {
     kept.map(|kept| (text(kept.base), kept.deltas.into_iter().map(text).collect())).collect()
 }
 
-/// A whole document and two deltas.
+/// A full document and two deltas.
 fn written(folder: &Path) -> Journal {
     let mut journal = Journal::new(folder, "snapshot");
     for delta in ["never written", "one", "two"] {
@@ -16,12 +16,12 @@ fn written(folder: &Path) -> Journal {
 }
 
 #[test]
-fn deltas_follow_the_document_to_which_they_belong() {
+fn deltas_apply_only_to_their_base_document() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut journal = written(folder.path());
     let (whole, deltas) = kept(folder.path()).remove(0);
     assert_eq!((whole.as_str(), &deltas[..]), ("whole", &["one".to_owned(), "two".into()][..]));
-    // An older release knows whole documents only; what it leaves is not continued.
+    // An older release writes only full documents; deltas are not applied on top of what it wrote.
     DiskCache::new(folder.path(), "snapshot").store(b"another").expect("a writable folder");
     assert_eq!(kept(folder.path())[0], ("another".to_owned(), vec![]));
     journal.open = None;
@@ -30,7 +30,7 @@ fn deltas_follow_the_document_to_which_they_belong() {
 }
 
 #[test]
-fn what_a_crash_or_a_flipped_bit_leaves_is_a_beginning() {
+fn a_crash_or_a_flipped_bit_leaves_a_valid_prefix() {
     let folder = tempfile::tempdir().expect("a folder");
     written(folder.path());
     let path = folder.path().join("snapshot.more");
@@ -48,7 +48,7 @@ fn what_a_crash_or_a_flipped_bit_leaves_is_a_beginning() {
 }
 
 #[test]
-fn a_whole_document_comes_again_when_the_deltas_are_as_large() {
+fn the_full_document_is_rewritten_when_the_deltas_reach_its_size() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut journal = Journal::new(folder.path(), "snapshot");
     let mut wholes = 0;

@@ -12,7 +12,7 @@ use super::super::DiskCache;
 use super::*;
 use crate::grpc::Table;
 
-/// What a part begins with that finds this folder.
+/// The state that a component starts with when it finds this directory.
 fn served(format: &str) -> (Revision, AssembledSnapshot) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(format);
     let table = DiskCache::new(&folder, "local").load().remove(0);
@@ -22,7 +22,7 @@ fn served(format: &str) -> (Revision, AssembledSnapshot) {
     (whole.expect("stated").into(), replay(&kept).expect("a snapshot").1)
 }
 
-/// Names of entries, below the revision of the whole document and that with its changes.
+/// The entry names, below the revisions of the full document without and with its deltas.
 fn check(format: &str, expected: &Expect) {
     let (whole, AssembledSnapshot { snapshot, unreadable, .. }) = served(format);
     assert_eq!(unreadable, Vec::<String>::new());
@@ -31,7 +31,7 @@ fn check(format: &str, expected: &Expect) {
 }
 
 #[test]
-fn what_the_first_release_kept_is_served() {
+fn a_cache_from_the_first_release_is_served() {
     check(
         "format-1",
         &expect![[r#"
@@ -59,7 +59,7 @@ fn what_the_first_release_kept_is_served() {
 }
 
 #[test]
-fn what_was_kept_with_changes_beside_it_is_served_with_them() {
+fn a_cache_with_deltas_is_served_with_them_applied() {
     check(
         "format-2",
         &expect![[r#"
@@ -82,7 +82,7 @@ fn what_was_kept_with_changes_beside_it_is_served_with_them() {
 }
 
 #[test]
-fn what_was_kept_with_an_account_that_has_a_dot_is_served() {
+fn a_cache_with_a_dotted_service_account_is_served() {
     check(
         "format-3",
         &expect![[r#"
@@ -105,7 +105,7 @@ fn what_was_kept_with_an_account_that_has_a_dot_is_served() {
 }
 
 #[test]
-fn what_was_kept_with_a_port_of_http2_is_served() {
+fn a_cache_with_an_http2_port_is_served() {
     check(
         "format-4",
         &expect![[r#"
@@ -131,7 +131,7 @@ fn what_was_kept_with_a_port_of_http2_is_served() {
 }
 
 #[test]
-fn what_was_kept_with_ports_of_udp_and_policies_of_traffic_is_served() {
+fn a_cache_with_udp_ports_and_traffic_policies_is_served() {
     check(
         "format-5",
         &expect![[r#"
@@ -162,7 +162,7 @@ fn what_was_kept_with_ports_of_udp_and_policies_of_traffic_is_served() {
 }
 
 #[test]
-fn what_was_kept_with_more_ways_to_treat_calls_is_served() {
+fn a_cache_with_more_traffic_policy_sections_is_served() {
     check(
         "format-6",
         &expect![[r#"
@@ -193,7 +193,7 @@ fn what_was_kept_with_more_ways_to_treat_calls_is_served() {
 }
 
 #[test]
-fn what_was_kept_with_a_limit_for_busy_endpoints_is_served() {
+fn a_cache_with_a_load_based_rate_limit_is_served() {
     check(
         "format-7",
         &expect![[r#"
@@ -224,7 +224,7 @@ fn what_was_kept_with_a_limit_for_busy_endpoints_is_served() {
 }
 
 #[test]
-fn what_was_kept_with_a_secret_for_sessions_is_served() {
+fn a_cache_with_a_session_secret_is_served() {
     check(
         "format-8",
         &expect![[r#"

@@ -3,7 +3,7 @@ use serde_json::json;
 use super::*;
 
 #[test]
-fn a_clusters_capacity_stands_beside_what_it_serves() {
+fn cluster_capacity_is_shown_next_to_its_load() {
     let stated = json!({
         "east": { "requestsInFlight": 20 },
         "vms": { "requestsPerSecond": 5 },

@@ -18,7 +18,7 @@ fn proxies() -> IpAddr {
 }
 
 #[test]
-fn the_block_goes_in_front_and_out_again() {
+fn the_block_is_prepended_and_removed_again() {
     let with = with_block(USUAL, proxies()).expect("it fits");
     expect![[r#"
         # BEGIN rialto: `rialto uninstall dns` takes this block out
@@ -44,7 +44,7 @@ fn the_block_goes_in_front_and_out_again() {
 }
 
 #[test]
-fn the_port_is_that_of_the_block_for_everything() {
+fn the_block_uses_the_port_of_the_root_zone() {
     let other = USUAL.replace(".:53", "dns://.:1053");
     assert!(with_block(&other, proxies()).expect("it fits").contains("clusterset.local:1053 {"));
     let without = USUAL.replace(".:53", ".");
@@ -52,7 +52,7 @@ fn the_port_is_that_of_the_block_for_everything() {
 }
 
 #[test]
-fn a_block_of_somebody_else_is_left_alone() {
+fn a_block_that_rialto_does_not_manage_is_left_alone() {
     for key in ["clusterset.local:53", "example.org, clusterset.local.", "dns://clusterset.local"] {
         let taken = format!("{USUAL}{key} {{\n  forward . 10.0.0.1\n}}\n");
         assert_eq!(with_block(&taken, proxies()), Err(Error::Taken(key.to_owned())));
@@ -63,19 +63,19 @@ fn a_block_of_somebody_else_is_left_alone() {
 }
 
 #[test]
-fn a_block_without_its_end_is_not_guessed_at() {
+fn a_block_without_its_end_marker_is_an_error() {
     let broken = format!("{BEGIN}\n{USUAL}");
     assert_eq!(without_block(&broken), Err(Error::NoEnd));
 }
 
 #[test]
-fn whether_coredns_reloads_is_seen() {
+fn the_reload_plugin_is_detected() {
     assert!(reloads(USUAL));
     assert!(!reloads(&USUAL.replace("reload", "")));
 }
 
 #[test]
-fn only_files_between_the_blocks_can_bring_more_blocks() {
+fn only_top_level_file_imports_can_add_server_blocks() {
     let check = |text: &str, expected| assert_eq!(imports_custom_blocks(text), expected, "{text}");
     check(USUAL, false);
     check(&format!("{USUAL}import custom/*.server\n"), true);
@@ -87,7 +87,7 @@ fn only_files_between_the_blocks_can_bring_more_blocks() {
 }
 
 #[test]
-fn a_block_beside_others_is_bound_as_they_are() {
+fn the_block_copies_the_bind_directive_of_existing_blocks() {
     let other = USUAL.replace("reload", "bind 169.254.25.10");
     expect![[r#"
         clusterset.local:53 {
@@ -100,7 +100,7 @@ fn a_block_beside_others_is_bound_as_they_are() {
 }
 
 #[test]
-fn taking_it_out_leaves_every_other_byte() {
+fn removing_the_block_preserves_every_other_byte() {
     let cases = ["", "\n", "no line's end", ".:53 {\r\n}\r\n", "\n\n  # a comment\n.:53 {\n}\n\n"];
     for text in cases {
         let with = with_block(text, proxies()).expect("it fits");

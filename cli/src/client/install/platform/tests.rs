@@ -2,7 +2,7 @@ use expect_test::{Expect, expect};
 
 use super::*;
 
-/// The ConfigMaps of kube-system are a list in YAML, as far as they matter.
+/// The relevant ConfigMaps of kube-system, as a YAML list.
 fn found(maps: &str) -> DnsSetup {
     let maps: Vec<ConfigMap> = serde_saphyr::from_str(maps).expect("ConfigMaps");
     let named = maps.into_iter().map(|map| (map.metadata.name.clone().expect("a name"), map));
@@ -20,7 +20,7 @@ fn check(found: &DnsSetup, expected: &Expect) {
     expected.assert_eq(&tell(found));
 }
 
-/// A ConfigMap with the Corefile that most have, `more` in its block, and `after` it.
+/// A ConfigMap with the usual Corefile, plus `more` inside its block and `after` after it.
 fn coredns(name: &str, labels: &str, more: &str, after: &str) -> String {
     let blocks = format!(
         ".:53 {{\n    errors\n    kubernetes cluster.local in-addr.arpa ip6.arpa {{\n        \
@@ -32,7 +32,7 @@ fn coredns(name: &str, labels: &str, more: &str, after: &str) -> String {
 }
 
 #[test]
-fn a_corefile_that_nobody_else_writes_is_ours_to_write() {
+fn an_unmanaged_corefile_is_edited_directly() {
     let ours = expect!["ours to write\n"];
     // kubeadm, kind, Talos.
     check(&found(&coredns("coredns", "", "", "")), &ours);
@@ -41,13 +41,13 @@ fn a_corefile_that_nobody_else_writes_is_ours_to_write() {
     check(&found(&coredns("coredns", kept, "", "")), &ours);
     let snippet = "(logged) {\n    log\n}\nexample.org {\n    import logged\n}";
     check(&found(&coredns("coredns", "", "import logged", snippet)), &ours);
-    // Made by hand, and read by nobody.
+    // Created by hand, and not read by anything.
     let unread = coredns("coredns", "", "", "") + "- metadata: {name: coredns-custom}\n";
     check(&found(&unread), &ours);
 }
 
 #[test]
-fn where_the_platform_writes_it_the_command_works_with_and_without_a_custom_config_map() {
+fn a_managed_corefile_works_with_and_without_a_custom_config_map() {
     let custom = expect![[r#"
         the platform manages CoreDNS and reads extra blocks from `coredns-custom`
 
@@ -77,7 +77,7 @@ fn where_the_platform_writes_it_the_command_works_with_and_without_a_custom_conf
 }
 
 #[test]
-fn a_cache_on_the_nodes_is_told_by_its_own_name() {
+fn a_node_local_dns_cache_is_reported_by_name() {
     let cache = |name: &str| {
         let own = "bind 169.254.25.10\n    health 169.254.25.10:9254";
         found(&(coredns("coredns", "", "", "") + &coredns(name, "", own, "")))
@@ -102,7 +102,7 @@ fn a_cache_on_the_nodes_is_told_by_its_own_name() {
 }
 
 #[test]
-fn kube_dns_gets_a_stub_domain_which_its_caches_take_too() {
+fn kube_dns_gets_a_stub_domain_that_its_caches_also_use() {
     let stubs = r#"
 - metadata: {name: kube-dns}
   data: {stubDomains: '{"corp.example": ["10.1.0.53"]}'}
@@ -126,7 +126,7 @@ fn kube_dns_gets_a_stub_domain_which_its_caches_take_too() {
 }
 
 #[test]
-fn elsewhere_a_person_is_told_what_does_the_same() {
+fn other_platforms_get_manual_instructions() {
     let reconciled = coredns("coredns", "addonmanager.kubernetes.io/mode: Reconcile", "", "");
     check(
         &found(&reconciled),

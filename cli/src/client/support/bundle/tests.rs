@@ -6,7 +6,7 @@ use super::*;
 const BLOCK: usize = 512;
 
 #[test]
-fn tar_reads_what_was_added_and_what_is_missing() {
+fn tar_reads_the_added_files_and_the_list_of_missing_ones() {
     let mut bundle = Bundle::new("my-token".into());
     bundle.add("a.txt", "one my-token two");
     let deep = format!("parts/{}/b.txt", "f".repeat(100));
@@ -29,7 +29,7 @@ fn tar_reads_what_was_added_and_what_is_missing() {
 }
 
 #[test]
-fn what_is_too_long_is_cut_and_named() {
+fn oversized_files_are_truncated_and_reported() {
     let mut bundle = Bundle::new(String::new());
     bundle.add("long.txt", &"ü".repeat(limits::SUPPORT_FILE_BYTES_MAX));
     assert!(bundle.bytes <= limits::SUPPORT_FILE_BYTES_MAX);

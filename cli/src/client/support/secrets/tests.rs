@@ -3,7 +3,7 @@ use serde_json::json;
 use super::*;
 
 #[test]
-fn tokens_and_keys_go_and_everything_else_stays() {
+fn only_tokens_and_keys_are_redacted() {
     let key = "-----BEGIN PRIVATE KEY-----\nMIGH\n-----END PRIVATE KEY-----";
     let certificate = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----";
     let cases = [
@@ -21,7 +21,7 @@ fn tokens_and_keys_go_and_everything_else_stays() {
 }
 
 #[test]
-fn fields_that_prove_an_identity_lose_their_values() {
+fn credential_fields_are_redacted() {
     let mut value = json!({
         "spec": { "secretHash": "ab", "role": "agent" },
         "set": [{ "name": "x-tier", "value": "gold" }],

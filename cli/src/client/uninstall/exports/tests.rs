@@ -31,14 +31,14 @@ fn read(change: impl FnOnce(&mut Value)) -> ExportObject {
 }
 
 #[test]
-fn where_only_we_said_something_no_status_is_left() {
+fn a_status_with_only_our_conditions_is_removed() {
     let patch = read(|_| {}).without_ours();
     let expected = json!({"metadata": {"resourceVersion": "812"}, "status": null});
     assert_eq!(patch, Some(expected));
 }
 
 #[test]
-fn what_others_said_stays() {
+fn conditions_of_other_controllers_are_preserved() {
     let theirs = json!({"type": "Audited", "status": "True", "reason": "Yes", "message": "",
                         "lastTransitionTime": "2026-01-01T00:00:00Z"});
     let held = theirs.clone();
@@ -55,7 +55,7 @@ fn what_others_said_stays() {
 }
 
 #[test]
-fn an_export_that_we_said_nothing_of_is_not_touched() {
+fn an_export_without_our_conditions_is_not_modified() {
     let others = |export: &mut Value| {
         export["metadata"]["managedFields"][1]["manager"] = "another-controller".into();
     };

@@ -19,7 +19,7 @@ fn route(name: &str, parents: &[&str], rules: Value) -> Document {
     serde_json::from_value(value).expect("a document")
 }
 
-/// What becomes of the route; of one that is kept, the backends of each rule.
+/// What happens to the route and, if it is retained, the backends of each rule.
 fn check(routes: &[Document], expect: Expect) {
     check_end(routes, UnshiftScope::All, expect);
 }
@@ -46,7 +46,7 @@ fn names(references: &[Value]) -> String {
 }
 
 #[test]
-fn the_end_of_a_shift_takes_away_what_the_shift_made_and_nothing_else() {
+fn ending_a_shift_removes_only_what_the_shift_created() {
     let shares = json!({ "backendRefs": [reference("reviews-v1"), reference("reviews-v3")] });
     let shifted = route("reviews", &["reviews"], json!([shares]));
     let other = route("details", &["details"], json!([shares]));
@@ -97,7 +97,7 @@ fn the_end_of_a_shift_takes_away_what_the_shift_made_and_nothing_else() {
         &[route("both", &["reviews", "details"], json!([shares]))],
         expect!["HTTPRoute books/both routes other services, too"],
     );
-    // Without the default rule, requests that are no PUT would be refused.
+    // Without the default rule, requests other than PUT would be rejected.
     check(
         &[shifted, route("some", &["reviews"], json!([admin]))],
         expect!["HTTPRoute books/reviews keeps reviews"],
@@ -105,7 +105,7 @@ fn the_end_of_a_shift_takes_away_what_the_shift_made_and_nothing_else() {
 }
 
 #[test]
-fn every_rule_that_a_shift_moved_comes_back_however_it_says_all_requests() {
+fn ending_a_shift_resets_every_shifted_rule_for_any_form_of_catch_all() {
     let shares = json!([reference("reviews-v1"), reference("reviews-v3")]);
     let rule =
         |prefix| json!({ "matches": [{ "path": { "value": prefix } }], "backendRefs": shares });

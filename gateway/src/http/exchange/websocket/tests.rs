@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// A frame of a service, which masks nothing, or of a client.
+/// Builds a WebSocket frame: unmasked from a server, or masked from a client.
 fn frame(length: usize, is_masked: bool) -> Vec<u8> {
     let mask = if is_masked { 0x80 } else { 0 };
     let mut frame = vec![0x82];
@@ -23,7 +23,7 @@ fn frame(length: usize, is_masked: bool) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn only_the_end_of_a_frame_is_between_two(
+    fn a_boundary_is_reported_only_at_the_end_of_a_frame(
         lengths in prop::collection::vec((prop_oneof![0..300_usize, 65_530..65_540_usize], any::<bool>()), 1..4),
         cut in any::<prop::sample::Index>(),
     ) {

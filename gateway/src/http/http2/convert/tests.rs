@@ -31,7 +31,7 @@ fn a_request_keeps_all_its_headers_in_the_neutral_form() {
 }
 
 #[test]
-fn an_endpoint_gets_a_request_without_what_was_of_the_hop() {
+fn an_endpoint_gets_a_request_without_hop_by_hop_headers() {
     let head = parse(
         "POST /a.B/C?d HTTP/1.1\r\nHost: a:1\r\nConnection: x-hop\r\nX-Hop: 1\r\nTE: x\r\n\
          Content-Type: application/grpc\r\nTransfer-Encoding: chunked\r\nX: 1\r\n\r\n",
@@ -43,14 +43,14 @@ fn an_endpoint_gets_a_request_without_what_was_of_the_hop() {
 }
 
 #[test]
-fn only_what_h2_cannot_send_of_a_target_is_percent_encoded() {
+fn only_target_bytes_that_h2_cannot_send_are_percent_encoded() {
     let head = parse("GET /\u{e9}{\"a\"}`<?b={\"\u{e9}\"}> HTTP/1.1\r\nHost: a\r\n\r\n");
     let request = request(&head, || None).expect("fits");
     assert_eq!(request.uri(), "http://a/\u{e9}{\"a\"}%60%3C?b={%22\u{e9}%22}%3E");
 }
 
 #[test]
-fn an_endpoint_is_told_the_time_that_is_left_and_never_more() {
+fn the_forwarded_timeout_never_exceeds_the_remaining_time() {
     let timeout = |head, left_ms| {
         let request = request(&parse(head), || Some(Duration::from_millis(left_ms))).expect("fits");
         request.headers().get(GRPC_TIMEOUT).cloned()
@@ -64,7 +64,7 @@ fn an_endpoint_is_told_the_time_that_is_left_and_never_more() {
 }
 
 #[test]
-fn only_a_switch_tells_a_client_that_its_websocket_is_open() {
+fn only_a_101_response_opens_the_clients_websocket() {
     let status = |head: &'static str| {
         let head = ResponseHead::parse(head.into()).expect("valid");
         response(&head, true).expect("fits").status()
@@ -75,7 +75,7 @@ fn only_a_switch_tells_a_client_that_its_websocket_is_open() {
 }
 
 #[test]
-fn a_websocket_is_asked_for_with_one_key_whether_its_client_sends_one_or_not() {
+fn a_websocket_upgrade_has_one_key_whether_or_not_the_client_sent_one() {
     let ask = |request: Builder| {
         let mut request = request.method(Method::CONNECT).body(()).expect("a valid request");
         request.extensions_mut().insert(h2::ext::Protocol::from_static("websocket"));

@@ -2,7 +2,7 @@ use super::*;
 use crate::limits;
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_that_stands_still_is_found_while_requests_wait_for_it() {
+async fn an_unresponsive_peer_is_detected_while_requests_are_pending() {
     let (near, far) = tokio::io::duplex(4_096);
     let (client, server) = tokio::join!(h2::client::handshake(near), h2::server::handshake(far));
     let (_requests, mut client) = client.expect("begun");

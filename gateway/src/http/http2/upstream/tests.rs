@@ -8,7 +8,7 @@ use tokio::time::interval;
 use super::*;
 
 #[tokio::test]
-async fn requests_to_a_host_that_is_gone_end_with_its_connection() {
+async fn requests_to_a_dead_host_fail_with_its_connection() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
     let endpoint = listener.local_addr().expect("bound");
     let server = async {
@@ -21,7 +21,8 @@ async fn requests_to_a_host_that_is_gone_end_with_its_connection() {
         async { connections.dial(endpoint, TcpStream::connect(endpoint)).await.expect("HTTP/2") };
     let test = async {
         let ((_server, kernel), mut room) = tokio::join!(server, client);
-        // From here on the server's kernel sees nothing of this connection, and answers nothing.
+        // From here on the server's kernel drops all packets of this connection and sends no
+        // replies.
         kernel.attach_filter(&[SockFilter::new(0x06, 0, 0, 0)]).expect("a filter");
         let request = ::http::Request::get("http://a/").body(()).expect("a request");
         let (response, _) = room.requests.send_request(request, true).expect("room for it");

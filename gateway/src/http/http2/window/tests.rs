@@ -5,7 +5,7 @@ fn percent(used: usize) -> MemoryUsage {
 }
 
 #[test]
-fn the_window_shrinks_when_the_budget_is_short_and_returns_when_it_is_ample() {
+fn the_window_shrinks_under_memory_pressure_and_recovers() {
     let mut window = StreamWindow::new(65_536, percent(0));
     let mut announced = Vec::new();
     for used in [30, 40, 90, 30, 20, 30] {
@@ -19,7 +19,7 @@ fn the_window_shrinks_when_the_budget_is_short_and_returns_when_it_is_ample() {
 }
 
 #[test]
-fn a_change_that_cannot_be_announced_is_tried_again() {
+fn a_window_change_that_cannot_be_sent_is_retried() {
     let mut window = StreamWindow::new(65_536, percent(0));
     window.update(percent(90), |_| Err(()));
     assert_eq!(window.bytes(), 65_536);

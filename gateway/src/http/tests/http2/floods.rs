@@ -15,7 +15,7 @@ const RESETS_MAX: u32 = 200;
 const HEAD: &[u8] = b"\x83\x86\x84\x01\x01a";
 
 #[tokio::test]
-async fn a_flood_of_requests_that_are_reset_at_once_ends_the_connection() {
+async fn a_rapid_reset_flood_closes_the_connection() {
     check(cancelled(4 * RESETS_MAX), GOAWAY).await;
 }
 
@@ -39,20 +39,20 @@ fn cancelled(count: u32) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn a_head_that_is_continued_for_ever_ends_the_connection() {
+async fn a_continuation_flood_closes_the_connection() {
     let flood = [frame(HEADERS, 0, 1, HEAD), frame(CONTINUATION, 0, 1, &[]).repeat(1_000)];
     check(flood.concat(), GOAWAY).await;
 }
 
 #[tokio::test]
-async fn empty_frames_without_an_end_end_the_connection() {
+async fn an_empty_data_frame_flood_closes_the_connection() {
     let flood = [frame(HEADERS, END_HEADERS, 1, HEAD), frame(DATA, 0, 1, &[]).repeat(5_000)];
     check(flood.concat(), GOAWAY).await;
 }
 
 #[tokio::test]
-async fn a_small_head_that_unpacks_to_a_large_one_is_answered_by_the_gateway() {
-    // One field of 100 bytes goes into the table, and each further byte names it again.
+async fn an_hpack_bomb_gets_a_local_response() {
+    // One 100-byte header goes into the dynamic table, and each further byte references it again.
     let head = [HEAD, b"\x40\x01x\x64", &[b'v'; 100], &[0xbe; 2_000]].concat();
     check(frame(HEADERS, END_HEADERS, 1, &head), HEADERS).await;
 }
@@ -62,7 +62,7 @@ async fn a_ping_is_answered() {
     check(frame(PING, 0, 0, b"still up"), PING).await;
 }
 
-/// The endpoint answers only whole requests, and none of these is.
+/// The endpoint responds only to complete requests, and none of these requests is complete.
 async fn check(frames: Vec<u8>, expected: u8) {
     local(async {
         let mut world = World::new(&["east"]);
@@ -72,7 +72,7 @@ async fn check(frames: Vec<u8>, expected: u8) {
         world.start().await;
         let mut client = world.connect("east").await;
         let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
-        // The gateway need not read all of it.
+        // The gateway may not read all of the frames.
         let _ = client.write_all(&[preface, frame(SETTINGS, 0, 0, &[]), frames].concat()).await;
         let mut head = [0xff; 9];
         while head[3] != expected {

@@ -17,7 +17,7 @@ fn map(pairs: &[(&'static str, &str)]) -> HeaderMap {
     pairs.iter().map(pair).collect()
 }
 
-/// Answers `hi` with a stated length, and with the request's trailers as its own.
+/// Responds with `hi` and a Content-Length, and echoes the request's trailers.
 async fn echoing_trailers() -> Origin {
     endpoint(async |mut request, mut respond| {
         read_content(request.body_mut()).await;
@@ -31,7 +31,7 @@ async fn echoing_trailers() -> Origin {
 }
 
 #[tokio::test]
-async fn trailers_of_any_name_and_size_follow_a_stated_length_both_ways() {
+async fn trailers_of_any_name_and_size_follow_content_length_both_ways() {
     local(async {
         let large = "a".repeat(60_000);
         let sent = map(&[("traceparent", "1"), ("set-cookie", "a"), ("x-large", &large)]);
@@ -78,7 +78,7 @@ async fn an_http1_endpoint_gets_only_what_http1_allows() {
 }
 
 #[tokio::test]
-async fn an_http1_client_gets_the_stated_length_and_keeps_its_connection() {
+async fn an_http1_client_gets_content_length_and_keeps_its_connection() {
     local(async {
         for cluster in CLUSTERS {
             let world = world(AppProtocol::Http2, cluster, &[echoing_trailers().await]).await;
@@ -93,7 +93,7 @@ async fn an_http1_client_gets_the_stated_length_and_keeps_its_connection() {
 }
 
 #[tokio::test]
-async fn a_grpc_caller_is_told_which_limit_its_metadata_broke() {
+async fn a_grpc_error_names_the_metadata_limit_that_was_exceeded() {
     local(async {
         let large = "a".repeat(3_000);
         let verbose = endpoint(async |_request, mut respond| {
@@ -119,7 +119,7 @@ async fn a_grpc_caller_is_told_which_limit_its_metadata_broke() {
 }
 
 #[tokio::test]
-async fn interim_responses_are_the_endpoints_own() {
+async fn interim_responses_come_only_from_the_endpoint() {
     local(async {
         for cluster in CLUSTERS {
             let hinting = endpoint(async |request, mut respond| {
@@ -144,7 +144,7 @@ async fn interim_responses_are_the_endpoints_own() {
 }
 
 #[tokio::test]
-async fn a_reset_keeps_its_meaning() {
+async fn a_stream_reset_keeps_the_meaning_of_its_error_code() {
     local(async {
         for cluster in CLUSTERS {
             let resetting = endpoint(async |mut request, mut respond| {

@@ -6,8 +6,8 @@ use futures::future::join_all;
 
 use super::*;
 
-/// Sends a head at once, and the path as its body when the request has ended. `/drip` gets a
-/// window's worth of single bytes instead. Returns how many connections it has accepted, too.
+/// Sends response headers immediately, and the path as the body once the request has ended. `/drip`
+/// gets a full window of single bytes instead. Also returns the number of accepted connections.
 async fn watching() -> (Origin, Rc<Cell<usize>>) {
     let connections = Rc::new(Cell::new(0));
     let counted = Rc::clone(&connections);
@@ -45,7 +45,7 @@ async fn finish((mut body, mut stream): (RecvStream, SendStream<Bytes>)) -> Stri
 }
 
 #[tokio::test]
-async fn a_thousand_streams_of_one_client_share_a_few_connections_and_are_cancelled_together() {
+async fn a_thousand_streams_share_a_few_connections_and_are_cancelled_together() {
     local(async {
         let (origin, connections) = watching().await;
         let world = world(AppProtocol::Http2, "east", &[origin]).await;
@@ -78,7 +78,7 @@ async fn a_connection_with_many_cancelled_streams_takes_no_new_ones() {
 }
 
 #[tokio::test]
-async fn tiny_messages_that_nobody_reads_end_no_connection_and_all_arrive() {
+async fn tiny_unread_messages_close_no_connection_and_all_arrive() {
     local(async {
         let (origin, connections) = watching().await;
         let world = world(AppProtocol::Http2, "east", &[origin]).await;
@@ -95,7 +95,7 @@ async fn tiny_messages_that_nobody_reads_end_no_connection_and_all_arrive() {
 }
 
 #[tokio::test]
-async fn calls_go_on_both_ways_while_the_budget_makes_windows_shrink_and_grow() {
+async fn calls_continue_both_ways_while_the_memory_budget_resizes_windows() {
     local(async {
         let world = world(AppProtocol::Http2, "east", &[saying("one").await]).await;
         let budget = &world.gateways["east"].metrics.memory;
@@ -103,7 +103,7 @@ async fn calls_go_on_both_ways_while_the_budget_makes_windows_shrink_and_grow() 
         let content = &*"x".repeat(300_000).leak();
         for used in [0, budget.usage().limit, 0] {
             let (response, mut stream) = caller.begin(grpc("/upload")).await;
-            // Just below what `h2` sends a window update for.
+            // Just below the threshold at which `h2` sends a window update.
             stream.send_data(content[..21_000].into(), false).expect("open");
             caller.call(grpc("/sync"), "").await;
             let _others = budget.reserve(used);

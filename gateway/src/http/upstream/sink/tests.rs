@@ -8,11 +8,11 @@ use tokio::net::TcpListener;
 use super::*;
 
 const ACK_TIMEOUT: Duration = Duration::from_millis(400);
-/// More than the kernels hold of a connection whose reader is slow.
+/// More than the kernel socket buffers hold for a connection with a slow reader.
 const UPLOAD_BYTES: usize = 16 << 20;
 
 #[tokio::test]
-async fn a_service_may_take_nothing_for_as_long_as_its_host_answers() {
+async fn a_service_may_stop_reading_while_its_host_is_reachable() {
     let (mut near, mut far) = connect().await;
     let mut sink = sink(&mut near);
     let mut chunks = upload();
@@ -25,9 +25,9 @@ async fn a_service_may_take_nothing_for_as_long_as_its_host_answers() {
 }
 
 #[tokio::test]
-async fn an_upload_to_a_host_that_is_gone_ends() {
+async fn an_upload_to_a_dead_host_fails() {
     let (mut near, far) = connect().await;
-    // From here on its kernel sees no segment of this connection, and answers none.
+    // From here on the server's kernel drops all segments of this connection and acknowledges none.
     let take_nothing = SockFilter::new(0x06, 0, 0, 0);
     SockRef::from(&far).attach_filter(&[take_nothing]).expect("a filter");
     let ended = timeout(50 * ACK_TIMEOUT, sink(&mut near).write(&mut upload())).await;

@@ -1,21 +1,22 @@
-//! A simulated link with several flows: one queue that drops what has no room, random loss, seeded.
+//! A seeded simulation of a link with several flows, one tail-drop queue and random loss.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 pub(super) const PACKET: u64 = 1_500;
-/// `PACKET`, for rates and windows.
+/// `PACKET` as a float, for rates and windows.
 const SIZE: f64 = 1_500.0;
-/// `quinn-proto`'s pacer lets so much time's worth go at once.
+/// `quinn-proto`'s pacer allows a burst of this many seconds of data.
 const BURST_SECONDS: f64 = 0.8 * 0.002;
 
-/// What drives a flow: told what happened, asked how much may be in flight and how fast.
+/// A flow's congestion controller: it receives packet events and provides the window and the pacing
+/// rate.
 pub(super) trait Sender {
     fn sent(&mut self, now: Instant, bytes: u64);
     fn acked(&mut self, now: Instant, sent: Instant, bytes: u64, in_flight: u64);
     fn lost(&mut self, now: Instant, sent: Instant, bytes: u64);
     fn window(&self) -> u64;
-    /// Bytes a second; `None` sends as soon as the window allows.
+    /// The pacing rate in bytes per second. `None` sends as soon as the window allows.
     fn pace(&self, smoothed: Duration) -> Option<f64>;
 }
 
@@ -25,7 +26,7 @@ pub(super) struct Link {
     pub(super) round_trip: Duration,
     pub(super) queue_bytes: f64,
     pub(super) loss: f64,
-    /// Timers of senders are late by up to this.
+    /// The maximum delay of the senders' timers.
     pub(super) late: Duration,
 }
 
@@ -59,7 +60,7 @@ pub(super) struct World {
     link: Link,
     now: Instant,
     pub(super) start: Instant,
-    /// When the queue is empty.
+    /// The time at which the queue becomes empty.
     free_at: Instant,
     random: u64,
     flows: Vec<Flow>,
@@ -97,7 +98,7 @@ impl World {
         });
     }
 
-    /// Measures from here on.
+    /// Resets the statistics to start a measurement.
     pub(super) fn mark(&mut self) {
         self.flows.iter_mut().for_each(|flow| flow.delivered = 0);
         (self.waited, self.queued) = (Duration::ZERO, 0);
@@ -168,7 +169,7 @@ impl Flow {
         acknowledges.into_iter().chain(sends)
     }
 
-    /// Takes a packet's worth from what the pace allows, or says when to ask again.
+    /// Takes one packet's worth of pacing tokens, or schedules the next attempt.
     fn may_send(&mut self, now: Instant, late: Duration) -> bool {
         let Some(rate) = self.sender.pace(self.smoothed) else { return true };
         let burst = (rate * BURST_SECONDS).clamp(10.0 * SIZE, 256.0 * SIZE);
@@ -198,12 +199,12 @@ impl Flow {
         self.in_flight -= PACKET;
         self.delivered += PACKET;
         self.smoothed = (self.smoothed * 7 + (now - packet.sent)) / 8;
-        // Three later ones have arrived.
+        // A packet counts as lost once a packet sent three or more later is acknowledged.
         while packet.number >= 3 && self.lose_first(now, packet.number - 3) {}
         self.sender.acked(now, packet.sent, PACKET, self.in_flight);
     }
 
-    /// Holds the first packet in flight for lost, if it is no later than `last`.
+    /// Declares the first packet in flight lost if its number is at most `last`.
     fn lose_first(&mut self, now: Instant, last: u64) -> bool {
         let Some(lost) = self.flying.pop_front_if(|packet| packet.number <= last) else {
             return false;

@@ -1,9 +1,9 @@
-//! Models of kernel flows, with the names of RFC 9438 and of the BBR draft.
+//! Models of kernel congestion controllers, using the variable names of RFC 9438 and the BBR draft.
 use super::link::{PACKET, Sender};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// Linux' Cubic: slow start with a look at the delay (HyStart), then RFC 9438.
+/// Linux's Cubic: delay-aware slow start (HyStart), then RFC 9438.
 pub(super) struct Cubic {
     w: f64,
     ssthresh: f64,
@@ -95,7 +95,7 @@ impl Sender for Cubic {
     }
 }
 
-/// BBR, first version: as in Linux.
+/// BBR v1, as in Linux.
 pub(super) struct Bbr {
     mode: u8,
     rates: VecDeque<(u64, f64)>,

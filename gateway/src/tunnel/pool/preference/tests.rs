@@ -2,7 +2,7 @@ use TransportKind::{Quic, Tcp};
 
 use super::*;
 
-/// A preference and its clock.
+/// A transport preference and its simulated clock.
 struct Peer {
     preference: TransportPreference,
     now: Instant,
@@ -26,7 +26,7 @@ impl Peer {
 }
 
 #[test]
-fn a_short_clean_path_takes_tcp_and_any_other_quic() {
+fn a_short_lossless_path_uses_tcp_and_any_other_uses_quic() {
     assert_eq!(Peer::new().told(), (Quic, Reason::Usual));
     assert_eq!(Peer::new().look(300, 0), (Tcp, Reason::ShortPath));
     assert_eq!(Peer::new().look(20_000, 0), (Quic, Reason::LongPath));
@@ -48,13 +48,13 @@ fn late_acknowledgements_do_not_make_a_short_path_long() {
 }
 
 #[test]
-fn one_odd_second_changes_nothing() {
+fn one_outlier_sample_does_not_switch_the_transport() {
     let mut peer = Peer::new();
     peer.look(300, 0);
     for _ in 0..10 {
         assert_eq!(peer.look(9_000, 0), (Tcp, Reason::ShortPath));
         assert_eq!(peer.look(300, 100), (Tcp, Reason::ShortPath));
-        // Between the two bounds nothing moves in either direction.
+        // Between the two thresholds the transport does not switch in either direction.
         assert_eq!(peer.look(2_500, 0), (Tcp, Reason::ShortPath));
     }
     for _ in 1..limits::TRANSPORT_SWITCH_CHECKS {
@@ -69,7 +69,7 @@ fn one_odd_second_changes_nothing() {
 }
 
 #[test]
-fn a_dial_that_began_before_the_choice_changed_says_nothing_of_it() {
+fn a_dial_started_before_the_preference_changed_does_not_affect_it() {
     let mut peer = Peer::new();
     assert_eq!(peer.look(100, 0), (Tcp, Reason::ShortPath));
     peer.preference.handle_connected(Quic, Quic, peer.now);
@@ -77,7 +77,7 @@ fn a_dial_that_began_before_the_choice_changed_says_nothing_of_it() {
 }
 
 #[test]
-fn where_udp_is_blocked_tcp_serves_and_quic_is_tried_again() {
+fn blocked_udp_falls_back_to_tcp_and_quic_is_retried() {
     let mut peer = Peer::new();
     peer.preference.handle_connected(Tcp, Quic, peer.now);
     let blocked = (Tcp, Reason::UdpBlocked);

@@ -3,7 +3,8 @@ use super::*;
 const LONG: Duration = Duration::from_millis(20);
 const SHORT: Duration = Duration::from_micros(200);
 
-/// Whether the next look waits after 20 ms in which this came every millisecond.
+/// Whether the next poll is delayed after datagrams with these round-trip times have arrived every
+/// millisecond for 20 ms.
 fn waits(round_trips: &[Duration]) -> bool {
     let mut now = Instant::now();
     let mut gather = ReceiveBatching::new(now);
@@ -19,7 +20,7 @@ fn waits(round_trips: &[Duration]) -> bool {
 }
 
 #[test]
-fn only_many_datagrams_from_long_paths_are_gathered() {
+fn only_high_rate_datagrams_from_long_paths_are_batched() {
     assert!(waits(&[LONG; 4]));
     assert!(!waits(&[LONG; 2]), "2,000 a second are few");
     assert!(!waits(&[SHORT; 100]));

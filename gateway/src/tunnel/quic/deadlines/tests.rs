@@ -3,7 +3,7 @@ use std::time::Duration;
 use super::*;
 
 #[test]
-fn the_earliest_note_counts_and_each_is_due_once() {
+fn the_earliest_deadline_per_connection_wins_and_fires_once() {
     let start = Instant::now();
     let at = |ms| start + Duration::from_millis(ms);
     let first = ConnectionHandle(0);
@@ -18,7 +18,7 @@ fn the_earliest_note_counts_and_each_is_due_once() {
     assert_eq!(deadlines.pop(at(9)), None);
     assert_eq!(deadlines.pop(at(20)), Some(first));
     assert_eq!(deadlines.pop(at(20)), Some(second));
-    // What the earlier note of the first left behind is nothing.
+    // The first connection's superseded deadline does not fire.
     assert_eq!(deadlines.pop(at(100)), None);
     assert_eq!(deadlines.next(), None);
 }

@@ -10,7 +10,7 @@ fn lossy() -> RecentLoss {
 }
 
 #[test]
-fn only_small_sends_on_a_long_path_that_loses_are_repeated() {
+fn only_small_sends_on_a_long_lossy_path_are_duplicated() {
     assert!(lossy().should_duplicate(LONE, LONG));
     assert!(lossy().should_duplicate(TransmitSize { datagrams: 2, ..LONE }, LONG));
     assert!(!lossy().should_duplicate(TransmitSize { datagrams: 3, ..LONE }, LONG));
@@ -23,7 +23,7 @@ fn only_small_sends_on_a_long_path_that_loses_are_repeated() {
 }
 
 #[test]
-fn a_path_that_stops_losing_is_clean_again_after_minutes() {
+fn a_path_counts_as_lossless_again_after_minutes_without_loss() {
     let mut loss = lossy();
     let mut sent = 1_000;
     let mut pass = |loss: &mut RecentLoss, seconds: u32| {
@@ -39,7 +39,7 @@ fn a_path_that_stops_losing_is_clean_again_after_minutes() {
 }
 
 #[test]
-fn repeats_are_bounded_between_two_looks() {
+fn duplicates_are_limited_between_two_updates() {
     let mut loss = lossy();
     let repeated = std::iter::repeat_with(|| loss.should_duplicate(LONE, LONG)).take(10_000);
     assert_eq!(repeated.filter(|repeats| *repeats).count(), limits::TUNNEL_DUPLICATES_MAX);

@@ -10,7 +10,7 @@ impl SocketEndpoint {
         self.handle.0.socket.is_frozen.store(true, Ordering::Relaxed);
     }
 
-    /// As if the host had only been slow.
+    /// Resumes sending and receiving, as if the host had only been slow.
     pub(crate) fn thaw(&self) {
         self.handle.0.socket.is_frozen.store(false, Ordering::Relaxed);
         self.handle.0.queue.wake();

@@ -15,7 +15,7 @@ impl QuicEndpoint {
         self.each(endpoint::SocketEndpoint::freeze);
     }
 
-    /// As if the host had only been slow.
+    /// Resumes sending and receiving, as if the host had only been slow.
     pub(crate) fn thaw(&self) {
         self.each(endpoint::SocketEndpoint::thaw);
     }
@@ -51,7 +51,7 @@ async fn a_connection_stays_with_its_worker_when_the_clients_address_changes() {
     };
     let (dialled, accepted) = tokio::join!(client.dial(nat.address, "far"), accepted);
     let dialled = dialled.expect("connects");
-    // One address in two would lead to the other worker if addresses decided.
+    // If packets were steered by address, half of the addresses would lead to the other worker.
     for _ in 0..16 {
         let before = accepted.remote_address();
         nat.forget.notify_one();
@@ -88,7 +88,8 @@ async fn two_workers_dial_both_workers_of_a_peer() {
         }
         accepted
     };
-    // Each dials twice: both connections come to one worker, those of the other to the other.
+    // Each worker dials twice. Both of its connections reach the same peer worker, and the other
+    // worker's connections reach the other one.
     let dial = async |worker: &QuicEndpoint| {
         let first = worker.dial(address, "far").await;
         let second = worker.dial(address, "far").await;
@@ -116,7 +117,8 @@ async fn the_dialling_port_sends_no_reset_for_a_connection_of_the_listener() {
     assert!(client.try_recv(&mut [0; 1_500]).is_err());
 }
 
-/// Passes datagrams of one client on, from another address each time that it forgets.
+/// A NAT that forwards one client's datagrams and changes its source address each time `forget` is
+/// notified.
 struct Nat {
     address: SocketAddr,
     forget: Arc<Notify>,

@@ -4,7 +4,7 @@ use super::*;
 
 proptest! {
     #[test]
-    fn pieces_come_out_in_order_whatever_order_they_came_in(
+    fn chunks_are_delivered_in_order_regardless_of_arrival_order(
         lengths in prop::collection::vec(1_usize..50, 1..40),
         keys in prop::collection::vec(any::<u32>(), 40),
     ) {

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn the_folder_keeps_it_and_a_broken_file_is_replaced() {
+fn the_secret_is_persisted_and_a_corrupt_file_is_replaced() {
     let folder = tempfile::tempdir().expect("a folder");
     let first = ResetSecret::load(folder.path());
     assert_eq!(ResetSecret::load(folder.path()).0, first.0);
@@ -9,6 +9,6 @@ fn the_folder_keeps_it_and_a_broken_file_is_replaced() {
     let second = ResetSecret::load(folder.path());
     assert_ne!(second.0, first.0);
     assert_eq!(ResetSecret::load(folder.path()).0, second.0);
-    // A folder that is not there costs the resets and nothing else.
+    // A missing directory only disables stateless resets after a restart.
     ResetSecret::load(&folder.path().join("absent"));
 }

@@ -6,7 +6,7 @@ use super::*;
 const WORKERS: u8 = 3;
 
 #[test]
-fn each_form_of_packet_goes_to_its_worker() {
+fn each_packet_type_is_steered_to_its_worker() {
     let group = Group::bind();
     for first in 0..=u8::MAX {
         let worker = Some(usize::from(first % WORKERS));
@@ -19,13 +19,13 @@ fn each_form_of_packet_goes_to_its_worker() {
 }
 
 #[test]
-fn what_names_no_worker_goes_by_its_addresses() {
+fn packets_without_a_worker_id_are_steered_by_address() {
     let group = Group::bind();
     let first = group.receiver(&long(0, &[1; 20])).expect("arrives");
     for byte in 0..=u8::MAX {
         assert_eq!(group.receiver(&long(0, &[byte; 20])), Some(first), "{byte}");
     }
-    // Other addresses, other workers: none is left out.
+    // Different addresses map to different workers, and every worker gets some.
     let of_stranger = |_| group.from(&client(), &long(0, &[1; 20])).expect("arrives");
     let receivers: BTreeSet<usize> = (0..200).map(of_stranger).collect();
     assert_eq!(receivers, BTreeSet::from([0, 1, 2]));
@@ -35,7 +35,7 @@ fn what_names_no_worker_goes_by_its_addresses() {
 }
 
 #[test]
-fn nobody_else_can_join_the_address() {
+fn another_socket_group_cannot_bind_the_same_address() {
     let group = Group::bind();
     let address = group.address();
     for workers in [1, 2] {
@@ -47,7 +47,7 @@ fn nobody_else_can_join_the_address() {
 }
 
 #[test]
-fn ids_carry_their_workers_number_and_are_known_again() {
+fn connection_ids_encode_their_worker_index_and_validate() {
     for index in 0..WORKERS {
         let lane = Steering { index, count: WORKERS, dial_prefix: 7 };
         let mut ids = WorkerIdGenerator::new(1, lane);
@@ -63,7 +63,7 @@ fn ids_carry_their_workers_number_and_are_known_again() {
 }
 
 #[test]
-fn workers_dial_different_workers_and_keep_to_a_bound_together() {
+fn workers_dial_different_peer_workers_and_share_a_connection_limit() {
     let sockets = bind_worker_sockets((Ipv4Addr::LOCALHOST, 0).into(), 2).expect("binds");
     let [first, second] = &sockets[..] else { panic!("two") };
     assert_eq!(first.steering.dial_prefix.wrapping_add(1), second.steering.dial_prefix);
@@ -80,7 +80,7 @@ fn workers_dial_different_workers_and_keep_to_a_bound_together() {
     }
 }
 
-/// Sockets that nobody reads but the test.
+/// Worker sockets that only the test reads.
 struct Group {
     sockets: Vec<WorkerSocket>,
     client: UdpSocket,
@@ -97,12 +97,12 @@ impl Group {
         self.sockets[0].socket.local_addr().expect("bound")
     }
 
-    /// Which worker gets a datagram of the one client.
+    /// Returns the worker that receives a datagram from the group's own client.
     fn receiver(&self, datagram: &[u8]) -> Option<usize> {
         self.from(&self.client, datagram)
     }
 
-    /// On loopback a datagram is there when `send_to` returns.
+    /// On loopback a datagram has arrived by the time `send_to` returns.
     fn from(&self, client: &UdpSocket, datagram: &[u8]) -> Option<usize> {
         client.send_to(datagram, self.address()).expect("sends");
         let mut buffer = [0; 100];
@@ -124,7 +124,7 @@ fn long(kind: u8, id: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a_worker_does_not_answer_for_the_ids_of_another() {
+fn a_worker_rejects_the_connection_ids_of_another_worker() {
     let [mut first, second] =
         [0, 1].map(|index| WorkerIdGenerator::new(7, Steering { index, count: 2, dial_prefix: 0 }));
     let id = first.generate_cid();

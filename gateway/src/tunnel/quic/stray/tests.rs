@@ -1,6 +1,6 @@
 use super::*;
 
-/// A long header of `version` and `kind` with this connection ID, filled up to `length`.
+/// A long header of `version` and `kind` with this connection ID, padded to `length`.
 fn long(kind: u8, version: u32, id: &[u8], length: usize) -> Vec<u8> {
     let id_length = u8::try_from(id.len()).expect("short");
     let mut datagram = [&[0xc0 | kind << 4][..], &version.to_be_bytes(), &[id_length], id].concat();
@@ -13,7 +13,7 @@ fn short(id: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn only_what_nobody_will_take_is_stray() {
+fn only_datagrams_that_no_connection_can_accept_are_stray() {
     let mut ids = ConnectionIdKey::new(7).generator();
     let own = ids.generate_cid();
     let foreign = ConnectionIdKey::new(8).generator().generate_cid();
@@ -49,7 +49,7 @@ fn only_what_nobody_will_take_is_stray() {
 }
 
 #[test]
-fn what_no_connection_took_is_counted_unless_it_opens_one() {
+fn unrouted_datagrams_are_counted_unless_they_open_a_connection() {
     let strays = StrayDatagrams::default();
     let ids = ConnectionIdKey::new(7);
     let count = |reason: StrayReason| strays.0[reason as usize].load(Ordering::Relaxed);

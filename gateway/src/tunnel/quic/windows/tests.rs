@@ -5,7 +5,7 @@ use super::*;
 const MIB: u64 = 1024 * 1024;
 
 #[test]
-fn the_send_window_follows_a_long_path_as_far_as_the_budget_goes() {
+fn the_send_window_grows_on_a_long_path_up_to_the_memory_budget() {
     let window = |round_trip_ms, congestion_window, used| {
         let path =
             PathRtt { round_trip: Duration::from_millis(round_trip_ms), ..PathRtt::default() };

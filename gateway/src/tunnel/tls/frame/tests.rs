@@ -26,7 +26,7 @@ fn sample() -> (Vec<u8>, Vec<ControlFrame>, Vec<u8>) {
     let payload: Vec<u8> = (0..=255).cycle().take(1_000).collect();
     let mut bytes = Vec::new();
     frames[0].encode(&mut bytes);
-    // A kind that only a newer peer knows.
+    // A frame type that only a newer peer knows.
     put_header(&mut bytes, 200, 3, 5, 1);
     bytes.put_slice(b"later");
     DataHeader { stream: 9, is_first: true, is_last: true }.encode(payload.len(), &mut bytes);
@@ -39,7 +39,7 @@ fn sample() -> (Vec<u8>, Vec<ControlFrame>, Vec<u8>) {
 
 proptest! {
     #[test]
-    fn frames_survive_any_cut(cuts in proptest::collection::vec(1usize..400, 1..200)) {
+    fn frames_round_trip_at_any_split(cuts in proptest::collection::vec(1usize..400, 1..200)) {
         let (bytes, frames, payload) = sample();
         let mut decoder = TlsFrameDecoder::default();
         let mut rest = &bytes[..];
@@ -67,7 +67,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_the_decoder_panic(bytes in proptest::collection::vec(any::<u8>(), 0..2_000)) {
+    fn arbitrary_bytes_never_panic_the_decoder(bytes in proptest::collection::vec(any::<u8>(), 0..2_000)) {
         let mut decoder = TlsFrameDecoder::default();
         let mut rest = &bytes[..];
         while let Ok(Some(_)) = decoder.next(&mut rest) {}
@@ -75,7 +75,7 @@ proptest! {
 }
 
 #[test]
-fn a_number_of_another_length_is_refused() {
+fn a_numeric_frame_with_the_wrong_length_is_rejected() {
     let mut bytes = Vec::new();
     put_header(&mut bytes, CREDIT, 0, 5, 1);
     let error =

@@ -43,7 +43,7 @@ impl Pair {
         id
     }
 
-    /// Returns how much was taken.
+    /// Returns the number of bytes accepted.
     fn write(&mut self, side: usize, id: u32, length: usize) -> usize {
         let mut chunks = [Bytes::from(vec![7; length])];
         match self.flows[side].poll_write(id, &context(), &mut chunks) {
@@ -52,7 +52,8 @@ impl Pair {
         }
     }
 
-    /// Everything that is there, at most so many chunks; `None` at the end.
+    /// Reads the available data, up to `most` chunks, and returns the byte count. Returns `None` at
+    /// the end of the stream.
     fn read(&mut self, side: usize, id: u32, most: usize) -> Option<usize> {
         let mut room = vec![Bytes::new(); most];
         match self.flows[side].poll_read(id, &context(), &mut room) {
@@ -66,7 +67,8 @@ impl Pair {
         std::iter::from_fn(|| self.read(side, id, 16).filter(|bytes| *bytes > 0)).sum()
     }
 
-    /// One record from a side to the other; `false` if it had nothing to say.
+    /// Transfers one record from `side` to the other side. Returns `false` if there was nothing to
+    /// send.
     fn carry(&mut self, side: usize) -> Result<bool, MuxError> {
         let mut record = RecordBuilder::default();
         if !self.flows[side].fill(&mut record) {
@@ -95,7 +97,7 @@ fn context() -> Context<'static> {
 }
 
 #[test]
-fn a_small_flow_is_sent_within_two_records_of_bulk() {
+fn a_small_flow_waits_for_at_most_two_records_of_bulk_data() {
     let mut pair = Pair::of(TunnelVersion::V1);
     let bulk: Vec<u32> = (0..2).map(|_| pair.open(NEAR)).collect();
     for id in &bulk {
@@ -110,7 +112,7 @@ fn a_small_flow_is_sent_within_two_records_of_bulk() {
 }
 
 #[test]
-fn a_stalled_reader_is_sent_its_window_and_holds_up_nobody() {
+fn a_stalled_reader_is_sent_one_window_and_does_not_block_others() {
     for (version, window) in [(TunnelVersion::V1, 1024 * 1024), (TunnelVersion::V2, 160 * 1024)] {
         let mut pair = Pair::of(version);
         let stalled = pair.open(NEAR);
@@ -135,7 +137,7 @@ fn version_1_renews_its_shared_window_while_most_of_it_is_stalled() {
 }
 
 #[test]
-fn tiny_unread_pieces_are_joined() {
+fn tiny_unread_chunks_are_coalesced() {
     let mut pair = Pair::new();
     let id = pair.open(NEAR);
     for _ in 0..1_000 {
@@ -146,7 +148,7 @@ fn tiny_unread_pieces_are_joined() {
 }
 
 #[test]
-fn a_peer_that_passes_its_bounds_is_cut() {
+fn a_peer_that_exceeds_its_credit_or_misuses_stream_ids_is_disconnected() {
     let mut pair = Pair::new();
     let id = pair.open(NEAR);
     pair.write(NEAR, id, 1);
@@ -172,7 +174,7 @@ fn a_peer_that_passes_its_bounds_is_cut() {
 }
 
 #[test]
-fn too_many_streams_are_refused_and_nothing_is_kept_of_them() {
+fn streams_over_the_limit_are_refused_and_leave_no_state() {
     let mut far = Mux::new(false, TunnelVersion::V2, &MemoryBudget::default());
     let most = 2 * limits::TUNNEL_STREAMS_MAX;
     for number in 0..most + 100 {
@@ -184,7 +186,7 @@ fn too_many_streams_are_refused_and_nothing_is_kept_of_them() {
 }
 
 #[test]
-fn the_opener_waits_when_it_has_as_many_as_it_may() {
+fn opening_a_stream_waits_at_the_stream_limit() {
     let mut pair = Pair::new();
     let opened: Vec<u32> = (0..limits::TUNNEL_STREAMS_MAX).map(|_| pair.open(NEAR)).collect();
     assert!(pair.flows[NEAR].poll_open(&context()).is_pending());
@@ -195,7 +197,7 @@ fn the_opener_waits_when_it_has_as_many_as_it_may() {
 }
 
 #[test]
-fn drained_means_that_the_peer_has_it_all() {
+fn drained_means_that_the_peer_has_received_everything() {
     let mut pair = Pair::new();
     let id = pair.open(NEAR);
     let written = pair.write(NEAR, id, 100_000);
@@ -209,7 +211,7 @@ fn drained_means_that_the_peer_has_it_all() {
     assert_eq!(pair.read(FAR, id, 1), None);
 }
 
-/// What the two ends may do with their streams.
+/// An operation that either end can perform on its streams.
 #[derive(Debug, Clone)]
 enum Step {
     Open,
@@ -236,9 +238,9 @@ fn step() -> impl Strategy<Value = (usize, prop::sample::Index, Step)> {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
-    /// Whatever the ends do, in whatever order: no frame is refused, and nothing is left over.
+    /// For any sequence of operations, no frame is rejected and no state leaks.
     #[test]
-    fn every_stream_is_forgotten_in_the_end(
+    fn every_stream_is_eventually_freed(
         version in prop_oneof![Just(TunnelVersion::V1), Just(TunnelVersion::V2)],
         steps in prop::collection::vec(step(), 1..200),
     ) {
@@ -298,7 +300,7 @@ proptest! {
         for (near, far) in [(NEAR, FAR), (FAR, NEAR)] {
             let Mux { streams, opened, queued, shared_window, .. } = &pair.flows[near];
             prop_assert_eq!((streams.len(), *opened, *queued), (1, 0, 0), "{:?}", streams);
-            // Whatever was sent and not read was given back.
+            // The credit for data that was sent but never read has been returned.
             if let (Some(ours), Some(theirs)) = (shared_window, &pair.flows[far].shared_window) {
                 prop_assert_eq!(ours.credit, theirs.granted);
                 let whole = theirs.granted + theirs.consumed;

@@ -7,7 +7,7 @@ const END_STREAM: [u8; 9] = [0, 0, 0, DATA, 1, 0, 0, 0, 1];
 const NINE: [u8; 9] = [0, 0, 9, DATA, 0, 0, 0, 0, 1];
 
 #[test]
-fn only_empty_frames_that_end_nothing_are_hidden_however_the_bytes_are_cut() {
+fn only_empty_non_final_frames_are_filtered_at_any_split() {
     let sent = [NINE, EMPTY, EMPTY, END_STREAM].concat();
     for cut in 0..=sent.len() {
         let mut bytes = sent.clone();
@@ -21,7 +21,7 @@ fn only_empty_frames_that_end_nothing_are_hidden_however_the_bytes_are_cut() {
 }
 
 #[test]
-fn a_flood_is_left_for_h2_to_see() {
+fn an_empty_frame_flood_is_passed_to_h2() {
     let mut bytes = [EMPTY, EMPTY, EMPTY, NINE, NINE, EMPTY, EMPTY].concat();
     EmptyFrames::new(0, 2).hide(&mut bytes);
     assert_eq!(bytes, [HIDDEN, HIDDEN, EMPTY, NINE, NINE, HIDDEN, EMPTY].concat());

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn a_path_behind_a_proxy_is_as_long_as_its_fastest_ping() {
+fn the_rtt_of_a_proxied_path_is_that_of_its_fastest_ping() {
     let mut probe = RttProbe::default();
     let mut now = Instant::now();
     for (number, millis) in [(1, 90), (2, 40), (3, 70)] {
