@@ -13,7 +13,7 @@ use rialto_types::command;
 use rialto_types::error::Problem;
 use rialto_types::fault::FaultRequest;
 use rialto_types::id::{ClusterName, ServiceName};
-use rialto_types::object::{Key, Kind, Resource};
+use rialto_types::object::{Category, Key, Kind, Resource};
 use rialto_wire::identity::now;
 use rialto_wire::rest::{ActionWrites, ApiResult, TrafficApi, WriteContext};
 
@@ -80,9 +80,9 @@ impl TrafficApi for SteeringService {
     ) -> ApiResult<ActionWrites> {
         self.node.catch_up().await?;
         let state = self.node.store.copy();
-        let documents = Kind::ROUTES.map(|kind| state.list(kind, Some(&service.namespace)));
-        let routes: Vec<Resource> =
-            documents.into_iter().flatten().filter_map(|it| it.into_resource().ok()).collect();
+        let documents =
+            Kind::of(Category::Route).flat_map(|kind| state.list(kind, Some(&service.namespace)));
+        let routes: Vec<Resource> = documents.filter_map(|it| it.into_resource().ok()).collect();
         let scope = if request.header { UnshiftScope::ByHeader } else { UnshiftScope::All };
         let unshift = shift::unshift(&service, scope, &routes);
         let unshift = unshift.map_err(|problem| problem.with_subject(&service))?;
