@@ -8,8 +8,11 @@ pub(super) const LONG_FUNCTIONS: &[(&str, &str)] =
     &[("api/wire/src/rest/routes.rs: action_routes", "a table of routes, one entry each")];
 
 /// Files of tests that wait for a process or a kernel, which give no event to wait for.
-pub(super) const WAITS: &[(&str, &str)] =
-    &[("gateway/src/http/exchange/tests.rs", "a silence of one millisecond is what is tested")];
+pub(super) const WAITS: &[(&str, &str)] = &[
+    ("bench/tools/src/bin/grpc-watch/fan_out.rs", "the pause between rounds is part of the load"),
+    ("bench/tools/src/bin/http-load/burst.rs", "the pause between rounds is part of the load"),
+    ("gateway/src/http/exchange/tests.rs", "a silence of one millisecond is what is tested"),
+];
 
 /// Where a bound stands beside its use.
 pub(super) const BOUNDS: &[(&str, &str)] = &[
