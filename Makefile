@@ -8,6 +8,8 @@ TARGET := $(abspath $(or $(CARGO_TARGET_DIR),target))
 DEBUG_RIALTO := $(TARGET)/debug/rialto
 # The Python packages of tests/ and the linters.
 VENV := $(TARGET)/tests/venv
+# The benchmark tools are a workspace of their own.
+BENCH_TOOLS := --manifest-path bench/tools/Cargo.toml
 
 # nextest runs the tests of all packages side by side; without it, cargo runs one package at a time.
 TEST_RUNNER := $(if $(shell command -v cargo-nextest),nextest run,test)
@@ -116,9 +118,11 @@ check: check-format check-scripts check-page check-rust ## formatting and lints
 
 check-format:
 	$(CARGO) fmt --all --check
+	$(CARGO) fmt $(BENCH_TOOLS) --check
 
 check-rust:
 	$(CARGO) clippy $(WORKSPACE) --all-targets -- -D warnings
+	$(CARGO) clippy $(BENCH_TOOLS) --locked --target-dir $(TARGET)/bench-tools -- -D warnings
 
 check-page:
 	@if [ -d ui/node_modules ]; then $(NPM) run check; fi
@@ -127,7 +131,7 @@ check-scripts: setup-python
 	@$(call install,shellcheck)
 	PATH="$(VENV)/bin:$$PATH" tests/lint.sh
 
-bench: build ## beside other proxies, DNS servers and etcd: BENCH names the benchmark kit's folder
+bench: build ## beside other proxies, DNS servers and etcd, as root: see bench/README.md
 	CONTROL_BENCH="$$($(CARGO) bench $(WORKSPACE) --no-run --bench control --message-format json \
 	  | sed -n 's/.*"executable":"\([^"]*control-[^"]*\)".*/\1/p')" \
 	  RIALTO_BIN=$(CURDIR)/$(RIALTO) bench/run.sh $(ARGS)

@@ -3,9 +3,8 @@
 
     neighbours.py [--delay MS] [--loss PERCENT] [--rate MBIT] [--queue KIB] [--seconds S] [cubic|bbr]...
 
-Prints Mbit/s of both for each kind of kernel flow. Needs root, RIALTO_BIN, and the benchmark kit's
-programs (FB_BIN, by default /tmp/fedbench) and certificates (FB_CERTS). Makes two network namespaces
-and removes them; `--loss` and `--delay` are for each direction.
+Prints Mbit/s of both for each kind of kernel flow. Needs root and RIALTO_BIN. Makes two network
+namespaces and removes them; `--loss` and `--delay` are for each direction.
 """
 import argparse
 import contextlib
@@ -16,8 +15,9 @@ import sys
 import tempfile
 import time
 
+from kit import interrupts, network, tools
+
 HERE = os.path.dirname(os.path.abspath(__file__))
-TOOLS = os.environ.get("FB_BIN", "/tmp/fedbench")
 NEAR, FAR = f"rialto{os.getpid()}a", f"rialto{os.getpid()}b"
 NEAR_ADDRESS, FAR_ADDRESS = "10.77.9.1", "10.77.9.2"
 ORIGIN, TUNNEL, SERVICE = f"{FAR_ADDRESS}:18080", f"{FAR_ADDRESS}:4433", "127.0.0.1:19080"
@@ -45,7 +45,7 @@ def started(*command, namespace=None, **options):
 
 
 def load(*arguments):
-    command = ["ip", "netns", "exec", NEAR, f"{TOOLS}/fedload", *map(str, arguments)]
+    command = ["ip", "netns", "exec", NEAR, f"{tools.directory()}/http-load", *map(str, arguments)]
     return subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
 
 
@@ -64,7 +64,7 @@ def wait_until_ready():
 
 def gateway(role, namespace, listen, upstream, work):
     environment = dict(os.environ, FB_ROLE=role, FB_LISTEN=listen, FB_UPSTREAM=upstream)
-    environment.update(FB_WORK=f"{work}/{role}", FB_VARIANT="tcp")
+    environment.update(FB_WORK=f"{work}/{role}", FB_VARIANT="tcp", FB_CERTS=work)
     return started(f"{HERE}/launch.sh", namespace=namespace, env=environment)
 
 
@@ -73,12 +73,12 @@ def share(kind, options, work):
         setting = f"net.ipv4.tcp_congestion_control={kind}"
         run("ip", "netns", "exec", namespace, "sysctl", "-qw", setting)
     path = [options.delay, options.loss, options.rate, options.queue]
-    link = [f"{TOOLS}/linkem", NEAR, NEAR_ADDRESS, FAR, FAR_ADDRESS, *map(str, path)]
+    link = [f"{tools.directory()}/link-emulator", NEAR, NEAR_ADDRESS, FAR, FAR_ADDRESS, *map(str, path)]
     with contextlib.ExitStack() as stack:
         quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
         stack.enter_context(started(*link, stdin=subprocess.PIPE, **quiet))
         time.sleep(0.5)
-        origin = [f"{TOOLS}/fedload", "origin", "0.0.0.0:18080"]
+        origin = [f"{tools.directory()}/http-load", "origin", "0.0.0.0:18080"]
         stack.enter_context(started(*origin, namespace=FAR))
         stack.enter_context(gateway("gwb", FAR, TUNNEL, ORIGIN, work))
         time.sleep(1)
@@ -97,20 +97,12 @@ def main():
     parser.add_argument("--seconds", type=float, default=60)
     parser.add_argument("kinds", nargs="*", default=["cubic", "bbr"])
     options = parser.parse_args()
-    # A namespace may have what the first one allows.
-    with open("/proc/sys/net/ipv4/tcp_available_congestion_control", encoding="ascii") as file:
-        run("sysctl", "-qw", f"net.ipv4.tcp_allowed_congestion_control={file.read().strip()}")
-    try:
-        for namespace in (NEAR, FAR):
-            run("ip", "netns", "add", namespace)
-            run("ip", "-n", namespace, "link", "set", "lo", "up")
+    interrupts.exit_on_signals()
+    with network.all_congestion_controls(), network.namespace(NEAR), network.namespace(FAR):
         with tempfile.TemporaryDirectory() as work:
             for kind in options.kinds:
                 ours, kernel = share(kind, options, work)
                 print(f"{kind}: tunnel {ours} Mbit/s, kernel {kernel} Mbit/s", flush=True)
-    finally:
-        for namespace in (NEAR, FAR):
-            subprocess.run(["ip", "netns", "del", namespace], check=False)
 
 
 if __name__ == "__main__":

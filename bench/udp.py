@@ -23,6 +23,7 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 LOAD_CORE, PAIR_CORE = "0", "1"
 CLIENTS = 8
+SO_RCVBUFFORCE = 33
 SINK, NEAR, FAR = ("127.0.0.1", 19090), ("127.0.0.3", 19080), ("127.0.0.2", 19100)
 MODULE = "/usr/lib/nginx/modules/ngx_stream_module.so"
 
@@ -35,6 +36,8 @@ def receive(count):
     """Counts what arrives; a datagram begins with its round."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sink:
         sink.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 8 << 20)
+        with contextlib.suppress(PermissionError):  # Root may exceed net.core.rmem_max.
+            sink.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 8 << 20)
         sink.bind(SINK)
         while True:
             sink.recv(65536)

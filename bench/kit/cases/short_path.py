@@ -1,0 +1,112 @@
+"""onehop and twohop: what proxies cost where the network costs nearly nothing."""
+
+import time
+from pathlib import Path
+
+from kit import network, peers, tools
+from kit.network import DESTINATION, ORIGIN_PORT, SERVICE, SOURCE, VETH_DESTINATION
+from kit.options import Effort, Options
+from kit.peers import Peer, Target
+from kit.processes import Group
+from kit.results import NOT_READY, Row, Rows, per, record
+from kit.schedule import Quiet, alternating
+from kit.tools import WARM_UP_SECONDS, http_load
+from kit.usage import CpuMeter, memory_mb
+
+SETTLE_SECONDS = 0.4
+
+
+def one_hop(options: Options, work: Path, quiet: Quiet) -> Rows:
+    rows: Rows = {}
+    origin = f"127.0.0.1:{ORIGIN_PORT}"
+    subjects: dict[str, Peer | Target] = {"direct": Target(origin, [])}
+    subjects.update({peer.name: peer for peer in options.one_hop})
+    subjects.update(options.running_proxies)
+    with Group(work) as servers:
+        tools.start_origin(servers, origin, None)
+        _wait_for_origin(origin, None)
+        for _, (name, subject) in alternating(subjects.items(), options.effort.reps):
+            quiet.wait()
+            with Group(work) as group:
+                if isinstance(subject, Peer):
+                    proxy = peers.launch(group, work, subject, "onehop", SERVICE, origin)
+                    subject = Target(SERVICE, [proxy.pid])
+                record(rows, "onehop", name, _measure(subject, None, options.effort, 4000))
+    return rows
+
+
+def two_hops(options: Options, work: Path, quiet: Quiet) -> Rows:
+    rows: Rows = {}
+    with network.two_namespaces("cubic"), Group(work) as servers:
+        tools.start_origin(servers, f"0.0.0.0:{ORIGIN_PORT}", DESTINATION)
+        _wait_for_origin(f"{VETH_DESTINATION}:{ORIGIN_PORT}", SOURCE)
+        for _, peer in alternating([None, *options.two_hops], options.effort.reps):
+            quiet.wait()
+            with peers.pair(work, peer, VETH_DESTINATION) as target:
+                row = _measure(target, SOURCE, options.effort, 1000)
+            record(rows, "twohop", peer.name if peer else "direct", row)
+    return rows
+
+
+def _wait_for_origin(address: str, namespace: str | None) -> None:
+    if not tools.becomes_ready(address, namespace):
+        raise SystemExit(f"the origin does not respond at {address}")
+
+
+def _measure(target: Target, namespace: str | None, effort: Effort, rate: int) -> Row:
+    if not tools.becomes_ready(target.address, namespace):
+        return NOT_READY
+    row: Row = {"rss_idle_mb": memory_mb(target.pids) if target.pids else None}
+    row |= _saturation(target, namespace, effort.sat)
+    time.sleep(SETTLE_SECONDS)
+    row |= _fixed_rate(target, namespace, effort.rate, rate)
+    time.sleep(SETTLE_SECONDS)
+    row |= _download(target, namespace, effort.bulk)
+    time.sleep(SETTLE_SECONDS)
+    row |= _new_connections(target, namespace, effort.conn)
+    time.sleep(SETTLE_SECONDS)
+    return row | {"rss_loaded_mb": memory_mb(target.pids) if target.pids else None}
+
+
+def _without_warm_up(cpu: CpuMeter, measured_seconds: float) -> float:
+    return cpu.seconds * measured_seconds / (measured_seconds + WARM_UP_SECONDS)
+
+
+def _saturation(target: Target, namespace: str | None, seconds: float) -> Row:
+    with CpuMeter(target.pids) as cpu:
+        load = http_load(namespace, "closed", target.address, 64, seconds)
+    return {
+        "sat_rps": load.get("rps"),
+        "sat_p50_us": load.get("p50_us"),
+        "sat_p99_us": load.get("p99_us"),
+        "sat_err": load.get("errors", -1),
+        "cpu_s_per_1M": per(_without_warm_up(cpu, seconds), load.get("done", 0), 1e6),
+    }
+
+
+def _fixed_rate(target: Target, namespace: str | None, seconds: float, rate: int) -> Row:
+    load = http_load(namespace, "rate", target.address, 32, seconds, rate)
+    return {
+        f"r{rate}_{key}": load.get(key) for key in ("p50_us", "p99_us", "p999_us", "unanswered")
+    }
+
+
+def _download(target: Target, namespace: str | None, seconds: float) -> Row:
+    with CpuMeter(target.pids) as cpu:
+        load = http_load(namespace, "bulk", target.address, 1, seconds)
+    gib = tools.gib_received(load)
+    return {
+        "bulk_gbit_s": load.get("gbit_s"),
+        "bulk_cpu_s_per_gib": per(_without_warm_up(cpu, seconds), gib, 1) if gib > 0.01 else None,
+    }
+
+
+def _new_connections(target: Target, namespace: str | None, seconds: float) -> Row:
+    with CpuMeter(target.pids) as cpu:
+        load = http_load(namespace, "conn", target.address, 16, seconds)
+    return {
+        "conn_per_s": load.get("rps"),
+        "conn_p99_us": load.get("p99_us"),
+        "conn_err": load.get("errors"),
+        "cpu_ms_per_conn": per(cpu.seconds, load.get("done", 0), 1e3),
+    }

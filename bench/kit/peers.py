@@ -1,0 +1,76 @@
+"""The proxies that the kit knows, and the launchers that start them."""
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import NamedTuple
+
+from kit import network
+from kit.network import DESTINATION, ORIGIN_PORT, SERVICE, SOURCE, TUNNEL_PORT
+from kit.processes import PEER_CORE, Group, Process
+from kit.tools import BENCH
+
+
+class Peer(NamedTuple):
+    name: str
+    launcher: Path
+    variant: str
+    # The client dials the origin's address, and the launcher redirects the connection.
+    transparent: bool = False
+
+
+class Target(NamedTuple):
+    """Where the load goes, and whose CPU time and memory count."""
+
+    address: str
+    pids: list[int]
+
+
+def _peer(name: str, variant: str = "") -> Peer:
+    """`envoy-h2` is the launcher envoy.sh with the variant h2."""
+    program, _, suffix = name.partition("-")
+    return Peer(name, BENCH / "peers" / f"{program}.sh", variant or suffix)
+
+
+ONE_HOP = [_peer("nginx", "l7"), _peer("haproxy", "h1"), _peer("envoy", "h1"), _peer("caddy", "h1")]
+TWO_HOPS = [
+    *map(_peer, ["nginx-stream", "nginx-l7", "haproxy-tcp", "haproxy-h2"]),
+    _peer("stunnel", "tcp"),
+    *map(_peer, ["envoy-tcp", "envoy-connect", "envoy-h2", "envoy-h3", "caddy-h2", "caddy-h3"]),
+]
+FAILOVER = [*map(_peer, ["envoy-h2", "envoy-h3", "haproxy-h2", "nginx-l7"])]
+
+
+def launch(
+    group: Group, work: Path, peer: Peer, role: str, listen: str, upstream: str, **more: str
+) -> Process:
+    """Starts one proxy. bench/README.md describes the variables; `more` adds some."""
+    destination_host = (upstream if role == "gwa" else listen).rpartition(":")[0]
+    environment = {
+        "FB_ROLE": role,
+        "FB_VARIANT": peer.variant,
+        "FB_LISTEN": listen,
+        "FB_UPSTREAM": upstream,
+        "FB_SVC": upstream if role == "onehop" else f"{destination_host}:{ORIGIN_PORT}",
+        "FB_CERTS": str(work / "certs"),
+        "FB_WORK": str(work / f"{peer.name}-{role}"),
+        **more,
+    }
+    namespace = {"onehop": None, "gwa": SOURCE, "gwb": DESTINATION}[role]
+    return group.start(peer.name, ["bash", peer.launcher], PEER_CORE, namespace, environment)
+
+
+@contextmanager
+def pair(work: Path, peer: Peer | None, destination_host: str) -> Iterator[Target]:
+    """A gateway in each namespace. Without a peer, the client dials the origin directly."""
+    origin, tunnel = f"{destination_host}:{ORIGIN_PORT}", f"{destination_host}:{TUNNEL_PORT}"
+    if peer is None:
+        yield Target(origin, [])
+        return
+    with Group(work) as group:
+        destination = launch(group, work, peer, "gwb", tunnel, origin)
+        time.sleep(0.5)
+        source = launch(group, work, peer, "gwa", SERVICE, tunnel)
+        yield Target(origin if peer.transparent else SERVICE, [source.pid, destination.pid])
+    network.clear_redirects()
