@@ -6,9 +6,12 @@ pub(super) const LONG_FILES: &[(&str, &str)] = &[];
 /// Functions over 70 lines.
 pub(super) const LONG_FUNCTIONS: &[(&str, &str)] = &[];
 
-/// Test files that poll a process or the kernel, because there is no event to wait for.
-pub(super) const WAITS: &[(&str, &str)] =
-    &[("gateway/src/http/exchange/tests.rs", "a silence of one millisecond is what is tested")];
+/// Test and benchmark files that may sleep.
+pub(super) const WAITS: &[(&str, &str)] = &[
+    ("bench/tools/src/bin/grpc-watch/fan_out.rs", "the pause between rounds is part of the load"),
+    ("bench/tools/src/bin/http-load/burst.rs", "the pause between rounds is part of the load"),
+    ("gateway/src/http/exchange/tests.rs", "a silence of one millisecond is what is tested"),
+];
 
 /// Files that define a limit next to its use.
 pub(super) const BOUNDS: &[(&str, &str)] = &[
