@@ -6,7 +6,7 @@ use rialto_types::duration;
 use rialto_types::fault::FaultRequest;
 use rialto_types::id::ServiceName;
 use rialto_types::object::Document;
-use rialto_types::policy::IdentityPattern;
+use rialto_types::policy::{IdentityPattern, InvalidIdentity};
 
 use super::ApiOptions;
 use super::apply::{ChangeOptions, WriteBatch};
@@ -60,7 +60,7 @@ pub(crate) struct Arguments {
     api: ApiOptions,
 }
 
-fn identity(text: &str) -> Result<IdentityPattern, String> {
+fn identity(text: &str) -> Result<IdentityPattern, InvalidIdentity> {
     text.to_owned().try_into()
 }
 
