@@ -21,7 +21,7 @@ pub(crate) struct Bridge {
     pub(crate) rest: String,
     pub(crate) token: String,
     client: RestClient,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
 }
 
 impl Drop for Bridge {
@@ -34,9 +34,9 @@ impl Drop for Bridge {
 
 impl Bridge {
     pub(crate) fn start(rest: SocketAddr) -> anyhow::Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let settings = folder.path().join("bridge.yaml");
-        let data = folder.path().join("data");
+        let dir = tempfile::tempdir()?;
+        let settings = dir.path().join("bridge.yaml");
+        let data = dir.path().join("data");
         let text = format!(
             "listen: 127.0.0.1:0\nrest: {rest}\nadmin: 127.0.0.1:0\ndata: {}\n",
             data.display()
@@ -64,7 +64,7 @@ impl Bridge {
         ensure!(!grpc.is_empty() && !rest.is_empty() && !token.is_empty(), "no bridge");
         let server = RestEndpoint::parse(&format!("http://{rest}"), None)?;
         let client = RestClient::new(server, token.clone(), Duration::from_secs(60));
-        Ok(Self { child, grpc, rest, token, client, _folder: folder })
+        Ok(Self { child, grpc, rest, token, client, _dir: dir })
     }
 
     /// Clusters, workspaces, and a route for the first service.
@@ -98,7 +98,7 @@ impl Bridge {
     }
 
     /// Waits until every agent and gateway is connected.
-    pub(crate) async fn wait_until_heard(&self, plan: &Plan) -> anyhow::Result<()> {
+    pub(crate) async fn wait_until_liveness(&self, plan: &Plan) -> anyhow::Result<()> {
         let mut tick = tokio::time::interval(Duration::from_millis(200));
         for _ in 0..600 {
             tick.tick().await;

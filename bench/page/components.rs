@@ -170,15 +170,15 @@ pub(crate) async fn gateway(
     let mut incoming = client.subscribe(ReceiverStream::new(outgoing)).await?.into_inner();
     let mut beat = tokio::time::interval(limits::TRAFFIC_STEP);
     let started = tokio::time::Instant::now();
-    let mut told_ms = 0;
+    let mut reported_ms = 0;
     loop {
         tokio::select! {
             _ = beat.tick() => {
                 send(FromSubscriber::Heartbeat(Heartbeat::default())).await?;
                 let end_ms = u64::try_from(started.elapsed().as_millis())?;
-                let span_ms = end_ms - told_ms;
+                let span_ms = end_ms - reported_ms;
                 if span_ms > 0 {
-                    told_ms = end_ms;
+                    reported_ms = end_ms;
                     let report = report(&cluster, end_ms, span_ms, &mut random);
                     send(FromSubscriber::Traffic(report.to_json().into())).await?;
                 }

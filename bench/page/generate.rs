@@ -87,7 +87,7 @@ async fn main() -> anyhow::Result<()> {
 /// What to do with the federation once it is running.
 async fn look(bridge: &Bridge, plan: &Plan, arguments: &Arguments) -> anyhow::Result<()> {
     let started = Instant::now();
-    bridge.wait_until_heard(plan).await?;
+    bridge.wait_until_liveness(plan).await?;
     let took = started.elapsed().as_secs_f64();
     say(&format!("heard every agent and gateway {took:.1} s after the last one joined"))?;
     say(&format!("page {}", bridge.link().await?))?;

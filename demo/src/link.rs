@@ -26,8 +26,8 @@ use nix::sys::socket::{
 use nix::sys::time::TimeSpec;
 use nix::{setsockopt_impl, sockopt_impl};
 
-use self::control::{Direction, LinkReply, LinkRequest};
 pub(crate) use self::control::{LinkArgs, command_socket};
+use self::control::{LinkDirection, LinkReply, LinkRequest};
 use self::shape::{Shape, Shaper, Udp};
 use super::limits;
 use super::plan::DemoSite;
@@ -175,11 +175,11 @@ impl LinkSwitch {
         LinkReply::Links(self.directions().collect())
     }
 
-    fn directions(&self) -> impl Iterator<Item = Direction> {
+    fn directions(&self) -> impl Iterator<Item = LinkDirection> {
         let pairs = DemoSite::ALL.into_iter().flat_map(|from| DemoSite::ALL.map(|to| (from, to)));
         pairs.filter(|(from, to)| from != to).map(|(from, to)| {
             let line = &self.lines[usize::from(from.number())][usize::from(to.number())];
-            Direction { from, to, shape: line.shape(), counters: line.counters() }
+            LinkDirection { from, to, shape: line.shape(), counters: line.counters() }
         })
     }
 

@@ -32,26 +32,29 @@ fn a_caller_sticks_to_one_endpoint_while_it_is_available() -> anyhow::Result<()>
     }
 
     setup.write("west.registry.yaml", &registry("None"))?;
-    until_told(&setup, "without affinity all endpoints serve", |told| {
-        told.len() == ENDPOINTS.len()
+    until_output(&setup, "without affinity all endpoints serve", |printed| {
+        printed.len() == ENDPOINTS.len()
     })?;
     setup.write("west.registry.yaml", &registry("ClientIP"))?;
-    let told = until_told(&setup, "with affinity one endpoint serves", |told| told.len() == 1)?;
-    let first = *told.first().context("somebody served")?;
+    let printed =
+        until_output(&setup, "with affinity one endpoint serves", |printed| printed.len() == 1)?;
+    let first = *printed.first().context("somebody served")?;
 
     // Affinity is stateless: new processes choose the same endpoint.
     drop((east, west));
     let _nodes = (setup.start_node_again("east")?, setup.start_node_again("west")?);
-    until_told(&setup, "the new processes choose the same", |told| *told == [first].into())?;
+    until_output(&setup, "the new processes choose the same", |printed| {
+        *printed == [first].into()
+    })?;
 
     let at = servers.iter().position(|(port, _)| *port == first).context("one of ours")?;
     drop(servers.remove(at));
-    until_told(&setup, "another endpoint serves, and no other", |told| {
-        told.len() == 1 && !told.contains(&first)
+    until_output(&setup, "another endpoint serves, and no other", |printed| {
+        printed.len() == 1 && !printed.contains(&first)
     })?;
 
     servers.push((first, serve(first)?));
-    until_told(&setup, "the first endpoint serves again", |told| *told == [first].into())?;
+    until_output(&setup, "the first endpoint serves again", |printed| *printed == [first].into())?;
     Ok(())
 }
 
@@ -67,28 +70,28 @@ fn registry(affinity: &str) -> Value {
     }]})
 }
 
-fn until_told(
+fn until_output(
     setup: &ManualSetup,
     what: &str,
     is_wanted: impl Fn(&BTreeSet<u16>) -> bool,
 ) -> anyhow::Result<BTreeSet<u16>> {
-    let mut told = Ok(BTreeSet::new());
+    let mut printed = Ok(BTreeSet::new());
     let waited = wait_until(what, || {
-        told = calls(setup);
-        Ok(told.as_ref().is_ok_and(&is_wanted))
+        printed = calls(setup);
+        Ok(printed.as_ref().is_ok_and(&is_wanted))
     });
-    waited.with_context(|| format!("{told:?}"))?;
-    told
+    waited.with_context(|| format!("{printed:?}"))?;
+    printed
 }
 
 /// The endpoints that serve the calls of east's workload. Fails unless all calls succeed.
 fn calls(setup: &ManualSetup) -> anyhow::Result<BTreeSet<u16>> {
     let port = PORT.to_string();
     let exec = ["exec", "east", "--", "python3", "-c", CLIENT, NAME, &port, CALLS];
-    let output = demo_output(&setup.folder, &exec)?;
+    let output = demo_output(&setup.dir, &exec)?;
     ensure!(output.status.success(), "{output:?}");
-    let told = String::from_utf8(output.stdout)?;
-    told.split_whitespace().map(|port| port.parse().context("a port")).collect()
+    let printed = String::from_utf8(output.stdout)?;
+    printed.split_whitespace().map(|port| port.parse().context("a port")).collect()
 }
 
 const CLIENT: &str = "

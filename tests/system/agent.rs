@@ -26,8 +26,8 @@ pub(crate) struct Agent {
 impl Agent {
     pub(crate) async fn join(bridge: &Bridge) -> Self {
         let file = bridge.file("east.yaml", EAST).display().to_string();
-        bridge.told(&["apply", "-f", &file]);
-        let token = bridge.told(&["join", "token", "--cluster", "east"]);
+        bridge.stdout_of(&["apply", "-f", &file]);
+        let token = bridge.stdout_of(&["join", "token", "--cluster", "east"]);
         let token = token::decode(&token).expect("a token");
         let id = "agent".parse().expect("an id");
         let (agent, _) = enroll::redeem(&token, &id, "").await.expect("redeemed");

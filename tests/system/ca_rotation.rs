@@ -51,7 +51,7 @@ fn an_external_ca_signs_the_control_plane_ca_and_backups_have_the_new_keys() {
         String::from_utf8(output.stdout).expect("text")
     };
     openssl(format!("req -x509 -newkey rsa:2048 -nodes -subj /CN=root -keyout {key} -out {root}"));
-    first.told(&["rotate", "control-plane-ca", "--request", &request]);
+    first.stdout_of(&["rotate", "control-plane-ca", "--request", &request]);
 
     let wrong = first.rialto(&["rotate", "control-plane-ca", "--certificate", &root]);
     assert!(String::from_utf8_lossy(&wrong.stderr).contains("sign the request"), "{wrong:?}");
@@ -62,13 +62,14 @@ fn an_external_ca_signs_the_control_plane_ca_and_backups_have_the_new_keys() {
     let expired = first.rialto(&["rotate", "control-plane-ca", "--certificate", &signed]);
     assert!(String::from_utf8_lossy(&expired.stderr).contains("is valid from"), "{expired:?}");
     openssl(format!("{sign} -days 365"));
-    let done = first.told(&["rotate", "control-plane-ca", "--certificate", &signed, "-o", "json"]);
+    let done =
+        first.stdout_of(&["rotate", "control-plane-ca", "--certificate", &signed, "-o", "json"]);
     let done: Value = serde_json::from_str(&done).expect("JSON");
     let anchors = first.file("anchors", done["anchors"].as_str().expect("PEM"));
     assert!(openssl(format!("x509 -noout -issuer -in {}", anchors.display())).contains("root"));
 
-    first.told(&["rotate", "sealing-key"]);
-    second.start_another("bridge-3", json!({})).told(&["backup", &backup]);
+    first.stdout_of(&["rotate", "sealing-key"]);
+    second.start_another("bridge-3", json!({})).stdout_of(&["backup", &backup]);
     let checked = Command::new(crate::demo::PROGRAM).args(["restore", &backup, "--check"]).output();
     assert!(checked.expect("it starts").status.success());
 }
@@ -87,6 +88,6 @@ fn a_rotation_waits_for_an_offline_node_and_can_be_aborted() {
     );
     let checked = || String::from_utf8(first.rialto(&["check"]).stdout).expect("text");
     assert!(checked().contains("is not finished"), "{}", checked());
-    first.told(&["rotate", "control-plane-ca", "--abort"]);
+    first.stdout_of(&["rotate", "control-plane-ca", "--abort"]);
     assert!(!checked().contains("the rotation"), "{}", checked());
 }

@@ -36,10 +36,10 @@ fn certificates_are_renewed_while_a_flow_is_open() -> anyhow::Result<()> {
     })?;
     let mut flow = flow.context("it was opened")?;
 
-    let mut said = 0;
+    let mut logged = 0;
     wait_until("the first certificates have expired", || {
-        said += 1;
-        flow.say(&format!("line {said}"))?;
+        logged += 1;
+        flow.say(&format!("line {logged}"))?;
         Ok(first.values().all(|until| *until < now()))
     })?;
     for cluster in ["east", "west"] {
@@ -127,7 +127,7 @@ fn certificates(setup: &ManualSetup, cluster: &str) -> anyhow::Result<BTreeMap<S
 fn page(setup: &ManualSetup, cluster: &str, port: u16, path: &str) -> anyhow::Result<String> {
     let url = format!("http://127.0.0.1:{port}/{path}");
     let curl = ["exec", cluster, "--as", "node", "--", "curl", "-sS", "-m", "5", &url];
-    let output = demo_output(&setup.folder, &curl)?;
+    let output = demo_output(&setup.dir, &curl)?;
     ensure!(output.status.success(), "{url} of {cluster}: {output:?}");
     Ok(String::from_utf8(output.stdout)?)
 }
@@ -144,7 +144,7 @@ impl Flow {
         let name = format!("echo-{home}.pages.svc.clusterset.local");
         let port = ECHO_PORT.to_string();
         let exec = ["exec", caller, "--", "python3", "-c", CLIENT, &name, &port];
-        let mut command = demo(&setup.folder, &exec);
+        let mut command = demo(&setup.dir, &exec);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut client = ChildGuard(command.spawn()?);
         let input = client.0.stdin.take().context("it is piped")?;

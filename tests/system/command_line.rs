@@ -33,8 +33,8 @@ fn the_version_includes_the_build_commit() {
     let told = printed(Command::new(PROGRAM).args(["version", "-o", "json"])).expect("a version");
     let told: Value = serde_json::from_str(&told).expect("JSON");
     let git = |arguments: &[&str]| {
-        let folder = env!("CARGO_MANIFEST_DIR");
-        Command::new("git").arg("-C").arg(folder).args(arguments).output().ok()
+        let dir = env!("CARGO_MANIFEST_DIR");
+        Command::new("git").arg("-C").arg(dir).args(arguments).output().ok()
     };
     let is_checkout = git(&["ls-files", "--error-unmatch", "Cargo.toml"]);
     if !is_checkout.is_some_and(|output| output.status.success()) {

@@ -33,27 +33,26 @@ fn a_server_is_reachable_across_the_link_and_the_demo_cleans_up() -> anyhow::Res
     need_namespaces()?;
     let _lock = lock_demo();
     let parent = tempfile::tempdir()?;
-    let folder = parent.path().join("demo");
-    let mut outermost = ChildGuard(demo(&folder, &["networks", "--rest", "127.0.0.1:0"]).spawn()?);
-    wait_until("the links answer", || Ok(demo_output(&folder, &["link"])?.status.success()))?;
+    let dir = parent.path().join("demo");
+    let mut outermost = ChildGuard(demo(&dir, &["networks", "--rest", "127.0.0.1:0"]).spawn()?);
+    wait_until("the links answer", || Ok(demo_output(&dir, &["link"])?.status.success()))?;
 
-    let mut serving =
-        demo(&folder, &["exec", "west", "--as", "node", "--", PROGRAM, "demo", "app"]);
+    let mut serving = demo(&dir, &["exec", "west", "--as", "node", "--", PROGRAM, "demo", "app"]);
     serving.args(["details", "--listen", SERVER, "--cluster", "west", "--instance", "test"]);
     let _server = ChildGuard(serving.spawn()?);
     let url = format!("http://{SERVER}/");
-    wait_until("the server answers", || Ok(load(&folder, "node", &url, 1)?["good"] == 1))?;
+    wait_until("the server answers", || Ok(load(&dir, "node", &url, 1)?["good"] == 1))?;
 
-    let near = load(&folder, "node", &url, 5)?;
+    let near = load(&dir, "node", &url, 5)?;
     ensure!(near["good"] == 5, "{near}");
     ensure!(near["latency"]["p50_ms"].as_f64() >= Some(20.0), "two ways of 10 ms each: {near}");
 
-    let changed = demo_output(&folder, &["link", "east", "west", "--delay", "40ms"])?;
+    let changed = demo_output(&dir, &["link", "east", "west", "--delay", "40ms"])?;
     ensure!(changed.status.success(), "{changed:?}");
-    let far = load(&folder, "node", &url, 5)?;
+    let far = load(&dir, "node", &url, 5)?;
     ensure!(far["latency"]["p50_ms"].as_f64() >= Some(80.0), "two ways of 40 ms each: {far}");
 
-    let from_workload = load(&folder, "console", &url, 1)?;
+    let from_workload = load(&dir, "console", &url, 1)?;
     ensure!(
         from_workload["good"] == 0,
         "a workload has no way to another cluster: {from_workload}"
@@ -62,7 +61,7 @@ fn a_server_is_reachable_across_the_link_and_the_demo_cleans_up() -> anyhow::Res
     // Not even the death of the outermost process leaves anything behind.
     outermost.0.kill()?;
     outermost.0.wait()?;
-    wait_until("the folder is gone", || Ok(!folder.exists()))
+    wait_until("the folder is gone", || Ok(!dir.exists()))
 }
 
 /// The whole federation, in the networks that this machine allows.
@@ -80,12 +79,12 @@ fn throughput_steps_of_the_scenario_succeed() -> anyhow::Result<()> {
 fn run_story(options: &[&str]) -> anyhow::Result<()> {
     let _lock = lock_demo();
     let parent = tempfile::tempdir()?;
-    let folder = parent.path().join("demo");
+    let dir = parent.path().join("demo");
     let script = ["--script", "--rest", "127.0.0.1:0"];
-    let output = demo(&folder, &[]).args(script).args(options).output()?;
+    let output = demo(&dir, &[]).args(script).args(options).output()?;
     let told = String::from_utf8_lossy(&output.stdout);
     ensure!(output.status.success(), "{told}{}", String::from_utf8_lossy(&output.stderr));
-    ensure!(!folder.exists(), "the folder was left");
+    ensure!(!dir.exists(), "the folder was left");
     Ok(())
 }
 
@@ -93,12 +92,12 @@ fn run_story(options: &[&str]) -> anyhow::Result<()> {
 fn the_exit_code_of_a_program_is_passed_on() -> anyhow::Result<()> {
     let _lock = lock_demo();
     let parent = tempfile::tempdir()?;
-    let folder = parent.path().join("demo");
+    let dir = parent.path().join("demo");
     let _demo = ChildGuard(
-        demo(&folder, &["networks", "--network", "loopback", "--rest", "127.0.0.1:0"]).spawn()?,
+        demo(&dir, &["networks", "--network", "loopback", "--rest", "127.0.0.1:0"]).spawn()?,
     );
     let exit = |script: &str| -> anyhow::Result<Option<i32>> {
-        let output = demo_output(&folder, &["exec", "east", "--", "sh", "-c", script])?;
+        let output = demo_output(&dir, &["exec", "east", "--", "sh", "-c", script])?;
         Ok(output.status.code())
     };
     wait_until("the demo runs", || Ok(exit("exit 0")? == Some(0)))?;
@@ -115,28 +114,28 @@ pub(crate) fn need_namespaces() -> anyhow::Result<()> {
     Ok(())
 }
 
-pub(crate) fn demo(folder: &Path, arguments: &[&str]) -> Command {
+pub(crate) fn demo(dir: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new(PROGRAM);
-    command.arg("demo").args(arguments.iter().take(1)).arg("--folder").arg(folder);
+    command.arg("demo").args(arguments.iter().take(1)).arg("--folder").arg(dir);
     command.args(arguments.iter().skip(1)).stdin(Stdio::null());
     command
 }
 
-pub(crate) fn demo_output(folder: &Path, arguments: &[&str]) -> anyhow::Result<Output> {
-    demo(folder, arguments).output().context("could not run the program")
+pub(crate) fn demo_output(dir: &Path, arguments: &[&str]) -> anyhow::Result<Output> {
+    demo(dir, arguments).output().context("could not run the program")
 }
 
 /// The report of a load run from a location in east.
-fn load(folder: &Path, place: &str, url: &str, count: u32) -> anyhow::Result<Value> {
+fn load(dir: &Path, place: &str, url: &str, count: u32) -> anyhow::Result<Value> {
     let count = count.to_string();
     let command = ["exec", "east", "--as", place, "--", PROGRAM, "demo", "load", url];
-    let output = demo(folder, &command).args(["--count", &count]).output()?;
+    let output = demo(dir, &command).args(["--count", &count]).output()?;
     serde_json::from_slice(&output.stdout).with_context(|| format!("no report: {output:?}"))
 }
 
 /// Adds services to a cluster's registry file, as an operator edits it.
-pub(crate) fn register(folder: &Path, site: &str, added: Vec<Value>) -> anyhow::Result<()> {
-    let path = folder.join(format!("settings/{site}.registry.yaml"));
+pub(crate) fn register(dir: &Path, site: &str, added: Vec<Value>) -> anyhow::Result<()> {
+    let path = dir.join(format!("settings/{site}.registry.yaml"));
     let mut registry: Value = serde_saphyr::from_str(&fs::read_to_string(&path)?)?;
     let services = registry["services"].as_array_mut().context("the registry has services")?;
     services.extend(added);

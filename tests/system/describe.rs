@@ -28,17 +28,23 @@ async fn an_unsupported_port_is_reported_with_the_reason() {
     report.services.insert("shop/names".parse().expect("a name"), service);
     agent.report(&report, None).await;
 
-    let told = bridge.told(&["describe", "service", "shop/names"]);
+    let printed = bridge.stdout_of(&["describe", "service", "shop/names"]);
     let old = "the agents that export it are older than gateways that carry UDP";
     let never = "gateways carry TCP and UDP only";
     for (name, protocol, why) in [("dns 53", "UDP", old), ("calls 9", "SCTP", never)] {
         let line = format!("! port {name}/{protocol} is unreachable from other clusters: {why}");
-        assert!(told.lines().any(|told| told.trim() == line), "no `{line}` in:\n{told}");
+        assert!(
+            printed.lines().any(|printed| printed.trim() == line),
+            "no `{line}` in:\n{printed}"
+        );
     }
-    assert!(!told.contains("53/TCP is unreachable"), "{told}");
-    assert!(told.contains("ClientIP"), "{told}");
-    assert!(told.contains("53/tcp: proxied as opaque TCP (no protocol that"), "{told}");
-    assert!(told.contains("ejection     after 5 consecutive errors or 2 connection"), "{told}");
+    assert!(!printed.contains("53/TCP is unreachable"), "{printed}");
+    assert!(printed.contains("ClientIP"), "{printed}");
+    assert!(printed.contains("53/tcp: proxied as opaque TCP (no protocol that"), "{printed}");
+    assert!(
+        printed.contains("ejection     after 5 consecutive errors or 2 connection"),
+        "{printed}"
+    );
 
     let get = |path: &str| bridge.raw("GET", path, &bridge.authorization(), b"").json();
     let status = &get("/api/v1/namespaces/shop/services/names")["status"];
@@ -65,7 +71,7 @@ async fn apply_and_describe_report_an_http_rule_on_a_tcp_port() {
     let problem = stored["status"]["problems"][0]["detail"].as_str().expect("a problem");
     assert!(String::from_utf8_lossy(&applied.stderr).contains(problem), "{applied:?}");
     for kind in ["service", "accesspolicy"] {
-        let told = bridge.told(&["describe", kind, "shop/web"]);
-        assert!(told.contains(problem), "{told}");
+        let printed = bridge.stdout_of(&["describe", kind, "shop/web"]);
+        assert!(printed.contains(problem), "{printed}");
     }
 }

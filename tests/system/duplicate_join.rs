@@ -23,7 +23,7 @@ use crate::rest::Bridge;
 async fn a_rejected_token_never_takes_over_but_a_new_one_does() {
     let bridge = Bridge::start();
     let first = Agent::join(&bridge).await;
-    let issued = bridge.told(&["join", "token", "--cluster", "east"]);
+    let issued = bridge.stdout_of(&["join", "token", "--cluster", "east"]);
     let issued = token::decode(&issued).expect("a token");
     let id = "another".parse().expect("an id");
 
@@ -44,13 +44,13 @@ async fn a_rejected_token_never_takes_over_but_a_new_one_does() {
         redeemed = enroll::redeem(&issued, &id, "") => redeemed.expect_err("the name is in use"),
         () = keep_alive => panic!("the first agent's session ended"),
     };
-    let told = Chain(&refused).to_string();
-    assert!(told.contains(&Code::InUse.to_string()), "{told}");
+    let printed = Chain(&refused).to_string();
+    assert!(printed.contains(&Code::InUse.to_string()), "{printed}");
 
     drop(sender);
     while session.message().await.expect("no error").is_some() {}
     enroll::redeem(&issued, &id, "").await.expect_err("the token is used up");
-    let issued = bridge.told(&["join", "token", "--cluster", "east"]);
+    let issued = bridge.stdout_of(&["join", "token", "--cluster", "east"]);
     let issued = token::decode(&issued).expect("a token");
     enroll::redeem(&issued, &id, "").await.expect("a new token replaces an agent that is gone");
 }
@@ -94,18 +94,18 @@ async fn a_duplicate_of_a_running_agent_is_rejected_and_reported() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_join_with_an_invalid_name_or_address_does_not_consume_the_token() {
     let bridge = Bridge::start();
-    let issued = bridge.told(&["join", "token", "--member"]);
+    let issued = bridge.stdout_of(&["join", "token", "--member"]);
     let issued = token::decode(&issued).expect("a token");
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a listener");
     let address = listener.local_addr().expect("an address").to_string();
-    for (id, address, told) in [
+    for (id, address, printed) in [
         ("bridge-1", address.as_str(), "rialto members remove bridge-1"),
         ("bridge-2", "0.0.0.0:7600", "`advertise: HOST:PORT`"),
     ] {
         let id = id.parse().expect("an id");
         let refused = enroll::redeem(&issued, &id, address).await.expect_err("it is refused");
         let text = Chain(&refused).to_string();
-        assert!(text.contains(told), "{text}");
+        assert!(text.contains(printed), "{text}");
     }
     let id = "bridge-2".parse().expect("an id");
     enroll::redeem(&issued, &id, &address).await.expect("the token is still good");
@@ -116,8 +116,8 @@ async fn a_gateway_is_reported_missing_after_a_crash_but_not_after_shutdown() {
     let first = Bridge::start();
     let second = first.start_another("bridge-2", json!({}));
     let agent = Agent::join(&first).await;
-    let heard = |bridge: &Bridge| {
-        let status = bridge.told(&["status", "-o", "json"]);
+    let liveness = |bridge: &Bridge| {
+        let status = bridge.stdout_of(&["status", "-o", "json"]);
         let status: Value = serde_json::from_str(&status).expect("JSON");
         let parts = status["subscribers"].as_array().cloned().unwrap_or_default();
         parts.iter().map(|part| part["id"].as_str().unwrap_or_default().to_owned()).collect()
@@ -137,11 +137,11 @@ async fn a_gateway_is_reported_missing_after_a_crash_but_not_after_shutdown() {
     let (mut ends, ..) = subscribe("ends", &first).await;
     let _ = subscribe("dies", &second).await;
     let both: Vec<String> = vec!["dies".into(), "ends".into()];
-    assert_eq!((heard(&first), heard(&second)), (both.clone(), both));
+    assert_eq!((liveness(&first), liveness(&second)), (both.clone(), both));
     ends.leave(LeaveRequest {}).await.expect("it may leave");
     let left: Vec<String> = vec!["dies".into()];
-    assert_eq!((heard(&first), heard(&second)), (left.clone(), left));
+    assert_eq!((liveness(&first), liveness(&second)), (left.clone(), left));
 
-    first.told(&["delete", "cluster", "east"]);
-    assert_eq!(heard(&second), Vec::<String>::new(), "its cluster is no member any more");
+    first.stdout_of(&["delete", "cluster", "east"]);
+    assert_eq!(liveness(&second), Vec::<String>::new(), "its cluster is no member any more");
 }

@@ -27,18 +27,18 @@ async fn an_injected_fault_is_shown_until_it_is_stopped_or_expires() {
     let preview = bridge.put(&format!("{FAULTS}?dryRun=server"), "", &wish.to_string()).json();
     assert_eq!(shown(), Value::Null);
     let command = preview["command"].as_str().expect("the same as a command").replace('\'', "");
-    let told = bridge.told(&command.split(' ').skip(1).collect::<Vec<_>>());
-    assert!(told.contains("it ends in 1h"), "{told}");
+    let printed = bridge.stdout_of(&command.split(' ').skip(1).collect::<Vec<_>>());
+    assert!(printed.contains("it ends in 1h"), "{printed}");
     assert_eq!(shown(), "5 % of the calls from spiffe://*/ns/shop/* get no response");
-    bridge.told(&["fault", "shop/reviews", "--abort", "503", "--delay", "2s"]);
+    bridge.stdout_of(&["fault", "shop/reviews", "--abort", "503", "--delay", "2s"]);
     assert_eq!(shown(), "100 % of all calls wait 2s and get 503");
 
     for _ in 0..2 {
-        bridge.told(&["fault", "shop/reviews", "--stop"]);
+        bridge.stdout_of(&["fault", "shop/reviews", "--stop"]);
     }
     assert_eq!(shown(), Value::Null);
     assert_eq!(bridge.get("/api/v1/trafficpolicies").json()["items"], json!([]));
-    bridge.told(&["fault", "shop/reviews", "--reset", "--for", "1s"]);
+    bridge.stdout_of(&["fault", "shop/reviews", "--reset", "--for", "1s"]);
     wait_until("it is over", || Ok(shown().is_null())).expect("it ends by itself");
 }
 

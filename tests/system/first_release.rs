@@ -35,17 +35,17 @@ fn every_command_and_option_still_exists() {
 
 /// `rialto shift --to`, and `rialto join token` by its own help text.
 fn words(help: &str) -> BTreeSet<String> {
-    let mut verb = "";
+    let mut subcommand = "";
     let mut words = BTreeSet::new();
     for line in help.lines() {
         if let Some(command) = line.strip_prefix("$ ") {
-            verb = command.trim_end_matches(" --help");
-            words.insert(verb.to_owned());
+            subcommand = command.trim_end_matches(" --help");
+            words.insert(subcommand.to_owned());
         }
         let options = line.trim_start().split([' ', ',']).take_while(|word| !word.contains('<'));
         let options = options.take(3).filter(|word| word.starts_with('-') && word.len() > 1);
         if line.starts_with("  ") {
-            words.extend(options.map(|option| format!("{verb} {option}")));
+            words.extend(options.map(|option| format!("{subcommand} {option}")));
         }
     }
     words
@@ -54,12 +54,12 @@ fn words(help: &str) -> BTreeSet<String> {
 #[test]
 fn every_rest_path_parameter_and_field_still_exists() {
     let openapi: Value = serde_json::from_str(&now("api/openapi.json")).expect("JSON");
-    let mut told = BTreeSet::new();
+    let mut printed = BTreeSet::new();
     for (path, operations) in openapi["paths"].as_object().expect("paths") {
         for (method, operation) in operations.as_object().expect("operations") {
-            told.insert(format!("{method} {path}"));
+            printed.insert(format!("{method} {path}"));
             let parameters = operation["parameters"].as_array().into_iter().flatten();
-            told.extend(parameters.filter_map(|it| {
+            printed.extend(parameters.filter_map(|it| {
                 let place = it["in"].as_str()?;
                 let name = it["name"].as_str()?;
                 Some(format!("{method} {path} {place} {name}"))
@@ -68,9 +68,9 @@ fn every_rest_path_parameter_and_field_still_exists() {
     }
     for (name, schema) in openapi["components"]["schemas"].as_object().expect("schemas") {
         let fields = schema["properties"].as_object().into_iter().flatten();
-        told.extend(fields.map(|(field, _)| format!("{name}.{field}")));
+        printed.extend(fields.map(|(field, _)| format!("{name}.{field}")));
     }
-    expect_all(stored("rest.txt").lines().map(str::to_owned).collect(), &told);
+    expect_all(stored("rest.txt").lines().map(str::to_owned).collect(), &printed);
 }
 
 #[test]

@@ -61,9 +61,9 @@ fn help() {
         &["demo", "link"],
     ];
     let mut text = String::new();
-    for verb in verbs.iter().copied() {
-        let name = [&["rialto"], verb].concat().join(" ");
-        let help = stdout(&[verb, &["--help"]].concat());
+    for subcommand in verbs.iter().copied() {
+        let name = [&["rialto"], subcommand].concat().join(" ");
+        let help = stdout(&[subcommand, &["--help"]].concat());
         // Every command that calls the control plane has data to print.
         if help.contains("--server <URL>") {
             assert!(help.contains("--output <OUTPUT>"), "{name} has no --output");

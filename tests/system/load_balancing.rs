@@ -29,15 +29,15 @@ fn calls_are_balanced_over_the_nearest_endpoints_through_a_rolling_update() -> a
     need_namespaces()?;
     let _lock = lock_demo();
     let parent = tempfile::tempdir()?;
-    let folder = parent.path().join("demo");
-    let _demo = ChildGuard(demo(&folder, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
-    wait_until("the demo is ready", || Ok(demo_output(&folder, &["ps"])?.status.success()))?;
-    let client = Client { folder };
+    let dir = parent.path().join("demo");
+    let _demo = ChildGuard(demo(&dir, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
+    wait_until("the demo is ready", || Ok(demo_output(&dir, &["ps"])?.status.success()))?;
+    let client = Client { dir };
 
     // Register the remote endpoints first: they get the calls until the nearer ones are known.
-    register(&client.folder, "east", vec![service(&EAST)])?;
+    register(&client.dir, "east", vec![service(&EAST)])?;
     client.until_all_reach("east", 3)?;
-    register(&client.folder, "west", vec![service(&WEST)])?;
+    register(&client.dir, "west", vec![service(&WEST)])?;
     client.until_all_reach("west", 3)?;
     client.calls_are_even()?;
 
@@ -72,13 +72,13 @@ fn service(endpoints: &[(&str, &str)]) -> Value {
 
 /// The client runs in west.
 struct Client {
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 impl Client {
     fn load(&self, arguments: &[&str]) -> Command {
         let load = ["exec", "west", "--", PROGRAM, "demo", "load", "--grpc", URL];
-        demo(&self.folder, &[&load[..], arguments].concat())
+        demo(&self.dir, &[&load[..], arguments].concat())
     }
 
     fn calls(&self, count: &str) -> anyhow::Result<Value> {
@@ -117,9 +117,9 @@ impl Client {
         Ok(())
     }
 
-    fn control_process(&self, verb: &str, name: &str) -> anyhow::Result<()> {
-        let output = demo_output(&self.folder, &[verb, name])?;
-        ensure!(output.status.success(), "{verb} {name}: {output:?}");
+    fn control_process(&self, subcommand: &str, name: &str) -> anyhow::Result<()> {
+        let output = demo_output(&self.dir, &[subcommand, name])?;
+        ensure!(output.status.success(), "{subcommand} {name}: {output:?}");
         Ok(())
     }
 }

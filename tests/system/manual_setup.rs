@@ -50,7 +50,7 @@ fn two_nodes_joined_by_hand_serve_each_other() -> anyhow::Result<()> {
 pub(crate) struct ManualSetup {
     _networks: ChildGuard,
     /// The directory of the networks; the demo removes it.
-    pub(crate) folder: PathBuf,
+    pub(crate) dir: PathBuf,
     parent: TempDir,
     _lock: MutexGuard<'static, ()>,
 }
@@ -62,17 +62,17 @@ impl ManualSetup {
         let parent = tempfile::tempdir()?;
         // Components run as an unprivileged user.
         fs::set_permissions(parent.path(), fs::Permissions::from_mode(0o755))?;
-        let folder = parent.path().join("demo");
-        let networks = ChildGuard(demo(&folder, &["networks", "--rest", "127.0.0.1:0"]).spawn()?);
-        wait_until("the networks", || Ok(demo_output(&folder, &["link"])?.status.success()))?;
-        let setup = Self { _networks: networks, folder, parent, _lock };
+        let dir = parent.path().join("demo");
+        let networks = ChildGuard(demo(&dir, &["networks", "--rest", "127.0.0.1:0"]).spawn()?);
+        wait_until("the networks", || Ok(demo_output(&dir, &["link"])?.status.success()))?;
+        let setup = Self { _networks: networks, dir, parent, _lock };
         setup.need_programs()?;
         Ok(setup)
     }
 
     fn need_programs(&self) -> anyhow::Result<()> {
         for program in ["curl", "python3"] {
-            let found = demo_output(&self.folder, &["exec", "east", "--", program, "--version"])?;
+            let found = demo_output(&self.dir, &["exec", "east", "--", program, "--version"])?;
             ensure!(found.status.success(), "install `{program}`: apt-get install {program}");
         }
         Ok(())
@@ -95,7 +95,7 @@ impl ManualSetup {
         place: &[&str],
         command: &[&str],
     ) -> anyhow::Result<ChildGuard> {
-        let mut serving = demo(&self.folder, &[&["exec", site], place, &["--"], command].concat());
+        let mut serving = demo(&self.dir, &[&["exec", site], place, &["--"], command].concat());
         let log = fs::File::options().create(true).append(true).open(self.path("log"))?;
         Ok(ChildGuard(serving.stdout(log.try_clone()?).stderr(log).spawn()?))
     }
@@ -103,14 +103,14 @@ impl ManualSetup {
     fn is_ready(&self, site: &str, port: u16) -> anyhow::Result<bool> {
         let url = format!("http://127.0.0.1:{port}/readyz");
         let curl = ["exec", site, "--as", "node", "--", "curl", "-sf", "-m", "5", &url];
-        Ok(demo_output(&self.folder, &curl)?.status.success())
+        Ok(demo_output(&self.dir, &curl)?.status.success())
     }
 
     fn is_refused(&self, site: &str, port: u16) -> anyhow::Result<bool> {
         const REFUSED: i32 = 7;
         let url = format!("http://127.0.0.1:{port}/livez");
         let curl = ["exec", site, "--as", "node", "--", "curl", "-s", "-m", "5", &url];
-        Ok(demo_output(&self.folder, &curl)?.status.code() == Some(REFUSED))
+        Ok(demo_output(&self.dir, &curl)?.status.code() == Some(REFUSED))
     }
 
     fn until_ready(&self, site: &str, ports: &[u16]) -> anyhow::Result<()> {
@@ -161,8 +161,8 @@ impl ManualSetup {
         let server = format!("http://{rest}");
         let token = self.path("admin.token");
         let connection = ["--server", &server, "--token-file", &token];
-        let verb = [&["exec", "control", "--", PROGRAM], arguments, &connection[..]].concat();
-        let output = demo_output(&self.folder, &verb)?;
+        let subcommand = [&["exec", "control", "--", PROGRAM], arguments, &connection[..]].concat();
+        let output = demo_output(&self.dir, &subcommand)?;
         ensure!(output.status.success(), "{arguments:?}: {output:?}");
         Ok(String::from_utf8(output.stdout)?)
     }
@@ -265,16 +265,16 @@ impl ManualSetup {
         }]});
         let registry = self.write(&format!("{cluster}.registry.yaml"), &registry)?;
         let socket = self.path(&format!("{cluster}.sock"));
-        let folder = |part: &str| self.path(&format!("{cluster}.{part}"));
+        let dir = |part: &str| self.path(&format!("{cluster}.{part}"));
         Ok(json!({
             "agent": {
-                "dataFolder": folder("agent"),
+                "dataFolder": dir("agent"),
                 "registry": { "static": registry },
                 "socket": socket,
             },
             "gateway": {
                 "id": "gateway",
-                "dataFolder": folder("gateway"),
+                "dataFolder": dir("gateway"),
                 "agentSocket": socket,
                 "tunnel": { "listen": format!("10.88.{number}.11:7443") },
                 // One node has one worker, the other has two.
@@ -282,7 +282,7 @@ impl ManualSetup {
             },
             "dns": {
                 "id": "dns",
-                "dataFolder": folder("dns"),
+                "dataFolder": dir("dns"),
                 "agentSocket": socket,
                 "listen": [format!("10.89.{number}.1:53")],
                 "upstreams": [],
@@ -303,9 +303,9 @@ impl ManualSetup {
         let settings = self.write("bridge-2.yaml", &settings)?;
         let bridge = [PROGRAM, "bridge", "--config", &settings, "--token-file", token];
         let exec = ["exec", "control", "--"];
-        let output = demo_output(&self.folder, &[&exec[..], &bridge[..]].concat())?;
-        let told = String::from_utf8_lossy(&output.stderr);
-        ensure!(!output.status.success() && told.contains("join token --member"), "{told}");
+        let output = demo_output(&self.dir, &[&exec[..], &bridge[..]].concat())?;
+        let printed = String::from_utf8_lossy(&output.stderr);
+        ensure!(!output.status.success() && printed.contains("join token --member"), "{printed}");
         Ok(())
     }
 
@@ -322,9 +322,9 @@ impl ManualSetup {
         let token = self.path("east.token");
         let agent = [PROGRAM, "agent", "--config", &settings, "--token-file", &token];
         let exec = ["exec", "east", "--as", "node", "--"];
-        let output = demo_output(&self.folder, &[&exec[..], &agent[..]].concat())?;
-        let told = String::from_utf8_lossy(&output.stderr);
-        ensure!(!output.status.success() && told.contains("RIA1002"), "{told}");
+        let output = demo_output(&self.dir, &[&exec[..], &agent[..]].concat())?;
+        let printed = String::from_utf8_lossy(&output.stderr);
+        ensure!(!output.status.success() && printed.contains("RIA1002"), "{printed}");
         Ok(())
     }
 
@@ -339,7 +339,7 @@ impl ManualSetup {
     fn page(&self, caller: &str, home: &str) -> anyhow::Result<String> {
         let url = format!("http://{home}.pages.svc.clusterset.local/page.txt");
         let output = demo_output(
-            &self.folder,
+            &self.dir,
             &["exec", caller, "--", "curl", "-sS", "-m", "5", "--stderr", "-", &url],
         )?;
         Ok(String::from_utf8(output.stdout)?)
@@ -347,17 +347,17 @@ impl ManualSetup {
 
     /// Checks that the other cluster's page loads on the first attempt.
     pub(crate) fn expect_page(&self, caller: &str, home: &str) -> anyhow::Result<()> {
-        let told = self.page(caller, home)?;
-        ensure!(told == PAGE, "{caller} got from {home}: {told}");
+        let printed = self.page(caller, home)?;
+        ensure!(printed == PAGE, "{caller} got from {home}: {printed}");
         Ok(())
     }
 
     pub(crate) fn until_page(&self, caller: &str, home: &str) -> anyhow::Result<()> {
-        let mut told = String::new();
+        let mut printed = String::new();
         let answered = wait_until(&format!("{caller} gets the page of {home}"), || {
-            told = self.page(caller, home)?;
-            Ok(told == PAGE)
+            printed = self.page(caller, home)?;
+            Ok(printed == PAGE)
         });
-        answered.with_context(|| told.clone())
+        answered.with_context(|| printed.clone())
     }
 }

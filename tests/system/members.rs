@@ -16,7 +16,7 @@ fn offline(arguments: &[&str]) -> Output {
     Command::new(PROGRAM).args(arguments).output().expect("the program starts")
 }
 
-fn told(arguments: &[&str]) -> String {
+fn stdout_of(arguments: &[&str]) -> String {
     let output = offline(arguments);
     assert!(output.status.success(), "{arguments:?}: {output:?}");
     String::from_utf8(output.stdout).expect("text")
@@ -35,14 +35,14 @@ fn a_lost_node_is_replaced_under_the_same_name() {
     let needed = first.rialto(&["members", "remove", "bridge-2"]);
     let hint = String::from_utf8_lossy(&needed.stderr).into_owned();
     assert!(hint.contains("rialto members remove bridge-3"), "{hint}");
-    first.told(&["members", "remove", "bridge-3", "--reason", "its disk died"]);
+    first.stdout_of(&["members", "remove", "bridge-3", "--reason", "its disk died"]);
     let third = first.start_another("bridge-3", json!({}));
 
     // Whichever node was leader, the new one votes, so the control plane tolerates the loss of
     // another.
     first.kill();
-    third.told(&["members", "remove", "bridge-1"]);
-    assert_eq!(third.told(&["members", "-o", "name"]), "bridge-2\nbridge-3\n");
+    third.stdout_of(&["members", "remove", "bridge-1"]);
+    assert_eq!(third.stdout_of(&["members", "-o", "name"]), "bridge-2\nbridge-3\n");
     assert_eq!(second.put(SHOP, "", &workspace("shop", "books")).status, 201);
 }
 
@@ -54,9 +54,9 @@ fn a_new_address_takes_effect_at_the_next_start() {
     let before = third.grpc.clone();
     let third = Bridge::run(third.kill(), json!({ "id": "bridge-3" }));
     assert_ne!(third.grpc, before, "it listens elsewhere");
-    let members = || second.told(&["members"]);
-    let is_told = wait_until("the others know it", || Ok(members().contains(&third.grpc)));
-    is_told.unwrap_or_else(|error| panic!("{error}: {}", members()));
+    let members = || second.stdout_of(&["members"]);
+    let is_output = wait_until("the others know it", || Ok(members().contains(&third.grpc)));
+    is_output.unwrap_or_else(|error| panic!("{error}: {}", members()));
 }
 
 #[test]
@@ -69,8 +69,8 @@ fn without_a_quorum_reads_and_writes_name_the_unreachable_nodes() {
     let write = || first.put(SHOP, "", &workspace("shop", "books"));
     wait_until("it takes no writes", || Ok(write().code() == "RIA5001")).expect("it sees that");
     let check = first.rialto(&["check"]);
-    let told = String::from_utf8_lossy(&check.stdout);
-    assert!(told.contains("no leader") && told.contains("bridge-2 at"), "{check:?}");
+    let printed = String::from_utf8_lossy(&check.stdout);
+    assert!(printed.contains("no leader") && printed.contains("bridge-2 at"), "{check:?}");
     let read = first.get(SHOP).json()["detail"].to_string();
     assert!(read.contains("unreachable: bridge-2"), "{read}");
 }
@@ -86,14 +86,14 @@ fn a_node_recovers_alone_and_the_lost_nodes_stop_when_they_return() {
     let left = third.kill();
 
     let config = left.path().join("bridge.yaml");
-    let recovered = told(&["recover", "--config", text(&config)]);
+    let recovered = stdout_of(&["recover", "--config", text(&config)]);
     assert!(recovered.contains("removed nodes: bridge-1, bridge-2\n"), "{recovered}");
     let third = Bridge::run(left, json!({ "id": "bridge-3", "listen": listen }));
     assert_eq!(third.get(SHOP).status, 200);
     assert_eq!(third.put(SHOP, "", &workspace("shop", "more")).status, 200);
 
     // Together they would form a quorum of the old membership.
-    let mut back = lost.map(|(folder, id)| Bridge::run(folder, json!({ "id": id })));
+    let mut back = lost.map(|(dir, id)| Bridge::run(dir, json!({ "id": id })));
     assert!(back.iter_mut().all(|member| member.ended().code() == Some(4)));
     third.start_another("bridge-1", json!({}));
 }
@@ -102,24 +102,24 @@ fn a_node_recovers_alone_and_the_lost_nodes_stop_when_they_return() {
 fn a_control_plane_is_restored_from_a_backup() {
     let first = Bridge::start();
     first.put(SHOP, "", &workspace("shop", "books"));
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("backup");
-    first.told(&["backup", text(&file)]);
-    let before = first.told(&["get", "workspaces", "-o", "yaml"]);
+    let dir = tempfile::tempdir().expect("a folder");
+    let file = dir.path().join("backup");
+    first.stdout_of(&["backup", text(&file)]);
+    let before = first.stdout_of(&["get", "workspaces", "-o", "yaml"]);
     let token = first.token.clone();
     drop(first);
 
-    assert!(told(&["restore", text(&file), "--check"]).contains("intact"));
-    let config = folder.path().join("bridge.yaml");
-    let settings = json!({ "id": "anew", "data": folder.path().join("data") });
+    assert!(stdout_of(&["restore", text(&file), "--check"]).contains("intact"));
+    let config = dir.path().join("bridge.yaml");
+    let settings = json!({ "id": "anew", "data": dir.path().join("data") });
     std::fs::write(&config, settings.to_string()).expect("the folder takes a file");
     let restore = ["restore", text(&file), "--config", text(&config)];
-    told(&restore);
+    stdout_of(&restore);
     let again = offline(&restore);
     assert!(String::from_utf8_lossy(&again.stderr).contains("is not empty"), "{again:?}");
-    std::fs::write(folder.path().join("token"), token).expect("the folder takes a file");
-    let anew = Bridge::run(folder, json!({ "id": "anew" }));
-    assert_eq!(anew.told(&["get", "workspaces", "-o", "yaml"]), before);
+    std::fs::write(dir.path().join("token"), token).expect("the folder takes a file");
+    let anew = Bridge::run(dir, json!({ "id": "anew" }));
+    assert_eq!(anew.stdout_of(&["get", "workspaces", "-o", "yaml"]), before);
     assert_eq!(anew.put(SHOP, "", &workspace("shop", "more")).status, 200);
     let _second = anew.start_another("bridge-2", json!({}));
 
@@ -131,14 +131,15 @@ fn a_control_plane_is_restored_from_a_backup() {
 #[test]
 fn a_backup_is_restored_without_its_original_admin_token() {
     let first = Bridge::start();
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("backup");
-    let config = folder.path().join("bridge.yaml");
-    first.told(&["backup", text(&file)]);
-    let settings = json!({ "data": folder.path().join("data"), "adminTokenFile": folder.path().join("token") });
+    let dir = tempfile::tempdir().expect("a folder");
+    let file = dir.path().join("backup");
+    let config = dir.path().join("bridge.yaml");
+    first.stdout_of(&["backup", text(&file)]);
+    let settings =
+        json!({ "data": dir.path().join("data"), "adminTokenFile": dir.path().join("token") });
     std::fs::write(&config, settings.to_string()).expect("the folder takes a file");
-    let restored = told(&["restore", text(&file), "--config", text(&config), "--new-token"]);
-    let anew = Bridge::run(folder, json!({}));
+    let restored = stdout_of(&["restore", text(&file), "--config", text(&config), "--new-token"]);
+    let anew = Bridge::run(dir, json!({}));
     assert_eq!(restored.split_whitespace().last(), Some(anew.token.as_str()));
     assert_eq!(anew.put(SHOP, "", &workspace("shop", "books")).status, 201);
     assert_eq!(anew.raw("GET", SHOP, &first.authorization(), b"").status, 401);
@@ -147,12 +148,12 @@ fn a_backup_is_restored_without_its_original_admin_token() {
 
 /// Changes one character of the state.
 fn folder_with_cut_backup(bridge: &Bridge) -> tempfile::TempDir {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("backup");
-    bridge.told(&["backup", text(&file)]);
+    let dir = tempfile::tempdir().expect("a folder");
+    let file = dir.path().join("backup");
+    bridge.stdout_of(&["backup", text(&file)]);
     let whole = std::fs::read_to_string(&file).expect("a file");
     let at = whole.find("\"state\":\"").expect("a state") + 400;
     let other = if whole.as_bytes()[at] == b'A' { "B" } else { "A" };
     std::fs::write(&file, format!("{}{other}{}", &whole[..at], &whole[at + 1..])).expect("written");
-    folder
+    dir
 }

@@ -17,12 +17,12 @@ fn sources() -> Vec<File> {
     files().into_iter().filter(|file| file.kind == Kind::Product).collect()
 }
 
-fn folder() -> PathBuf {
+fn dir() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../deploy/prometheus")
 }
 
 fn text(name: &str) -> String {
-    fs::read_to_string(folder().join(name)).expect("a readable file")
+    fs::read_to_string(dir().join(name)).expect("a readable file")
 }
 
 /// Every expression of the alerts and the dashboards.
@@ -130,7 +130,7 @@ fn every_alert_has_remediation_advice() {
 #[ignore = "needs `promtool` (Debian: prometheus); `make test` runs it where that is installed"]
 fn prometheus_reads_the_alerts_and_they_fire_when_they_should() {
     for arguments in [["check", "rules", "rules.yaml"], ["test", "rules", "rules.test.yaml"]] {
-        let checked = Command::new("promtool").args(arguments).current_dir(folder()).output();
+        let checked = Command::new("promtool").args(arguments).current_dir(dir()).output();
         let checked = checked.expect("`promtool` is installed");
         assert!(checked.status.success(), "{checked:?}");
     }

@@ -43,26 +43,26 @@ fn call_programs(iperf: &str) -> anyhow::Result<()> {
     need_programs()?;
     let parent = tempfile::tempdir()?;
     fs::set_permissions(parent.path(), fs::Permissions::from_mode(0o755))?;
-    let folder = parent.path().join("demo");
-    let _demo = ChildGuard(demo(&folder, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
-    wait_until("the demo is ready", || Ok(demo_output(&folder, &["ps"])?.status.success()))?;
-    register(&folder, "vms", services())?;
+    let dir = parent.path().join("demo");
+    let _demo = ChildGuard(demo(&dir, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
+    wait_until("the demo is ready", || Ok(demo_output(&dir, &["ps"])?.status.success()))?;
+    register(&dir, "vms", services())?;
 
     let pages = parent.path().join("pages");
     fs::create_dir(&pages)?;
     fs::write(pages.join("index.html"), "a page of nginx\n")?;
     fs::write(pages.join("file.txt"), "a file of python\n")?;
     let nginx = nginx_settings(parent.path(), &pages)?;
-    let _nginx = serve(&folder, &[NGINX, "-c", &nginx])?;
+    let _nginx = serve(&dir, &[NGINX, "-c", &nginx])?;
     let directory = pages.display().to_string();
-    let _python = serve(&folder, &["python3", "-m", "http.server", "8000", "-d", &directory])?;
+    let _python = serve(&dir, &["python3", "-m", "http.server", "8000", "-d", &directory])?;
     let certificate = make_certificate(parent.path())?;
-    let _postgres = start_postgres(&folder, parent.path())?;
+    let _postgres = start_postgres(&dir, parent.path())?;
     let listen = format!("--listen-address={ENDPOINT}");
     let options = ["--bind-interfaces", "--no-resolv", "--no-hosts", "--address=/test/192.0.2.7"];
-    let _names = serve(&folder, &[&[DNSMASQ, "-k", "-u", "root", &listen], &options[..]].concat())?;
-    let _speed = serve(&folder, &["iperf3", "--server"])?;
-    route_by_server_name(&folder, parent.path())?;
+    let _names = serve(&dir, &[&[DNSMASQ, "-k", "-u", "root", &listen], &options[..]].concat())?;
+    let _speed = serve(&dir, &["iperf3", "--server"])?;
+    route_by_server_name(&dir, parent.path())?;
 
     // The name is only in the certificate; the address is the service's.
     let ledger = format!(
@@ -81,13 +81,13 @@ fn call_programs(iperf: &str) -> anyhow::Result<()> {
         ("few lost", iperf),
     ];
     for (expected, call) in &calls {
-        let mut told = String::new();
+        let mut printed = String::new();
         let answered = wait_until(expected, || {
-            let output = demo_output(&folder, &["exec", "east", "--", "sh", "-c", call])?;
-            told = format!("{output:?}");
+            let output = demo_output(&dir, &["exec", "east", "--", "sh", "-c", call])?;
+            printed = format!("{output:?}");
             Ok(String::from_utf8_lossy(&output.stdout).trim() == *expected)
         });
-        answered.with_context(|| told.clone())?;
+        answered.with_context(|| printed.clone())?;
     }
     Ok(())
 }
@@ -112,7 +112,7 @@ fn make_certificate(parent: &Path) -> anyhow::Result<String> {
 }
 
 /// Routes connections to `databases` with the ledger's TLS server name to `db`.
-fn route_by_server_name(folder: &Path, parent: &Path) -> anyhow::Result<()> {
+fn route_by_server_name(dir: &Path, parent: &Path) -> anyhow::Result<()> {
     let service = |name: &str| json!({ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": name });
     let route = json!({
         "apiVersion": "gateway.networking.k8s.io/v1",
@@ -126,11 +126,11 @@ fn route_by_server_name(folder: &Path, parent: &Path) -> anyhow::Result<()> {
     });
     let path = parent.join("route.yaml");
     fs::write(&path, serde_saphyr::to_string(&route)?)?;
-    let token = format!("RIALTO_TOKEN_FILE={}", folder.join("admin.token").display());
-    let verb = ["env", &format!("RIALTO_SERVER={REST}"), &token, PROGRAM, "apply", "-f"];
+    let token = format!("RIALTO_TOKEN_FILE={}", dir.join("admin.token").display());
+    let subcommand = ["env", &format!("RIALTO_SERVER={REST}"), &token, PROGRAM, "apply", "-f"];
     let path = path.display().to_string();
     let place = ["exec", "control", "--"];
-    let applied = demo_output(folder, &[&place[..], &verb, &[&path]].concat())?;
+    let applied = demo_output(dir, &[&place[..], &subcommand, &[&path]].concat())?;
     ensure!(applied.status.success(), "{applied:?}");
     Ok(())
 }
@@ -150,14 +150,14 @@ fn need_programs() -> anyhow::Result<()> {
             missing.push(package);
         }
     }
-    if postgres_folder().is_none() {
+    if postgres_dir().is_none() {
         missing.push("postgresql");
     }
     ensure!(missing.is_empty(), "programs are missing: apt-get install {}", missing.join(" "));
     Ok(())
 }
 
-fn postgres_folder() -> Option<PathBuf> {
+fn postgres_dir() -> Option<PathBuf> {
     let versions = fs::read_dir("/usr/lib/postgresql").ok()?;
     versions.flatten().map(|version| version.path().join("bin")).find(|bin| bin.is_dir())
 }
@@ -186,8 +186,8 @@ fn services() -> Vec<Value> {
     services.map(service).into()
 }
 
-fn serve(folder: &Path, command: &[&str]) -> anyhow::Result<ChildGuard> {
-    let mut serving = demo(folder, &["exec", "vms", "--"]);
+fn serve(dir: &Path, command: &[&str]) -> anyhow::Result<ChildGuard> {
+    let mut serving = demo(dir, &["exec", "vms", "--"]);
     Ok(ChildGuard(serving.args(command).spawn().context("could not start a program")?))
 }
 
@@ -211,8 +211,8 @@ fn nginx_settings(parent: &Path, pages: &Path) -> anyhow::Result<String> {
 }
 
 /// PostgreSQL refuses to run as root: there it runs as its own user.
-fn start_postgres(folder: &Path, parent: &Path) -> anyhow::Result<ChildGuard> {
-    let bin = postgres_folder().context("postgresql is installed")?;
+fn start_postgres(dir: &Path, parent: &Path) -> anyhow::Result<ChildGuard> {
+    let bin = postgres_dir().context("postgresql is installed")?;
     let data = parent.join("postgres");
     fs::create_dir(&data)?;
     let mut other_user: Vec<String> = Vec::new();
@@ -254,5 +254,5 @@ fn start_postgres(folder: &Path, parent: &Path) -> anyhow::Result<ChildGuard> {
     let server =
         run("postgres", &[&["-D", &path, "-h", ENDPOINT, "-k", &path], &options[..]].concat());
     let server: Vec<_> = server.iter().map(String::as_str).collect();
-    serve(folder, &server)
+    serve(dir, &server)
 }

@@ -62,7 +62,7 @@ fn run_limits(at_least: fn(u32) -> u32) -> anyhow::Result<()> {
     let running = RunningDemo::start(&[])?;
     running.run(&["kill", "vms.ratings-1"])?;
     let place = ["exec", "vms", "--as", "ratings-1", "--", "python3", "-c", BUSY];
-    let _busy = ChildGuard(demo(&running.folder, &place).spawn()?);
+    let _busy = ChildGuard(demo(&running.dir, &place).spawn()?);
     running.apply_traffic_policy("ratings", &json!({ "adaptive": {} }))?;
     let load = [("east", "250"), ("west", "250")];
     good(&running, "ratings", &load, 5)?;
@@ -130,7 +130,7 @@ fn good(
     load: &[(&str, &str)],
     seconds: u32,
 ) -> anyhow::Result<u32> {
-    let begin = |(site, rate): &(&str, &str)| begin(&running.folder, site, service, rate, seconds);
+    let begin = |(site, rate): &(&str, &str)| begin(&running.dir, site, service, rate, seconds);
     let loads = load.iter().map(begin).collect::<anyhow::Result<Vec<_>>>()?;
     let mut served = 0;
     for load in loads {
@@ -143,7 +143,7 @@ fn good(
 }
 
 fn begin(
-    folder: &Path,
+    dir: &Path,
     site: &str,
     service: &str,
     rate: &str,
@@ -152,7 +152,7 @@ fn begin(
     let url = format!("http://{service}.books.svc.clusterset.local:9080/about");
     let time = format!("{seconds}s");
     let load = ["exec", site, "--", PROGRAM, "demo", "load", &url, "--for", &time];
-    let mut load = demo(folder, &load);
+    let mut load = demo(dir, &load);
     load.args(["--rate", rate, "--parallel", "32"]).stdout(Stdio::piped());
     load.spawn().context("the program starts")
 }

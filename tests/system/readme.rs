@@ -22,12 +22,12 @@ fn the_quick_start_works_when_pasted_as_a_whole() -> anyhow::Result<()> {
     let (_, block) = look.split_once("```sh\n").context("a block")?;
     let (block, _) = block.split_once("```").context("the end of the block")?;
 
-    let folder = tempfile::tempdir()?;
-    let built = folder.path().join("target/release");
+    let dir = tempfile::tempdir()?;
+    let built = dir.path().join("target/release");
     fs::create_dir_all(&built)?;
     symlink(PROGRAM, built.join("rialto"))?;
-    symlink(checkout.join("deploy").canonicalize()?, folder.path().join("deploy"))?;
-    fs::write(folder.path().join("Makefile"), "build:\n")?;
+    symlink(checkout.join("deploy").canonicalize()?, dir.path().join("deploy"))?;
+    fs::write(dir.path().join("Makefile"), "build:\n")?;
 
     // When the first process of a PID namespace exits, the others are killed.
     let alone = ["--net", "--pid", "--fork", "--kill-child"];
@@ -36,7 +36,7 @@ fn the_quick_start_works_when_pasted_as_a_whole() -> anyhow::Result<()> {
         .args(alone)
         .args(user)
         .arg("bash")
-        .current_dir(folder.path())
+        .current_dir(dir.path())
         .env_remove("RIALTO_SERVER")
         .env_remove("RIALTO_TOKEN_FILE")
         .stdin(Stdio::piped())
@@ -48,11 +48,14 @@ fn the_quick_start_works_when_pasted_as_a_whole() -> anyhow::Result<()> {
     write!(pasted, "ip link set lo up\n{block}")?;
     drop(pasted);
     let output = shell.wait_with_output()?;
-    let told = String::from_utf8(output.stdout)?;
+    let printed = String::from_utf8(output.stdout)?;
     let errors = String::from_utf8(output.stderr)?;
-    ensure!(output.status.success(), "{told}{errors}");
-    ensure!(told.contains("bridge-1") && told.contains("east"), "no status: {told}{errors}");
-    let token = fs::read_to_string(folder.path().join("east.token"))?;
+    ensure!(output.status.success(), "{printed}{errors}");
+    ensure!(
+        printed.contains("bridge-1") && printed.contains("east"),
+        "no status: {printed}{errors}"
+    );
+    let token = fs::read_to_string(dir.path().join("east.token"))?;
     ensure!(token.starts_with("rialto1."), "no token: {token}{errors}");
     Ok(())
 }

@@ -153,7 +153,7 @@ fn an_upgrade_and_a_downgrade_lose_no_call() -> anyhow::Result<()> {
     let url = format!("http://{SHARED}.pages.svc.clusterset.local/page.txt");
     let load =
         ["exec", "east", "--", PROGRAM, "demo", "load", &url, "--for", "3600s", "--rate", "50"];
-    let load = demo(&setup.folder, &load).args(["--parallel", "4"]).stdout(Stdio::piped()).spawn();
+    let load = demo(&setup.dir, &load).args(["--parallel", "4"]).stdout(Stdio::piped()).spawn();
     let load = ChildGuard(load?);
     for program in [PROGRAM, &released] {
         for number in [3, 2, 1] {
@@ -229,9 +229,12 @@ fn refuses(setup: &ManualSetup, program: &str, number: usize) -> anyhow::Result<
     let settings = setup.write("refused.yaml", &settings)?;
     let start =
         ["exec", "control", "--", "timeout", "30", program, "bridge", "--config", &settings];
-    let ended = demo(&setup.folder, &start).output()?;
-    let told = String::from_utf8_lossy(&ended.stderr);
-    ensure!(!ended.status.success() && told.contains("run the release that wrote it"), "{ended:?}");
+    let ended = demo(&setup.dir, &start).output()?;
+    let printed = String::from_utf8_lossy(&ended.stderr);
+    ensure!(
+        !ended.status.success() && printed.contains("run the release that wrote it"),
+        "{ended:?}"
+    );
     Ok(())
 }
 

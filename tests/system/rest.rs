@@ -21,7 +21,7 @@ pub(crate) struct Bridge {
     pub(crate) remote: String,
     pub(crate) admin: String,
     pub(crate) token: String,
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 impl Drop for Bridge {
@@ -67,39 +67,39 @@ impl Bridge {
     /// Starts the first control plane node, and reads its addresses and the credentials that it
     /// trusts from its stdout.
     pub(crate) fn start() -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
-        let bridge = Self::run(folder, json!({}));
+        let dir = tempfile::tempdir().expect("a folder");
+        let bridge = Self::run(dir, json!({}));
         assert!(!bridge.token.is_empty(), "the member said whom it believes");
         bridge
     }
 
     /// Starts another control plane node in the same federation.
     pub(crate) fn start_another(&self, id: &str, mut more: Value) -> Self {
-        let issued = self.told(&["join", "token", "--member"]);
-        let folder = tempfile::tempdir().expect("a folder");
-        let token = folder.path().join("join-token");
+        let issued = self.stdout_of(&["join", "token", "--member"]);
+        let dir = tempfile::tempdir().expect("a folder");
+        let token = dir.path().join("join-token");
         std::fs::write(&token, issued).expect("the folder takes a file");
-        std::fs::write(folder.path().join("token"), &self.token).expect("the folder takes a file");
+        std::fs::write(dir.path().join("token"), &self.token).expect("the folder takes a file");
         more["id"] = id.into();
         more["joinTokenFile"] = json!(token);
-        Self::run(folder, more)
+        Self::run(dir, more)
     }
 
     /// Starts a control plane node in a directory; `more` is additional configuration.
-    pub(crate) fn run(folder: tempfile::TempDir, more: Value) -> Self {
+    pub(crate) fn run(dir: tempfile::TempDir, more: Value) -> Self {
         let any = "127.0.0.1:0";
         let mut settings = json!({
             "listen": any,
             "rest": any,
             "admin": any,
-            "data": folder.path().join("data"),
-            "adminTokenFile": folder.path().join("token"),
+            "data": dir.path().join("data"),
+            "adminTokenFile": dir.path().join("token"),
         });
         settings
             .as_object_mut()
             .expect("as written")
             .extend(more.as_object().cloned().unwrap_or_default());
-        let config = folder.path().join("bridge.yaml");
+        let config = dir.path().join("bridge.yaml");
         std::fs::write(&config, settings.to_string()).expect("the folder takes a file");
         // With the limit of open files that a login shell has.
         let mut child = Command::new("sh")
@@ -126,14 +126,14 @@ impl Bridge {
             }
         }
         assert!(!rest.is_empty(), "the member said where");
-        let token = std::fs::read_to_string(folder.path().join("token")).unwrap_or_default();
-        Self { child, grpc, rest, remote, admin, token, folder }
+        let token = std::fs::read_to_string(dir.path().join("token")).unwrap_or_default();
+        Self { child, grpc, rest, remote, admin, token, dir }
     }
 
     /// Kills the node as a machine failure would; its directory stays.
     pub(crate) fn kill(mut self) -> tempfile::TempDir {
         self.child.kill().and_then(|()| self.child.wait()).expect("ended");
-        std::mem::replace(&mut self.folder, tempfile::tempdir().expect("a folder"))
+        std::mem::replace(&mut self.dir, tempfile::tempdir().expect("a folder"))
     }
 
     /// Asks the node to shut down, as a supervisor does.
@@ -186,27 +186,28 @@ impl Bridge {
     }
 
     pub(crate) fn rialto(&self, arguments: &[&str]) -> Output {
-        self.verb(arguments).output().expect("the program starts")
+        self.subcommand(arguments).output().expect("the program starts")
     }
 
     /// The output of a command that must succeed.
-    pub(crate) fn told(&self, arguments: &[&str]) -> String {
+    pub(crate) fn stdout_of(&self, arguments: &[&str]) -> String {
         let output = self.rialto(arguments);
         assert!(output.status.success(), "{arguments:?}: {output:?}");
         String::from_utf8(output.stdout).expect("text")
     }
 
-    fn verb(&self, arguments: &[&str]) -> Command {
-        let mut verb = Command::new(PROGRAM);
-        verb.args(arguments)
+    fn subcommand(&self, arguments: &[&str]) -> Command {
+        let mut subcommand = Command::new(PROGRAM);
+        subcommand
+            .args(arguments)
             .env("RIALTO_SERVER", format!("http://{}", self.rest))
-            .env("RIALTO_TOKEN_FILE", self.folder.path().join("token"))
+            .env("RIALTO_TOKEN_FILE", self.dir.path().join("token"))
             .stdin(Stdio::null());
-        verb
+        subcommand
     }
 
     pub(crate) fn file(&self, name: &str, text: &str) -> PathBuf {
-        let path = self.folder.path().join(name);
+        let path = self.dir.path().join(name);
         std::fs::write(&path, text).expect("the folder takes a file");
         path
     }
@@ -282,9 +283,9 @@ fn conditional_requests_and_auth_challenges_follow_http() {
     let changed = format!("If-Match: {}\r\n", tag(&told));
     assert_eq!(bridge.put(EXPORT, &changed, &export(json!(["east"]))).status, 200);
 
-    let stranger = bridge.raw("GET", SHOP, "", b"");
-    assert_eq!(stranger.status, 401);
-    assert!(stranger.head.contains("www-authenticate: bearer"), "{}", stranger.head);
+    let outsider = bridge.raw("GET", SHOP, "", b"");
+    assert_eq!(outsider.status, 401);
+    assert!(outsider.head.contains("www-authenticate: bearer"), "{}", outsider.head);
 }
 
 #[test]
@@ -295,12 +296,12 @@ fn a_single_change_can_be_reverted() {
     }
     let history = bridge.get("/api/v1/history").json();
     let revision = history["items"][1]["revision"].as_str().expect("a revision").to_owned();
-    let told = bridge.told(&["revert", "--only", &revision, "--dry-run"]);
+    let told = bridge.stdout_of(&["revert", "--only", &revision, "--dry-run"]);
     assert!(told.contains("would be reverted"), "{told}");
     let path = format!("/api/v1/revisions/{revision}:undo?dryRun=server");
     let asked = bridge.raw("POST", &path, &bridge.authorization(), b"").json();
     let command = asked["command"].as_str().expect("a command").to_owned();
-    bridge.told(&command.split(' ').skip(1).collect::<Vec<_>>());
+    bridge.stdout_of(&command.split(' ').skip(1).collect::<Vec<_>>());
     assert_eq!(bridge.get(SHOP).json()["spec"]["namespaces"], json!(["a"]));
     assert_eq!(bridge.get("/api/v1/workspaces/other").status, 200, "it came later, and stays");
     let newest = &bridge.get("/api/v1/history").json()["items"][0];
@@ -399,11 +400,11 @@ fn a_watch_and_a_list_report_the_same_cluster_status() {
     assert_eq!(put["status"], listed);
 
     // The same holds for the table output, which shows no dash for a known value.
-    let mut verb = bridge.verb(&["get", "clusters", "--watch"]);
-    let mut verb = verb.stdout(Stdio::piped()).spawn().expect("the program starts");
-    let mut table = BufReader::new(verb.stdout.take().expect("it is piped"));
+    let mut subcommand = bridge.subcommand(&["get", "clusters", "--watch"]);
+    let mut subcommand = subcommand.stdout(Stdio::piped()).spawn().expect("the program starts");
+    let mut table = BufReader::new(subcommand.stdout.take().expect("it is piped"));
     let row = until(&mut table, |line| line.starts_with("east")).pop().expect("a row");
-    verb.kill().and_then(|()| verb.wait()).expect("ended");
+    subcommand.kill().and_then(|()| subcommand.wait()).expect("ended");
     assert!(row.contains("Unknown"), "{row}");
 }
 
@@ -423,8 +424,8 @@ fn the_exit_code_reflects_the_outcome() {
     assert_eq!(exit(&["get", "workspaces", "none"]), Some(3));
     assert_eq!(exit(&["delete", "workspaces", "shop", "none"]), Some(7));
     assert_eq!(exit(&["get", "workspaces", "--token-file", "/nowhere"]), Some(2));
-    let stranger = bridge.file("stranger", "rialto-admin.00").display().to_string();
-    assert_eq!(exit(&["get", "workspaces", "--token-file", &stranger]), Some(4));
+    let outsider = bridge.file("stranger", "rialto-admin.00").display().to_string();
+    assert_eq!(exit(&["get", "workspaces", "--token-file", &outsider]), Some(4));
     assert_eq!(exit(&["status", "--server", "http://127.0.0.1:1"]), Some(9));
     assert_eq!(exit(&["explain-code", "RIA0000"]), Some(3));
 }

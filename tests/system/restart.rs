@@ -29,7 +29,7 @@ fn a_node_that_is_its_hosts_resolver_still_forwards_after_a_restart() -> anyhow:
         fs::write(&resolvers, format!("nameserver {resolver}\n"))?;
         let _node = setup.serve("east", &["--as", "node"], &start)?;
         let dig = ["exec", "east", "--", "dig", "+short", "+tries=1", "@10.89.1.1", name];
-        wait_until(name, || Ok(demo_output(&setup.folder, &dig)?.stdout == b"192.0.2.7\n"))?;
+        wait_until(name, || Ok(demo_output(&setup.dir, &dig)?.stdout == b"192.0.2.7\n"))?;
     }
     Ok(())
 }
@@ -50,7 +50,7 @@ fn nodes_follow_a_control_plane_that_is_restored_to_an_earlier_revision() -> any
     let anew = json!({ "id": "anew", "data": setup.path("anew"), "listen": "10.88.0.11:7600" });
     let settings = setup.write("anew.yaml", &anew)?;
     let restore = ["exec", "control", "--", PROGRAM, "restore", &backup, "--config", &settings];
-    let restored = demo_output(&setup.folder, &restore)?;
+    let restored = demo_output(&setup.dir, &restore)?;
     anyhow::ensure!(restored.status.success(), "{restored:?}");
     let _bridge = setup.start_bridge(&anew)?;
     setup.until_page("east", "west")

@@ -87,14 +87,14 @@ fn until(
     what: &str,
     is_so: impl Fn(&Value) -> bool,
 ) -> anyhow::Result<Value> {
-    let mut told = Ok(Value::Null);
+    let mut printed = Ok(Value::Null);
     let waited = wait_until(what, || {
-        told = running.rialto(&["rollout", "-o", "json"]).and_then(|text| {
+        printed = running.rialto(&["rollout", "-o", "json"]).and_then(|text| {
             let rollouts: Value = serde_json::from_str(&text)?;
             Ok(rollouts["items"][0].clone())
         });
-        Ok(told.as_ref().is_ok_and(&is_so))
+        Ok(printed.as_ref().is_ok_and(&is_so))
     });
-    waited.with_context(|| format!("{told:?}"))?;
-    told
+    waited.with_context(|| format!("{printed:?}"))?;
+    printed
 }

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use crate::demo::{ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, wait_until};
 
 pub(crate) struct RunningDemo {
-    pub(crate) folder: PathBuf,
+    pub(crate) dir: PathBuf,
     /// The control plane node that commands use, inside the control plane's network.
     pub(crate) server: &'static str,
     _demo: ChildGuard,
@@ -26,12 +26,12 @@ impl RunningDemo {
         let _lock = lock_demo();
         let home = tempfile::tempdir()?;
         fs::set_permissions(home.path(), fs::Permissions::from_mode(0o755))?;
-        let folder = home.path().join("demo");
+        let dir = home.path().join("demo");
         let printed = home.path().join("printed");
-        let mut command = demo(&folder, &[]);
+        let mut command = demo(&dir, &[]);
         command.args(["--rest", "127.0.0.1:0"]).args(options).stderr(File::create(printed)?);
         let _demo = ChildGuard(command.spawn()?);
-        let running = Self { folder, server: "http://127.88.0.11:7601", _demo, home, _lock };
+        let running = Self { dir, server: "http://127.88.0.11:7601", _demo, home, _lock };
         wait_until("the demo is ready", || Ok(running.run(&["ps"]).is_ok()))
             .with_context(|| running.stderr().unwrap_or_default())?;
         Ok(running)
@@ -44,14 +44,14 @@ impl RunningDemo {
 
     /// Runs a subcommand of `rialto demo`, and returns its stdout.
     pub(crate) fn run(&self, arguments: &[&str]) -> anyhow::Result<String> {
-        let output = demo_output(&self.folder, arguments)?;
+        let output = demo_output(&self.dir, arguments)?;
         ensure!(output.status.success(), "{arguments:?}: {output:?}");
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
     /// Runs a client command, and returns its stdout.
     pub(crate) fn rialto(&self, command: &[&str]) -> anyhow::Result<String> {
-        let token = self.folder.join("admin.token").display().to_string();
+        let token = self.dir.join("admin.token").display().to_string();
         let connection = ["--server", self.server, "--token-file", &token];
         self.run(&[&["exec", "control", "--", PROGRAM], command, &connection].concat())
     }

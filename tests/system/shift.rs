@@ -19,14 +19,15 @@ async fn callers_with_a_header_get_their_own_version_until_the_shift_ends() {
         let first = |rule: &Value| rule["backendRefs"][0]["name"].as_str().map(str::to_owned);
         rules.iter().filter_map(first).collect::<Vec<_>>()
     };
-    bridge.told(&["shift", "shop/reviews", "reviews-v1=1"]);
+    bridge.stdout_of(&["shift", "shop/reviews", "reviews-v1=1"]);
     let header = ["--header", "x-canary: yes"];
-    let told = bridge.told(&[&["shift", "shop/reviews", "reviews-v3=1"], &header[..]].concat());
+    let told =
+        bridge.stdout_of(&[&["shift", "shop/reviews", "reviews-v3=1"], &header[..]].concat());
     assert!(told.contains("`rialto unshift shop/reviews --header` ends it"), "{told}");
     assert_eq!(rules(), ["reviews-v3", "reviews-v1"]);
-    bridge.told(&["unshift", "shop/reviews", "--header"]);
+    bridge.stdout_of(&["unshift", "shop/reviews", "--header"]);
     assert_eq!(rules(), ["reviews-v1"]);
-    bridge.told(&["unshift", "shop/reviews"]);
+    bridge.stdout_of(&["unshift", "shop/reviews"]);
     assert_eq!(rules(), [""; 0]);
 }
 
@@ -39,7 +40,7 @@ async fn unshift_is_a_rest_action_with_a_dry_run() {
         bridge.raw("POST", &path, &headers, body.as_bytes())
     };
     assert_eq!(unshift("", "{}").json()["written"], json!([]), "not shifted yet");
-    bridge.told(&["shift", "shop/reviews", "reviews-v1=1"]);
+    bridge.stdout_of(&["shift", "shop/reviews", "reviews-v1=1"]);
     assert_eq!(unshift("", r#"{"header": true}"#).json()["written"], json!([]));
     assert_eq!(unshift("", r#"{"weights": {}}"#).status, 422);
 
@@ -59,12 +60,12 @@ async fn unshift_is_a_rest_action_with_a_dry_run() {
 async fn unshift_prints_the_same_against_a_control_plane_without_the_action() {
     let (bridge, _agent) = with_two_versions().await;
     let older = proxy_without_unshift(&bridge);
-    bridge.told(&["shift", "shop/reviews", "reviews-v1=1"]);
+    bridge.stdout_of(&["shift", "shop/reviews", "reviews-v1=1"]);
     assert_eq!(
-        bridge.told(&["unshift", "shop/reviews", "--dry-run", "--server", &older]),
-        bridge.told(&["unshift", "shop/reviews", "--dry-run"]),
+        bridge.stdout_of(&["unshift", "shop/reviews", "--dry-run", "--server", &older]),
+        bridge.stdout_of(&["unshift", "shop/reviews", "--dry-run"]),
     );
-    let printed = bridge.told(&["unshift", "shop/reviews", "--server", &older]);
+    let printed = bridge.stdout_of(&["unshift", "shop/reviews", "--server", &older]);
     assert!(printed.contains("deleted at revision"), "{printed}");
     assert_eq!(bridge.get(ROUTE).status, 404);
 }

@@ -15,22 +15,22 @@ use crate::rest::Bridge;
 fn a_node_from_the_first_release_retains_all_its_state() {
     let stored = fixture();
     let member = upgraded();
-    let said = |file: &str| {
+    let logged = |file: &str| {
         let text = std::fs::read_to_string(stored.join(file).with_extension("json"));
         serde_json::from_str::<Value>(&text.expect("a fixture")).expect("JSON")
     };
     for kind in ["accesspolicies", "clusters", "httproutes", "services", "workspaces"] {
-        let told = member.told(&["get", kind, "-o", "json"]);
-        let told: Value = serde_json::from_str(&told).expect("JSON");
-        assert_eq!(without_status(&told), without_status(&said(kind)), "{kind}");
+        let printed = member.stdout_of(&["get", kind, "-o", "json"]);
+        let printed: Value = serde_json::from_str(&printed).expect("JSON");
+        assert_eq!(without_status(&printed), without_status(&logged(kind)), "{kind}");
     }
-    let history = member.told(&["history", "-o", "json"]);
+    let history = member.stdout_of(&["history", "-o", "json"]);
     let history: Value = serde_json::from_str(&history).expect("JSON");
     let changes = |history: &Value| history["items"].as_array().expect("changes").clone();
-    let told = changes(&history);
-    let said = changes(&said("history"));
+    let printed = changes(&history);
+    let logged = changes(&logged("history"));
     // The node's new address is a separate change.
-    assert_eq!(told[told.len() - said.len()..], said);
+    assert_eq!(printed[printed.len() - logged.len()..], logged);
 
     let workspace = crate::rest::workspace("new", "new");
     assert_eq!(member.put("/api/v1/workspaces/new", "", &workspace).status, 201);
@@ -51,18 +51,18 @@ fn new_features_wait_until_the_upgrade_is_finished() {
         member.put(&path, "", &policy.to_string())
     };
     let checked = || String::from_utf8(member.rialto(&["check"]).stdout).expect("text");
-    assert!(member.told(&["upgrade", "finish", "--dry-run"]).contains("can be finished"));
+    assert!(member.stdout_of(&["upgrade", "finish", "--dry-run"]).contains("can be finished"));
     for refused in [put(""), put("?dryRun=server")] {
         assert_eq!(refused.code(), "RIA2011");
         assert!(refused.body.contains("`rialto upgrade finish`"), "{}", refused.body);
     }
-    assert!(member.told(&["upgrade"]).contains("stored: format 1 of"));
+    assert!(member.stdout_of(&["upgrade"]).contains("stored: format 1 of"));
     assert!(checked().contains("✓ the upgrade is not finished"), "{}", checked());
 
     for _ in 0..2 {
-        member.told(&["upgrade", "finish"]);
+        member.stdout_of(&["upgrade", "finish"]);
     }
-    assert_eq!(member.told(&["history"]).matches("finished the upgrade").count(), 1);
+    assert_eq!(member.stdout_of(&["history"]).matches("finished the upgrade").count(), 1);
     assert_eq!(put("").status, 201);
     assert!(!checked().contains("upgrade"), "{}", checked());
 }
@@ -90,16 +90,19 @@ fn an_upgrade_waits_for_an_unreachable_node_and_then_snapshots_each_node() {
     // No other test uses this address, so its port is free when the node returns.
     let third = first.start_another("bridge-3", json!({ "listen": "127.0.78.3:0" }));
     let settings = json!({ "id": "bridge-3", "listen": third.grpc });
-    let folder = third.kill();
-    assert_eq!(snapshot_format(folder.path()), Format::FIRST.number());
+    let dir = third.kill();
+    assert_eq!(snapshot_format(dir.path()), Format::FIRST.number());
     let refused = second.rialto(&["upgrade", "finish"]);
-    let told = String::from_utf8_lossy(&refused.stderr);
-    assert!(!refused.status.success() && told.contains("bridge-3 is unreachable"), "{refused:?}");
+    let printed = String::from_utf8_lossy(&refused.stderr);
+    assert!(
+        !refused.status.success() && printed.contains("bridge-3 is unreachable"),
+        "{refused:?}"
+    );
 
-    let third = Bridge::run(folder, settings);
-    third.told(&["upgrade", "finish"]);
-    for folder in [first, second, third].map(Bridge::kill) {
-        assert_eq!(snapshot_format(folder.path()), Format::CURRENT.number());
+    let third = Bridge::run(dir, settings);
+    third.stdout_of(&["upgrade", "finish"]);
+    for dir in [first, second, third].map(Bridge::kill) {
+        assert_eq!(snapshot_format(dir.path()), Format::CURRENT.number());
     }
 }
 
@@ -110,20 +113,20 @@ fn repairs_skip_a_lost_node_and_report_that_they_finish_the_upgrade() {
         let _second = first.start_another("bridge-2", json!({}));
         drop(first.start_another("bridge-3", json!({})));
         let done = first.rialto(repair);
-        let told = String::from_utf8_lossy(&done.stderr);
-        assert!(done.status.success() && told.contains("finishes the upgrade"), "{done:?}");
+        let printed = String::from_utf8_lossy(&done.stderr);
+        assert!(done.status.success() && printed.contains("finishes the upgrade"), "{done:?}");
         assert_eq!(snapshot_format(first.kill().path()), Format::CURRENT.number());
     }
 }
 
 #[test]
 fn a_recovery_reports_that_it_finishes_the_upgrade() {
-    let folder = upgraded().kill();
-    let config = folder.path().join("bridge.yaml");
+    let dir = upgraded().kill();
+    let config = dir.path().join("bridge.yaml");
     let done = Command::new(PROGRAM).args(["recover", "--config"]).arg(config).output();
     let done = done.expect("the program starts");
     assert!(String::from_utf8_lossy(&done.stdout).contains("finishes the upgrade"), "{done:?}");
-    assert_eq!(snapshot_format(folder.path()), Format::CURRENT.number());
+    assert_eq!(snapshot_format(dir.path()), Format::CURRENT.number());
 }
 
 #[test]
@@ -139,23 +142,23 @@ fn fixture() -> PathBuf {
 
 /// Starts this release on the data directory of the first release.
 fn upgraded() -> Bridge {
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a folder");
     let mut tar = Command::new("tar");
-    tar.arg("-xzf").arg(fixture().join("member.tar.gz")).arg("-C").arg(folder.path());
+    tar.arg("-xzf").arg(fixture().join("member.tar.gz")).arg("-C").arg(dir.path());
     tar.arg("--transform=s,^data/bridge,data,;s,^admin.token,token,");
     assert!(tar.status().expect("tar is here").success());
-    let member = Bridge::run(folder, json!({}));
+    let member = Bridge::run(dir, json!({}));
     // Join tokens would point to the node's old address.
-    let has_moved = || Ok(member.told(&["members"]).contains(&member.grpc));
+    let has_moved = || Ok(member.stdout_of(&["members"]).contains(&member.grpc));
     wait_until("its address is known", has_moved).expect("it tells it");
     member
 }
 
 /// The format byte before the state in a node's newest snapshot, which is all that the first
 /// release checks.
-fn snapshot_format(folder: &Path) -> u8 {
+fn snapshot_format(dir: &Path) -> u8 {
     const STATE: &[u8] = br#"{"applied":"#;
-    let files = std::fs::read_dir(folder.join("data/raft")).expect("a member's folder");
+    let files = std::fs::read_dir(dir.join("data/raft")).expect("a member's folder");
     let files = files.map(|file| file.expect("a file").path());
     let newest = files.filter(|path| path.extension().is_some_and(|it| it == "bin")).max();
     let bytes = std::fs::read(newest.expect("a snapshot")).expect("a file");

@@ -13,13 +13,13 @@ fn unpacked(archive: &Path, into: &Path) -> Vec<(String, String)> {
     let unpacked = Command::new("tar").arg("xzf").arg(archive).arg("-C").arg(into).output();
     assert!(unpacked.as_ref().is_ok_and(|it| it.status.success()), "{unpacked:?}");
     let top = fs::read_dir(into).expect("a folder").next().expect("one folder").expect("readable");
-    let mut folders = vec![top.path()];
+    let mut dirs = vec![top.path()];
     let mut found = Vec::new();
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder).expect("a folder") {
+    while let Some(dir) = dirs.pop() {
+        for entry in fs::read_dir(dir).expect("a folder") {
             let path: PathBuf = entry.expect("readable").path();
             if path.is_dir() {
-                folders.push(path);
+                dirs.push(path);
                 continue;
             }
             let name = path.strip_prefix(top.path()).expect("below").display().to_string();
@@ -43,17 +43,17 @@ fn a_bundle_has_the_requested_files_and_no_secret() {
                           "metadata": { "name": "east" }, "spec": {} });
     let put = bridge.put("/api/v1/clusters/east", "", &cluster.to_string());
     assert_eq!(put.status, 201, "{}", put.body);
-    let joined = bridge.told(&["join", "token", "--cluster", "east"]);
+    let joined = bridge.stdout_of(&["join", "token", "--cluster", "east"]);
     // A user may put a token where it does not belong.
     let reason = format!("as {} said", bridge.token);
-    bridge.told(&["drain", "east", "--reason", &reason]);
+    bridge.stdout_of(&["drain", "east", "--reason", &reason]);
 
-    let folder = tempfile::tempdir().expect("a folder");
-    let archive = folder.path().join("case.tar.gz");
+    let dir = tempfile::tempdir().expect("a folder");
+    let archive = dir.path().join("case.tar.gz");
     let name = archive.to_str().expect("a plain name");
-    let told = bridge.told(&["support", name, "--part", &bridge.admin]);
-    assert!(told.contains("look through it"), "{told}");
-    let inside = folder.path().join("inside");
+    let printed = bridge.stdout_of(&["support", name, "--part", &bridge.admin]);
+    assert!(printed.contains("look through it"), "{printed}");
+    let inside = dir.path().join("inside");
     fs::create_dir(&inside).expect("made");
     let files = unpacked(&archive, &inside);
 
@@ -81,16 +81,16 @@ fn a_bundle_has_the_requested_files_and_no_secret() {
 #[test]
 fn a_bundle_is_useful_without_a_control_plane() {
     let bridge = Bridge::start();
-    let folder = tempfile::tempdir().expect("a folder");
-    let archive = folder.path().join("case.tar.gz");
+    let dir = tempfile::tempdir().expect("a folder");
+    let archive = dir.path().join("case.tar.gz");
     let name = archive.to_str().expect("a plain name");
     bridge.stop();
     crate::demo::wait_until("the bridge is gone", || {
         Ok(std::net::TcpStream::connect(&bridge.rest).is_err())
     })
     .expect("it ends");
-    bridge.told(&["support", name, "--part", &bridge.admin]);
-    let inside = folder.path().join("inside");
+    bridge.stdout_of(&["support", name, "--part", &bridge.admin]);
+    let inside = dir.path().join("inside");
     fs::create_dir(&inside).expect("made");
     let files = unpacked(&archive, &inside);
     assert!(text(&files, "machine.txt").contains("/proc/meminfo"));

@@ -60,17 +60,17 @@ fn pure_packages_use_no_io_clock_or_randomness() {
 fn counters_and_locks_in_documents_are_rejected() {
     const SOURCE: &str = "use std::sync::{atomic as a, Mutex as M};\n\
                           pub struct Document(pub a::AtomicU64, pub M<u8>);";
-    let folder = tempfile::tempdir().expect("a folder");
-    std::fs::write(folder.path().join("document.rs"), SOURCE).expect("writes");
+    let dir = tempfile::tempdir().expect("a folder");
+    std::fs::write(dir.path().join("document.rs"), SOURCE).expect("writes");
     let output = std::process::Command::new("clippy-driver")
         .args(["--crate-type=lib", "--edition=2024", "--emit=metadata", "document.rs"])
         .env("CLIPPY_CONF_DIR", tree::root().join("api/types"))
-        .current_dir(folder.path())
+        .current_dir(dir.path())
         .output()
         .expect("clippy is installed");
-    let said = String::from_utf8_lossy(&output.stderr);
+    let logged = String::from_utf8_lossy(&output.stderr);
     for reason in ["documents hold no counter", "documents hold no lock"] {
-        assert!(said.contains(reason), "{said}");
+        assert!(logged.contains(reason), "{logged}");
     }
     let files = files();
     let documents = files.iter().filter(|file| file.path.starts_with("api/types/src/"));
@@ -106,10 +106,10 @@ fn third_party_types_stay_in_their_adapter_modules() {
     let files = files();
     let mut findings = Vec::new();
     for (word, homes) in HOMES {
-        let strangers = files.iter().filter(|file| {
+        let outsiders = files.iter().filter(|file| {
             file.kind == Kind::Product && !homes.iter().any(|home| file.path.starts_with(home))
         });
-        findings.extend(search(strangers, |line| has_word(line, word).then_some(*word)));
+        findings.extend(search(outsiders, |line| has_word(line, word).then_some(*word)));
     }
     report(&findings, "convert to our own type where the border is, or move the code there");
 }
@@ -130,12 +130,12 @@ fn tests_neither_sleep_nor_are_ignored_without_a_reason() {
 #[test]
 fn limits_are_defined_in_one_place() {
     let files = files();
-    let strangers = files.iter().filter(|file| {
+    let outsiders = files.iter().filter(|file| {
         file.kind == Kind::Product
             && !file.path.ends_with("/limits.rs")
             && !exceptions::BOUNDS.iter().any(|(path, _)| file.path == *path)
     });
-    let findings = search(strangers, |line| {
+    let findings = search(outsiders, |line| {
         let name = line.split("const ").nth(1)?.split(':').next()?;
         let is_bound = name.ends_with("_MAX") || name.ends_with("_MIN");
         (is_bound || line.contains(": Duration =")).then_some("a bound")

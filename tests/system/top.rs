@@ -16,10 +16,10 @@ fn requests_errors_and_missing_data_are_reported_accurately() -> anyhow::Result<
     need_namespaces()?;
     let _lock = lock_demo();
     let parent = tempfile::tempdir()?;
-    let probe = TrafficProbe { folder: parent.path().join("demo") };
-    let folder = &probe.folder;
-    let _demo = ChildGuard(demo(folder, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
-    wait_until("the demo is ready", || Ok(demo_output(folder, &["ps"])?.status.success()))?;
+    let probe = TrafficProbe { dir: parent.path().join("demo") };
+    let dir = &probe.dir;
+    let _demo = ChildGuard(demo(dir, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
+    wait_until("the demo is ready", || Ok(demo_output(dir, &["ps"])?.status.success()))?;
 
     // Success: each request is counted once, with the latency of 10 ms in each direction.
     probe.curl(&format!("{REVIEWS}/about?[1-20]"))?;
@@ -35,10 +35,10 @@ fn requests_errors_and_missing_data_are_reported_accurately() -> anyhow::Result<
 
     // A control plane node that is down is reported, and no rate drops to zero.
     probe.control_process("kill", "bridge-2")?;
-    let mut told = Value::Null;
+    let mut printed = Value::Null;
     wait_until("the gap of bridge-2", || {
-        told = probe.top()?;
-        Ok(gaps(&told, "member").any(|member| member == "bridge-2"))
+        printed = probe.top()?;
+        Ok(gaps(&printed, "member").any(|member| member == "bridge-2"))
     })?;
     probe.until("all requests still", |rates| rates["requests"] == 25)?;
 
@@ -47,74 +47,75 @@ fn requests_errors_and_missing_data_are_reported_accurately() -> anyhow::Result<
         probe.control_process("kill", &format!("east.{gateway}"))?;
     }
     wait_until("the silence of east's gateways", || {
-        told = probe.top()?;
+        printed = probe.top()?;
         let are_named = ["gateway-1", "gateway-2"]
             .iter()
-            .all(|gateway| gaps(&told, "gateway").any(|name| name == *gateway));
-        Ok(are_named && flow(&told).is_some_and(|flow| flow.get("rates").is_none()))
+            .all(|gateway| gaps(&printed, "gateway").any(|name| name == *gateway));
+        Ok(are_named && flow(&printed).is_some_and(|flow| flow.get("rates").is_none()))
     })
-    .with_context(|| told.to_string())?;
-    ensure!(told.get("total").is_none(), "only east carried it: {told}");
-    let newest = told["series"]["requestsPerSecond"].as_array().and_then(|steps| steps.last());
+    .with_context(|| printed.to_string())?;
+    ensure!(printed.get("total").is_none(), "only east carried it: {printed}");
+    let newest = printed["series"]["requestsPerSecond"].as_array().and_then(|steps| steps.last());
     ensure!(newest == Some(&Value::Null), "a step that nobody reported: {newest:?}");
     Ok(())
 }
 
-fn gaps<'a>(told: &'a Value, kind: &'a str) -> impl Iterator<Item = &'a str> {
-    let gaps = told["gaps"].as_array().map(Vec::as_slice).unwrap_or_default();
+fn gaps<'a>(printed: &'a Value, kind: &'a str) -> impl Iterator<Item = &'a str> {
+    let gaps = printed["gaps"].as_array().map(Vec::as_slice).unwrap_or_default();
     gaps.iter().filter_map(move |gap| gap[kind].as_str())
 }
 
 /// What east calls in west.
-fn flow(told: &Value) -> Option<&Value> {
+fn flow(printed: &Value) -> Option<&Value> {
     let is_it = |flow: &&Value| {
         flow["from"] == "east" && flow["service"] == "books/reviews-v2" && flow["to"] == "west"
     };
-    told["flows"].as_array()?.iter().find(is_it)
+    printed["flows"].as_array()?.iter().find(is_it)
 }
 
 struct TrafficProbe {
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 impl TrafficProbe {
     fn curl(&self, url: &str) -> anyhow::Result<()> {
         let call = ["exec", "east", "--", "curl", "-sS", "-m", "30", url];
-        let output = demo_output(&self.folder, &call)?;
+        let output = demo_output(&self.dir, &call)?;
         ensure!(output.status.success(), "{output:?}");
         Ok(())
     }
 
-    fn control_process(&self, verb: &str, name: &str) -> anyhow::Result<()> {
-        let output = demo_output(&self.folder, &[verb, name])?;
-        ensure!(output.status.success(), "{verb} {name}: {output:?}");
+    fn control_process(&self, subcommand: &str, name: &str) -> anyhow::Result<()> {
+        let output = demo_output(&self.dir, &[subcommand, name])?;
+        ensure!(output.status.success(), "{subcommand} {name}: {output:?}");
         Ok(())
     }
 
     fn top(&self) -> anyhow::Result<Value> {
-        let token = token_file(&self.folder).display().to_string();
+        let token = token_file(&self.dir).display().to_string();
         let of = ["--service", "books/reviews-v2", "--from", "east", "--over", "5m"];
         let connection = ["--server", SERVER, "--token-file", &token, "-o", "json"];
-        let verb = [&["exec", "control", "--", PROGRAM, "top"], &of[..], &connection[..]].concat();
-        let output = demo_output(&self.folder, &verb)?;
+        let subcommand =
+            [&["exec", "control", "--", PROGRAM, "top"], &of[..], &connection[..]].concat();
+        let output = demo_output(&self.dir, &subcommand)?;
         ensure!(output.status.success(), "{output:?}");
         Ok(serde_json::from_slice(&output.stdout)?)
     }
 
     /// Waits until the rates of east's calls meet the condition, and returns them.
     fn until(&self, what: &str, is_so: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
-        let mut told = Value::Null;
+        let mut printed = Value::Null;
         let mut rates = Value::Null;
         let waited = wait_until(what, || {
-            told = self.top()?;
-            rates = flow(&told).map(|flow| flow["rates"].clone()).unwrap_or_default();
+            printed = self.top()?;
+            rates = flow(&printed).map(|flow| flow["rates"].clone()).unwrap_or_default();
             Ok(is_so(&rates))
         });
-        waited.with_context(|| told.to_string())?;
+        waited.with_context(|| printed.to_string())?;
         Ok(rates)
     }
 }
 
-fn token_file(folder: &Path) -> PathBuf {
-    folder.join("admin.token")
+fn token_file(dir: &Path) -> PathBuf {
+    dir.join("admin.token")
 }

@@ -55,8 +55,8 @@ fn what_is_beyond_a_capacity_goes_to_another_cluster(running: &RunningDemo) -> a
     )?;
     let served = serving(running, "west", "cluster")?;
     ensure!(served[0] == "west" && served.contains(&"east".into()), "{served:?}");
-    let told = running.rialto(&["describe", "service", "books/details"])?;
-    ensure!(told.contains("TAKES AT MOST"), "{told}");
+    let printed = running.rialto(&["describe", "service", "books/details"])?;
+    ensure!(printed.contains("TAKES AT MOST"), "{printed}");
     Ok(())
 }
 
@@ -84,7 +84,7 @@ fn a_breaker_refuses_what_matters_least_first(running: &RunningDemo) -> anyhow::
     // An endless upload holds one of the two concurrency slots.
     let upload = ["exec", "vms", "--", "curl", "-so/dev/null", "-T-", &url("ratings", "/about")];
     let _upload =
-        ChildGuard(demo(&running.folder, &upload).stdin(std::process::Stdio::piped()).spawn()?);
+        ChildGuard(demo(&running.dir, &upload).stdin(std::process::Stdio::piped()).spawn()?);
     wait_until("jobs are refused", || Ok(status(running, "vms", &["-H", "job: batch"]) == "503"))?;
     ensure!(status(running, "vms", &[]) == "200");
     running.rialto(&["delete", "trafficpolicy", "books/ratings", "--wait"]).map(drop)
@@ -115,8 +115,8 @@ fn another_service_stands_in_and_describe_says_why(running: &RunningDemo) -> any
     running.apply_traffic_policy("ratings", &json!({ "fallback": { "backendRef": other } }))?;
     running.run(&["kill", "vms.ratings-1"])?;
     wait_until("the endpoint is named with what its check got", || {
-        let told = running.rialto(&["describe", "service", "books/ratings"])?;
-        Ok(told.lines().any(|line| line.contains("10.89.3.51") && line.contains("refused")))
+        let printed = running.rialto(&["describe", "service", "books/ratings"])?;
+        Ok(printed.lines().any(|line| line.contains("10.89.3.51") && line.contains("refused")))
     })?;
     let answer = running.curl("east", &[&url("ratings", "/about")])?;
     ensure!(answer.contains(r#""details""#), "{answer}");
@@ -125,13 +125,14 @@ fn another_service_stands_in_and_describe_says_why(running: &RunningDemo) -> any
 
 fn a_cluster_that_comes_back_ramps_up(running: &RunningDemo) -> anyhow::Result<()> {
     running.apply_traffic_policy("details", &json!({ "balancing": { "failback": "15m" } }))?;
-    let until_told =
-        |verb: &[&str], text| wait_until(text, || Ok(running.rialto(verb)?.contains(text)));
+    let until_output = |subcommand: &[&str], text| {
+        wait_until(text, || Ok(running.rialto(subcommand)?.contains(text)))
+    };
     running.run(&["kill", "east.details-1"])?;
-    until_told(&["describe", "service", "books/details"], "10.89.1.31")?;
+    until_output(&["describe", "service", "books/details"], "10.89.1.31")?;
     running.run(&["start", "east.details-1"])?;
     let explain = ["explain", "--from", "books/console@east", "--to", "books/details"];
-    until_told(&explain, "east has just recovered and takes 1")?;
+    until_output(&explain, "east has just recovered and takes 1")?;
     let served = serving(running, "east", "cluster")?;
     ensure!(served.iter().filter(|it| *it == "west").count() > served.len() / 2, "{served:?}");
     Ok(())
@@ -140,7 +141,7 @@ fn a_cluster_that_comes_back_ramps_up(running: &RunningDemo) -> anyhow::Result<(
 fn an_endpoint_that_fails_is_ejected(running: &RunningDemo) -> anyhow::Result<()> {
     running.run(&["kill", "west.details-2"])?;
     let broken = ["exec", "west", "--as", "details-2", "--", "python3", "-c", BROKEN];
-    let _broken = ChildGuard(demo(&running.folder, &broken).spawn()?);
+    let _broken = ChildGuard(demo(&running.dir, &broken).spawn()?);
     running.apply_traffic_policy("details", &json!({ "ejection": { "maxPercent": 0 } }))?;
     let calls = ["-w", "[%{http_code}]", &url("details", "/about?[1-60]")];
     let failed = || anyhow::Ok(running.curl("west", &calls)?.matches("[500]").count());

@@ -43,7 +43,7 @@ async fn an_unknown_message_does_not_end_a_stream() {
         let Some(ToSubscriber::Delta(delta)) = message.message else { continue };
         revisions.extend(delta.revision.map(|revision| revision.index));
         if revisions.len() == 1 {
-            bridge.told(&["drain", "east"]);
+            bridge.stdout_of(&["drain", "east"]);
         }
     }
     assert!(revisions[0] < revisions[1], "{revisions:?}");

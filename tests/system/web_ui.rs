@@ -45,16 +45,16 @@ fn the_binary_embeds_the_built_web_ui() {
 /// it with their own.
 #[test]
 fn the_packaged_binary_includes_the_web_ui() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let root = folder.path().join("root");
+    let dir = tempfile::tempdir().expect("a folder");
+    let root = dir.path().join("root");
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/image-root.sh");
     let packaged = Command::new(script).arg(PROGRAM).arg(&root).output().expect("it starts");
-    let said = String::from_utf8_lossy(&packaged.stderr);
+    let logged = String::from_utf8_lossy(&packaged.stderr);
     if built().is_none() {
-        assert!(!packaged.status.success() && said.contains("make build"), "{said}");
+        assert!(!packaged.status.success() && logged.contains("make build"), "{logged}");
         return;
     }
-    assert!(packaged.status.success(), "{said}");
+    assert!(packaged.status.success(), "{logged}");
     assert!(root.join("usr/bin/rialto").is_file());
 }
 

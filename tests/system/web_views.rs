@@ -119,11 +119,11 @@ fn a_live_stream_sends_the_current_state_and_then_changes() {
     put_cluster(&bridge, "west");
     let mut seen = Vec::new();
     while seen.len() < 2 {
-        let (name, told) = event(&mut events);
-        let view = told["view"].as_str().unwrap_or_default().to_string();
+        let (name, printed) = event(&mut events);
+        let view = printed["view"].as_str().unwrap_or_default().to_string();
         let has_west = match view.as_str() {
-            "clusters/west" => name == "view" && told["data"]["card"]["level"] == "unknown",
-            "overview" => told["data"]["clusters"][0]["name"] == "west",
+            "clusters/west" => name == "view" && printed["data"]["card"]["level"] == "unknown",
+            "overview" => printed["data"]["clusters"][0]["name"] == "west",
             _ => false,
         };
         if has_west && !seen.contains(&view) {

@@ -14,15 +14,15 @@ use crate::provider::{RegistryEndpoint as Listed, RegistryPort};
 
 #[test]
 fn transcripts() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/fold");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/fold");
     let mut count = 0;
-    for entry in std::fs::read_dir(&folder).expect("testdata/fold exists") {
+    for entry in std::fs::read_dir(&dir).expect("testdata/fold exists") {
         let path = entry.expect("a readable folder").path();
         let text = std::fs::read_to_string(&path).expect("a readable transcript");
         expect_file![path].assert_eq(&replay(&text));
         count += 1;
     }
-    assert!(count >= 4, "{count} transcripts in {}", folder.display());
+    assert!(count >= 4, "{count} transcripts in {}", dir.display());
 }
 
 /// Runs each block of commands (above its `----` line) and rewrites the results below it. Commands:
@@ -224,15 +224,15 @@ proptest! {
             }
             fold.handle_registry(registry.clone());
             fold.refresh();
-            let mut anew = Aggregator::new(cluster.clone(), 7);
-            anew.handle_registry(registry.clone());
+            let mut restored = Aggregator::new(cluster.clone(), 7);
+            restored.handle_registry(registry.clone());
             fold.check_results.iter().for_each(|(target, (health, usage))| {
-                anew.handle_check(target.clone(), *health, *usage);
+                restored.handle_check(target.clone(), *health, *usage);
             });
-            anew.refresh();
-            prop_assert_eq!(&fold.table.services, &anew.table.services);
-            prop_assert_eq!(&fold.report.report, &anew.report.report);
-            prop_assert_eq!(&fold.summaries, &anew.summaries);
+            restored.refresh();
+            prop_assert_eq!(&fold.table.services, &restored.table.services);
+            prop_assert_eq!(&fold.report.report, &restored.report.report);
+            prop_assert_eq!(&fold.summaries, &restored.summaries);
         }
     }
 }

@@ -72,9 +72,9 @@ async fn the_http_status_determines_health() {
 
 #[tokio::test]
 async fn endpoint_load_is_reported_only_when_it_changes() {
-    let said = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\
+    let logged = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\
                 endpoint-load-metrics: TEXT cpu_utilization=0.9\r\n\r\n";
-    let address = server(said).await;
+    let address = server(logged).await;
     let probe = ProbeKind::Http { path: "/healthz".into() };
     let spec = spec(probe, Duration::from_millis(20));
     let (want, wanted) = watch::channel(Arc::new(BTreeMap::from([(target(address), spec)])));

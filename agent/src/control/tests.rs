@@ -221,7 +221,7 @@ fn config(folder: &Path, token: Option<String>) -> Config {
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
     Config {
         id: "agent".parse().expect("an id"),
-        data_folder: folder.join("agent"),
+        data_dir: folder.join("agent"),
         registry: RegistrySource::Static(folder.join("fleet.yaml")),
         socket: folder.join("agent.sock"),
         listen: any,
@@ -264,12 +264,12 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
     // A local gateway gets a certificate and a table, and its address is reported to the control
     // plane.
     let id: InstanceId = "one".parse().expect("an id");
-    let identity_folder = IdentityDir::new(folder.join("gateway"));
+    let identity_dir = IdentityDir::new(folder.join("gateway"));
     let socket = folder.join("agent.sock");
     let introducer = enroll::BootstrapSource::Socket(socket);
     let role = Role::Gateway;
     let grace = Duration::ZERO;
-    let enrolled = enroll::load_or_bootstrap(&identity_folder, &introducer, role, &id, grace);
+    let enrolled = enroll::load_or_bootstrap(&identity_dir, &introducer, role, &id, grace);
     let enrolled = enrolled.await.expect("a certificate");
     let agent_address = enrolled.contacts.agent.clone().expect("an address");
     let domain = "east.rialto".parse().expect("a domain");

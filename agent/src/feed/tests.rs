@@ -101,22 +101,22 @@ fn table(revision: u64, endpoints: u8) -> Arc<LocalTable> {
 
 #[test]
 fn a_component_gets_the_full_table_once_and_then_deltas() {
-    let mut told = SentState { accepts_deltas: true, ..SentState::default() };
-    let Some(ToPart::Table(whole)) = told.next(table(1, 1)) else { panic!("no whole table") };
+    let mut reported = SentState { accepts_deltas: true, ..SentState::default() };
+    let Some(ToPart::Table(whole)) = reported.next(table(1, 1)) else { panic!("no whole table") };
     let held = whole.to_table().expect("as written");
-    let Some(ToPart::Change(change)) = told.next(table(4, 2)) else { panic!("no change") };
+    let Some(ToPart::Change(change)) = reported.next(table(4, 2)) else { panic!("no change") };
     assert_eq!(change.apply(&held).expect("of this table"), *table(4, 2));
     // A lost delta must be detected, not guessed.
-    let Some(ToPart::Change(change)) = told.next(table(5, 3)) else { panic!("no change") };
+    let Some(ToPart::Change(change)) = reported.next(table(5, 3)) else { panic!("no change") };
     let refused = change.apply(&held).expect_err("a change was left out");
     assert!(refused.to_string().contains("(1, 1)"), "{refused}");
 }
 
 #[test]
 fn a_component_of_an_earlier_release_gets_full_tables() {
-    let mut told = SentState::default();
+    let mut reported = SentState::default();
     for revision in 1..3 {
-        let Some(ToPart::Table(whole)) = told.next(table(revision, 1)) else {
+        let Some(ToPart::Table(whole)) = reported.next(table(revision, 1)) else {
             panic!("no whole table")
         };
         assert_eq!(whole.to_table().expect("as written"), *table(revision, 1));

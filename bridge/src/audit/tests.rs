@@ -27,9 +27,9 @@ fn config(settings: Value) -> Config {
 
 #[tokio::test]
 async fn every_change_is_logged_once_across_a_restart() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("audit.log");
-    let config = config(json!({ "data": folder.path(), "auditLog": { "file": path } }));
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("audit.log");
+    let config = config(json!({ "data": dir.path(), "auditLog": { "file": path } }));
     let (store, mut machine) = Store::new();
     let start = || AuditLog::start(&config, &ExportMetrics::default()).expect("starts");
     let mut audit = start();
@@ -51,10 +51,10 @@ async fn every_change_is_logged_once_across_a_restart() {
 
 #[tokio::test]
 async fn records_are_written_after_a_full_disk_has_space_again() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("audit.log");
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("audit.log");
     std::os::unix::fs::symlink("/dev/full", &path).expect("linked");
-    let config = config(json!({ "data": folder.path(), "auditLog": { "file": path } }));
+    let config = config(json!({ "data": dir.path(), "auditLog": { "file": path } }));
     let (store, mut machine) = Store::new();
     let mut audit = AuditLog::start(&config, &ExportMetrics::default()).expect("starts");
     change(&mut machine, 1, "a third for the quorum");
@@ -69,16 +69,16 @@ async fn records_are_written_after_a_full_disk_has_space_again() {
 #[tokio::test]
 async fn a_collector_receives_audit_events_as_log_records() {
     let receiver = TestCollector::start().await.expect("listens");
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a folder");
     let collector = json!({ "endpoint": format!("http://{}", receiver.address) });
-    let settings = json!({ "data": folder.path(), "auditLog": "otlp", "otlp": collector });
+    let settings = json!({ "data": dir.path(), "auditLog": "otlp", "otlp": collector });
     let (store, mut machine) = Store::new();
     let mut audit = AuditLog::start(&config(settings), &ExportMetrics::default()).expect("starts");
     change(&mut machine, 1, "a third for the quorum");
     audit.catch_up(&store).await;
     audit.finish().await;
-    let told = receiver.records(1).await;
-    assert_eq!(told[0].kind, "rialto.change");
-    assert_eq!(told[0].get("user.id"), Some("token:anna"));
-    assert_eq!(told[0].get("service.name"), Some("rialto-bridge"));
+    let reported = receiver.records(1).await;
+    assert_eq!(reported[0].kind, "rialto.change");
+    assert_eq!(reported[0].get("user.id"), Some("token:anna"));
+    assert_eq!(reported[0].get("service.name"), Some("rialto-bridge"));
 }

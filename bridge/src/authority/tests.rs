@@ -33,11 +33,11 @@ fn a_certificate_is_trusted_under_its_trust_anchor_for_its_lifetime() {
     let mut bundle = TrustBundle::default();
     let anchor = STANDARD.decode(&issuer.certificate).expect("base64");
     bundle.insert(&east(), &anchor).expect("an anchor");
-    let believed = |now| peer::verify(svid.chain(), &bundle, &ExpectedPeer::Exactly(agent()), now);
-    assert_eq!(believed(noon()), Ok(agent()));
-    assert_eq!(believed(noon().plus(limits::CERTIFICATE_TTL)), Ok(agent()));
+    let trusted = |now| peer::verify(svid.chain(), &bundle, &ExpectedPeer::Exactly(agent()), now);
+    assert_eq!(trusted(noon()), Ok(agent()));
+    assert_eq!(trusted(noon().plus(limits::CERTIFICATE_TTL)), Ok(agent()));
     let late = noon().plus(limits::CERTIFICATE_TTL + Duration::from_secs(1));
-    assert_eq!(believed(late).expect_err("late").reason(), "expired");
+    assert_eq!(trusted(late).expect_err("late").reason(), "expired");
     assert_eq!(Fingerprint::of(&svid.chain()[1]), Fingerprint::of(&anchor));
 }
 
@@ -119,8 +119,8 @@ fn a_corrupt_ca_in_the_state_is_rejected() {
 #[test]
 fn the_sealing_key_is_private_and_never_overwritten() {
     use std::os::unix::fs::PermissionsExt;
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("seal.key");
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("seal.key");
     assert!(SealKey::load(&path).expect("no file is no error").is_none());
     let key = SealKey::from_bytes(random_bytes().expect("random"));
     key.store(&path).expect("stored");

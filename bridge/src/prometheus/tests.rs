@@ -39,8 +39,8 @@ fn site(url: &str, headers_file: Option<&std::path::Path>) -> ExternalServer {
 
 #[tokio::test]
 async fn an_hour_of_history_is_read_from_the_configured_prometheus() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let headers = folder.path().join("headers");
+    let dir = tempfile::tempdir().expect("a folder");
+    let headers = dir.path().join("headers");
     std::fs::write(&headers, "Authorization: Bearer of-rings\r\n").expect("written");
     let server = prometheus().await;
     let query = TrafficHistoryQuery { service: None, to: None, over: HOUR };
@@ -55,16 +55,16 @@ async fn an_hour_of_history_is_read_from_the_configured_prometheus() {
 async fn the_error_explains_why_metrics_history_is_unavailable() {
     let server = prometheus().await;
     let query = TrafficHistoryQuery { service: None, to: None, over: HOUR };
-    let told = async |site: Option<ExternalServer>| {
+    let reported = async |site: Option<ExternalServer>| {
         let problem = history(site.as_ref(), &query).await.expect_err("no figures");
         assert_eq!(problem.code, Code::PastUnknown);
         format!("{}; {}", problem.detail, problem.hint.unwrap_or_default())
     };
-    assert!(told(None).await.contains("`prometheus.url`"));
+    assert!(reported(None).await.contains("`prometheus.url`"));
     let without_token = site(&format!("{server}/of/ours"), None);
-    assert!(told(Some(without_token)).await.contains("it returned 401"));
+    assert!(reported(Some(without_token)).await.contains("it returned 401"));
     let foreign = site(&format!("{server}/other"), None);
-    assert!(told(Some(foreign)).await.contains("is not from a Prometheus"));
+    assert!(reported(Some(foreign)).await.contains("is not from a Prometheus"));
     let too_long = TrafficHistoryQuery { over: 1000 * HOUR, ..query.clone() };
     let problem = history(None, &too_long).await.expect_err("beyond the bound");
     assert_eq!(problem.expected.as_deref(), Some("5m to 744h"));

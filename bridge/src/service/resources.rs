@@ -19,7 +19,7 @@ use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_wire::identity::now;
 use rialto_wire::rest::{ApiResult, PageRequest, ResourceApi, WriteContext};
 
-use super::status::{self, LiveStatus};
+use super::status::{self, StatusBuilder};
 use super::watch;
 use super::write::write;
 use crate::node::Node;
@@ -39,7 +39,7 @@ impl ResourceApi for ResourceService {
         let mut document = found.ok_or_else(|| not_found(&key))?;
         if status::has_live_status(key.kind) {
             let gathered = self.node.gather().await;
-            LiveStatus(&self.node.store).add_status(&mut document, &gathered);
+            StatusBuilder(&self.node.store).add_status(&mut document, &gathered);
         }
         Ok(document)
     }
@@ -70,7 +70,7 @@ impl ResourceApi for ResourceService {
         if status::has_live_status(kind) {
             let gathered = self.node.gather().await;
             for document in &mut items {
-                LiveStatus(&self.node.store).add_status(document, &gathered);
+                StatusBuilder(&self.node.store).add_status(document, &gathered);
             }
             warnings = gathered.warnings;
         }

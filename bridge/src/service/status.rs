@@ -18,9 +18,9 @@ pub(super) fn has_live_status(kind: Kind) -> bool {
 }
 
 /// Combines the stored state with liveness reports.
-pub(super) struct LiveStatus<'a>(pub(super) &'a Store);
+pub(super) struct StatusBuilder<'a>(pub(super) &'a Store);
 
-impl LiveStatus<'_> {
+impl StatusBuilder<'_> {
     /// Adds liveness data to a document's status.
     pub(super) fn add_status(&self, document: &mut Document, gathered: &LivenessReports) {
         let Ok(kind) = document.kind.parse::<Kind>() else { return };

@@ -14,7 +14,7 @@ use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::{Key, Kind};
 use tokio::sync::watch;
 
-use super::status::{self, LiveStatus};
+use super::status::{self, StatusBuilder};
 use crate::node::Node;
 
 /// The filter and position of one watch.
@@ -62,7 +62,7 @@ impl WatchCursor {
         let gathered = self.node.gather().await;
         for event in batch {
             if let WatchEvent::Put(document) = event {
-                LiveStatus(&self.node.store).add_status(document, &gathered);
+                StatusBuilder(&self.node.store).add_status(document, &gathered);
             }
         }
     }

@@ -4,8 +4,8 @@ use super::*;
 
 #[tokio::test]
 async fn the_error_for_lost_files_explains_how_to_rejoin() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let settings = serde_json::json!({ "id": "bridge-2", "data": folder.path() });
+    let dir = tempfile::tempdir().expect("a folder");
+    let settings = serde_json::json!({ "id": "bridge-2", "data": dir.path() });
     let config: Config = serde_json::from_value(settings).expect("settings");
     let told = async || match prepare(&config).await {
         Ok(_) => panic!("a member without its files started"),

@@ -64,8 +64,8 @@ impl StateMachine for Same {
 /// Recreates the node's data directory, with the padding of its log restored.
 pub(crate) fn stored(format: &str) -> tempfile::TempDir {
     const LOG_BYTES: u64 = 16 * 1024 * 1024;
-    let folder = tempfile::tempdir().expect("a folder");
-    let raft = folder.path().join("raft");
+    let dir = tempfile::tempdir().expect("a folder");
+    let raft = dir.path().join("raft");
     std::fs::create_dir(&raft).expect("a folder");
     for file in std::fs::read_dir(kept(format)).expect("a folder") {
         let file = file.expect("a file");
@@ -74,12 +74,12 @@ pub(crate) fn stored(format: &str) -> tempfile::TempDir {
     let log = raft.join("log-0000000001.wal");
     let log = std::fs::File::options().write(true).open(log).expect("a log");
     log.set_len(LOG_BYTES).expect("filled");
-    folder
+    dir
 }
 
-pub(crate) fn told(format: &str) -> serde_json::Value {
-    let told = std::fs::read(kept(format).join("history.json")).expect("a file");
-    serde_json::from_slice(&told).expect("JSON")
+pub(crate) fn reported(format: &str) -> serde_json::Value {
+    let reported = std::fs::read(kept(format).join("history.json")).expect("a file");
+    serde_json::from_slice(&reported).expect("JSON")
 }
 
 fn kept(format: &str) -> PathBuf {
@@ -98,7 +98,7 @@ fn kept(format: &str) -> PathBuf {
 /// history that the release reported.
 #[tokio::test]
 async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
-    let folders = [
+    let dirs = [
         ("format-1", 1, 20),
         ("format-2", 4, 47),
         ("format-3", 4, 30),
@@ -109,10 +109,10 @@ async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
         ("format-7-upgraded", 1, 9),
         ("format-8", 2, 25),
     ];
-    for (format, member, applied) in folders {
-        let folder = stored(format);
+    for (format, member, applied) in dirs {
+        let dir = stored(format);
         let (store, machine) = Store::new();
-        let disk = RaftDir::open(&folder.path().join("raft")).expect("a folder");
+        let disk = RaftDir::open(&dir.path().join("raft")).expect("a folder");
         let options = RaftOptions::new(MemberId::new(member).expect("not 0"), StartMode::Resume);
         let on_failure = |failure| panic!("{failure}");
         let raft = Raft::start(Box::new(disk), options, Same(machine), |_| NoPeers, on_failure);
@@ -120,8 +120,8 @@ async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
         raft.wait_applied(applied).await.expect("applied");
         raft.stop().await;
 
-        let told = told(format);
+        let reported = reported(format);
         let history = serde_json::to_value(store.read().history(100)).expect("JSON");
-        assert_eq!(history, told, "{format}");
+        assert_eq!(history, reported, "{format}");
     }
 }

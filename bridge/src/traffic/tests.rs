@@ -36,8 +36,8 @@ fn mirror() -> TrafficReplica {
 }
 
 fn requests(rings: &MetricsStore, now: Instant) -> Vec<u64> {
-    let told = rings.since(0, usize::MAX, now).reports;
-    told.iter().map(|told| told.report.entries[0].counts.requests).collect()
+    let reported = rings.since(0, usize::MAX, now).reports;
+    reported.iter().map(|reported| reported.report.entries[0].counts.requests).collect()
 }
 
 #[test]

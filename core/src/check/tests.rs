@@ -82,14 +82,14 @@ fn findings_are_grouped_with_code_and_fix() {
         problem.with_hint("give a backend a weight"),
         Problem::new(Code::Dangling, "no cluster has a service books/gone"),
     ];
-    let told = serde_json::to_value(ObjectStatus { problems }).expect("JSON");
+    let reported = serde_json::to_value(ObjectStatus { problems }).expect("JSON");
     let stored = StoredObjects {
         clusters: vec![],
         services: vec![
             service("reviews", 0, &[]),
             service("details", 2, &["port 80 is tcp in east and http in west"]),
         ],
-        rules: vec![document(Kind::HttpRoute, "reviews", json!({}), told)],
+        rules: vec![document(Kind::HttpRoute, "reviews", json!({}), reported)],
     };
     let seen = CheckInput { stored: Some(stored), ..CheckInput::new(status()) };
     expect![[r#"
@@ -146,7 +146,7 @@ fn a_healthy_federation_has_only_ok_findings() {
     assert!(findings.iter().all(|finding| finding.level == Level::Good), "{findings:?}");
 }
 
-fn told(findings: &[CheckOutcome]) -> String {
+fn reported(findings: &[CheckOutcome]) -> String {
     let lines = findings.iter().map(|it| {
         let fix = it.fix.as_ref().map(|fix| format!("\n  {fix}")).unwrap_or_default();
         format!("{:?} {}{fix}\n", it.level, it.text)
@@ -164,7 +164,7 @@ fn each_cluster_that_exports_a_service_is_checked() {
           `rialto describe service books/ratings` says where it should run, and why not
         Skipped west: endpoint health of 2 services is unknown
     "#]]
-    .assert_eq(&told(&services(&[
+    .assert_eq(&reported(&services(&[
         two("details", Some(0), Some(2)),
         two("ratings", Some(0), None),
         two("reviews", Some(1), None),
@@ -172,7 +172,7 @@ fn each_cluster_that_exports_a_service_is_checked() {
     expect![[r#"
         Good 1 service, 1 exported, healthy in every cluster that exports them
     "#]]
-    .assert_eq(&told(&services(&[two("details", Some(1), Some(2))], &[])));
+    .assert_eq(&reported(&services(&[two("details", Some(1), Some(2))], &[])));
 }
 
 fn reference(name: &str) -> Value {
@@ -192,13 +192,13 @@ fn a_route_that_leaves_requests_unmatched_is_reported() {
         Warning HTTPRoute books/some: requests to books/reviews that match no rule get 404
           to serve all other requests, add a last rule without `matches`
     "#]]
-    .assert_eq(&told(&rules(std::slice::from_ref(&some), Timestamp::default())));
+    .assert_eq(&reported(&rules(std::slice::from_ref(&some), Timestamp::default())));
     for rest in [json!([{}]), json!([{ "matches": [{ "path": { "value": "/" } }] }])] {
         let rest = route("rest", "reviews", rest);
         expect![[r#"
             Good 2 objects; all take effect
         "#]]
-        .assert_eq(&told(&rules(&[some.clone(), rest], Timestamp::default())));
+        .assert_eq(&reported(&rules(&[some.clone(), rest], Timestamp::default())));
     }
 }
 
@@ -215,11 +215,11 @@ fn a_cluster_split_that_overrides_a_failover_policy_is_reported() {
         Warning FailoverPolicy books/order: HTTPRoute books/details splits books/details between clusters, and its weights take precedence
           `rialto unshift books/details` ends the split
     "#]]
-    .assert_eq(&told(&rules(&[shifted.clone(), policy("details")], Timestamp::default())));
+    .assert_eq(&reported(&rules(&[shifted.clone(), policy("details")], Timestamp::default())));
     expect![[r#"
         Good 2 objects; all take effect
     "#]]
-    .assert_eq(&told(&rules(&[shifted, policy("reviews")], Timestamp::default())));
+    .assert_eq(&reported(&rules(&[shifted, policy("reviews")], Timestamp::default())));
 }
 
 #[test]
@@ -232,12 +232,12 @@ fn fault_injection_is_reported_until_it_ends() {
     expect![[r#"
         Warning TrafficPolicy books/fault-reviews: fault injection fails or delays calls to books/reviews until 1970-01-01T00:05:00.000Z
           `rialto fault books/reviews --stop` ends it at once
-    "#]].assert_eq(&told(&rules(&policy, Timestamp::default())));
+    "#]].assert_eq(&reported(&rules(&policy, Timestamp::default())));
     let end = Timestamp::from_unix_ms(300_000);
     expect![[r#"
         Good 1 object; all take effect
     "#]]
-    .assert_eq(&told(&rules(&policy, end)));
+    .assert_eq(&reported(&rules(&policy, end)));
 }
 
 #[test]

@@ -24,10 +24,10 @@ fn transcripts() {
 #[test]
 fn unknown_endpoints_are_not_reported_as_zero_endpoints() {
     let mut world = World::of("service books/details ports=9080/http clusters=east");
-    let told = |world: &World| world.health.summaries(&world.snapshot, &world.table, world.now);
-    assert_eq!(told(&world).len(), 1);
+    let reported = |world: &World| world.health.summaries(&world.snapshot, &world.table, world.now);
+    assert_eq!(reported(&world).len(), 1);
     world.table.epoch = 0;
-    assert_eq!(told(&world), []);
+    assert_eq!(reported(&world), []);
 }
 
 #[test]

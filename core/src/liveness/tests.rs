@@ -28,23 +28,23 @@ fn after(start: Instant, seconds: u64) -> Instant {
 
 #[test]
 fn no_component_counts_as_connected_after_its_lease_expires() {
-    let mut heard = LivenessTracker::default();
+    let mut liveness = LivenessTracker::default();
     let start = start();
-    heard.subscriber_opened(key("gw-1"), start);
-    let state = |now| heard.report(None, now).subscribers[0].contact.state;
+    liveness.subscriber_opened(key("gw-1"), start);
+    let state = |now| liveness.report(None, now).subscribers[0].contact.state;
     assert_eq!(state(start), ContactState::Connected);
     assert_eq!(state(after(start, 7)), ContactState::Silent);
 }
 
 #[test]
 fn a_component_not_seen_for_long_is_forgotten() {
-    let mut heard = LivenessTracker::default();
+    let mut liveness = LivenessTracker::default();
     let start = start();
-    let stream = heard.subscriber_opened(key("gw-1"), start);
-    heard.agent_opened(&east(), start);
-    heard.subscriber_seen(&key("gw-1"), stream, after(start, 10));
+    let stream = liveness.subscriber_opened(key("gw-1"), start);
+    liveness.agent_opened(&east(), start);
+    liveness.subscriber_seen(&key("gw-1"), stream, after(start, 10));
     let shown = |now| {
-        let report = heard.report(None, now);
+        let report = liveness.report(None, now);
         (report.subscribers.len(), report.agents.len())
     };
     let forgotten_s = limits::UNREACHABLE_RETENTION.as_secs();
@@ -55,14 +55,14 @@ fn a_component_not_seen_for_long_is_forgotten() {
 
 #[test]
 fn an_old_stream_does_not_affect_a_reconnected_component() {
-    let mut heard = LivenessTracker::default();
+    let mut liveness = LivenessTracker::default();
     let start = start();
-    let old = heard.subscriber_opened(key("gw-1"), start);
-    let new = heard.subscriber_opened(key("gw-1"), start);
-    heard.subscriber_acked(&key("gw-1"), new, Revision::new(1, 7));
-    heard.subscriber_acked(&key("gw-1"), old, Revision::new(1, 3));
-    heard.subscriber_closed(&key("gw-1"), old);
-    let report = heard.report(None, start);
+    let old = liveness.subscriber_opened(key("gw-1"), start);
+    let new = liveness.subscriber_opened(key("gw-1"), start);
+    liveness.subscriber_acked(&key("gw-1"), new, Revision::new(1, 7));
+    liveness.subscriber_acked(&key("gw-1"), old, Revision::new(1, 3));
+    liveness.subscriber_closed(&key("gw-1"), old);
+    let report = liveness.report(None, start);
     assert_eq!(report.subscribers[0].acked, Some(Revision::new(1, 7)));
     assert_eq!(report.subscribers[0].contact.state, ContactState::Connected);
 }
@@ -123,24 +123,24 @@ fn a_clean_shutdown_is_forgotten_by_all_nodes_and_a_crash_is_reported() {
 
 #[test]
 fn one_dead_gateway_of_two_is_counted_when_its_agent_has_forgotten_it() {
-    let mut heard = LivenessTracker::default();
+    let mut liveness = LivenessTracker::default();
     let start = start();
-    let lives = heard.subscriber_opened(key("gw-1"), start);
-    heard.subscriber_opened(key("gw-2"), start);
-    heard.subscriber_seen(&key("gw-1"), lives, after(start, 120));
+    let lives = liveness.subscriber_opened(key("gw-1"), start);
+    liveness.subscriber_opened(key("gw-2"), start);
+    liveness.subscriber_seen(&key("gw-1"), lives, after(start, 120));
     let address = "10.0.0.1:7000".parse().expect("an address");
     let reported = GatewayAddress { id: key("gw-1").id, address, tcp: None };
-    let report = heard.report(None, after(start, 121));
+    let report = liveness.report(None, after(start, 121));
     assert_eq!(report.gateways(&east(), &[reported]), GatewayCount { live: 1, total: 2 });
 }
 
 #[test]
 fn components_of_a_removed_cluster_are_not_reported_missing() {
-    let mut heard = LivenessTracker::default();
+    let mut liveness = LivenessTracker::default();
     let start = start();
-    heard.subscriber_opened(key("gw-1"), start);
-    heard.agent_opened(&east(), start);
-    let report = merge(&[heard.report(None, after(start, 60))]);
+    liveness.subscriber_opened(key("gw-1"), start);
+    liveness.agent_opened(&east(), start);
+    let report = merge(&[liveness.report(None, after(start, 60))]);
     assert_eq!((report.subscribers.len(), report.agents.len()), (1, 1));
     assert_eq!(report.filter_clusters(|_| false), LivenessReport::default());
 }
@@ -152,46 +152,50 @@ fn an_older_node_reports_no_departed_components() {
         serde_json::from_str::<LivenessReport>(told).expect("as before"),
         LivenessReport::default()
     );
-    let mut heard = LivenessTracker::default();
+    let mut liveness = LivenessTracker::default();
     let start = start();
-    heard.subscriber_left(key("gw-1"), start);
-    let report = heard.report(None, after(start, 1));
+    liveness.subscriber_left(key("gw-1"), start);
+    let report = liveness.report(None, after(start, 1));
     let text = serde_json::to_string(&report).expect("text keys only");
     assert_eq!(serde_json::from_str::<LivenessReport>(&text).expect("as written"), report);
 }
 
 #[test]
 fn convergence_counts_live_components_and_names_lagging_ones() {
-    let mut heard = LivenessTracker::default();
+    let mut liveness = LivenessTracker::default();
     let start = start();
-    let first = heard.subscriber_opened(key("gw-1"), start);
-    let gone = heard.subscriber_opened(key("gw-2"), start);
-    heard.subscriber_acked(&key("gw-1"), first, Revision::new(1, 5));
-    heard.subscriber_closed(&key("gw-2"), gone);
-    let at = |heard: &LivenessTracker, now, index| {
-        let subscribers = heard.report(None, now).subscribers;
+    let first = liveness.subscriber_opened(key("gw-1"), start);
+    let gone = liveness.subscriber_opened(key("gw-2"), start);
+    liveness.subscriber_acked(&key("gw-1"), first, Revision::new(1, 5));
+    liveness.subscriber_closed(&key("gw-2"), gone);
+    let at = |liveness: &LivenessTracker, now, index| {
+        let subscribers = liveness.report(None, now).subscribers;
         let found = convergence(Revision::new(1, index), &subscribers, vec![]);
         (found.acked, found.total, found.is_complete())
     };
-    assert_eq!(at(&heard, after(start, 1), 5), (1, 2, false), "gw-2 may return within its lease");
-    heard.subscriber_seen(&key("gw-1"), first, after(start, 7));
-    assert_eq!(at(&heard, after(start, 8), 5), (1, 1, true), "gw-2 is given up");
-    assert_eq!(at(&heard, after(start, 8), 6), (0, 1, false));
+    assert_eq!(
+        at(&liveness, after(start, 1), 5),
+        (1, 2, false),
+        "gw-2 may return within its lease"
+    );
+    liveness.subscriber_seen(&key("gw-1"), first, after(start, 7));
+    assert_eq!(at(&liveness, after(start, 8), 5), (1, 1, true), "gw-2 is given up");
+    assert_eq!(at(&liveness, after(start, 8), 6), (0, 1, false));
 }
 
 #[test]
 fn an_agent_that_never_connected_is_unknown_and_reports_no_health() {
-    let mut heard = LivenessTracker::default();
+    let mut liveness = LivenessTracker::default();
     let start = start();
-    assert_eq!(heard.report(None, start).agent(&east()).state, ContactState::Unknown);
-    let stream = heard.agent_opened(&east(), start);
+    assert_eq!(liveness.report(None, start).agent(&east()).state, ContactState::Unknown);
+    let stream = liveness.agent_opened(&east(), start);
     let summary = HealthSummary {
         service: "books/details".parse().expect("a service name"),
         port: 9080,
         healthy: 1,
         total: 2,
     };
-    let counts = |heard: &LivenessTracker, now| {
+    let counts = |liveness: &LivenessTracker, now| {
         let inside = rialto_types::service::ServiceInCluster {
             exported: true,
             exported_by: None,
@@ -207,13 +211,13 @@ fn an_agent_that_never_connected_is_unknown_and_reports_no_health() {
             virtual_ips: BTreeMap::new(),
             conflicts: Vec::new(),
         };
-        heard.report(None, now).add_health(&summary.service, &mut status);
+        liveness.report(None, now).add_health(&summary.service, &mut status);
         status.clusters[&east()].endpoints.clone()
     };
-    assert_eq!(counts(&heard, start), []);
-    heard.agent_health(&east(), stream, vec![summary.clone()], start);
+    assert_eq!(counts(&liveness, start), []);
+    liveness.agent_health(&east(), stream, vec![summary.clone()], start);
     let told = EndpointCount { port: 9080, healthy: 1, total: 2, age_ms: 3_000 };
-    assert_eq!(counts(&heard, after(start, 3)), [told]);
+    assert_eq!(counts(&liveness, after(start, 3)), [told]);
 }
 
 #[test]
@@ -261,14 +265,14 @@ fn a_restarted_node_has_incomplete_liveness_for_one_lease() {
         address: "one:7600".into(),
     }];
     let start = start();
-    let warnings = |heard: &LivenessTracker, now| {
+    let warnings = |liveness: &LivenessTracker, now| {
         let member = MemberReport {
             raft_id: 1,
             role: MemberRole::Leader,
             term: 2,
             applied: 9,
             commit: 9,
-            again_ms: heard.since_restart_ms(now),
+            again_ms: liveness.since_restart_ms(now),
             own: NodeDiagnostics::default(),
         };
         restart_warnings(&members, &[member])
@@ -290,7 +294,7 @@ fn a_restarted_node_has_incomplete_liveness_for_one_lease() {
 fn agent_findings_are_reported_with_their_age_and_clock_skew() {
     use rialto_types::finding::FindingLevel;
 
-    let mut heard = LivenessTracker::default();
+    let mut liveness = LivenessTracker::default();
     let start = start();
     let told = |at: u64, count: usize| DiagnosticsReport {
         version: "0.0.0".into(),
@@ -299,19 +303,19 @@ fn agent_findings_are_reported_with_their_age_and_clock_skew() {
         findings: vec![Finding::new("names", FindingLevel::Good, "x".repeat(5_000)); count],
     };
     let clock = Timestamp::from_unix_ms(100_000);
-    let old = heard.agent_opened(&east(), start);
-    heard.agent_diagnostics(&east(), old, told(130_000, 1), clock, start);
+    let old = liveness.agent_opened(&east(), start);
+    liveness.agent_diagnostics(&east(), old, told(130_000, 1), clock, start);
     // The agent opens a new session: the old session's findings still count, but its later messages
     // are ignored.
-    let new = heard.agent_opened(&east(), after(start, 1));
-    heard.agent_diagnostics(&east(), old, told(0, 0), clock, after(start, 2));
-    let report = heard.report(None, after(start, 2));
+    let new = liveness.agent_opened(&east(), after(start, 1));
+    liveness.agent_diagnostics(&east(), old, told(0, 0), clock, after(start, 2));
+    let report = liveness.report(None, after(start, 2));
     let examined = report.diagnosis(&east()).expect("it was told");
     assert_eq!((examined.clock_ahead_ms, examined.age_ms), (30_000, 2_000));
     assert_eq!(examined.findings[0].text.len(), limits::FINDING_TEXT_CHARS_MAX);
 
-    heard.agent_diagnostics(&east(), new, told(40_000, 500), clock, after(start, 3));
-    let report = heard.report(None, after(start, 3));
+    liveness.agent_diagnostics(&east(), new, told(40_000, 500), clock, after(start, 3));
+    let report = liveness.report(None, after(start, 3));
     let examined = report.diagnosis(&east()).expect("it was told");
     assert_eq!((examined.clock_ahead_ms, examined.age_ms), (-60_000, 0));
     assert_eq!(examined.findings.len(), limits::FINDINGS_MAX);
@@ -319,13 +323,13 @@ fn agent_findings_are_reported_with_their_age_and_clock_skew() {
 
 #[test]
 fn a_connected_gateway_with_an_older_format_is_reported() {
-    let mut heard = LivenessTracker::default();
+    let mut liveness = LivenessTracker::default();
     let start = start();
     for (id, format) in [("old", Format::FIFTH), ("new", Format::SIXTH)] {
-        let stream = heard.subscriber_opened(key(id), start);
-        heard.subscriber_version(&key(id), stream, "0.0.0".into(), format);
+        let stream = liveness.subscriber_opened(key(id), start);
+        liveness.subscriber_version(&key(id), stream, "0.0.0".into(), format);
     }
-    let told = |format, now| outdated(&heard.report(None, now).subscribers, format);
+    let told = |format, now| outdated(&liveness.report(None, now).subscribers, format);
     assert_eq!(told(Format::FIFTH, start), [""; 0]);
     let named = told(Format::SIXTH, start);
     assert!(named.len() == 1 && named[0].starts_with("gateway old of east"), "{named:?}");
@@ -334,18 +338,18 @@ fn a_connected_gateway_with_an_older_format_is_reported() {
 
 #[test]
 fn a_displaced_stream_is_restored_when_the_other_one_ends() {
-    let mut heard = LivenessTracker::default();
+    let mut liveness = LivenessTracker::default();
     let now = start();
     let key = key("gw-1");
-    let first = heard.subscriber_opened(key.clone(), now);
-    let second = heard.subscriber_opened(key.clone(), now);
-    assert!(heard.subscriber_seen(&key, first, now), "the two must not take turns");
-    heard.subscriber_closed(&key, second);
-    assert!(!heard.subscriber_seen(&key, first, now));
+    let first = liveness.subscriber_opened(key.clone(), now);
+    let second = liveness.subscriber_opened(key.clone(), now);
+    assert!(liveness.subscriber_seen(&key, first, now), "the two must not take turns");
+    liveness.subscriber_closed(&key, second);
+    assert!(!liveness.subscriber_seen(&key, first, now));
 
-    let first = heard.agent_opened(&east(), now);
-    let second = heard.agent_opened(&east(), now);
-    assert!(heard.agent_seen(&east(), first, now));
-    heard.agent_closed(&east(), second);
-    assert!(!heard.agent_seen(&east(), first, now));
+    let first = liveness.agent_opened(&east(), now);
+    let second = liveness.agent_opened(&east(), now);
+    assert!(liveness.agent_seen(&east(), first, now));
+    liveness.agent_closed(&east(), second);
+    assert!(!liveness.agent_seen(&east(), first, now));
 }

@@ -25,13 +25,13 @@ fn transcripts() {
 /// gateways, `leader` (another one), `no leader`, `for TIME`.
 fn run(held: &mut Option<Federation>, line: &str) -> String {
     let words: Vec<&str> = line.split_whitespace().collect();
-    let (verb, rest) = words.split_first().expect("a word");
-    if *verb == "limit" {
+    let (subcommand, rest) = words.split_first().expect("a word");
+    if *subcommand == "limit" {
         *held = Some(Federation::new(parse(rest[0]), &rest[1..]));
         return String::new();
     }
     let federation = held.as_mut().expect("`limit` comes first");
-    match *verb {
+    match *subcommand {
         "ask" => rest.iter().for_each(|word| {
             let (name, requests) = word.split_once('=').expect("GATEWAY=REQUESTS");
             federation.ask(name, parse(requests));

@@ -228,15 +228,15 @@ fn datagrams_within_a_byte_limit_get_their_responses() {
 #[test]
 fn responses_beyond_the_limit_do_not_block_the_callers_datagrams() {
     let passes = limited_flow();
-    let mut heard = 0;
+    let mut liveness = 0;
     for ms in 0..10_000 {
         if ms % 7 == 0 {
             passes(bytes::Towards::Caller, 100, ms);
             passes(bytes::Towards::Caller, 100, ms);
         }
-        heard += u32::from(ms % 100 == 99 && passes(bytes::Towards::Service, 10, ms));
+        liveness += u32::from(ms % 100 == 99 && passes(bytes::Towards::Service, 10, ms));
     }
-    assert!(heard >= 10, "{heard} of 100");
+    assert!(liveness >= 10, "{liveness} of 100");
 }
 
 #[test]

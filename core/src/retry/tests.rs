@@ -41,8 +41,8 @@ fn run(line: &str) -> String {
     let mut now = world.now;
     let mut text = String::new();
     for event in events.split(", ") {
-        let said = handle(&mut retries, event, !words.contains(&"large"), &mut now);
-        let _ = writeln!(text, "{event}: {said}");
+        let logged = handle(&mut retries, event, !words.contains(&"large"), &mut now);
+        let _ = writeln!(text, "{event}: {logged}");
     }
     text
 }

@@ -85,8 +85,8 @@ impl Leader {
                 self.session.run(&format!("as rollout:{service}"));
                 let applied = self.session.apply(action);
                 self.session.run("as token:admin");
-                let told = self.session.state.history(1).items.remove(0).summary;
-                format!("{applied}\n{told}")
+                let reported = self.session.state.history(1).items.remove(0).summary;
+                format!("{applied}\n{reported}")
             }
         }
     }

@@ -169,8 +169,8 @@ fn a_service_can_be_split_between_the_clusters_that_export_it() {
     assert!(!session.state.names_clusters(&parent, &named(["east", "reviews"])));
     session.run("shift-clusters books/reviews west=90 east=10");
     let backends = session.state.default_backends(&parent).expect("one route");
-    let told = backends.iter().map(|it| (it.share_name().to_string(), it.weight));
-    assert_eq!(told.collect::<Vec<_>>(), [("east".into(), 10), ("west".into(), 90)]);
+    let reported = backends.iter().map(|it| (it.share_name().to_string(), it.weight));
+    assert_eq!(reported.collect::<Vec<_>>(), [("east".into(), 10), ("west".into(), 90)]);
     assert_eq!(codec::encode(&session.state)[0], Format::FOURTH.number());
 }
 
@@ -230,8 +230,8 @@ fn ca_private_keys_are_never_shown() {
     session.run("delete Cluster east");
     let shown = format!("{:?} {:?}", session.state.history(usize::MAX), session.state);
     assert!(!shown.contains("sealed-"), "{shown}");
-    let told = serde_json::to_string(&session.state.history(usize::MAX)).expect("text keys");
-    assert!(!told.contains("sealed-"), "{told}");
+    let reported = serde_json::to_string(&session.state.history(usize::MAX)).expect("text keys");
+    assert!(!reported.contains("sealed-"), "{reported}");
 }
 
 #[test]

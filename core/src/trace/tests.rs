@@ -10,8 +10,8 @@ fn transcripts() {
     transcript::check("trace", || {
         let mut share = SampleRate { millionths: 0 };
         move |line| {
-            let (verb, rest) = line.split_once(' ').expect("a verb and its argument");
-            if verb == "share" {
+            let (subcommand, rest) = line.split_once(' ').expect("a verb and its argument");
+            if subcommand == "share" {
                 let number: f64 = rest.parse().expect("a number");
                 share = number.try_into().expect("a share");
                 return String::new();

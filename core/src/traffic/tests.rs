@@ -165,14 +165,14 @@ fn rejections_are_listed_by_reason_and_only_for_reporting_gateways() {
     }
     let over = limits::TRAFFIC_WINDOW_DEFAULT;
     let all = world.window().refusals_by(over, |flow| Some(flow.from.to_string()));
-    let told: Vec<_> = all.into_iter().map(|((from, code), sums)| (from, code, sums)).collect();
+    let reported: Vec<_> = all.into_iter().map(|((from, code), sums)| (from, code, sums)).collect();
     let expect = [
         ("east".to_string(), Code::AccessDenied, (60, 2.0)),
         ("east".to_string(), Code::RequestMalformed, (30, 1.0)),
     ];
-    assert_eq!(told.len(), expect.len(), "{told:?}");
+    assert_eq!(reported.len(), expect.len(), "{reported:?}");
     for expected in expect {
-        assert!(told.contains(&expected), "{told:?}");
+        assert!(reported.contains(&expected), "{reported:?}");
     }
     // Another control plane node receives all the data that one has stored.
     let page = world.rings.since(0, usize::MAX, world.now());
@@ -321,7 +321,7 @@ fn retention_shrinks_when_the_size_limit_is_exceeded() {
     }
     let page = rings.since(0, usize::MAX, now);
     assert_eq!(page.reports.len(), limits::TRAFFIC_RING_ENTRIES_MAX / 1_024);
-    assert_eq!(page.reports.last().map(|told| told.report.end_ms), Some(300_000));
+    assert_eq!(page.reports.last().map(|reported| reported.report.end_ms), Some(300_000));
 }
 
 #[test]
@@ -453,8 +453,8 @@ proptest! {
                     let page = members[index].since(positions[index], bytes_max, now);
                     positions[index] = page.position;
                     more = page.more;
-                    for told in page.reports {
-                        mirrors[index].push_forwarded(told, now).expect("in order");
+                    for reported in page.reports {
+                        mirrors[index].push_forwarded(reported, now).expect("in order");
                     }
                 }
             }

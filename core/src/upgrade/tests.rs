@@ -6,8 +6,11 @@ use crate::testing::session::StateFixture;
 fn a_federation_of_this_release_has_nothing_to_finish() {
     let mut session = StateFixture::default();
     session.run("bootstrap 1 acme");
-    let told = status(&session.state, session.state.stored_format(), members("a b!"));
-    assert_eq!((told.finished, told.stored, told.warnings.len()), (true, Format::CURRENT, 0));
+    let reported = status(&session.state, session.state.stored_format(), members("a b!"));
+    assert_eq!(
+        (reported.finished, reported.stored, reported.warnings.len()),
+        (true, Format::CURRENT, 0)
+    );
     assert_eq!(session.state.format(), Format::FIRST, "older gateways lack nothing");
 }
 
@@ -54,8 +57,8 @@ fn a_repair_waits_for_older_nodes_but_not_for_unreachable_ones() {
 fn a_node_still_on_an_earlier_release_after_the_upgrade_is_reported() {
     let mut session = StateFixture::default();
     session.run("finish-upgrade");
-    let told = status(&session.state, Format::CURRENT, members("a b- c!")).warnings;
-    assert!(matches!(&told[..], [one] if one.starts_with("b runs an earlier")), "{told:?}");
+    let reported = status(&session.state, Format::CURRENT, members("a b- c!")).warnings;
+    assert!(matches!(&reported[..], [one] if one.starts_with("b runs an earlier")), "{reported:?}");
 }
 
 fn newer() -> Action {

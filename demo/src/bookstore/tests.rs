@@ -45,9 +45,9 @@ async fn reviews_identifies_itself_and_calls_ratings() -> anyhow::Result<()> {
     let (reviews, _reviews_end) = started(asking).await?;
     let (status, _, body) = get(&reviews, "/").await.map_err(|kind| anyhow::anyhow!("{kind:?}"))?;
     assert_eq!(status, 200);
-    let told: Value = serde_json::from_slice(&body)?;
-    assert_eq!(told["version"], "v2");
-    assert_eq!(told["ratings"]["stars"], json!([5, 4]));
+    let reported: Value = serde_json::from_slice(&body)?;
+    assert_eq!(reported["version"], "v2");
+    assert_eq!(reported["ratings"]["stars"], json!([5, 4]));
     Ok(())
 }
 

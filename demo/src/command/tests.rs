@@ -4,8 +4,8 @@ use crate::FORKS;
 #[tokio::test]
 async fn valid_commands_get_a_response_and_invalid_ones_are_rejected() -> anyhow::Result<()> {
     let _alone = FORKS.lock().await;
-    let folder = tempfile::tempdir()?;
-    let mut supervisor = Supervisor::new("/nowhere".into(), folder.path(), None)?;
+    let dir = tempfile::tempdir()?;
+    let mut supervisor = Supervisor::new("/nowhere".into(), dir.path(), None)?;
     for (asked, expected) in [
         ("\"Ps\"\n", "NAME"),
         (r#"{"Kill":{"name":"x"}}"#, "no process `x`"),

@@ -6,8 +6,8 @@ const PLANS: [AddressPlan; 2] =
 #[test]
 fn every_server_accepts_its_configuration() -> anyhow::Result<()> {
     for plan in PLANS {
-        let folder = tempfile::tempdir()?;
-        let files = Files::new(folder.path());
+        let dir = tempfile::tempdir()?;
+        let files = Files::new(dir.path());
         for host in BRIDGE_HOSTS {
             files.write_bridge(plan, host)?;
         }

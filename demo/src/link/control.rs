@@ -135,12 +135,12 @@ pub(super) enum LinkRequest {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum LinkReply {
-    Links(Vec<Direction>),
+    Links(Vec<LinkDirection>),
     Refused(String),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Direction {
+pub(crate) struct LinkDirection {
     pub(crate) from: DemoSite,
     pub(crate) to: DemoSite,
     pub(crate) shape: Shape,
@@ -151,7 +151,7 @@ pub(crate) fn change_link(
     dir: &Path,
     between: (DemoSite, DemoSite),
     change: LinkChange,
-) -> anyhow::Result<Vec<Direction>> {
+) -> anyhow::Result<Vec<LinkDirection>> {
     if between.0 == between.1 {
         bail!("a link has two ends; `{}` was given twice", between.0);
     }
@@ -162,7 +162,7 @@ pub(crate) fn command_socket(dir: &Path) -> std::path::PathBuf {
     dir.join("link.sock")
 }
 
-fn send(dir: &Path, request: &LinkRequest) -> anyhow::Result<Vec<Direction>> {
+fn send(dir: &Path, request: &LinkRequest) -> anyhow::Result<Vec<LinkDirection>> {
     let reply_path = dir.join(format!("link-{}.sock", std::process::id()));
     let reply = exchange(&reply_path, dir, request);
     let _ = std::fs::remove_file(&reply_path);
@@ -185,12 +185,12 @@ fn exchange(reply_path: &Path, dir: &Path, request: &LinkRequest) -> anyhow::Res
     serde_json::from_slice(&buffer[..size]).context("the link's response could not be read")
 }
 
-fn table(directions: &[Direction]) -> String {
+fn table(directions: &[LinkDirection]) -> String {
     let mut text = format!(
         "{:<20}{:>10}{:>9}{:>12}{:>9}{:>12}{:>9}{:>12}\n",
         "LINK", "ONE WAY", "LOSS", "RATE", "UDP", "PACKETS", "LOST", "OVERFLOWED"
     );
-    for Direction { from, to, shape, counters } in directions {
+    for LinkDirection { from, to, shape, counters } in directions {
         let rate = match shape.rate_bits_per_second {
             Some(bits) => format!("{}mbit", bits as f64 / 1e6),
             None => "none".to_owned(),

@@ -7,11 +7,11 @@ use crate::FORKS;
 const PROGRAM: &str =
     "#!/bin/sh\nwhile [ \"$1\" != -- ]; do shift; done\nshift 2\nexec sh -c \"$1\"\n";
 
-fn supervisor(folder: &Path) -> anyhow::Result<Supervisor> {
-    let program = folder.join("program");
+fn supervisor(dir: &Path) -> anyhow::Result<Supervisor> {
+    let program = dir.join("program");
     fs::write(&program, PROGRAM)?;
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755))?;
-    Supervisor::new(program, folder, None)
+    Supervisor::new(program, dir, None)
 }
 
 fn spec(name: &str, script: &str, ready: ReadinessProbe) -> ProcessSpec {
@@ -25,8 +25,8 @@ fn ready_line() -> ReadinessProbe {
 #[tokio::test]
 async fn a_process_is_started_killed_and_started_again() -> anyhow::Result<()> {
     let _alone = FORKS.lock().await;
-    let folder = tempfile::tempdir()?;
-    let mut supervisor = supervisor(folder.path())?;
+    let dir = tempfile::tempdir()?;
+    let mut supervisor = supervisor(dir.path())?;
     supervisor.start(spec("one", "echo ready; exec sleep 60", ready_line())).await?;
     assert!(supervisor.is_running("one"));
     assert!(!supervisor.kill("one").await?.success());
@@ -42,8 +42,8 @@ async fn a_process_is_started_killed_and_started_again() -> anyhow::Result<()> {
 #[tokio::test]
 async fn a_process_that_exits_before_it_is_ready_is_reported_with_its_log() -> anyhow::Result<()> {
     let _alone = FORKS.lock().await;
-    let folder = tempfile::tempdir()?;
-    let mut supervisor = supervisor(folder.path())?;
+    let dir = tempfile::tempdir()?;
+    let mut supervisor = supervisor(dir.path())?;
     let started = supervisor.start(spec("one", "echo broken; exit 3", ready_line())).await;
     let text = started.err().map(|error| format!("{error:#}")).unwrap_or_default();
     assert!(text.contains("`one` ended") && text.contains("one.log"), "{text}");
@@ -54,8 +54,8 @@ async fn a_process_that_exits_before_it_is_ready_is_reported_with_its_log() -> a
 #[tokio::test]
 async fn sigterm_lets_a_process_exit_gracefully() -> anyhow::Result<()> {
     let _alone = FORKS.lock().await;
-    let folder = tempfile::tempdir()?;
-    let mut supervisor = supervisor(folder.path())?;
+    let dir = tempfile::tempdir()?;
+    let mut supervisor = supervisor(dir.path())?;
     let script = "trap 'exit 7' TERM; echo ready; while :; do sleep 0.01; done";
     supervisor.start(spec("one", script, ready_line())).await?;
     assert_eq!(supervisor.stop("one").await?.code(), Some(7));
@@ -65,8 +65,8 @@ async fn sigterm_lets_a_process_exit_gracefully() -> anyhow::Result<()> {
 #[tokio::test]
 async fn the_error_for_an_unknown_name_lists_the_known_ones() -> anyhow::Result<()> {
     let _alone = FORKS.lock().await;
-    let folder = tempfile::tempdir()?;
-    let mut supervisor = supervisor(folder.path())?;
+    let dir = tempfile::tempdir()?;
+    let mut supervisor = supervisor(dir.path())?;
     supervisor.start(spec("one", "exec sleep 60", ReadinessProbe::Immediate)).await?;
     let text = supervisor.kill("two").await.err().map(|error| error.to_string());
     assert_eq!(text.as_deref(), Some("the demo has no process `two`; it has one"));

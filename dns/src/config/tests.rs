@@ -22,8 +22,8 @@ fn defaults_listen_on_loopback_and_allow_only_private_clients() {
     {
         assert!(answers(workload), "{workload}");
     }
-    for stranger in ["8.8.8.8", "172.32.0.1", "100.128.0.1", "169.254.1.1", "2001:db8::1"] {
-        assert!(!answers(stranger), "{stranger}");
+    for outsider in ["8.8.8.8", "172.32.0.1", "100.128.0.1", "169.254.1.1", "2001:db8::1"] {
+        assert!(!answers(outsider), "{outsider}");
     }
 }
 

@@ -8,14 +8,14 @@ use crate::testing::query;
 /// shutdown is clean.
 #[tokio::test(flavor = "multi_thread")]
 async fn forwarding_does_not_wait_for_a_certificate() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a folder");
     let upstream = UdpSocket::bind("127.0.0.1:0").await.expect("a socket");
     let listeners = bind(&[SocketAddr::from(([127, 0, 0, 1], 0))]).await.expect("a listener");
     let listen = listeners[0].address;
     let config = Config {
         id: Some("one".parse().expect("an id")),
-        data_folder: folder.path().to_owned(),
-        agent_socket: Some(folder.path().join("agent.sock")),
+        data_dir: dir.path().to_owned(),
+        agent_socket: Some(dir.path().join("agent.sock")),
         agent: None,
         listen: vec![listen],
         listen_tls: Vec::new(),

@@ -243,11 +243,11 @@ async fn upstreams_discovered_later_are_used() {
 /// The TLS resolver is another proxy's server, so that the test covers both sides.
 #[tokio::test]
 async fn a_tls_resolver_is_verified_by_name_and_reconnected_after_an_outage() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a folder");
     let made = rcgen::generate_simple_self_signed(["dns.test".to_owned()]).expect("a certificate");
     let files = CertificateFiles {
-        certificate_file: folder.path().join("tls.crt"),
-        key_file: folder.path().join("tls.key"),
+        certificate_file: dir.path().join("tls.crt"),
+        key_file: dir.path().join("tls.key"),
     };
     std::fs::write(&files.certificate_file, made.cert.pem()).expect("written");
     std::fs::write(&files.key_file, made.signing_key.serialize_pem()).expect("written");

@@ -43,7 +43,7 @@ fn findings_include_a_fix() {
     assert_eq!(found(Some(vec![SocketAddr::from(([192, 0, 2, 1], 53))]), unrouted(false)), []);
     assert_eq!(found(None, None), []);
     let unreached = Some(Ipv4Addr::new(246, 0, 0, 7));
-    let told = findings(
+    let reported = findings(
         &id,
         &HostStatus {
             resolvers: None,
@@ -52,7 +52,7 @@ fn findings_include_a_fix() {
             unreachable: Vec::new(),
         },
     );
-    let fix = told[0].fix.as_deref().expect("what to do");
+    let fix = reported[0].fix.as_deref().expect("what to do");
     assert!(fix.contains("ip route replace local 246.0.0.0/16 dev lo"), "{fix}");
     let both = found(Some(Vec::new()), unrouted(true));
     assert!(both[0].1.contains("`upstreams`"), "{both:?}");

@@ -34,12 +34,12 @@ fn resolv_conf_is_parsed_like_libc() {
 /// This proxy has been the host's resolver since its last start.
 #[test]
 fn earlier_resolvers_are_retained_if_the_file_names_only_the_proxy() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = |name: &str| folder.path().join(name);
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = |name: &str| dir.path().join(name);
     let put = |name: &str, text: &str| std::fs::write(path(name), text).expect("a file");
     let own = addresses(["127.0.0.1:53"]);
     let places =
-        ResolverDiscovery::with_files(vec![path("system"), path("platform")], folder.path(), own);
+        ResolverDiscovery::with_files(vec![path("system"), path("platform")], dir.path(), own);
     assert_eq!(places.find(), [], "there is nobody but this proxy");
 
     put("system", "nameserver 192.0.2.1\nnameserver fe80::1%7\n");
@@ -59,10 +59,9 @@ fn earlier_resolvers_are_retained_if_the_file_names_only_the_proxy() {
 
 #[test]
 fn a_missing_file_falls_back_to_localhost() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a folder");
     let own = addresses(["192.0.2.9:53"]);
-    let places =
-        ResolverDiscovery::with_files(vec![folder.path().join("none")], folder.path(), own);
+    let places = ResolverDiscovery::with_files(vec![dir.path().join("none")], dir.path(), own);
     assert_eq!(places.find(), addresses(["127.0.0.1:53"]));
 }
 

@@ -272,15 +272,15 @@ fn clients_outside_the_allowed_ranges_are_refused() {
         let action = server.handle(&query(OURS, A), source, DnsTransport::Udp);
         assert_eq!(format_action(&action), expected, "{source}");
     }
-    let stranger = "192.0.2.1".parse().expect("an address");
+    let outsider = "192.0.2.1".parse().expect("an address");
     let answer = with(0x8180, [1, 0, 0, 0], &[]);
-    assert_eq!(format_action(&server.handle(&answer, stranger, DnsTransport::Udp)), "silence");
-    assert_eq!(format_action(&server.handle(&[7; 5], stranger, DnsTransport::Udp)), "silence");
-    let forwarded = server.handle(&query("example.com", A), stranger, DnsTransport::Tcp);
+    assert_eq!(format_action(&server.handle(&answer, outsider, DnsTransport::Udp)), "silence");
+    assert_eq!(format_action(&server.handle(&[7; 5], outsider, DnsTransport::Udp)), "silence");
+    let forwarded = server.handle(&query("example.com", A), outsider, DnsTransport::Tcp);
     assert_eq!(format_action(&forwarded), "REFUSED 0 0 0");
     assert_eq!(server.metrics.refused("client"), 6);
     // CoreDNS treats an answer without the question as malformed.
-    let QueryAction::Reply(refused) = server.handle(&query(OURS, A), stranger, DnsTransport::Udp)
+    let QueryAction::Reply(refused) = server.handle(&query(OURS, A), outsider, DnsTransport::Udp)
     else {
         panic!("no answer")
     };

@@ -34,12 +34,12 @@ const PORT: u16 = 9080;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_gateway_joins_serves_and_restarts_from_disk_without_the_control_plane() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a folder");
     let origin = origin().await;
     let vip = virtual_ip();
-    let world = World::start(folder.path(), vip, origin).await;
+    let world = World::start(dir.path(), vip, origin).await;
 
-    let (gateway, stop) = start(folder.path()).await;
+    let (gateway, stop) = start(dir.path()).await;
     ready(gateway.0).await;
     assert_eq!(ask(vip).await, b"here");
     let metrics = get(gateway.0, "/metrics").await;
@@ -50,14 +50,14 @@ async fn a_gateway_joins_serves_and_restarts_from_disk_without_the_control_plane
     assert!(debug.contains("\"workers\":[0,1]"), "{debug}");
 
     // The local table takes effect before it is persisted.
-    let kept = folder.path().join("gateway/local.good");
+    let kept = dir.path().join("gateway/local.good");
     until_async("the table is kept", async || kept.exists()).await;
 
     // Stop the control plane and the agent, then the gateway. Only the gateway restarts.
     world.stop().await;
     stop.cancel();
     gateway.1.await.expect("no panic").expect("stops in order");
-    let (gateway, stop) = start(folder.path()).await;
+    let (gateway, stop) = start(dir.path()).await;
     let pending = get(gateway.0, "/readyz").await;
     assert!(!pending.contains("a first local table"), "before any listener: {pending}");
     ready(gateway.0).await;
@@ -80,12 +80,12 @@ fn a_snapshot_with_a_non_base64_trust_anchor_is_rejected() {
 
 type Running = (SocketAddr, tokio::task::JoinHandle<anyhow::Result<()>>);
 
-async fn start(folder: &Path) -> (Running, CancellationToken) {
+async fn start(dir: &Path) -> (Running, CancellationToken) {
     let config = Config {
         memory_budget_bytes: None,
         id: Some("g1".parse().expect("valid")),
-        data_folder: folder.join("gateway"),
-        agent_socket: Some(folder.join("agent.sock")),
+        data_dir: dir.join("gateway"),
+        agent_socket: Some(dir.join("agent.sock")),
         agent: None,
         udp: crate::config::UdpLimits::default(),
         tunnel: TunnelConfig {
@@ -100,7 +100,7 @@ async fn start(folder: &Path) -> (Running, CancellationToken) {
         capture: CaptureMode::Bind,
         http: crate::config::HttpConfig::default(),
         admin: (Ipv4Addr::LOCALHOST, 0).into(),
-        access_log: AccessLogTarget::File(folder.join("access.log")),
+        access_log: AccessLogTarget::File(dir.join("access.log")),
         otlp: None,
         trace_share: None,
         handover_time_max: Duration::ZERO,
@@ -175,7 +175,7 @@ struct World {
 }
 
 impl World {
-    async fn start(folder: &Path, vip: Ipv4Addr, origin: SocketAddr) -> Self {
+    async fn start(dir: &Path, vip: Ipv4Addr, origin: SocketAddr) -> Self {
         let issuer = |domain: &TrustDomain, serial| {
             Arc::new(Issuer::create(domain, [serial; 16], identity::now()).expect("an issuer"))
         };
@@ -218,7 +218,7 @@ impl World {
         let routes = Routes::new(LocalServer::new(service.clone()));
         let part = identity(&east_issuer, Role::Agent);
         tasks.spawn(transport::serve(agent, part, gateways(), routes, stop.clone()));
-        let socket = transport::bind_local(&folder.join("agent.sock")).expect("binds");
+        let socket = transport::bind_local(&dir.join("agent.sock")).expect("binds");
         let routes = Routes::new(LocalJoinServer::new(service));
         tasks.spawn(transport::serve_local(socket, routes, stop.clone()));
         Self { stop, tasks }

@@ -285,9 +285,9 @@ async fn a_malformed_request_gets_an_error_and_is_not_forwarded() {
             assert_eq!(read_all(&mut client.stream).await.expect("an end").len(), 0);
         }
         assert_eq!(origin.request_count(), 0);
-        let far = &world.gateways["east"].metrics;
+        let inbound = &world.gateways["east"].metrics;
         let labels = SideReason { side: Side::Near, reason: "content_length_repeated" };
-        assert_eq!(far.refusals.get_or_create(&labels).get(), 1);
+        assert_eq!(inbound.refusals.get_or_create(&labels).get(), 1);
     })
     .await;
 }
@@ -428,13 +428,13 @@ async fn a_non_idempotent_request_is_delivered_once_when_its_gateway_dies() {
             let power = Rc::new(OnceCell::<Power>::new());
             let cut = Rc::clone(&power);
             let endpoint = west.origin.address;
-            let before_west = Origin::start(move |mut near| {
+            let before_west = Origin::start(move |mut outbound| {
                 cut.get().expect("set before the first request").cut();
                 async move {
-                    let mut far = TcpStream::connect(endpoint).await.expect("west listens");
+                    let mut inbound = TcpStream::connect(endpoint).await.expect("west listens");
                     tokio::task::spawn_local(async move {
                         // Both connections close when the test ends.
-                        let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
+                        let _ = tokio::io::copy_bidirectional(&mut outbound, &mut inbound).await;
                     });
                 }
             })

@@ -95,7 +95,7 @@ async fn an_import_port_accepts_pods_of_either_ip_family() {
     let listeners: Vec<_> =
         wanted.keys().map(|address| listen(address.address).expect("both fit")).collect();
     assert_eq!(listeners.len(), 2);
-    for near in [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()] {
-        TcpStream::connect((near, own)).await.expect("it is open");
+    for outbound in [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()] {
+        TcpStream::connect((outbound, own)).await.expect("it is open");
     }
 }

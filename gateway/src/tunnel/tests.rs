@@ -20,27 +20,27 @@ mod memory;
 #[tokio::test]
 async fn a_half_close_leaves_the_other_direction_open() {
     on_each_transport(async |transport| {
-        let (near, far) = connected(transport).await;
-        let (mut send, mut recv) = near.open().await.expect("opens");
+        let (outbound, inbound) = connected(transport).await;
+        let (mut send, mut recv) = outbound.open().await.expect("opens");
         send.write_chunk("question".into()).await.expect("writes");
         send.finish().expect("finishes");
-        let (mut far_send, mut far_recv) = far.accept().await.expect("accepts");
-        assert_eq!(read_all(&mut far_recv).await.expect("an end"), b"question");
-        far_send
+        let (mut inbound_send, mut inbound_recv) = inbound.accept().await.expect("accepts");
+        assert_eq!(read_all(&mut inbound_recv).await.expect("an end"), b"question");
+        inbound_send
             .write_chunk("answer".into())
             .await
             .expect("writes after the end of the other half");
-        far_send.finish().expect("finishes");
+        inbound_send.finish().expect("finishes");
         assert_eq!(read_all(&mut recv).await.expect("an end"), b"answer");
 
-        let (mut send, mut recv) = near.open().await.expect("opens");
+        let (mut send, mut recv) = outbound.open().await.expect("opens");
         send.write_chunk("early".into()).await.expect("writes");
-        let (mut far_send, mut far_recv) = far.accept().await.expect("accepts");
-        far_send.finish().expect("the far side may end first");
+        let (mut inbound_send, mut inbound_recv) = inbound.accept().await.expect("accepts");
+        inbound_send.finish().expect("the far side may end first");
         assert_eq!(read_all(&mut recv).await.expect("an end"), b"");
         send.write_chunk(" and late".into()).await.expect("writes");
         send.finish().expect("finishes");
-        assert_eq!(read_all(&mut far_recv).await.expect("an end"), b"early and late");
+        assert_eq!(read_all(&mut inbound_recv).await.expect("an end"), b"early and late");
     })
     .await;
 }
@@ -48,15 +48,15 @@ async fn a_half_close_leaves_the_other_direction_open() {
 #[tokio::test]
 async fn a_reset_arrives_as_a_reset_with_its_code() {
     on_each_transport(async |transport| {
-        let (near, far) = connected(transport).await;
-        let (mut send, mut recv) = near.open().await.expect("opens");
+        let (outbound, inbound) = connected(transport).await;
+        let (mut send, mut recv) = outbound.open().await.expect("opens");
         send.write_chunk("x".into()).await.expect("writes");
-        let (mut far_send, mut far_recv) = far.accept().await.expect("accepts");
+        let (mut inbound_send, mut inbound_recv) = inbound.accept().await.expect("accepts");
         send.reset(ResetCode::Reset);
-        assert!(is_reset(read_all(&mut far_recv).await, ResetCode::Reset));
+        assert!(is_reset(read_all(&mut inbound_recv).await, ResetCode::Reset));
         // The other direction is untouched.
-        far_send.write_chunk("still here".into()).await.expect("writes");
-        far_send.finish().expect("finishes");
+        inbound_send.write_chunk("still here".into()).await.expect("writes");
+        inbound_send.finish().expect("finishes");
         assert_eq!(read_all(&mut recv).await.expect("an end"), b"still here");
     })
     .await;
@@ -65,15 +65,15 @@ async fn a_reset_arrives_as_a_reset_with_its_code() {
 #[tokio::test]
 async fn dropping_an_unfinished_stream_sends_a_reset_and_never_a_fin() {
     on_each_transport(async |transport| {
-        let (near, far) = connected(transport).await;
-        let (mut send, recv) = near.open().await.expect("opens");
+        let (outbound, inbound) = connected(transport).await;
+        let (mut send, recv) = outbound.open().await.expect("opens");
         send.write_chunk("half of it".into()).await.expect("writes");
-        let (mut far_send, mut far_recv) = far.accept().await.expect("accepts");
+        let (mut inbound_send, mut inbound_recv) = inbound.accept().await.expect("accepts");
         drop((send, recv));
-        assert!(is_reset(read_all(&mut far_recv).await, ResetCode::Cancelled));
+        assert!(is_reset(read_all(&mut inbound_recv).await, ResetCode::Cancelled));
         let mut stopped = None;
         let is_stopped = async || {
-            stopped = far_send.write_chunk("more".into()).await.err();
+            stopped = inbound_send.write_chunk("more".into()).await.err();
             stopped.is_some()
         };
         until_async("a failed write", is_stopped).await;
@@ -86,9 +86,9 @@ async fn dropping_an_unfinished_stream_sends_a_reset_and_never_a_fin() {
 #[tokio::test]
 async fn a_thousand_streams_run_concurrently() {
     on_each_transport(async |transport| {
-        let (near, far) = connected(transport).await;
+        let (outbound, inbound) = connected(transport).await;
         let echo = tokio::spawn(async move {
-            while let Ok((mut send, mut recv)) = far.accept().await {
+            while let Ok((mut send, mut recv)) = inbound.accept().await {
                 tokio::spawn(async move {
                     let mut chunks = vec![Bytes::new(); CHUNKS_PER_READ];
                     while let Some(count) = recv.read_chunks(&mut chunks).await.expect("reads") {
@@ -99,9 +99,9 @@ async fn a_thousand_streams_run_concurrently() {
             }
         });
         let clients = (0..1_000u32).map(|number| {
-            let near = near.clone();
+            let outbound = outbound.clone();
             async move {
-                let (mut send, mut recv) = near.open().await.expect("opens");
+                let (mut send, mut recv) = outbound.open().await.expect("opens");
                 let sent = number.to_be_bytes().repeat(500);
                 send.write_chunk(sent.clone().into()).await.expect("writes");
                 send.finish().expect("finishes");
@@ -109,8 +109,8 @@ async fn a_thousand_streams_run_concurrently() {
             }
         });
         futures::future::join_all(clients).await;
-        assert_eq!(near.load().halves(), 0);
-        assert_eq!(near.load().blocked(), 0);
+        assert_eq!(outbound.load().halves(), 0);
+        assert_eq!(outbound.load().blocked(), 0);
         echo.abort();
     })
     .await;
@@ -121,8 +121,8 @@ async fn bulk_data_arrives_intact_and_in_order() {
     on_each_transport(async |transport| {
         const CHUNK: usize = 61_441;
         const COUNT: usize = 300;
-        let (near, far) = connected(transport).await;
-        let (mut send, recv) = near.open().await.expect("opens");
+        let (outbound, inbound) = connected(transport).await;
+        let (mut send, recv) = outbound.open().await.expect("opens");
         let sender = tokio::spawn(async move {
             let mut hasher = DefaultHasher::new();
             for number in 0..COUNT {
@@ -134,11 +134,11 @@ async fn bulk_data_arrives_intact_and_in_order() {
             send.finish().expect("finishes");
             (hasher.finish(), recv)
         });
-        let (_far_send, mut far_recv) = far.accept().await.expect("accepts");
+        let (_inbound_send, mut inbound_recv) = inbound.accept().await.expect("accepts");
         let mut hasher = DefaultHasher::new();
         let mut total = 0;
         let mut chunks = vec![Bytes::new(); CHUNKS_PER_READ];
-        while let Some(count) = far_recv.read_chunks(&mut chunks).await.expect("reads") {
+        while let Some(count) = inbound_recv.read_chunks(&mut chunks).await.expect("reads") {
             for chunk in &chunks[..count] {
                 hasher.write(chunk);
                 total += chunk.len();
@@ -153,7 +153,7 @@ async fn bulk_data_arrives_intact_and_in_order() {
 #[tokio::test]
 async fn payload_read_with_the_header_is_kept_and_a_refusal_precedes_payload() {
     on_each_transport(async |transport| {
-        let (near, far) = connected(transport).await;
+        let (outbound, inbound) = connected(transport).await;
         let open = OpenHeader {
             mode: StreamMode::Tcp,
             service: "books/ratings".parse().expect("valid"),
@@ -165,19 +165,19 @@ async fn payload_read_with_the_header_is_kept_and_a_refusal_precedes_payload() {
             deadline_ms: None,
             affinity: None,
         };
-        let (mut send, mut recv) = near.open().await.expect("opens");
+        let (mut send, mut recv) = outbound.open().await.expect("opens");
         // Header and payload in one packet.
         let mut chunks = [open.encode(), Bytes::from_static(b"payload")];
         send.write_all_chunks(&mut chunks).await.expect("writes");
-        let (mut far_send, mut far_recv) = far.accept().await.expect("accepts");
+        let (mut inbound_send, mut inbound_recv) = inbound.accept().await.expect("accepts");
         assert_eq!(
-            header::read_first(&mut far_recv).await.expect("a header"),
+            header::read_first(&mut inbound_recv).await.expect("a header"),
             FirstHeader::Flow(open)
         );
-        assert_eq!(far_recv.read_chunk().await.expect("reads"), Some("payload".into()));
+        assert_eq!(inbound_recv.read_chunk().await.expect("reads"), Some("payload".into()));
         let refused = OpenResponse::Refused(StreamRefusal::new(RefusalCode::Denied, "rule 3"));
-        far_send.write_chunk(refused.encode()).await.expect("writes");
-        far_send.finish().expect("finishes");
+        inbound_send.write_chunk(refused.encode()).await.expect("writes");
+        inbound_send.finish().expect("finishes");
         assert_eq!(header::read_response(&mut recv).await.expect("an answer"), refused);
         assert_eq!(recv.read_chunk().await.expect("an end"), None);
     })
@@ -187,19 +187,19 @@ async fn payload_read_with_the_header_is_kept_and_a_refusal_precedes_payload() {
 #[tokio::test]
 async fn reading_a_fragmented_header_is_cancel_safe() {
     on_each_transport(async |transport| {
-        let (near, far) = connected(transport).await;
-        let (mut send, _recv) = near.open().await.expect("opens");
+        let (outbound, inbound) = connected(transport).await;
+        let (mut send, _recv) = outbound.open().await.expect("opens");
         let answer =
             OpenResponse::Refused(StreamRefusal::new(RefusalCode::Denied, "rule 3")).encode();
         send.write_chunk(answer.slice(..5)).await.expect("writes");
-        let (_far_send, mut far_recv) = far.accept().await.expect("accepts");
+        let (_inbound_send, mut inbound_recv) = inbound.accept().await.expect("accepts");
         // The first bytes arrived with the stream, so one poll reads them.
-        let given_up = header::read_response(&mut far_recv).now_or_never();
+        let given_up = header::read_response(&mut inbound_recv).now_or_never();
         assert!(given_up.is_none());
         send.write_all_chunks(&mut [answer.slice(5..), "rest".into()]).await.expect("writes");
-        let read = header::read_response(&mut far_recv).await.expect("whole");
+        let read = header::read_response(&mut inbound_recv).await.expect("whole");
         assert!(matches!(read, OpenResponse::Refused(refusal) if refusal.reason == "rule 3"));
-        assert_eq!(far_recv.read_chunk().await.expect("reads"), Some("rest".into()));
+        assert_eq!(inbound_recv.read_chunk().await.expect("reads"), Some("rest".into()));
     })
     .await;
 }
@@ -207,19 +207,19 @@ async fn reading_a_fragmented_header_is_cancel_safe() {
 #[tokio::test]
 async fn a_stream_that_does_not_start_with_a_header_is_an_error() {
     on_each_transport(async |transport| {
-        let (near, far) = connected(transport).await;
+        let (outbound, inbound) = connected(transport).await;
         for (bytes, expect) in [
             (&b"GET / HTTP/1.1\r\n\r\n"[..], header::Error::TooLong(0x4554)),
             (&[1, 0][..], header::Error::Truncated),
             (&[1, 0, 0][..], header::Error::Missing("mode")),
             (&[2, 0, 0][..], header::Error::Kind(2)),
         ] {
-            let (mut send, _recv) = near.open().await.expect("opens");
+            let (mut send, _recv) = outbound.open().await.expect("opens");
             send.write_chunk(bytes.into()).await.expect("writes");
             send.finish().expect("finishes");
-            let (_far_send, mut far_recv) = far.accept().await.expect("accepts");
+            let (_inbound_send, mut inbound_recv) = inbound.accept().await.expect("accepts");
             let Err(header::HeaderReadError::Header(error)) =
-                header::read_first(&mut far_recv).await
+                header::read_first(&mut inbound_recv).await
             else {
                 panic!("no header was sent");
             };
@@ -232,8 +232,8 @@ async fn a_stream_that_does_not_start_with_a_header_is_an_error() {
 #[tokio::test]
 async fn garbage_datagrams_are_harmless() {
     let authority = Authority::new();
-    let far = endpoint(TransportKind::Quic, &authority.tls("west.rialto"));
-    let address = far.local_address().expect("bound");
+    let inbound = endpoint(TransportKind::Quic, &authority.tls("west.rialto"));
+    let address = inbound.local_address().expect("bound");
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("binds");
     let mut seed = 1u32;
     for length in (1..1_400).step_by(7) {
@@ -245,12 +245,12 @@ async fn garbage_datagrams_are_harmless() {
         .collect();
         socket.send_to(&garbage, address).expect("sends");
     }
-    let near = endpoint(TransportKind::Quic, &authority.tls("east.rialto"));
-    let (near, far) = connect(&near, &far).await;
-    let (mut send, _recv) = near.open().await.expect("opens");
+    let outbound = endpoint(TransportKind::Quic, &authority.tls("east.rialto"));
+    let (outbound, inbound) = connect(&outbound, &inbound).await;
+    let (mut send, _recv) = outbound.open().await.expect("opens");
     send.write_chunk("well".into()).await.expect("writes");
     send.finish().expect("finishes");
-    let (_send, mut recv) = far.accept().await.expect("accepts");
+    let (_send, mut recv) = inbound.accept().await.expect("accepts");
     assert_eq!(read_all(&mut recv).await.expect("an end"), b"well");
 }
 
@@ -258,22 +258,22 @@ async fn garbage_datagrams_are_harmless() {
 async fn a_peer_without_a_trusted_certificate_is_rejected() {
     on_each_transport(async |transport| {
         let authority = Authority::new();
-        let stranger = Authority::new();
-        let far = endpoint(transport, &authority.tls("west.rialto"));
+        let outsider = Authority::new();
+        let inbound = endpoint(transport, &authority.tls("west.rialto"));
         let without = TunnelTls {
             client: Arc::new(authority.client_builder().with_no_client_auth()),
             server: authority.tls("east.rialto").server,
         };
         let foreign = TunnelTls {
-            client: Arc::new(stranger.client_of(&authority, "east.rialto")),
+            client: Arc::new(outsider.client_of(&authority, "east.rialto")),
             server: authority.tls("east.rialto").server,
         };
         for tls in [without, foreign] {
-            let near = endpoint(transport, &tls);
-            let address = far.local_address().expect("bound");
+            let outbound = endpoint(transport, &tls);
+            let address = inbound.local_address().expect("bound");
             let (dialled, incoming) =
-                tokio::join!(near.dial(transport, address, "west.rialto"), async {
-                    far.accept().await.expect("somebody knocks").handshake().await
+                tokio::join!(outbound.dial(transport, address, "west.rialto"), async {
+                    inbound.accept().await.expect("somebody knocks").handshake().await
                 });
             assert!(matches!(incoming, Err(ConnectionLost::Transport(_))), "{incoming:?}");
             // The client finishes its handshake before the server has verified it, and learns of
@@ -283,10 +283,10 @@ async fn a_peer_without_a_trusted_certificate_is_rejected() {
             }
         }
         // The reverse case: a server with an untrusted certificate.
-        let impostor = endpoint(transport, &stranger.tls("west.rialto"));
-        let near = endpoint(transport, &authority.tls("east.rialto"));
+        let impostor = endpoint(transport, &outsider.tls("west.rialto"));
+        let outbound = endpoint(transport, &authority.tls("east.rialto"));
         let address = impostor.local_address().expect("bound");
-        let (dialled, _) = tokio::join!(near.dial(transport, address, "west.rialto"), async {
+        let (dialled, _) = tokio::join!(outbound.dial(transport, address, "west.rialto"), async {
             impostor.accept().await.expect("somebody knocks").handshake().await
         });
         assert!(matches!(dialled, Err(DialError::Handshake { .. })), "{dialled:?}");
@@ -297,10 +297,10 @@ async fn a_peer_without_a_trusted_certificate_is_rejected() {
 #[tokio::test]
 async fn both_sides_see_the_others_certificate() {
     on_each_transport(async |transport| {
-        let (near, far) = connected(transport).await;
-        assert_eq!(near.peer_certificates().len(), 2);
-        assert_eq!(far.peer_certificates().len(), 2);
-        assert_ne!(near.peer_certificates()[0], far.peer_certificates()[0]);
+        let (outbound, inbound) = connected(transport).await;
+        assert_eq!(outbound.peer_certificates().len(), 2);
+        assert_eq!(inbound.peer_certificates().len(), 2);
+        assert_ne!(outbound.peer_certificates()[0], inbound.peer_certificates()[0]);
     })
     .await;
 }
@@ -309,11 +309,11 @@ async fn both_sides_see_the_others_certificate() {
 async fn an_unresponsive_peer_is_disconnected_after_the_idle_timeout() {
     on_each_transport(async |transport| {
         let authority = Authority::new();
-        let far = endpoint(transport, &authority.tls("west.rialto"));
-        let near = endpoint(transport, &authority.tls("east.rialto"));
-        let (dialled, _accepted) = connect(&near, &far).await;
+        let inbound = endpoint(transport, &authority.tls("west.rialto"));
+        let outbound = endpoint(transport, &authority.tls("east.rialto"));
+        let (dialled, _accepted) = connect(&outbound, &inbound).await;
         let (send, recv) = dialled.open().await.expect("opens");
-        far.freeze();
+        inbound.freeze();
         // The gateway's idle timeout fires before QUIC's own timer.
         let lost = dialled.closed().await;
         let ConnectionLost::IdleTimeout(idle_time) = lost else { panic!("{lost:?}") };
@@ -331,18 +331,18 @@ async fn a_restarted_gateway_resets_its_old_connections_immediately() {
     let mut settings = quic::QuicOptions::new((Ipv4Addr::LOCALHOST, 0).into());
     let mut process = tokio::runtime::Builder::new_multi_thread();
     let process = process.worker_threads(1).enable_all().build().expect("a runtime");
-    let far = {
+    let inbound = {
         let _entered = process.enter();
         quic::QuicEndpoint::bind(&settings, &tls).expect("binds")
     };
-    settings.listen = far.local_address().expect("bound");
+    settings.listen = inbound.local_address().expect("bound");
     process.spawn(async move {
-        let accepted = far.accept().await.expect("somebody knocks").handshake().await;
+        let accepted = inbound.accept().await.expect("somebody knocks").handshake().await;
         std::future::pending::<()>().await;
-        drop((far, accepted));
+        drop((inbound, accepted));
     });
-    let near = endpoint(TransportKind::Quic, &authority.tls("east.rialto"));
-    let dialled = near.dial(TransportKind::Quic, settings.listen, "west.rialto").await;
+    let outbound = endpoint(TransportKind::Quic, &authority.tls("east.rialto"));
+    let dialled = outbound.dial(TransportKind::Quic, settings.listen, "west.rialto").await;
     let dialled = dialled.expect("dials");
     process.shutdown_background();
     // The old process keeps the port for a moment.
@@ -358,33 +358,33 @@ async fn a_restarted_gateway_resets_its_old_connections_immediately() {
 
 #[tokio::test]
 async fn drain_waits_until_the_peer_has_received_everything() {
-    let (near, far) = connected(TransportKind::Quic).await;
-    let (mut send, recv) = near.open().await.expect("opens");
+    let (outbound, inbound) = connected(TransportKind::Quic).await;
+    let (mut send, recv) = outbound.open().await.expect("opens");
     let sent = Bytes::from(vec![7; 32 * 1024]);
     send.write_chunk(sent.clone()).await.expect("fits the window");
     send.finish().expect("finishes");
     drop((send, recv));
-    near.load().retire();
+    outbound.load().retire();
     // Two tasks wait for the drain, as in the pool while a gateway stops, and neither returns
     // early.
     let first = tokio::spawn({
-        let near = near.clone();
-        async move { near.drained().await }
+        let outbound = outbound.clone();
+        async move { outbound.drained().await }
     });
-    near.drained().await;
-    near.close("retired");
+    outbound.drained().await;
+    outbound.close("retired");
     first.await.expect("ends");
-    let (_send, mut recv) = far.accept().await.expect("accepts");
+    let (_send, mut recv) = inbound.accept().await.expect("accepts");
     assert_eq!(read_all(&mut recv).await.expect("all of it"), sent);
 }
 
 #[tokio::test]
 async fn a_stream_abandoned_by_the_peer_does_not_block_the_drain() {
     on_each_transport(async |transport| {
-        let (near, far) = connected(transport).await;
-        let (mut send, recv) = near.open().await.expect("opens");
+        let (outbound, inbound) = connected(transport).await;
+        let (mut send, recv) = outbound.open().await.expect("opens");
         send.write_chunk(Bytes::from_static(b"a request")).await.expect("fits the window");
-        let (mut answer, mut request) = far.accept().await.expect("accepts");
+        let (mut answer, mut request) = inbound.accept().await.expect("accepts");
         // Close the stream the way an idle reusable stream is closed.
         send.finish().expect("finishes");
         drop((send, recv));
@@ -394,8 +394,10 @@ async fn a_stream_abandoned_by_the_peer_does_not_block_the_drain() {
         // This may fail because the peer has stopped reading.
         let _ = answer.finish();
         drop((answer, request));
-        tokio::time::timeout(limits::PEER_SILENCE_MIN, far.drained()).await.expect("nothing left");
-        near.close("done");
+        tokio::time::timeout(limits::PEER_SILENCE_MIN, inbound.drained())
+            .await
+            .expect("nothing left");
+        outbound.close("done");
     })
     .await;
 }
@@ -403,13 +405,13 @@ async fn a_stream_abandoned_by_the_peer_does_not_block_the_drain() {
 #[tokio::test]
 async fn a_stream_that_arrives_while_a_connection_drains_is_waited_for() {
     on_each_transport(async |transport| {
-        let (near, far) = connected(transport).await;
-        let mut drained = std::pin::pin!(near.drained());
+        let (outbound, inbound) = connected(transport).await;
+        let mut drained = std::pin::pin!(outbound.drained());
         assert!(futures::poll!(&mut drained).is_pending());
-        let (mut send, mut recv) = far.open().await.expect("opens");
+        let (mut send, mut recv) = inbound.open().await.expect("opens");
         send.write_chunk("ping".into()).await.expect("writes");
         let echoes = async {
-            let (mut echo, mut request) = near.accept().await.expect("accepts");
+            let (mut echo, mut request) = outbound.accept().await.expect("accepts");
             for _ in 0..20 {
                 let ping = request.read_chunk().await.expect("reads").expect("is open");
                 echo.write_chunk(ping).await.expect("writes");
@@ -520,24 +522,25 @@ pub(super) fn endpoint(transports: impl Into<TransportMode>, tls: &TunnelTls) ->
 }
 
 async fn connect(
-    near: &TunnelEndpoint,
-    far: &TunnelEndpoint,
+    outbound: &TunnelEndpoint,
+    inbound: &TunnelEndpoint,
 ) -> (TunnelConnection, TunnelConnection) {
-    let address = far.local_address().expect("bound");
-    let quic = near.supports(TransportKind::Quic);
+    let address = inbound.local_address().expect("bound");
+    let quic = outbound.supports(TransportKind::Quic);
     let transport = if quic { TransportKind::Quic } else { TransportKind::Tcp };
-    let (dialled, accepted) = tokio::join!(near.dial(transport, address, "west.rialto"), async {
-        far.accept().await.expect("somebody knocks").handshake().await
-    });
+    let (dialled, accepted) =
+        tokio::join!(outbound.dial(transport, address, "west.rialto"), async {
+            inbound.accept().await.expect("somebody knocks").handshake().await
+        });
     (dialled.expect("dials"), accepted.expect("accepts"))
 }
 
 /// Two ends of one connection. Their endpoints live as long as they do.
 async fn connected(transport: TransportKind) -> (TunnelConnection, TunnelConnection) {
     let authority = Authority::new();
-    let far = endpoint(transport, &authority.tls("west.rialto"));
-    let near = endpoint(transport, &authority.tls("east.rialto"));
-    connect(&near, &far).await
+    let inbound = endpoint(transport, &authority.tls("west.rialto"));
+    let outbound = endpoint(transport, &authority.tls("east.rialto"));
+    connect(&outbound, &inbound).await
 }
 
 async fn read_all(recv: &mut RecvStream) -> Result<Vec<u8>, StreamError> {

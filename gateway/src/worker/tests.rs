@@ -58,10 +58,10 @@ async fn a_flow_reaches_the_other_cluster_and_half_closes() {
 async fn the_local_cluster_is_preferred_until_it_has_no_endpoints() {
     local(async {
         let mut world = World::new(&["east", "west"]);
-        let near = Origin::saying("near").await;
-        let far = Origin::saying("far").await;
-        world.serve("east", &near);
-        world.serve("west", &far);
+        let outbound = Origin::saying("near").await;
+        let inbound = Origin::saying("far").await;
+        world.serve("east", &outbound);
+        world.serve("west", &inbound);
         world.start().await;
         assert_eq!(world.ask("east").await.expect("served"), b"near");
         world.unserve("east");
@@ -103,7 +103,7 @@ async fn client_affinity_holds_from_both_clusters_until_the_endpoint_is_gone() {
         world.start().await;
         let before = world.ask_from_all("east").await;
         for text in [b"0", b"1", b"2", b"3"] {
-            assert!(before.iter().any(|told| told == text), "{before:?}");
+            assert!(before.iter().any(|reported| reported == text), "{before:?}");
         }
         // Callers with the same addresses in the destination cluster reach the same endpoints.
         assert_eq!(world.ask_from_all("west").await, before);
@@ -155,8 +155,8 @@ async fn a_flow_waits_for_an_unresponsive_gateway_as_a_last_resort() {
             until("a retry", || refused.get_or_create(&reason).get() > 0).await;
             power.restore();
         };
-        let (said, ()) = tokio::join!(world.ask("east"), comes_back);
-        assert_eq!(said.expect("served"), b"west");
+        let (logged, ()) = tokio::join!(world.ask("east"), comes_back);
+        assert_eq!(logged.expect("served"), b"west");
     })
     .await;
 }
@@ -174,8 +174,8 @@ async fn a_flow_waits_for_a_peer_that_is_dialled_for_the_first_time() {
         // whatever the order.
         world.gateways.get_mut("west").expect("there").halt();
         let asked = futures::future::join_all((0..10).map(|_| world.ask("east"))).await;
-        for said in asked {
-            assert_eq!(said.expect("served"), b"vms");
+        for logged in asked {
+            assert_eq!(logged.expect("served"), b"vms");
         }
     })
     .await;
@@ -197,13 +197,13 @@ async fn every_worker_carries_flows_and_drains_them_gracefully() {
                 clients.push(client);
             }
         }
-        let far = &world.gateways["west"];
+        let inbound = &world.gateways["west"];
         let open: Vec<usize> =
-            far.workers.iter().map(|w| w.shared.flows.count(Side::Far)).collect();
+            inbound.workers.iter().map(|w| w.shared.flows.count(Side::Far)).collect();
         assert_eq!(open.iter().sum::<usize>(), 16);
         assert!(open.iter().all(|count| *count > 0), "a worker of the peer is idle: {open:?}");
-        let far_side = crate::metrics::SideLabel { side: Side::Far };
-        assert_eq!(far.metrics.open_flows.get_or_create(&far_side).get(), 16);
+        let inbound_side = crate::metrics::SideLabel { side: Side::Far };
+        assert_eq!(inbound.metrics.open_flows.get_or_create(&inbound_side).get(), 16);
 
         let stopping = world.gateways.get_mut("west").expect("there").stop();
         for client in &mut clients {
@@ -255,9 +255,9 @@ async fn a_flow_that_no_rule_allows_is_reset_and_counted() {
         world.apply();
         let error = world.ask("east").await.expect_err("refused");
         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
-        let far = &world.gateways["west"].metrics;
+        let inbound = &world.gateways["west"].metrics;
         let labels = crate::metrics::SideReason { side: Side::Far, reason: "denied" };
-        assert_eq!(far.refusals.get_or_create(&labels).get(), 1);
+        assert_eq!(inbound.refusals.get_or_create(&labels).get(), 1);
     })
     .await;
 }
@@ -269,10 +269,10 @@ async fn a_flow_waits_a_limited_time_for_its_caller_to_be_identified() {
         world.begin();
         let worker = &world.gateways["east"].worker;
         let known = Ipv4Addr::new(10, 1, 0, 2);
-        let stranger = Ipv4Addr::new(10, 1, 0, 3);
+        let outsider = Ipv4Addr::new(10, 1, 0, 3);
         // All times below are those of the paused clock.
         tokio::time::pause();
-        let told = async {
+        let reported = async {
             let never = std::future::pending::<()>();
             timeout(limits::CALLER_WAIT_MAX / 2, never).await.expect_err("it never comes");
             let mut table = world.table("east");
@@ -284,17 +284,17 @@ async fn a_flow_waits_a_limited_time_for_its_caller_to_be_identified() {
             });
         };
         let began = Instant::now();
-        tokio::join!(worker.shared.tables.wait_for_caller(known.into()), told);
+        tokio::join!(worker.shared.tables.wait_for_caller(known.into()), reported);
         assert!(began.elapsed() < limits::CALLER_WAIT_MAX, "{:?}", began.elapsed());
 
         let began = Instant::now();
-        worker.shared.tables.wait_for_caller(stranger.into()).await;
+        worker.shared.tables.wait_for_caller(outsider.into()).await;
         let waited = began.elapsed();
         assert!(waited >= limits::CALLER_WAIT_MAX, "{waited:?}");
         assert!(waited < 2 * limits::CALLER_WAIT_MAX, "{waited:?}");
         // The next connection from the same address does not wait again.
         let began = Instant::now();
-        worker.shared.tables.wait_for_caller(stranger.into()).await;
+        worker.shared.tables.wait_for_caller(outsider.into()).await;
         assert_eq!(began.elapsed(), Duration::ZERO);
     })
     .await;
@@ -405,8 +405,8 @@ async fn bytes_are_counted_as_they_pass_and_a_flow_when_it_ends() {
 async fn a_virtual_ip_has_a_listener_that_forwards_to_the_service() {
     local(async {
         let mut world = World::new(&["east", "west"]);
-        let far = Origin::saying("far").await;
-        world.serve("west", &far);
+        let inbound = Origin::saying("far").await;
+        world.serve("west", &inbound);
         let [.., high, low] = std::process::id().to_be_bytes();
         let vip = Ipv4Addr::new(127, high.max(1), low.max(1), 77);
         world.virtual_ips = vec![IpAddr::V4(vip)];
@@ -427,8 +427,8 @@ async fn a_virtual_ip_has_a_listener_that_forwards_to_the_service() {
 async fn a_tcp_port_refuses_connections_until_it_has_a_healthy_endpoint() {
     local(async {
         let mut world = World::new(&["east", "west"]);
-        let far = Origin::saying("far").await;
-        world.serve("west", &far);
+        let inbound = Origin::saying("far").await;
+        world.serve("west", &inbound);
         let [.., high, low] = std::process::id().to_be_bytes();
         let vip = Ipv4Addr::new(127, high.max(1), low.max(1), 78);
         world.virtual_ips = vec![IpAddr::V4(vip)];
@@ -837,8 +837,8 @@ impl World {
         socket.bind((caller, 0).into()).expect("all of 127.0.0.0/8 is this machine");
         let (client, accepted) = tokio::join!(socket.connect(address), listener.accept());
         let (stream, source) = accepted.expect("accepts");
-        let near = Downstream { stream, source, service: service(), port: PORT };
-        worker.serve_client(near);
+        let outbound = Downstream { stream, source, service: service(), port: PORT };
+        worker.serve_client(outbound);
         client.expect("connects")
     }
 
@@ -849,11 +849,11 @@ impl World {
         for caller in 2..42 {
             let caller = Ipv4Addr::new(127, 0, 0, caller);
             let ask = async || read_all(&mut self.connect_from(cluster, caller).await).await;
-            let told = ask().await.expect("served");
+            let reported = ask().await.expect("served");
             for _ in 0..3 {
-                assert_eq!(ask().await.expect("served"), told, "{caller} in {cluster}");
+                assert_eq!(ask().await.expect("served"), reported, "{caller} in {cluster}");
             }
-            all.push(told);
+            all.push(reported);
         }
         all
     }

@@ -27,16 +27,16 @@ async fn a_gateway_with_an_invalid_certificate_is_rejected_and_counted() {
     let long_ago = before(limits::CERTIFICATE_GRACE + 20 * hour);
     let expired = fixture.svid(west, Role::Gateway, "one", long_ago);
     let agent = fixture.svid(west, Role::Agent, "one", now());
-    let stranger = fixture.svid(north, Role::Gateway, "one", now());
+    let outsider = fixture.svid(north, Role::Gateway, "one", now());
     let second = "spiffe://west.rialto/rialto/gateway/two";
     let forged = |uris: &[&str], signer| ClientCertificate::Certificate(forge(uris, signer));
     let shown = |svid: &Svid| ClientCertificate::Certificate(certified(svid));
-    for (what, shows, reason, told) in [
+    for (what, shows, reason, printed) in [
         ("no certificate", ClientCertificate::Nothing, None, "peer sent no certificates"),
         ("an expired one", shown(&expired), Some("expired"), "expired at"),
         (
             "one of another trust domain",
-            shown(&stranger),
+            shown(&outsider),
             Some("unknown_trust_domain"),
             "no trust anchor of trust domain `north.rialto`",
         ),
@@ -74,7 +74,7 @@ async fn a_gateway_with_an_invalid_certificate_is_rejected_and_counted() {
             assert_eq!(lost.label(), "carrier", "{what}: {lost:?}");
         }
         let record = east.gateway.until_logged("connection to the tunnel refused");
-        assert!(record["error"].to_string().contains(told), "{what}: {record}");
+        assert!(record["error"].to_string().contains(printed), "{what}: {record}");
         let after = (east.refused("handshake"), labels.as_ref().map(refusals));
         let more = |count: u64| count + 1;
         assert_eq!(after, (more(before.0), before.1.map(more)), "{what}");
@@ -116,8 +116,8 @@ fn forge(uris: &[&str], signer: &Issuer) -> CertifiedKey {
 
 /// The certificate that a valid gateway presents.
 pub(super) fn certified(svid: &Svid) -> CertifiedKey {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("identity.pem");
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("identity.pem");
     svid.store(&path).expect("kept");
     let pem = std::fs::read(&path).expect("readable");
     let key = PrivatePkcs8KeyDer::from_pem_slice(&pem).expect("a key");

@@ -11,19 +11,19 @@ fn run(part: &str, file: &Path, more: &[&str]) -> (Option<i32>, String) {
     let mut command = Command::new(PROGRAM);
     command.args([part, "--config"]).arg(file).args(more).stdin(Stdio::null());
     let output = command.output().expect("the program starts");
-    let said = [output.stdout, output.stderr].concat();
-    (output.status.code(), String::from_utf8(said).expect("text"))
+    let logged = [output.stdout, output.stderr].concat();
+    (output.status.code(), String::from_utf8(logged).expect("text"))
 }
 
 #[test]
 fn an_invalid_config_file_is_reported_with_line_and_column() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("settings.yaml");
+    let dir = tempfile::tempdir().expect("a folder");
+    let file = dir.path().join("settings.yaml");
     let gateway = "id: one\ndataFolder: /d\nagentSocket: /s\n";
     let dns = gateway;
     let agent = "dataFolder: /d\nsocket: /s\nregistry: {static: /r}\n";
     let mut wrong = Vec::new();
-    for (part, text, told) in [
+    for (part, text, printed) in [
         ("bridge", "id: one\nprot: 1\n".to_owned(), &["`prot`", "line 2, column 1"][..]),
         ("bridge", "listen: 127.0.0.1:65536\n".to_owned(), &["line 1, column 9"]),
         (
@@ -48,9 +48,9 @@ fn an_invalid_config_file_is_reported_with_line_and_column() {
     ] {
         std::fs::write(&file, &text).expect("the folder takes a file");
         let (code, error) = run(part, &file, &[]);
-        let is_told = told.iter().all(|words| error.contains(words));
-        if code != Some(1) || !is_told {
-            wrong.push(format!("{part}: {text}expected {told:?}, found {code:?}: {error}"));
+        let is_output = printed.iter().all(|words| error.contains(words));
+        if code != Some(1) || !is_output {
+            wrong.push(format!("{part}: {text}expected {printed:?}, found {code:?}: {error}"));
         }
         assert_eq!(run(part, &file, &["--check"]), (code, error), "{part}: {text}");
     }
@@ -59,8 +59,8 @@ fn an_invalid_config_file_is_reported_with_line_and_column() {
 
 #[test]
 fn config_and_registry_can_be_validated_without_starting() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = |name: &str| folder.path().join(name);
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = |name: &str| dir.path().join(name);
     let settings = path("agent.yaml");
     let registry = path("fleet.yaml");
     let data = path("data");
@@ -70,14 +70,14 @@ fn config_and_registry_can_be_validated_without_starting() {
     fs::write(&settings, text).expect("the folder takes a file");
     fs::write(&registry, "services:\n- {namespace: a, name: b, ports: [{port: 80}]}\n")
         .expect("the folder takes a file");
-    let (code, said) = run("agent", &settings, &["--check"]);
-    assert_eq!(code, Some(0), "{said}");
-    assert!(said.ends_with(&format!("the registry in `{listed}` has 1 service\n")), "{said}");
+    let (code, logged) = run("agent", &settings, &["--check"]);
+    assert_eq!(code, Some(0), "{logged}");
+    assert!(logged.ends_with(&format!("the registry in `{listed}` has 1 service\n")), "{logged}");
 
     fs::write(&registry, "services:\n- {namespace: a, name: b, ports: [{port: x}]}\n")
         .expect("the folder takes a file");
-    let (code, said) = run("agent", &settings, &["--check"]);
-    assert_eq!(code, Some(1), "{said}");
-    assert!(said.contains("fleet.yaml:2:42: `services[0].ports[0].port`: expected"), "{said}");
+    let (code, logged) = run("agent", &settings, &["--check"]);
+    assert_eq!(code, Some(1), "{logged}");
+    assert!(logged.contains("fleet.yaml:2:42: `services[0].ports[0].port`: expected"), "{logged}");
     assert!(!data.exists(), "nothing was started");
 }

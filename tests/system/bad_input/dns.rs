@@ -45,24 +45,25 @@ fn a_hundred_malformed_packets_do_not_affect_other_queries() {
         for (byte, id) in packet.iter_mut().zip(u16::to_be_bytes(number)) {
             *byte = id;
         }
-        let told = told(&client, number, &packet);
-        if told != *expected {
-            wrong.push(format!("{what}: {told:?} in place of {expected:?}"));
+        let printed = printed(&client, number, &packet);
+        if printed != *expected {
+            wrong.push(format!("{what}: {printed:?} in place of {expected:?}"));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    let refused = packets.iter().filter(|(_, _, told)| *told != ExpectedResponse::NoError).count();
+    let refused =
+        packets.iter().filter(|(_, _, printed)| *printed != ExpectedResponse::NoError).count();
     let refused = u64::try_from(refused).expect("a few");
     assert_eq!(proxy.counted(REFUSED, &[]), before + refused, "each is counted");
 }
 
 /// Sends a packet and then a valid query. The proxy handles them in order, so any immediate
 /// response to the packet arrives before the query's answer.
-fn told(client: &UdpSocket, number: u16, packet: &[u8]) -> ExpectedResponse {
+fn printed(client: &UdpSocket, number: u16, packet: &[u8]) -> ExpectedResponse {
     let good_id = 0x8000 | number;
     client.send(packet).expect("sent");
     client.send(&query(good_id, OURS)).expect("sent");
-    let mut told = ExpectedResponse::NoResponse;
+    let mut printed = ExpectedResponse::NoResponse;
     let mut is_well = false;
     let mut buffer = [0; 1_500];
     while !is_well {
@@ -74,10 +75,10 @@ fn told(client: &UdpSocket, number: u16, packet: &[u8]) -> ExpectedResponse {
             is_well = true;
         } else {
             assert_eq!(id, number, "an answer to nothing");
-            told = code(answer);
+            printed = code(answer);
         }
     }
-    told
+    printed
 }
 
 fn code(answer: &[u8]) -> ExpectedResponse {

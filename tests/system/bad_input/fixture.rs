@@ -36,7 +36,7 @@ const NOBODY: &str = "127.0.0.1:1";
 const PAST: Duration = Duration::from_secs(30 * 24 * 3600);
 
 pub(super) struct ClusterFixture {
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
     pub(super) east: Issuer,
     pub(super) west: Issuer,
     /// The CA of a cluster that is unknown to `east`.
@@ -62,9 +62,9 @@ impl ClusterFixture {
             let cluster: ClusterName = cluster.parse().expect("a name");
             Issuer::create(&trust_domain(&cluster), rand::random(), past).expect("an issuer")
         };
-        let folder = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a folder");
         let [east, west, north] = ["east", "west", "north"].map(issuer);
-        Self { folder, east, west, north, services, agent: NOBODY.to_owned() }
+        Self { dir, east, west, north, services, agent: NOBODY.to_owned() }
     }
 
     /// The trust bundle of the components of `east`.
@@ -105,10 +105,10 @@ impl ClusterFixture {
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.dir.path().join(name)
     }
 
-    fn write_identity(&self, folder: &Path, role: Role) {
+    fn write_identity(&self, dir: &Path, role: Role) {
         let contacts = PeerAddresses {
             cluster: Some(east()),
             bridges: vec![NOBODY.to_owned()],
@@ -116,7 +116,7 @@ impl ClusterFixture {
         };
         let svid = self.svid(&self.east, role, "one", now());
         let enrolled = Enrolled { svid, bundle: self.bundle(), contacts };
-        IdentityDir::new(folder).store(&enrolled).expect("kept");
+        IdentityDir::new(dir).store(&enrolled).expect("kept");
     }
 
     fn write_documents(&self, data: &Path) {

@@ -46,11 +46,11 @@ fn a_bad_registry_is_reported_by_line_and_field_and_the_last_good_one_served() {
     for (text, fault) in bad_files(&good) {
         replace(&file, text.as_bytes());
         let record = agent.until_logged(LAST_GOOD);
-        let told = record["fault"].as_str().expect("what is wrong");
-        assert_eq!(told, format!("{place}{fault}"));
-        agent.until("the word of it", |agent| agent.page("/readyz").contains(told));
+        let printed = record["fault"].as_str().expect("what is wrong");
+        assert_eq!(printed, format!("{place}{fault}"));
+        agent.until("the word of it", |agent| agent.page("/readyz").contains(printed));
         assert_eq!(agent.counted("rialto_agent_registry_readable", &[]), 0);
-        assert_eq!(call(address, "well").expect("an answer"), "well", "after {told}");
+        assert_eq!(call(address, "well").expect("an answer"), "well", "after {printed}");
     }
     let bad = u64::try_from(bad_files(&good).len()).expect("a few");
     agent.until_counted("rialto_agent_registry_reads_total", &["result=\"bad\""], bad);

@@ -30,9 +30,9 @@ fn slow_request_headers_time_out_without_blocking_other_requests() {
         let answer = call(address, GOOD).expect("an answer");
         assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
     }
-    let said = dripping.join().expect("it is given up");
-    assert!(said.starts_with("HTTP/1.1 408 "), "{said}");
-    assert!(said.contains("connection: close\r\n") && said.contains("RIA2009"), "{said}");
+    let logged = dripping.join().expect("it is given up");
+    assert!(logged.starts_with("HTTP/1.1 408 "), "{logged}");
+    assert!(logged.contains("connection: close\r\n") && logged.contains("RIA2009"), "{logged}");
     let refused = ["side=\"Near\"", "reason=\"slow_request\""];
     gateway.until_counted("rialto_gateway_refusals_total", &refused, 1);
     assert_eq!(gateway.counted("rialto_gateway_refusals_total", &[]), 1, "nothing else");

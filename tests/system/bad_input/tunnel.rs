@@ -23,10 +23,10 @@ const STRAYS: &str = "rialto_gateway_stray_datagrams_total";
 async fn every_kind_of_invalid_stream_header_is_rejected_and_counted() {
     let east = GatewayUnderTest::start();
     let west = FakeGateway::good(&east).await;
-    let mut told: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut printed: BTreeMap<&str, u64> = BTreeMap::new();
     let mut wrong = Vec::new();
     for (what, bytes, expected) in wrong_headers(east.port) {
-        *told.entry(expected).or_default() += 1;
+        *printed.entry(expected).or_default() += 1;
         let answer = answer(&west, &bytes).await;
         if answer != expected {
             wrong.push(format!("{what}: {answer} in place of {expected}"));
@@ -42,9 +42,9 @@ async fn every_kind_of_invalid_stream_header_is_rejected_and_counted() {
         panic!("accepted without a header");
     };
     assert_eq!(refusal.reason, "timed out waiting for the stream header");
-    *told.entry("bad_header").or_default() += 1;
+    *printed.entry("bad_header").or_default() += 1;
 
-    for (reason, count) in told {
+    for (reason, count) in printed {
         let label = format!("reason=\"{reason}\"");
         let labels = ["side=\"Far\"", label.as_str()];
         east.gateway.until_counted(REFUSALS, &labels, count);

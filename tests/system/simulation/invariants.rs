@@ -109,14 +109,18 @@ impl World {
         revision: Revision,
     ) -> Result<(), Violation> {
         let (heard, _, unsettled) = self.control_plane.gather(self.time);
-        let told = status::convergence(self.control_plane.newest(), &heard, revision, unsettled);
+        let reported =
+            status::convergence(self.control_plane.newest(), &heard, revision, unsettled);
         let cluster = &self.clusters[at];
-        let is_named =
-            told.missing.iter().chain(&told.unreachable).any(|it| it.cluster == cluster.name);
+        let is_named = reported
+            .missing
+            .iter()
+            .chain(&reported.unreachable)
+            .any(|it| it.cluster == cluster.name);
         if cluster.gateway.assembly.revision() < revision && is_named {
             return Ok(());
         }
-        Err(Violation::DeniedCallPasses(format!("{service}, denied at {revision}: {told:?}")))
+        Err(Violation::DeniedCallPasses(format!("{service}, denied at {revision}: {reported:?}")))
     }
 
     fn check_addresses(&mut self) -> Result<(), Violation> {

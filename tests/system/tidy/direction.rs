@@ -34,11 +34,11 @@ const FORBIDDEN: &[(&str, &[&str], &[&str])] = &[
 #[test]
 fn packages_depend_downwards_only() {
     let mut findings = Vec::new();
-    for (folder, ours, libraries) in FORBIDDEN {
-        let package = package(folder);
+    for (dir, ours, libraries) in FORBIDDEN {
+        let package = package(dir);
         let reached = reached(&["-p", &package, "-e", "normal"]);
         assert!(reached.contains(&package), "`cargo tree` did not know `{package}`");
-        let ours = ours.iter().map(|folder| self::package(folder));
+        let ours = ours.iter().map(|dir| self::package(dir));
         for name in reached.iter().filter(|name| **name != package) {
             let is_ours = ours.clone().any(|forbidden| *name == forbidden);
             if is_ours || libraries.iter().any(|library| is_of(name, library)) {
@@ -109,21 +109,21 @@ fn manifests_share_the_workspace_settings() {
         "doctest = false",
         "[lints]\nworkspace = true",
     ];
-    let folders = FORBIDDEN.iter().map(|(folder, ..)| *folder).chain(["demo", "cli"]);
+    let dirs = FORBIDDEN.iter().map(|(dir, ..)| *dir).chain(["demo", "cli"]);
     let mut findings = Vec::new();
-    for folder in folders {
-        let path = root().join(folder).join("Cargo.toml");
+    for dir in dirs {
+        let path = root().join(dir).join("Cargo.toml");
         let text = fs::read_to_string(&path).expect("a manifest in each package");
         let missing = LINES.iter().filter(|line| !text.contains(**line));
-        findings.extend(missing.map(|line| format!("{folder}/Cargo.toml: no `{line}`")));
+        findings.extend(missing.map(|line| format!("{dir}/Cargo.toml: no `{line}`")));
         let own = text.lines().filter(|line| line.contains("version = \""));
-        findings.extend(own.map(|line| format!("{folder}/Cargo.toml: `{line}`")));
+        findings.extend(own.map(|line| format!("{dir}/Cargo.toml: `{line}`")));
     }
     report(&findings, "versions stand once, in the root's manifest; take them with `.workspace`");
 }
 
-fn package(folder: &str) -> String {
-    match folder.rsplit('/').next() {
+fn package(dir: &str) -> String {
+    match dir.rsplit('/').next() {
         Some("cli") | None => "rialto".into(),
         Some(name) => format!("rialto-{name}"),
     }

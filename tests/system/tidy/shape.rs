@@ -71,10 +71,10 @@ fn file_names_are_descriptive() {
         if file.is_rust() && EMPTY_NAMES.contains(&name) {
             findings.push(file.path.clone());
         }
-        if parts.iter().any(|folder| EMPTY_NAMES.contains(folder)) {
+        if parts.iter().any(|dir| EMPTY_NAMES.contains(dir)) {
             findings.push(file.path.clone());
         }
-        if parts.first().is_some_and(|folder| !ROOT.contains(folder)) {
+        if parts.first().is_some_and(|dir| !ROOT.contains(dir)) {
             findings.push(format!("{}: a new folder at the root", file.path));
         }
     }

@@ -54,14 +54,14 @@ pub(crate) fn root() -> PathBuf {
 pub(crate) fn files() -> Vec<File> {
     let root = root();
     let mut found = Vec::new();
-    let mut folders = vec![root.clone()];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(&folder).expect("a readable folder") {
+    let mut dirs = vec![root.clone()];
+    while let Some(dir) = dirs.pop() {
+        for entry in fs::read_dir(&dir).expect("a readable folder") {
             let path = entry.expect("a readable folder").path();
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             let is_made = MADE.contains(&name.as_str());
             if path.is_dir() && !is_made {
-                folders.push(path);
+                dirs.push(path);
             } else if path.is_file() && is_text(&path, &name) {
                 found.push(read(&root, &path));
             }

@@ -4,7 +4,7 @@ use super::*;
 fn endpoint_load_is_parsed_in_two_formats() {
     let both = EndpointUsage { cpu_percent: Some(83), memory_percent: Some(40) };
     let cpu = EndpointUsage { memory_percent: None, ..both };
-    for (value, said) in [
+    for (value, logged) in [
         ("TEXT cpu_utilization=0.83,mem_utilization=0.4,rps_fractional=10", both),
         (" TEXT  cpu_utilization = 0.83 , mem_utilization=0.4", both),
         (r#"JSON {"cpu_utilization":0.83,"mem_utilization":0.4,"eps":1}"#, both),
@@ -14,6 +14,6 @@ fn endpoint_load_is_parsed_in_two_formats() {
         ("JSON [", EndpointUsage::default()),
         ("", EndpointUsage::default()),
     ] {
-        assert_eq!(usage(value.as_bytes()), said, "{value}");
+        assert_eq!(usage(value.as_bytes()), logged, "{value}");
     }
 }

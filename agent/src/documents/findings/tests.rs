@@ -11,10 +11,11 @@ fn an_invalid_registry_and_failing_endpoints_are_reported_by_name() {
         failing("books/shop", 2, "connecting to 10.0.0.2:80: refused"),
         failing("books/db", 3, "no answer within 1s"),
     ]);
-    let told = collect(&["line 3: no such field".into()], &failing);
-    let told: Vec<String> = told.iter().map(|it| format!("{}: {}", it.about, it.text)).collect();
+    let reported = collect(&["line 3: no such field".into()], &failing);
+    let reported: Vec<String> =
+        reported.iter().map(|it| format!("{}: {}", it.about, it.text)).collect();
     assert_eq!(
-        told,
+        reported,
         [
             "registry: the last good one stays in service: line 3: no such field",
             "service books/db: no answer within 1s",

@@ -9,10 +9,10 @@ use crate::kubernetes::api::ApiServerConfig;
 /// Nothing writes imports in this mode, so nothing reports their status.
 #[tokio::test(start_paused = true)]
 async fn an_observe_only_agent_keeps_running_diagnostics() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a folder");
     let anchor = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("one");
-    let ca_file = folder.path().join("ca.crt");
-    let token_file = folder.path().join("token");
+    let ca_file = dir.path().join("ca.crt");
+    let token_file = dir.path().join("token");
     std::fs::write(&ca_file, anchor.cert.pem()).expect("written");
     std::fs::write(&token_file, "secret").expect("written");
     // An API server that never responds.
@@ -21,7 +21,7 @@ async fn an_observe_only_agent_keeps_running_diagnostics() {
     let api = KubeClient::new(&ApiServerConfig { address: Some(address), ca_file, token_file });
     let (_unaddressed, unaddressed) = watch::channel(Vec::new());
     let (_, imports) = watch::channel(ImportHealth::default());
-    let (findings, told) = watch::channel(Vec::new());
+    let (findings, reported) = watch::channel(Vec::new());
     let examiner = ClusterDiagnostics {
         api: api.expect("an API server"),
         namespace: "rialto".into(),
@@ -35,5 +35,5 @@ async fn an_observe_only_agent_keeps_running_diagnostics() {
     };
     let looked = timeout(Duration::from_secs(600), examiner.run()).await;
     assert!(looked.is_err(), "it ended");
-    assert!(!told.borrow().is_empty());
+    assert!(!reported.borrow().is_empty());
 }

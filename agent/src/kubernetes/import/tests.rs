@@ -49,14 +49,16 @@ fn each_import_with_a_gateway_port_gets_a_service_of_its_own() {
         entry("books/db", &[(5432, Some(20_002))], true),
         entry("books/none", &[(80, None)], false),
     ]);
-    let told: Vec<String> = wanted
+    let reported: Vec<String> = wanted
         .iter()
         .map(|(name, derived)| format!("{name} {} {:?}", derived.service, derived.ports))
         .collect();
-    assert_eq!(told.len(), 2, "{told:?}");
-    assert!(told.iter().all(|it| it.starts_with("import-details-")), "{told:?}");
+    assert_eq!(reported.len(), 2, "{reported:?}");
+    assert!(reported.iter().all(|it| it.starts_with("import-details-")), "{reported:?}");
     assert!(
-        told.iter().any(|it| it.ends_with(r#"books/details {(Tcp, 80): (Some("p80"), 20000)}"#))
+        reported
+            .iter()
+            .any(|it| it.ends_with(r#"books/details {(Tcp, 80): (Some("p80"), 20000)}"#))
     );
 }
 

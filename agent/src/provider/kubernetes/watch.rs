@@ -121,7 +121,7 @@ struct Reflector<T> {
     /// When the present watch was opened.
     watching_since: Option<Instant>,
     /// Objects that are left out, each with the reason.
-    unreadable: BTreeMap<ObjectKey, FieldError>,
+    unreadable: BTreeMap<ObjectKey, UnreadableField>,
 }
 
 impl<T: Watched> Reflector<T> {
@@ -246,7 +246,7 @@ impl<T: Watched> Reflector<T> {
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{path}`: {message}")]
-struct FieldError {
+struct UnreadableField {
     path: String,
     message: String,
 }
@@ -254,7 +254,7 @@ struct FieldError {
 /// The object's key and version, and the object or the field that cannot be read.
 fn read<'a, T: Watched, D: Deserializer<'a>>(
     json: impl Fn() -> D,
-) -> (ObjectKey, String, Result<T, FieldError>) {
+) -> (ObjectKey, String, Result<T, UnreadableField>) {
     if let Ok(object) = T::deserialize(json()) {
         return (object.key(), object.version().to_owned(), Ok(object));
     }
@@ -263,7 +263,7 @@ fn read<'a, T: Watched, D: Deserializer<'a>>(
     let read = serde_path_to_error::deserialize(json()).map_err(|error| {
         let message = error.inner().to_string();
         let message = message.split(" at line ").next().unwrap_or_default();
-        FieldError { path: error.path().to_string(), message: humanize_error(message) }
+        UnreadableField { path: error.path().to_string(), message: humanize_error(message) }
     });
     ((metadata.namespace, metadata.name), metadata.resource_version.into(), read)
 }

@@ -21,8 +21,8 @@ fn fault(event: Option<RegistryEvent>) -> String {
 
 #[test]
 fn a_change_is_reported_once() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("fleet.yaml");
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("fleet.yaml");
     fs::write(&path, GOOD).expect("a file");
     let (seen, event) = StaticFile::poll(&path, FileState::default());
     assert_eq!(services(event), 1);
@@ -42,8 +42,8 @@ fn a_change_is_reported_once() {
 
 #[test]
 fn an_error_and_its_recovery_are_each_reported_once() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("fleet.yaml");
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("fleet.yaml");
     let (seen, event) = StaticFile::poll(&path, FileState::default());
     assert!(fault(event).contains("does not exist"));
     let (seen, event) = StaticFile::poll(&path, seen);
@@ -64,10 +64,10 @@ fn an_error_and_its_recovery_are_each_reported_once() {
 
 #[test]
 fn a_swapped_symlink_is_a_change() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let link = folder.path().join("fleet.yaml");
-    fs::write(folder.path().join("one"), GOOD).expect("a file");
-    fs::write(folder.path().join("two"), OTHER).expect("a file");
+    let dir = tempfile::tempdir().expect("a folder");
+    let link = dir.path().join("fleet.yaml");
+    fs::write(dir.path().join("one"), GOOD).expect("a file");
+    fs::write(dir.path().join("two"), OTHER).expect("a file");
     std::os::unix::fs::symlink("one", &link).expect("a link");
     let (seen, event) = StaticFile::poll(&link, FileState::default());
     assert_eq!(services(event), 1);
@@ -78,11 +78,11 @@ fn a_swapped_symlink_is_a_change() {
 
 #[test]
 fn anything_but_a_text_file_is_rejected() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let text = fault(StaticFile::poll(folder.path(), FileState::default()).1);
+    let dir = tempfile::tempdir().expect("a folder");
+    let text = fault(StaticFile::poll(dir.path(), FileState::default()).1);
     assert!(text.contains("not a regular file"), "{text}");
 
-    let path = folder.path().join("fleet.yaml");
+    let path = dir.path().join("fleet.yaml");
     fs::write(&path, [0xff, 0xfe, 0x00]).expect("a file");
     let text = fault(StaticFile::poll(&path, FileState::default()).1);
     assert!(text.contains("UTF-8"), "{text}");
@@ -95,8 +95,8 @@ fn anything_but_a_text_file_is_rejected() {
 
 #[tokio::test]
 async fn the_provider_starts_at_once() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("fleet.yaml");
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("fleet.yaml");
     fs::write(&path, GOOD).expect("a file");
     assert_eq!(services(Some(StaticFile::new(&path).next().await)), 1);
 }

@@ -18,8 +18,8 @@ fn editor_specific_encodings_decode_to_the_same_text() {
 
 #[test]
 fn invalid_text_is_reported_with_its_line() {
-    let told = decode(b"a: 1\nb: Zo\xeb\n".to_vec()).expect_err("Latin-1").to_string();
-    assert_eq!(told, "line 2 is not UTF-8 (byte 0xEB); save it as UTF-8");
+    let reported = decode(b"a: 1\nb: Zo\xeb\n".to_vec()).expect_err("Latin-1").to_string();
+    assert_eq!(reported, "line 2 is not UTF-8 (byte 0xEB); save it as UTF-8");
     assert!(decode(b"\xff\xfea".to_vec()).is_err());
     assert_eq!(find_nbsp_indent("a:\n \u{a0}b: 1\n"), Some(2));
     assert_eq!(find_nbsp_indent("a: b\u{a0}c\n"), None);
@@ -27,7 +27,7 @@ fn invalid_text_is_reported_with_its_line() {
 
 #[test]
 fn parser_errors_contain_no_rust_type_names() {
-    for (said, told) in [
+    for (logged, reported) in [
         ("invalid type: string \"lots\", expected u32", "expected a whole number, found \"lots\""),
         (
             "invalid value: integer `0`, expected a nonzero u16",
@@ -46,6 +46,6 @@ fn parser_errors_contain_no_rust_type_names() {
         ("missing field `name`", "missing field `name`"),
         ("expected one of `a`, `b`", "expected one of `a`, `b`"),
     ] {
-        assert_eq!(humanize_error(said), told);
+        assert_eq!(humanize_error(logged), reported);
     }
 }

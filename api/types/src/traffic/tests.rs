@@ -47,9 +47,9 @@ fn a_report_has_a_compact_encoding() {
 
 #[test]
 fn a_rejection_with_an_unknown_code_is_counted_without_the_code() {
-    let told = br#"{"epoch":1,"endMs":1,"spanMs":1,"other":
+    let reported = br#"{"epoch":1,"endMs":1,"spanMs":1,"other":
         {"requests":3,"refused":3,"refusedBy":{"RIA2002":1,"RIA2999":2}}}"#;
-    let report = TrafficReport::parse(told).expect("valid");
+    let report = TrafficReport::parse(reported).expect("valid");
     assert_eq!(report.other.refused, 3);
     assert_eq!(report.other.refused_by, [(Code::AccessDenied, 1)].into());
     assert_eq!(report.clone().for_reader(Format::FIRST), report);

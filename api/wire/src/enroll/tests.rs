@@ -51,12 +51,12 @@ fn enrolled_from(issuer: &Issuer, ttl: Duration, from: Timestamp) -> Enrolled {
 
 #[test]
 fn persisted_credentials_are_loaded_again() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let folder = IdentityDir::new(folder.path().join("identity"));
-    assert!(folder.load().expect("nothing is no error").is_none());
+    let dir = tempfile::tempdir().expect("a folder");
+    let dir = IdentityDir::new(dir.path().join("identity"));
+    assert!(dir.load().expect("nothing is no error").is_none());
     let enrolled = enrolled(&issuer(), limits::CERTIFICATE_TTL);
-    folder.store(&enrolled).expect("kept");
-    let kept = folder.load().expect("readable").expect("there");
+    dir.store(&enrolled).expect("kept");
+    let kept = dir.load().expect("readable").expect("there");
     assert_eq!(kept.contacts, enrolled.contacts);
     assert_eq!(kept.contacts.bridges, ["127.0.0.1:1"]);
     assert_eq!(kept.svid.chain(), enrolled.svid.chain());
@@ -75,11 +75,11 @@ fn a_certificate_for_another_key_is_refused() {
 
 #[tokio::test]
 async fn renewal_is_due_at_half_the_lifetime() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let folder = IdentityDir::new(folder.path());
+    let dir = tempfile::tempdir().expect("a folder");
+    let dir = IdentityDir::new(dir.path());
     let issuer = issuer();
     let short = enrolled_from(&issuer, Duration::from_secs(60), ago(Duration::from_secs(40)));
-    folder.store(&short).expect("stored");
+    dir.store(&short).expect("stored");
     let contacts = short.contacts.clone();
     let identity = Identity::new(short.svid, short.bundle);
     let before = identity.svid().not_after();
@@ -101,20 +101,20 @@ async fn renewal_is_due_at_half_the_lifetime() {
         std::future::ready(answer)
     };
     tokio::select! {
-        () = keep_renewed(identity.clone(), folder.clone(), contacts, issue) => {}
+        () = keep_renewed(identity.clone(), dir.clone(), contacts, issue) => {}
         changed = changes.changed() => changed.expect("the identity lives"),
     }
     assert_eq!(calls.get(), 3, "a failure and a foreign identity are tried again");
     assert!(identity.svid().not_after() > before);
-    let kept = folder.load().expect("readable").expect("kept");
+    let kept = dir.load().expect("readable").expect("kept");
     assert_eq!(kept.svid.not_after(), identity.svid().not_after());
 }
 
 /// By the component's clock, every new certificate is already past half of its lifetime.
 #[tokio::test(start_paused = true)]
 async fn a_fast_clock_does_not_cause_a_tight_renewal_loop() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let folder = IdentityDir::new(folder.path());
+    let dir = tempfile::tempdir().expect("a folder");
+    let dir = IdentityDir::new(dir.path());
     let issuer = issuer();
     let life = Duration::from_secs(60);
     let age = Duration::from_secs(40);
@@ -126,7 +126,7 @@ async fn a_fast_clock_does_not_cause_a_tight_renewal_loop() {
         calls.set(calls.get() + 1);
         std::future::ready(Ok(credentials_from(&issuer, &csr, ID, life, ago(age))))
     };
-    let renewing = keep_renewed(identity, folder, contacts, issue);
+    let renewing = keep_renewed(identity, dir, contacts, issue);
     let ended = tokio::time::timeout(10 * limits::RENEWAL_PAUSE, renewing).await;
     assert!(ended.is_err(), "it goes on for ever");
     assert!((2..=11).contains(&calls.get()), "{} renewals in ten pauses", calls.get());
@@ -154,20 +154,20 @@ fn ago(age: Duration) -> Timestamp {
 fn a_rejection_includes_a_hint() {
     let mut problem = Problem::new(Code::Invalid, "member bridge-3 has the Raft id 3, not 4");
     problem.hint = Some("give the new member another name".into());
-    let told = Chain(&Error::Refused(Box::new(problem))).to_string();
+    let reported = Chain(&Error::Refused(Box::new(problem))).to_string();
     let expected = "the certificate request was refused; give the new member another name: \
                     RIA6002: member bridge-3 has the Raft id 3, not 4";
-    assert_eq!(told, expected);
+    assert_eq!(reported, expected);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_failing_disk_does_not_stop_renewal_and_is_reported_until_it_recovers() {
     let parent = tempfile::tempdir().expect("a folder");
     let path = parent.path().join("data");
-    let folder = IdentityDir::new(&path);
+    let dir = IdentityDir::new(&path);
     let issuer = issuer();
     let old = enrolled_from(&issuer, Duration::from_secs(60), ago(Duration::from_secs(40)));
-    folder.store(&old).expect("kept");
+    dir.store(&old).expect("kept");
     let aside = path.join("identity.pem.new");
     std::fs::create_dir(&aside).expect("a folder where the next one is written");
     let before = old.svid.not_after();
@@ -175,8 +175,7 @@ async fn a_failing_disk_does_not_stop_renewal_and_is_reported_until_it_recovers(
     let issue = |csr: Vec<u8>| {
         std::future::ready(Ok(credentials(&issuer, &csr, ID, limits::CERTIFICATE_TTL)))
     };
-    let mut renewing =
-        Box::pin(keep_renewed(identity.clone(), folder.clone(), old.contacts, issue));
+    let mut renewing = Box::pin(keep_renewed(identity.clone(), dir.clone(), old.contacts, issue));
     tokio::time::timeout(limits::RENEWAL_POLL, &mut renewing).await.expect_err("it goes on");
     assert!(identity.svid().not_after() > before);
     assert_eq!(identity.disk_errors().finding().expect("told").about, "disk");
@@ -184,6 +183,6 @@ async fn a_failing_disk_does_not_stop_renewal_and_is_reported_until_it_recovers(
     std::fs::remove_dir(&aside).expect("room");
     tokio::time::timeout(2 * limits::RENEWAL_POLL, renewing).await.expect_err("it goes on");
     assert_eq!(identity.disk_errors().finding(), None);
-    let kept = folder.load().expect("readable").expect("kept");
+    let kept = dir.load().expect("readable").expect("kept");
     assert_eq!(kept.svid.not_after(), identity.svid().not_after());
 }

@@ -52,12 +52,12 @@ fn a_certificate_is_trusted_for_a_grace_period_after_expiry() {
     let (chain, _) = world.forgery().sign();
     let end = peer::not_after(&chain).expect("a certificate");
     let own = Identity::new(world.svid(EAST), world.bundle()).with_grace(DAY);
-    let believed = |at| own.verify(&chain, &gateways_of_east(), at).map_err(|it| it.reason());
-    assert!(believed(end.plus(DAY)).is_ok());
-    assert_eq!(believed(end.plus(DAY + Duration::from_secs(1))), Err("expired"));
+    let trusted = |at| own.verify(&chain, &gateways_of_east(), at).map_err(|it| it.reason());
+    assert!(trusted(end.plus(DAY)).is_ok());
+    assert_eq!(trusted(end.plus(DAY + Duration::from_secs(1))), Err("expired"));
     // The certificate's CA is still verified during the grace period.
     own.set_bundle(TrustBundle::default());
-    assert_eq!(believed(end.plus(DAY)), Err("unknown_trust_domain"));
+    assert_eq!(trusted(end.plus(DAY)), Err("unknown_trust_domain"));
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn an_unrenewed_certificate_is_reported_before_it_expires() {
     let own = Identity::new(world.svid(EAST), world.bundle()).with_grace(DAY);
     let due = own.svid().renew_at();
     let end = own.svid().not_after();
-    let level = |at| own.warning(at).map(|told| told.level);
+    let level = |at| own.warning(at).map(|reported| reported.level);
     assert_eq!(level(due), None);
     assert_eq!(level(end), Some(FindingLevel::Warning));
     assert_eq!(level(end.plus(Duration::from_secs(1))), Some(FindingLevel::Failed));
@@ -466,8 +466,8 @@ fn a_trust_anchor_is_a_ca_of_one_trust_domain() {
 #[test]
 fn an_svid_survives_on_disk_and_is_private() {
     use std::os::unix::fs::PermissionsExt;
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("svid.pem");
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("svid.pem");
     assert!(Svid::load(&path).expect_err("not there").is_not_found());
     let world = World::new();
     let svid = world.svid(EAST);
@@ -476,7 +476,7 @@ fn an_svid_survives_on_disk_and_is_private() {
     }
     let again = Svid::load(&path).expect("loaded");
     assert_eq!((again.id(), again.chain()), (svid.id(), svid.chain()));
-    assert_eq!(std::fs::read_dir(folder.path()).expect("a folder").count(), 1);
+    assert_eq!(std::fs::read_dir(dir.path()).expect("a folder").count(), 1);
     let mode = std::fs::metadata(&path).expect("there").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
 
@@ -507,8 +507,8 @@ fn an_svid_needs_its_own_key_and_is_renewed_at_half_life() {
 
 #[test]
 fn a_bundle_survives_on_disk() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("bundle.pem");
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("bundle.pem");
     let world = World::new();
     world.bundle().store(&path).expect("stored");
     let again = TrustBundle::load(&path).expect("loaded");

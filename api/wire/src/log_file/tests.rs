@@ -4,9 +4,9 @@ use super::*;
 
 #[test]
 fn a_rotated_log_file_is_reopened_without_losing_a_line() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("access.log");
-    let moved = folder.path().join("access.log.1");
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("access.log");
+    let moved = dir.path().join("access.log.1");
     fs::write(&path, "before\n").expect("written");
     let mut log = LogFile::open(path.clone()).expect("opened");
     log.write_all(b"one\n").expect("written");
@@ -23,9 +23,9 @@ fn a_rotated_log_file_is_reopened_without_losing_a_line() {
 
 #[test]
 fn logging_continues_in_the_old_file_if_its_directory_is_gone() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let place = folder.path().join("logs");
-    let moved = folder.path().join("moved");
+    let dir = tempfile::tempdir().expect("a folder");
+    let place = dir.path().join("logs");
+    let moved = dir.path().join("moved");
     fs::create_dir(&place).expect("made");
     let mut log = LogFile::open(place.join("access.log")).expect("opened");
     fs::rename(&place, &moved).expect("moved");
@@ -35,8 +35,8 @@ fn logging_continues_in_the_old_file_if_its_directory_is_gone() {
 
 #[test]
 fn a_partial_line_is_terminated_before_the_next() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("access.log");
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("access.log");
     fs::write(&path, "whole\nto").expect("written");
     let mut log = LogFile::open(path.clone()).expect("opened");
     log.write_all(b"one\n").expect("written");
@@ -46,8 +46,8 @@ fn a_partial_line_is_terminated_before_the_next() {
 
 #[test]
 fn a_broken_pipe_is_an_error() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("pipe");
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("pipe");
     let made = std::process::Command::new("mkfifo").arg(&path).status().expect("mkfifo runs");
     assert!(made.success());
     let reader = std::thread::spawn({

@@ -46,8 +46,8 @@ fn collector(endpoint: &str) -> OtlpCollector {
 #[tokio::test]
 async fn spans_and_logs_arrive_with_their_source_and_the_headers_of_a_file() {
     let receiver = TestCollector::start().await.expect("listens");
-    let folder = tempfile::tempdir().expect("a folder");
-    let headers = folder.path().join("headers");
+    let dir = tempfile::tempdir().expect("a folder");
+    let headers = dir.path().join("headers");
     fs::write(&headers, "# for the collector\nAuthorization: Bearer of-rings\n").expect("written");
     let collector = collector(&format!("http://{}", receiver.address));
     let collector =
@@ -58,9 +58,9 @@ async fn spans_and_logs_arrive_with_their_source_and_the_headers_of_a_file() {
     exporter.sender().send(Records::Logs(vec![log()]));
     exporter.finish().await;
 
-    let told = receiver.records(2).await;
-    let span = &told[0];
-    let log = &told[1];
+    let reported = receiver.records(2).await;
+    let span = &reported[0];
+    let log = &reported[1];
     assert_eq!(span.name, "GET");
     assert_eq!(span.kind, "SPAN_KIND_SERVER");
     assert_eq!(span.trace, format!("{:032x}", 0xabc));

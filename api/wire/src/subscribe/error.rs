@@ -7,7 +7,7 @@ use crate::grpc::{MessageError, status_problem};
 use crate::limits;
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum StreamError {
+pub(super) enum SubscriptionError {
     #[error("{0}")]
     Failed(Box<Problem>),
     #[error("{}", .0.message_with_hint())]
@@ -26,13 +26,13 @@ pub(super) enum StreamError {
     OlderTable { offered: (u64, u64), current: (u64, u64) },
 }
 
-impl From<tonic::Status> for StreamError {
+impl From<tonic::Status> for SubscriptionError {
     fn from(status: tonic::Status) -> Self {
         Self::Failed(status_problem(&status).into())
     }
 }
 
-impl<T> From<SendError<T>> for StreamError {
+impl<T> From<SendError<T>> for SubscriptionError {
     fn from(_: SendError<T>) -> Self {
         Self::Closed
     }

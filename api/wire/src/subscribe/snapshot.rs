@@ -14,7 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-use super::error::StreamError;
+use super::error::SubscriptionError;
 use super::journal::{Journal, JournalContents};
 use super::{AgentLink, AssembledSnapshot, Assembler, Backoff, ConfigHandler, HandlerError};
 use crate::control_plane::ControlPlaneNodes;
@@ -142,7 +142,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         &mut self,
         channel: Channel,
         assembly: &mut Assembler,
-    ) -> Result<Infallible, StreamError> {
+    ) -> Result<Infallible, SubscriptionError> {
         let (sender, mut incoming) = open(channel, assembly).await?;
         let mut beat = HeartbeatTimer::default();
         let mut takes_traffic = false;
@@ -162,14 +162,14 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
                 }
                 due = beat.next() => {
                     if due == HeartbeatTick::TimedOut {
-                        return Err(StreamError::Idle { peer: PEER });
+                        return Err(SubscriptionError::Idle { peer: PEER });
                     }
                     send(&sender, ToBridge::Heartbeat(self.heartbeat())).await?;
                     continue;
                 }
             };
             beat.record_activity();
-            let message = message?.ok_or(StreamError::Ended { peer: PEER })?.message;
+            let message = message?.ok_or(SubscriptionError::Ended { peer: PEER })?.message;
             self.state.send_modify(|state| {
                 state.connected = true;
                 state.last_seen = Some(tokio::time::Instant::now());
@@ -211,7 +211,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         delta: Delta,
         assembly: &mut Assembler,
         sender: &mpsc::Sender<SubscriberMessage>,
-    ) -> Result<(), StreamError> {
+    ) -> Result<(), SubscriptionError> {
         let revision = delta.revision;
         let reason = match assembly.receive(delta) {
             Ok(None) => return Ok(()),
@@ -302,7 +302,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
 type SnapshotStream = (mpsc::Sender<SubscriberMessage>, Streaming<BridgeMessage>);
 
 /// Opens the stream and announces the current entries.
-async fn open(channel: Channel, assembly: &Assembler) -> Result<SnapshotStream, StreamError> {
+async fn open(channel: Channel, assembly: &Assembler) -> Result<SnapshotStream, SubscriptionError> {
     let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
     let addresses = assembly.snapshot().assigned_addresses();
     let hello = SubscriberHello {
@@ -318,14 +318,14 @@ async fn open(channel: Channel, assembly: &Assembler) -> Result<SnapshotStream, 
         .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
     match client.subscribe(ReceiverStream::new(outgoing)).await {
         Ok(response) => Ok((sender, response.into_inner())),
-        Err(status) => Err(StreamError::Refused(crate::grpc::status_problem(&status).into())),
+        Err(status) => Err(SubscriptionError::Refused(crate::grpc::status_problem(&status).into())),
     }
 }
 
 async fn send(
     sender: &mpsc::Sender<SubscriberMessage>,
     message: ToBridge,
-) -> Result<(), StreamError> {
+) -> Result<(), SubscriptionError> {
     Ok(sender.send(SubscriberMessage { message: Some(message) }).await?)
 }
 

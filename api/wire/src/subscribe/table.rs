@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
-use super::error::StreamError;
+use super::error::SubscriptionError;
 use super::{Backoff, ConfigHandler, DiskCache};
 use crate::grpc::local_client::LocalClient;
 use crate::grpc::local_message::Message as ToAgent;
@@ -190,7 +190,7 @@ impl<R: ConfigHandler> TableSession<'_, R> {
         &mut self,
         channel: Channel,
         current: &mut CurrentTable,
-    ) -> Result<Infallible, StreamError> {
+    ) -> Result<Infallible, SubscriptionError> {
         let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
         send(&sender, ToAgent::Hello(self.hello(current))).await?;
         let mut client = LocalClient::new(channel)
@@ -215,7 +215,7 @@ impl<R: ConfigHandler> TableSession<'_, R> {
                 }
                 due = beat.next() => {
                     if due == HeartbeatTick::TimedOut {
-                        return Err(StreamError::Idle { peer: PEER });
+                        return Err(SubscriptionError::Idle { peer: PEER });
                     }
                     let warnings = self.config.identity.findings(identity::now());
                     reporter.heartbeat(&sender, warnings).await?;
@@ -223,18 +223,18 @@ impl<R: ConfigHandler> TableSession<'_, R> {
                 }
             };
             beat.record_activity();
-            let message = message?.ok_or(StreamError::Ended { peer: PEER })?.message;
+            let message = message?.ok_or(SubscriptionError::Ended { peer: PEER })?.message;
             let offered = match (message, &*current) {
                 (Some(FromAgent::Table(table)), _) => table.to_table(),
                 (Some(FromAgent::Change(change)), Some(current)) => change.apply(current),
-                (Some(FromAgent::Change(_)), None) => return Err(StreamError::NoBaseTable),
+                (Some(FromAgent::Change(_)), None) => return Err(SubscriptionError::NoBaseTable),
                 (Some(FromAgent::Heartbeat(heartbeat)), _) => {
                     self.handle_heartbeat(heartbeat);
                     continue;
                 }
                 (None, _) => continue,
             };
-            self.handle_table(offered.map_err(StreamError::InvalidTable)?, current, &sender)
+            self.handle_table(offered.map_err(SubscriptionError::InvalidTable)?, current, &sender)
                 .await?;
         }
     }
@@ -244,11 +244,11 @@ impl<R: ConfigHandler> TableSession<'_, R> {
         table: LocalTable,
         current: &mut CurrentTable,
         sender: &mpsc::Sender<LocalMessage>,
-    ) -> Result<(), StreamError> {
+    ) -> Result<(), SubscriptionError> {
         let offered = (table.epoch, table.revision);
         let position = position(current);
         if offered < position {
-            return Err(StreamError::OlderTable { offered, current: position });
+            return Err(SubscriptionError::OlderTable { offered, current: position });
         }
         let table = Arc::new(table);
         self.receiver.apply_table(table.clone()).await;
@@ -278,7 +278,7 @@ struct FindingReporter {
 }
 
 impl FindingReporter {
-    async fn report(&self, sender: &mpsc::Sender<LocalMessage>) -> Result<(), StreamError> {
+    async fn report(&self, sender: &mpsc::Sender<LocalMessage>) -> Result<(), SubscriptionError> {
         let findings: Vec<&Finding> = self.findings.iter().chain(&self.warnings).collect();
         let bytes = serde_json::to_vec(&findings).expect("findings are JSON");
         send(sender, ToAgent::Findings(bytes.into())).await
@@ -289,7 +289,7 @@ impl FindingReporter {
         &mut self,
         sender: &mpsc::Sender<LocalMessage>,
         warnings: Vec<Finding>,
-    ) -> Result<(), StreamError> {
+    ) -> Result<(), SubscriptionError> {
         if self.warnings == warnings {
             return send(sender, ToAgent::Heartbeat(Heartbeat::default())).await;
         }
@@ -302,6 +302,9 @@ fn address_text(address: Option<SocketAddr>) -> String {
     address.map(|address| address.to_string()).unwrap_or_default()
 }
 
-async fn send(sender: &mpsc::Sender<LocalMessage>, message: ToAgent) -> Result<(), StreamError> {
+async fn send(
+    sender: &mpsc::Sender<LocalMessage>,
+    message: ToAgent,
+) -> Result<(), SubscriptionError> {
     Ok(sender.send(LocalMessage { message: Some(message) }).await?)
 }

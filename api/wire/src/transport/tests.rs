@@ -134,8 +134,8 @@ async fn shutdown_waits_for_a_call_in_flight() {
 
 #[tokio::test]
 async fn a_local_service_sees_the_user() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("agent.sock");
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("agent.sock");
     drop(bind_local(&path).expect("bound"));
     let listener = bind_local(&path).expect("the socket of a dead process is replaced");
     let again = bind_local(&path).expect_err("that of a living one is not");

@@ -2,8 +2,8 @@ use super::{Disk, OpenDirError, RaftDir};
 
 #[test]
 fn a_file_is_created_atomically_and_written_in_place() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let mut disk = RaftDir::open(folder.path()).expect("an empty folder");
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let mut disk = RaftDir::open(dir.path()).expect("an empty folder");
     disk.create("a", b"head", 8).expect("space for 8 bytes");
     disk.write("a", 4, b"tail").expect("a file just made");
     disk.sync("a").expect("a file just written");
@@ -15,11 +15,11 @@ fn a_file_is_created_atomically_and_written_in_place() {
 
 #[test]
 fn a_directory_has_one_owner_and_no_partial_files() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    std::fs::write(folder.path().join("log-0000000001.wal.aside"), b"half").expect("a small file");
-    let disk = RaftDir::open(folder.path()).expect("a free folder");
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    std::fs::write(dir.path().join("log-0000000001.wal.aside"), b"half").expect("a small file");
+    let disk = RaftDir::open(dir.path()).expect("a free folder");
     assert!(disk.list().expect("a folder just opened").is_empty());
-    assert!(matches!(RaftDir::open(folder.path()), Err(OpenDirError::InUse { .. })));
+    assert!(matches!(RaftDir::open(dir.path()), Err(OpenDirError::InUse { .. })));
     drop(disk);
-    assert!(RaftDir::open(folder.path()).is_ok());
+    assert!(RaftDir::open(dir.path()).is_ok());
 }

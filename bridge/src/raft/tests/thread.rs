@@ -19,8 +19,8 @@ use super::cluster::{Words, id};
 
 #[tokio::test]
 async fn a_member_responds_stops_and_restarts() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let raft = start(folder.path(), StartMode::Bootstrap);
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let raft = start(dir.path(), StartMode::Bootstrap);
     let proposals = (0..100).map(|number| raft.propose(Bytes::from(format!("w{number}"))));
     for answer in futures::future::join_all(proposals).await {
         answer.expect("a leader");
@@ -31,7 +31,7 @@ async fn a_member_responds_stops_and_restarts() {
     raft.stop().await;
     assert_eq!(raft.propose(Bytes::from("late")).await, Err(Error::Shutdown));
 
-    let again = start(folder.path(), StartMode::Resume);
+    let again = start(dir.path(), StartMode::Resume);
     let applied = again.propose(Bytes::from("more")).await.expect("a leader");
     assert!(applied.index > read);
     again.stop().await;
@@ -39,8 +39,8 @@ async fn a_member_responds_stops_and_restarts() {
 
 #[tokio::test]
 async fn an_oversized_command_is_rejected() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let raft = start(folder.path(), StartMode::Bootstrap);
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let raft = start(dir.path(), StartMode::Bootstrap);
     let largest = raft.propose(Bytes::from(vec![b'x'; RAFT_COMMAND_BYTES_MAX])).await;
     largest.expect("a command of the largest size");
     let size = RAFT_COMMAND_BYTES_MAX + 1;
@@ -69,8 +69,8 @@ async fn a_failed_flush_is_reported_once_and_nothing_is_acknowledged() {
 
 #[tokio::test]
 async fn a_proposal_in_flight_at_shutdown_has_an_unknown_outcome() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let (raft, inbox) = with_test_queue(&start(folder.path(), StartMode::Bootstrap));
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let (raft, inbox) = with_test_queue(&start(dir.path(), StartMode::Bootstrap));
     let forward = LeaderForwarder::new(raft, Arc::new(|_| None));
     // Takes the proposal and drops it without a response.
     let ends = tokio::task::spawn_blocking(move || inbox.recv().map(drop));
@@ -82,8 +82,8 @@ async fn a_proposal_in_flight_at_shutdown_has_an_unknown_outcome() {
 
 #[tokio::test]
 async fn the_report_of_a_failed_snapshot_waits_for_room_in_the_queue() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let (raft, inbox) = with_test_queue(&start(folder.path(), StartMode::Bootstrap));
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let (raft, inbox) = with_test_queue(&start(dir.path(), StartMode::Bootstrap));
     raft.step(id(2), Bytes::new());
     let mut reported = std::pin::pin!(raft.report_snapshot(id(2), false));
     assert!(futures::poll!(reported.as_mut()).is_pending(), "the queue is full");
@@ -98,9 +98,9 @@ fn with_test_queue(raft: &Raft) -> (Raft, Receiver<RaftEvent>) {
     (Raft { events, ..raft.clone() }, inbox)
 }
 
-fn start(folder: &Path, start: StartMode) -> Raft {
+fn start(dir: &Path, start: StartMode) -> Raft {
     let on_failure = |failure| panic!("{failure}");
-    let disk = Box::new(RaftDir::open(folder).expect("a folder of our own"));
+    let disk = Box::new(RaftDir::open(dir).expect("a folder of our own"));
     Raft::start(disk, options(start), Words::default(), |_| NoPeers, on_failure)
         .expect("a good log, or none")
 }

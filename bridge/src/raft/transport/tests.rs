@@ -30,11 +30,11 @@ const MEMBERS: [u64; 3] = [1, 2, 3];
 
 #[tokio::test]
 async fn three_members_over_grpc_survive_the_loss_of_their_leader() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("a temporary folder");
     let mut members = BTreeMap::new();
     for member in MEMBERS {
         let start = if member == 1 { StartMode::Bootstrap } else { StartMode::Join };
-        members.insert(member, Running::start(folder.path(), member, start));
+        members.insert(member, Running::start(dir.path(), member, start));
     }
     join(&members[&1], &[2, 3]).await;
 
@@ -62,9 +62,9 @@ async fn three_members_over_grpc_survive_the_loss_of_their_leader() {
 #[tokio::test]
 async fn a_large_response_is_forwarded_through_a_follower() {
     const USUAL_MAX: usize = 4 * 1024 * 1024;
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let leader = Running::start(folder.path(), 1, StartMode::Bootstrap);
-    let follower = Running::start(folder.path(), 2, StartMode::Join);
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let leader = Running::start(dir.path(), 1, StartMode::Bootstrap);
+    let follower = Running::start(dir.path(), 2, StartMode::Join);
     join(&leader, &[2]).await;
     let command = Bytes::from(vec![b'x'; RAFT_COMMAND_BYTES_MAX]);
     let applied = follower.forward.propose(command).await.expect("a majority");
@@ -75,12 +75,12 @@ async fn a_large_response_is_forwarded_through_a_follower() {
 
 #[tokio::test]
 async fn only_members_may_call() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let member = Running::start(folder.path(), 1, StartMode::Bootstrap);
-    let mut stranger = RaftClient::new(connect_local(socket(folder.path(), 0, 1)));
-    let refused = stranger.forward(RaftRequest::default()).await.expect_err("a stranger");
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let member = Running::start(dir.path(), 1, StartMode::Bootstrap);
+    let mut outsider = RaftClient::new(connect_local(socket(dir.path(), 0, 1)));
+    let refused = outsider.forward(RaftRequest::default()).await.expect_err("a stranger");
     assert_eq!(refused.code(), tonic::Code::PermissionDenied);
-    let mut peer = RaftClient::new(connect_local(socket(folder.path(), 2, 1)));
+    let mut peer = RaftClient::new(connect_local(socket(dir.path(), 2, 1)));
     let refused = peer.forward(RaftRequest::default()).await.expect_err("an empty request");
     assert_eq!(refused.code(), tonic::Code::InvalidArgument);
     member.stop().await;
@@ -88,10 +88,10 @@ async fn only_members_may_call() {
 
 #[tokio::test]
 async fn a_proposal_that_no_leader_accepted_is_reported_as_not_applied() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("a temporary folder");
     let mut options = RaftOptions::new(id(2), StartMode::Join);
     options.timing.request_timeout = Duration::from_millis(50);
-    let disk = Box::new(RaftDir::open(folder.path()).expect("a folder of our own"));
+    let disk = Box::new(RaftDir::open(dir.path()).expect("a folder of our own"));
     let on_failure = |failure| panic!("{failure}");
     let raft = Raft::start(disk, options, Words::default(), |_| NoPeers, on_failure)
         .expect("an empty folder");
@@ -103,10 +103,10 @@ async fn a_proposal_that_no_leader_accepted_is_reported_as_not_applied() {
 
 #[tokio::test]
 async fn a_full_queue_drops_messages_and_reports_it() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let dir = tempfile::tempdir().expect("a temporary folder");
     let mut options = RaftOptions::new(id(1), StartMode::Bootstrap);
     options.timing = RaftTiming { tick: Duration::from_millis(20), ..RaftTiming::default() };
-    let disk = Box::new(RaftDir::open(folder.path()).expect("a folder of our own"));
+    let disk = Box::new(RaftDir::open(dir.path()).expect("a folder of our own"));
     let on_failure = |failure| panic!("{failure}");
     let raft = Raft::start(disk, options, Words::default(), |_| NoPeers, on_failure)
         .expect("an empty folder");
@@ -152,8 +152,8 @@ struct Running {
 }
 
 impl Running {
-    fn start(folder: &Path, member: u64, start: StartMode) -> Running {
-        let disk = RaftDir::open(&folder.join(format!("member-{member}")));
+    fn start(dir: &Path, member: u64, start: StartMode) -> Running {
+        let disk = RaftDir::open(&dir.join(format!("member-{member}")));
         let disk = Box::new(disk.expect("a folder of our own"));
         let mut options = RaftOptions::new(id(member), start);
         options.timing = RaftTiming {
@@ -162,7 +162,7 @@ impl Running {
             request_timeout: Duration::from_secs(60),
             ..RaftTiming::default()
         };
-        let sockets = folder.to_owned();
+        let sockets = dir.to_owned();
         let dial: Dial =
             Arc::new(move |to| Some(connect_local(socket(&sockets, member, to.get()))));
         let words = Words::default();
@@ -173,7 +173,7 @@ impl Running {
         let servers = TaskTracker::new();
         // Caller 0 is not a member.
         for caller in (0..=3).filter(|caller| *caller != member) {
-            let listener = bind_local(&socket(folder, caller, member)).expect("a path of our own");
+            let listener = bind_local(&socket(dir, caller, member)).expect("a path of our own");
             let identify =
                 Arc::new(move |_: &tonic::Extensions| super::super::MemberId::new(caller));
             let is_removed = Arc::new(|_| false);
@@ -213,6 +213,6 @@ async fn join(first: &Running, learners: &[u64]) {
     }
 }
 
-fn socket(folder: &Path, from: u64, to: u64) -> PathBuf {
-    folder.join(format!("{from}-{to}.sock"))
+fn socket(dir: &Path, from: u64, to: u64) -> PathBuf {
+    dir.join(format!("{from}-{to}.sock"))
 }

@@ -158,16 +158,16 @@ fn aliases_are_expanded_and_an_alias_bomb_is_rejected() {
 
 #[test]
 fn directories_are_read_in_name_order_and_duplicates_are_rejected() -> std::io::Result<()> {
-    let folder = tempfile::tempdir()?;
-    std::fs::write(folder.path().join("b.yaml"), ROUTE)?;
-    std::fs::write(folder.path().join("c.yml"), WORKSPACE)?;
-    std::fs::write(folder.path().join("note.txt"), "not a resource")?;
-    let paths = [folder.path().to_path_buf()];
+    let dir = tempfile::tempdir()?;
+    std::fs::write(dir.path().join("b.yaml"), ROUTE)?;
+    std::fs::write(dir.path().join("c.yml"), WORKSPACE)?;
+    std::fs::write(dir.path().join("note.txt"), "not a resource")?;
+    let paths = [dir.path().to_path_buf()];
     let found = read(&paths, None).expect("two resources");
     let keys: Vec<String> = found.iter().map(|found| found.resource.key().to_string()).collect();
     assert_eq!(keys, ["Workspace shop", "HTTPRoute books/reviews"], "referred to goes first");
 
-    std::fs::write(folder.path().join("d.json"), WORKSPACE)?;
+    std::fs::write(dir.path().join("d.json"), WORKSPACE)?;
     let failure = read(&paths, None).expect_err("the workspace is there twice");
     assert!(
         failure.text.contains("d.json:1:1: Workspace shop is there already, at"),
@@ -178,8 +178,8 @@ fn directories_are_read_in_name_order_and_duplicates_are_rejected() -> std::io::
 
 #[test]
 fn input_without_resources_is_an_error() -> std::io::Result<()> {
-    let folder = tempfile::tempdir()?;
-    let failure = read(&[folder.path().to_path_buf()], None).expect_err("the folder is empty");
+    let dir = tempfile::tempdir()?;
+    let failure = read(&[dir.path().to_path_buf()], None).expect_err("the folder is empty");
     assert!(failure.text.starts_with("no resource in "), "{failure:?}");
     Ok(())
 }

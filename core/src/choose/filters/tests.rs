@@ -53,8 +53,8 @@ fn a_redirect_preserves_unspecified_url_components() {
         ),
     ] {
         let rule = rule(json!({ "type": "RequestRedirect", "requestRedirect": redirect }));
-        let told = RouteFilters { rule: &rule }.redirect("reviews:1", 9080, &http);
-        assert_eq!(told, Some((302, expect.into())));
+        let reported = RouteFilters { rule: &rule }.redirect("reviews:1", 9080, &http);
+        assert_eq!(reported, Some((302, expect.into())));
     }
 }
 

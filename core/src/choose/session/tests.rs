@@ -20,15 +20,15 @@ fn check(stated: &SessionPersistence, sent: &[(&str, &str)], now_s: u64) -> (u64
     let session = StickySession::of(&rule, &http, at(now_s), 0xab).expect("the rule has sessions");
     let mut answer = HeaderModifier::default();
     session.apply(&mut answer);
-    let told = answer.written().next().map(|field| format!("{}: {}", field.name, field.value));
-    (session.draw(), told)
+    let reported = answer.written().next().map(|field| format!("{}: {}", field.name, field.value));
+    (session.draw(), reported)
 }
 
 #[test]
 fn a_client_gets_its_session_token_once() {
     let cookie = stated(json!({}));
-    let told = "set-cookie: rialto-session=00000000000000ab; Path=/; HttpOnly";
-    assert_eq!(check(&cookie, &[], 7), (0xab, Some(told.into())));
+    let reported = "set-cookie: rialto-session=00000000000000ab; Path=/; HttpOnly";
+    assert_eq!(check(&cookie, &[], 7), (0xab, Some(reported.into())));
     let sent = [("Cookie", "a=b; rialto-session=00000000000000cd")];
     assert_eq!(check(&cookie, &sent, 7), (0xcd, None));
     for other in ["rialto-session=cd", "Rialto-Session=00000000000000cd", "rialto-session="] {
@@ -47,13 +47,13 @@ fn a_session_expires_by_absolute_and_idle_timeout() {
         "sessionName": "s", "absoluteTimeout": "100s", "idleTimeout": "10s",
         "cookieConfig": permanent,
     }));
-    let told = |token: &str, kept: u64| {
+    let reported = |token: &str, kept: u64| {
         Some(format!("set-cookie: s={token}; Path=/; Max-Age={kept}; HttpOnly"))
     };
-    assert_eq!(check(&stated, &[], 0x10), (0xab, told("00000000000000ab-10-10", 100)));
+    assert_eq!(check(&stated, &[], 0x10), (0xab, reported("00000000000000ab-10-10", 100)));
     let sent = [("cookie", "s=00000000000000cd-10-20")];
     // Each response refreshes the session's last-use time.
-    assert_eq!(check(&stated, &sent, 0x29), (0xcd, told("00000000000000cd-10-29", 75)));
+    assert_eq!(check(&stated, &sent, 0x29), (0xcd, reported("00000000000000cd-10-29", 75)));
     assert_eq!(check(&stated, &sent, 0x2a).0, 0xab, "silent for 10 s");
     let sent = [("cookie", "s=00000000000000cd-10-74")];
     assert_eq!(check(&stated, &sent, 0x73).0, 0xcd);

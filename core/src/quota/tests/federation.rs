@@ -32,7 +32,7 @@ pub(in crate::quota) struct Federation {
     leader: Option<QuotaAllocator>,
     term: u64,
     /// The last report that the control plane nodes received from each gateway.
-    told: BTreeMap<String, DemandReport>,
+    reported: BTreeMap<String, DemandReport>,
     /// When each message arrives.
     to_members: VecDeque<(u32, String, Demands)>,
     to_gateways: VecDeque<(u32, String, QuotaShares)>,
@@ -70,7 +70,7 @@ impl Federation {
             gateways: BTreeMap::new(),
             leader: None,
             term: 0,
-            told: BTreeMap::new(),
+            reported: BTreeMap::new(),
             to_members: VecDeque::new(),
             to_gateways: VecDeque::new(),
             most: 0,
@@ -198,7 +198,7 @@ impl Federation {
         while self.to_members.front().is_some_and(|(at, ..)| *at <= steps) {
             let (_, name, demands) = self.to_members.pop_front().expect("seen");
             if !self.gateways[&name].is_cut {
-                self.told.insert(name, DemandReport { received_at: now, demands });
+                self.reported.insert(name, DemandReport { received_at: now, demands });
             }
         }
         while self.to_gateways.front().is_some_and(|(at, ..)| *at <= steps) {
@@ -212,10 +212,10 @@ impl Federation {
 
     fn divide(&mut self) {
         let Some(leader) = &mut self.leader else { return };
-        for (name, told) in &self.told {
+        for (name, reported) in &self.reported {
             let (cluster, id) = name.split_once('/').expect("CLUSTER/ID");
             let gateway = GatewayKey { cluster: parse(cluster), id: parse(id) };
-            leader.handle_report(gateway, told.clone());
+            leader.handle_report(gateway, reported.clone());
         }
         for (gateway, shares) in leader.allocate(self.world.now) {
             let name = format!("{}/{}", gateway.cluster, gateway.id);

@@ -171,7 +171,7 @@ fn a_window_is_aggregated_by_the_dimensions_that_views_use() {
 fn flows_are_grouped_by_the_serving_service() {
     let mut flows = view_metrics().flows;
     flows.sort_by(|a, b| a.service.cmp(&b.service));
-    let told: Vec<String> = flows
+    let reported: Vec<String> = flows
         .iter()
         .map(|flow| {
             let caller = flow.caller.as_ref().map_or("nobody", |caller| caller.path());
@@ -183,7 +183,7 @@ fn flows_are_grouped_by_the_serving_service() {
         })
         .collect();
     assert_eq!(
-        told,
+        reported,
         [
             "east ns/books/sa/productpage books/productpage east 30/0",
             "east ns/books/sa/productpage books/v1 west 20/5",

@@ -99,8 +99,8 @@ async fn the_source_gateway_serves_cors_preflights_and_sets_allow_origin() {
         for (origin, may_read) in [("https://shop.example", true), ("https://evil.test", false)] {
             client.send(&GET.replace("\r\n\r\n", &format!("\r\nOrigin: {origin}\r\n\r\n"))).await;
             let head = client.head().await;
-            let told = head.contains(&format!("access-control-allow-origin: {origin}\r\n"));
-            assert!(told == may_read && !head.contains('*'), "{head}");
+            let reported = head.contains(&format!("access-control-allow-origin: {origin}\r\n"));
+            assert!(reported == may_read && !head.contains('*'), "{head}");
             client.stream.read_exact(&mut [0; 2]).await.expect("content");
         }
         // The gateway's own errors also carry CORS headers, so that a web page can read them.
@@ -109,8 +109,8 @@ async fn the_source_gateway_serves_cors_preflights_and_sets_allow_origin() {
         let asks = GET.replace("\r\n\r\n", "\r\nOrigin: https://shop.example\r\n\r\n");
         client.send(&asks).await;
         let head = client.head().await;
-        let told = "access-control-allow-origin: https://shop.example\r\n";
-        assert!(head.starts_with("HTTP/1.1 503 ") && head.contains(told), "{head}");
+        let reported = "access-control-allow-origin: https://shop.example\r\n";
+        assert!(head.starts_with("HTTP/1.1 503 ") && head.contains(reported), "{head}");
     })
     .await;
 }

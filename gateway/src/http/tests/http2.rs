@@ -115,16 +115,16 @@ async fn calls_on_one_connection_reach_all_endpoints_intact() {
             world.rules = vec![RouteRule { condition: None, ..route() }];
             world.apply();
             let caller = Caller::of(&world).await;
-            let mut told = [0, 0];
+            let mut reported = [0, 0];
             for _ in 0..40 {
                 let (status, content, trailers) = caller.call(grpc("/a.B/C"), "hi").await;
                 assert_eq!(status.as_u16(), 200);
                 assert_eq!(trailers["grpc-status"], "5");
                 let (name, rest) = content.split_once(": ").expect("a name");
                 assert_eq!(rest, "POST /a.B/C hi");
-                told[usize::from(name == "two")] += 1;
+                reported[usize::from(name == "two")] += 1;
             }
-            assert!(told.iter().all(|count| *count > 5), "{cluster}: {told:?}");
+            assert!(reported.iter().all(|count| *count > 5), "{cluster}: {reported:?}");
         }
     })
     .await;
@@ -169,14 +169,14 @@ async fn a_call_streams_in_both_directions() {
             let world = world(AppProtocol::Http2, cluster, &[echo]).await;
             let caller = Caller::of(&world).await;
             let (response, mut stream) = caller.begin(grpc("/chat")).await;
-            let mut heard = response.await.expect("it answers first").into_body();
+            let mut liveness = response.await.expect("it answers first").into_body();
             for word in ["one", "two"] {
                 stream.send_data(word.into(), false).expect("open");
-                let echoed = heard.data().await.expect("more").expect("content");
+                let echoed = liveness.data().await.expect("more").expect("content");
                 assert_eq!(echoed, word);
             }
             stream.send_data(Bytes::new(), true).expect("open");
-            assert_eq!(read_content(&mut heard).await, "");
+            assert_eq!(read_content(&mut liveness).await, "");
         }
     })
     .await;
@@ -301,8 +301,8 @@ async fn a_websocket_over_http2_reaches_an_http1_service() {
             let response = response.await.expect("a response");
             assert_eq!(response.status(), 200);
             stream.send_data("frames".into(), true).expect("open");
-            let heard = read_content(&mut response.into_body()).await;
-            assert_eq!(heard, "helloframes bye");
+            let liveness = read_content(&mut response.into_body()).await;
+            assert_eq!(liveness, "helloframes bye");
         }
     })
     .await;

@@ -15,9 +15,9 @@ async fn ask(world: &World, cookie: Option<&str>) -> (String, Option<String>) {
     assert!(!head.contains("rialto-endpoint"), "{head}");
     let mut content = vec![0; content_length(&head)];
     client.stream.read_exact(&mut content).await.expect("content");
-    let told = head.lines().find_map(|line| line.strip_prefix("set-cookie: "));
-    let told = told.and_then(|cookie| cookie.split(';').next());
-    (String::from_utf8_lossy(&content).into_owned(), told.map(str::to_owned))
+    let reported = head.lines().find_map(|line| line.strip_prefix("set-cookie: "));
+    let reported = reported.and_then(|cookie| cookie.split(';').next());
+    (String::from_utf8_lossy(&content).into_owned(), reported.map(str::to_owned))
 }
 
 #[tokio::test]

@@ -51,9 +51,9 @@ fn with_field(request: &str, field: &str) -> String {
 }
 
 /// Returns the only child span of `parent`.
-fn child<'a>(told: &'a [ReceivedRecord], parent: &str) -> &'a ReceivedRecord {
-    let mut children = told.iter().filter(|span| span.parent == parent);
-    let child = children.next().unwrap_or_else(|| panic!("no child of {parent}: {told:#?}"));
+fn child<'a>(reported: &'a [ReceivedRecord], parent: &str) -> &'a ReceivedRecord {
+    let mut children = reported.iter().filter(|span| span.parent == parent);
+    let child = children.next().unwrap_or_else(|| panic!("no child of {parent}: {reported:#?}"));
     assert_eq!(children.next(), None);
     child
 }
@@ -69,25 +69,28 @@ async fn a_cross_cluster_request_is_one_trace_from_client_to_service() {
         let (status, received) = client.response().await;
         assert_eq!(status, 200);
 
-        let told = traced.collector.records(3).await;
-        assert!(told.iter().all(|span| span.trace == TRACE && span.failure.is_none()), "{told:?}");
-        let near = child(&told, PARENT);
-        let attempt = child(&told, &near.span);
-        let far = child(&told, &attempt.span);
+        let reported = traced.collector.records(3).await;
+        assert!(
+            reported.iter().all(|span| span.trace == TRACE && span.failure.is_none()),
+            "{reported:?}"
+        );
+        let outbound = child(&reported, PARENT);
+        let attempt = child(&reported, &outbound.span);
+        let inbound = child(&reported, &attempt.span);
         let seen = |span: &ReceivedRecord, names: &[&str]| -> Vec<String> {
             names.iter().map(|name| span.get(name).unwrap_or("-").to_owned()).collect()
         };
         let names = ["service.instance.id", "rialto.side", "http.response.status_code"];
-        assert_eq!(near.kind, "SPAN_KIND_SERVER");
-        assert_eq!(seen(near, &names), ["east/g1", "near", "200"]);
-        assert_eq!(near.get("rialto.service"), Some("books/reviews"));
+        assert_eq!(outbound.kind, "SPAN_KIND_SERVER");
+        assert_eq!(seen(outbound, &names), ["east/g1", "near", "200"]);
+        assert_eq!(outbound.get("rialto.service"), Some("books/reviews"));
         assert_eq!(attempt.kind, "SPAN_KIND_CLIENT");
         assert_eq!(attempt.get("rialto.destination.cluster"), Some("west"));
         let decision = attempt.get("rialto.decision").expect("it is sampled");
         assert!(decision.contains("west: 1 of 1 endpoints usable"), "{decision}");
-        assert_eq!(far.kind, "SPAN_KIND_SERVER");
-        assert_eq!(seen(far, &names), ["west/g1", "far", "200"]);
-        let expect = format!("traceparent: 00-{TRACE}-{}-01\r\n", far.span);
+        assert_eq!(inbound.kind, "SPAN_KIND_SERVER");
+        assert_eq!(seen(inbound, &names), ["west/g1", "far", "200"]);
+        let expect = format!("traceparent: 00-{TRACE}-{}-01\r\n", inbound.span);
         assert!(
             received.contains(&expect) && received.contains("tracestate: shop=1"),
             "{received}"
@@ -115,9 +118,9 @@ async fn traces_start_here_or_stay_b3_and_unsampled_successes_are_not_exported()
 
         client.send(&with_field(GET, &format!("b3: {TRACE}-{PARENT}-1"))).await;
         assert_eq!(client.response().await.0, 200);
-        let told = traced.collector.records(2).await;
-        assert_eq!(told.len(), 2, "only the last was to be followed: {told:#?}");
-        assert_eq!(child(&told, PARENT).trace, TRACE);
+        let reported = traced.collector.records(2).await;
+        assert_eq!(reported.len(), 2, "only the last was to be followed: {reported:#?}");
+        assert_eq!(child(&reported, PARENT).trace, TRACE);
     })
     .await;
 }
@@ -140,13 +143,13 @@ async fn failures_are_exported_with_attempts_and_reasons_at_any_sample_rate() {
         client.send(&GET.replace("/reviews/1", "/reviews/broken")).await;
         assert_eq!(client.response().await.0, 503);
 
-        let told = traced.collector.records(3).await;
-        let request = child(&told, "");
+        let reported = traced.collector.records(3).await;
+        let request = child(&reported, "");
         assert_eq!(request.failure.as_deref(), Some("503"));
         assert_eq!(request.get("url.path"), Some("/reviews/broken"));
         assert_eq!(request.get("rialto.route"), Some("HTTPRoute books/reviews rule 0"));
         let attempts: Vec<&ReceivedRecord> =
-            told.iter().filter(|it| it.parent == request.span).collect();
+            reported.iter().filter(|it| it.parent == request.span).collect();
         assert_eq!(attempts.len(), 2);
         assert_eq!(attempts[0].failure.as_deref(), Some("status"));
         assert_eq!(attempts[1].get("rialto.retry_reason"), Some("status"));
@@ -156,8 +159,8 @@ async fn failures_are_exported_with_attempts_and_reasons_at_any_sample_rate() {
         traced.world.apply();
         client.send(GET).await;
         assert_eq!(client.response().await.0, 503);
-        let told = traced.collector.records(4).await;
-        let refused = told.last().expect("four");
+        let reported = traced.collector.records(4).await;
+        let refused = reported.last().expect("four");
         assert_eq!(refused.failure.as_deref(), Some("RIA2003 no_choice"));
         assert_eq!(refused.get("error.type"), Some("RIA2003"));
     })
@@ -182,8 +185,8 @@ async fn an_http2_service_also_receives_the_trace_context() {
         let mut client = Client::of(&traced.world).await;
         client.send(GET).await;
         let (_, context) = client.response().await;
-        let told = traced.collector.records(2).await;
-        let attempt = child(&told, &child(&told, "").span);
+        let reported = traced.collector.records(2).await;
+        let attempt = child(&reported, &child(&reported, "").span);
         assert_eq!(context, format!("00-{}-{}-01", attempt.trace, attempt.span));
     })
     .await;

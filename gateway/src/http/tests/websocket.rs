@@ -40,13 +40,13 @@ async fn a_websocket_passes_both_ways_until_both_sides_have_ended() {
             let expect = "HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\n\
                           upgrade: websocket\r\nSec-WebSocket-Accept: x\r\n\r\n";
             assert_eq!(head, expect);
-            let mut heard = [0; 5];
-            client.stream.read_exact(&mut heard).await.expect("it speaks first");
-            assert_eq!(&heard, b"hello");
+            let mut liveness = [0; 5];
+            client.stream.read_exact(&mut liveness).await.expect("it speaks first");
+            assert_eq!(&liveness, b"hello");
             for word in ["one", "two"] {
                 client.send(word).await;
-                client.stream.read_exact(&mut heard[..3]).await.expect("an echo");
-                assert_eq!(&heard[..3], word.as_bytes());
+                client.stream.read_exact(&mut liveness[..3]).await.expect("an echo");
+                assert_eq!(&liveness[..3], word.as_bytes());
             }
             client.stream.shutdown().await.expect("half-closes");
             assert_eq!(read_all(&mut client.stream).await.expect("an end"), b" bye");
@@ -91,10 +91,10 @@ async fn a_stopping_gateway_sends_a_close_frame_at_a_frame_boundary() {
         for (cluster, stopping) in [("east", "east"), ("west", "east"), ("west", "west")] {
             let half = Rc::new(Notify::new());
             let rest = Rc::new(Notify::new());
-            let told = (Rc::clone(&half), Rc::clone(&rest));
+            let reported = (Rc::clone(&half), Rc::clone(&rest));
             let origin = Origin::start(move |mut stream| {
-                let half = Rc::clone(&told.0);
-                let rest = Rc::clone(&told.1);
+                let half = Rc::clone(&reported.0);
+                let rest = Rc::clone(&reported.1);
                 tokio::task::spawn_local(async move {
                     read_head(&mut stream).await.expect("a request");
                     stream.write_all(ACCEPTED.as_bytes()).await.expect("writes");
@@ -116,12 +116,12 @@ async fn a_stopping_gateway_sends_a_close_frame_at_a_frame_boundary() {
             client.send(OFFER).await;
             client.head().await;
             half.notified().await;
-            let mut heard = [0; 10];
-            client.stream.read_exact(&mut heard[..3]).await.expect("half a frame");
+            let mut liveness = [0; 10];
+            client.stream.read_exact(&mut liveness[..3]).await.expect("half a frame");
             let stopped = world.gateways.get_mut(stopping).expect("there").stop();
             rest.notify_one();
-            client.stream.read_exact(&mut heard[3..]).await.expect("the rest, and goodbye");
-            assert_eq!(heard, *[&frame(b"news")[..], &[0x88, 2, 0x03, 0xe9]].concat());
+            client.stream.read_exact(&mut liveness[3..]).await.expect("the rest, and goodbye");
+            assert_eq!(liveness, *[&frame(b"news")[..], &[0x88, 2, 0x03, 0xe9]].concat());
             client.send("bye").await;
             client.stream.shutdown().await.expect("half-closes");
             assert_eq!(read_all(&mut client.stream).await.expect("an end"), b"");
@@ -153,9 +153,9 @@ async fn an_idle_websocket_gets_a_close_frame() {
             let mut client = Client::of(&world).await;
             client.send(OFFER).await;
             client.head().await;
-            let mut heard = [0; 4];
-            client.stream.read_exact(&mut heard).await.expect("a close frame");
-            assert_eq!(heard, [0x88, 2, 0x03, 0xe9]);
+            let mut liveness = [0; 4];
+            client.stream.read_exact(&mut liveness).await.expect("a close frame");
+            assert_eq!(liveness, [0x88, 2, 0x03, 0xe9]);
             client.stream.shutdown().await.expect("half-closes");
             assert_eq!(read_all(&mut client.stream).await.expect("an end"), b"");
         }

@@ -156,11 +156,11 @@ async fn two_connections_per_peer_and_a_flow_over_them() {
         let OpenedStream { mut send, mut recv, .. } =
             east.pool.open(&west.id).await.expect("opens");
         send.write_chunk(open_header().encode()).await.expect("writes");
-        let (from, mut far_send, mut far_recv) = west.until(stream).await;
+        let (from, mut inbound_send, mut inbound_recv) = west.until(stream).await;
         assert_eq!(from, east.id);
-        let start = header::read_first(&mut far_recv).await.expect("a header");
+        let start = header::read_first(&mut inbound_recv).await.expect("a header");
         assert_eq!(start, FirstHeader::Flow(open_header()));
-        far_send.write_chunk(OpenResponse::Accepted.encode()).await.expect("writes");
+        inbound_send.write_chunk(OpenResponse::Accepted.encode()).await.expect("writes");
         let answer = header::read_response(&mut recv).await.expect("an answer");
         assert_eq!(answer, OpenResponse::Accepted);
 
@@ -252,7 +252,7 @@ async fn renewal_opens_new_connections_and_drains_the_old_ones() {
         let OpenedStream { mut send, mut recv, .. } =
             east.pool.open(&west.id).await.expect("opens");
         send.write_chunk("before".into()).await.expect("writes");
-        let (_, mut far_send, mut far_recv) = west.until(stream).await;
+        let (_, mut inbound_send, mut inbound_recv) = west.until(stream).await;
 
         east.pool.renew();
         east.up(2).await;
@@ -263,14 +263,14 @@ async fn renewal_opens_new_connections_and_drains_the_old_ones() {
 
         send.write_chunk(" and after".into()).await.expect("the old flow goes on");
         send.finish().expect("finishes");
-        far_send.finish().expect("finishes");
+        inbound_send.finish().expect("finishes");
         let mut all = Vec::new();
-        while let Some(chunk) = far_recv.read_chunk().await.expect("reads") {
+        while let Some(chunk) = inbound_recv.read_chunk().await.expect("reads") {
             all.extend_from_slice(&chunk);
         }
         assert_eq!(all, b"before and after");
         assert_eq!(recv.read_chunk().await.expect("an end"), None);
-        drop((send, recv, far_send, far_recv));
+        drop((send, recv, inbound_send, inbound_recv));
         east.until(|event| matches!(event, PoolEvent::Down { .. }).then_some(())).await;
         assert!(east.pool.connections().iter().all(|m| !old.contains(&m.connection)));
     })
@@ -289,16 +289,16 @@ async fn drain_notifies_the_peer_and_waits_for_the_flows() {
         let OpenedStream { mut send, mut recv, .. } =
             east.pool.open(&west.id).await.expect("opens");
         send.write_chunk("x".into()).await.expect("writes");
-        let (_, mut far_send, far_recv) = west.until(stream).await;
+        let (_, mut inbound_send, inbound_recv) = west.until(stream).await;
         let draining = tokio::task::spawn_local({
             let pool = west.pool.clone();
             async move { pool.drain().await }
         });
         east.until(|event| matches!(event, PoolEvent::Draining { .. }).then_some(())).await;
         assert!(!draining.is_finished());
-        far_send.write_chunk("the last word".into()).await.expect("writes");
-        far_send.finish().expect("finishes");
-        drop((far_send, far_recv));
+        inbound_send.write_chunk("the last word".into()).await.expect("writes");
+        inbound_send.finish().expect("finishes");
+        drop((inbound_send, inbound_recv));
         draining.await.expect("ends");
         west.pool.close("stopped").await;
         let word = recv.read_chunk().await.expect("nothing that was accepted is lost");
@@ -366,13 +366,13 @@ async fn a_bulk_flow_migrates_away_from_small_flows_without_loss_or_duplication(
         let small = open_flow(&east, &mut west).await;
         let elsewhere = open_flow(&east, &mut west).await;
         let mut flow = open_flow(&east, &mut west).await;
-        let OpenedStream { send, recv, connection } = &mut flow.near;
-        assert_eq!(connection.id(), small.near.connection.id());
-        let empty = elsewhere.near.connection.clone();
+        let OpenedStream { send, recv, connection } = &mut flow.outbound;
+        assert_eq!(connection.id(), small.outbound.connection.id());
+        let empty = elsewhere.outbound.connection.clone();
         drop(elsewhere);
         empty.load().idle().await;
 
-        for (send, recv) in [(&mut flow.far.0, recv), (send, &mut flow.far.1)] {
+        for (send, recv) in [(&mut flow.inbound.0, recv), (send, &mut flow.inbound.1)] {
             let both = async { tokio::join!(send_until_moved(send), read_numbers(recv)) };
             let (sent, received) = tokio::select! {
                 both = both => both,
@@ -397,9 +397,9 @@ async fn a_lone_bulk_flow_does_not_migrate_and_new_flows_avoid_its_connection() 
         east.up(2).await;
         west.up(2).await;
         let mut flow = open_flow(&east, &mut west).await;
-        let OpenedStream { recv, connection, .. } = &mut flow.near;
+        let OpenedStream { recv, connection, .. } = &mut flow.outbound;
         let chunk = Bytes::from(vec![0; 64 * 1024]);
-        let writes = async { while flow.far.0.write_chunk(chunk.clone()).await.is_ok() {} };
+        let writes = async { while flow.inbound.0.write_chunk(chunk.clone()).await.is_ok() {} };
         let reads = async {
             while connection.load().bulk() == 0 {
                 recv.read_chunk().await.expect("reads");
@@ -411,9 +411,9 @@ async fn a_lone_bulk_flow_does_not_migrate_and_new_flows_avoid_its_connection() 
         }
         for _ in 0..3 {
             let next = open_flow(&east, &mut west).await;
-            assert_ne!(next.near.connection.id(), connection.id());
+            assert_ne!(next.outbound.connection.id(), connection.id());
         }
-        assert!(!flow.far.0.has_migrated());
+        assert!(!flow.inbound.0.has_migrated());
     })
     .await;
 }
@@ -433,8 +433,8 @@ async fn a_cancelled_dial_keeps_the_flows_that_the_peer_has_opened() {
         let (_, mut send, recv) = east.until(stream).await;
         send.write_chunk("done".into()).await.expect("writes");
         assert_eq!(opened.recv.read_chunk().await.expect("reads"), Some("done".into()));
-        let OpenedStream { send: far_send, recv: far_recv, connection } = opened;
-        drop((send, recv, far_send, far_recv));
+        let OpenedStream { send: inbound_send, recv: inbound_recv, connection } = opened;
+        drop((send, recv, inbound_send, inbound_recv));
         connection.closed().await;
     })
     .await;
@@ -481,16 +481,16 @@ async fn a_quic_connection_that_had_many_streams_is_replaced_when_it_is_idle() {
 
 /// Both ends of a flow.
 struct Both {
-    near: OpenedStream,
-    far: (SendStream, RecvStream),
+    outbound: OpenedStream,
+    inbound: (SendStream, RecvStream),
 }
 
-async fn open_flow(near: &Gateway, far: &mut Gateway) -> Both {
-    let mut opened = near.pool.open(&far.id).await.expect("connected");
+async fn open_flow(outbound: &Gateway, inbound: &mut Gateway) -> Both {
+    let mut opened = outbound.pool.open(&inbound.id).await.expect("connected");
     opened.send.write_chunk(open_header().encode()).await.expect("writes");
-    let (_, send, mut recv) = far.until(stream).await;
+    let (_, send, mut recv) = inbound.until(stream).await;
     header::read_first(&mut recv).await.expect("a header");
-    Both { near: opened, far: (send, recv) }
+    Both { outbound: opened, inbound: (send, recv) }
 }
 
 /// Accepts migrated flows, as the owner of a pool does.
@@ -541,7 +541,7 @@ async fn once(test: impl Future<Output = ()>) {
 
 /// Simulates a short round trip to every peer, because loopback is not fast enough on a busy
 /// machine.
-fn be_near(gateway: &Gateway) {
+fn be_outbound(gateway: &Gateway) {
     let path = PathSample { round_trip: Duration::from_micros(100), sent: 1_000, lost: 0 };
     let now = std::time::Instant::now();
     for peer in gateway.pool.inner.peers.borrow_mut().values_mut() {
@@ -557,14 +557,14 @@ fn carried(gateway: &Gateway) -> Vec<(TransportKind, String)> {
 }
 
 /// Exchanges one request and response on a new flow. Returns the transport that was used.
-async fn ask(near: &Gateway, far: &mut Gateway) -> TransportKind {
+async fn ask(outbound: &Gateway, inbound: &mut Gateway) -> TransportKind {
     let OpenedStream { mut send, mut recv, connection } =
-        near.pool.open(&far.id).await.expect("connected");
+        outbound.pool.open(&inbound.id).await.expect("connected");
     send.write_chunk("question".into()).await.expect("writes");
-    let (_, mut far_send, mut far_recv) = far.until(stream).await;
-    assert_eq!(far_recv.read_chunk().await.expect("reads"), Some("question".into()));
-    far_send.write_chunk("answer".into()).await.expect("writes");
-    far_send.finish().expect("finishes");
+    let (_, mut inbound_send, mut inbound_recv) = inbound.until(stream).await;
+    assert_eq!(inbound_recv.read_chunk().await.expect("reads"), Some("question".into()));
+    inbound_send.write_chunk("answer".into()).await.expect("writes");
+    inbound_send.finish().expect("finishes");
     assert_eq!(recv.read_chunk().await.expect("reads"), Some("answer".into()));
     connection.transport()
 }
@@ -595,13 +595,13 @@ async fn on_a_short_path_new_flows_use_tcp_and_existing_flows_continue() {
         let OpenedStream { mut send, recv, connection } =
             east.pool.open(&west.id).await.expect("opens");
         send.write_chunk("before".into()).await.expect("writes");
-        let (_, far_send, mut far_recv) = west.until(stream).await;
-        be_near(&east);
+        let (_, inbound_send, mut inbound_recv) = west.until(stream).await;
+        be_outbound(&east);
         until_async("TCP", async || ask(&east, &mut west).await == TransportKind::Tcp).await;
         send.write_chunk(" and after".into()).await.expect("the old flow goes on");
         send.finish().expect("finishes");
         let mut all = Vec::new();
-        while let Some(chunk) = far_recv.read_chunk().await.expect("reads") {
+        while let Some(chunk) = inbound_recv.read_chunk().await.expect("reads") {
             all.extend_from_slice(&chunk);
         }
         assert_eq!(all, b"before and after");
@@ -609,7 +609,7 @@ async fn on_a_short_path_new_flows_use_tcp_and_existing_flows_continue() {
         let mut steps = [ExplainStep { stage: "gateway".into(), text }];
         east.pool.explain_transports(&mut steps);
         assert!(steps[0].text.contains(": Up, by tcp ("), "{steps:?}");
-        drop((send, recv, far_send, far_recv));
+        drop((send, recv, inbound_send, inbound_recv));
         // Connections that are no longer needed are closed.
         connection.closed().await;
         while carried(&east).iter().any(|(transport, _)| *transport == TransportKind::Quic) {
@@ -629,7 +629,7 @@ async fn a_failed_tcp_dial_to_an_older_gateway_keeps_its_quic_connections() {
         east.up(2).await;
         let before: Vec<_> =
             east.pool.connections().iter().map(|member| member.connection).collect();
-        be_near(&east);
+        be_outbound(&east);
         let reason = east.until(dial_failed).await;
         assert!(matches!(reason, Error::Dial(_)), "{reason:?}");
         assert_eq!(ask(&east, &mut west).await, TransportKind::Quic);

@@ -12,16 +12,16 @@ const MIB: usize = 1024 * KIB;
 async fn stalled_readers_stay_within_the_budget_and_do_not_block_others() {
     on_each_transport(async |transport| {
         let budget = MemoryBudget::new(16 * MIB);
-        let (near, far) = connected_as(transport, [TunnelVersion::V2; 2], &budget).await;
+        let (outbound, inbound) = connected_as(transport, [TunnelVersion::V2; 2], &budget).await;
         let mut stalled = Vec::new();
         let mut unread = 0;
         for _ in 0..200 {
-            let mut flow = Flow::open(&near, &far).await;
+            let mut flow = Flow::open(&outbound, &inbound).await;
             flow.download(100 * KIB).await;
             unread += flow.fill();
             stalled.push(flow);
         }
-        Flow::open(&near, &far).await.download(MIB).await;
+        Flow::open(&outbound, &inbound).await.download(MIB).await;
         unread += stalled.iter_mut().map(Flow::fill).sum::<usize>();
         assert!(unread < 16 * MIB, "{transport}: {unread}");
         assert!(
@@ -29,7 +29,7 @@ async fn stalled_readers_stay_within_the_budget_and_do_not_block_others() {
             "{transport}: {unread}, {budget:?}"
         );
         drop(stalled);
-        near.close("done");
+        outbound.close("done");
         assert_eq!(budget.usage().used, 0, "{transport}");
     })
     .await;
@@ -40,8 +40,8 @@ async fn flows_make_progress_when_the_budget_is_used_up() {
     on_each_transport(async |transport| {
         let budget = MemoryBudget::new(16 * MIB);
         let _all = budget.reserve(16 * MIB);
-        let (near, far) = connected_as(transport, [TunnelVersion::V2; 2], &budget).await;
-        Flow::open(&near, &far).await.download(MIB).await;
+        let (outbound, inbound) = connected_as(transport, [TunnelVersion::V2; 2], &budget).await;
+        Flow::open(&outbound, &inbound).await.download(MIB).await;
     })
     .await;
 }
@@ -49,10 +49,10 @@ async fn flows_make_progress_when_the_budget_is_used_up() {
 #[tokio::test]
 async fn a_writer_without_credit_learns_that_its_reader_left() {
     on_each_transport(async |transport| {
-        let (near, far) = connected(transport).await;
-        let Flow { near, far: (mut send, _recv) } = Flow::open(&near, &far).await;
+        let (outbound, inbound) = connected(transport).await;
+        let Flow { outbound, inbound: (mut send, _recv) } = Flow::open(&outbound, &inbound).await;
         let write = send.write_chunk(vec![0; 64 * MIB].into());
-        let (written, ()) = tokio::join!(biased; write, async { drop(near) });
+        let (written, ()) = tokio::join!(biased; write, async { drop(outbound) });
         assert!(matches!(written, Err(StreamError::Stopped(_))), "{written:?}");
     })
     .await;
@@ -61,12 +61,12 @@ async fn a_writer_without_credit_learns_that_its_reader_left() {
 #[tokio::test]
 async fn a_stalled_reader_learns_that_its_writer_reset() {
     on_each_transport(async |transport| {
-        let (near, far) = connected(transport).await;
-        let mut flow = Flow::open(&near, &far).await;
+        let (outbound, inbound) = connected(transport).await;
+        let mut flow = Flow::open(&outbound, &inbound).await;
         flow.download(KIB).await;
         flow.fill();
-        let reset = async { flow.far.0.reset(ResetCode::Reset) };
-        let (error, ()) = tokio::join!(biased; flow.near.1.reset_by_peer(), reset);
+        let reset = async { flow.inbound.0.reset(ResetCode::Reset) };
+        let (error, ()) = tokio::join!(biased; flow.outbound.1.reset_by_peer(), reset);
         assert!(matches!(error, StreamError::Reset(ResetCode::Reset)), "{transport}: {error:?}");
     })
     .await;
@@ -78,11 +78,12 @@ async fn version_1_is_negotiated_with_an_older_peer_whichever_side_dials() {
         for versions in
             [[TunnelVersion::V1, TunnelVersion::V2], [TunnelVersion::V2, TunnelVersion::V1]]
         {
-            let (near, far) = connected_as(transport, versions, &MemoryBudget::default()).await;
-            let mut flow = Flow::open(&near, &far).await;
+            let (outbound, inbound) =
+                connected_as(transport, versions, &MemoryBudget::default()).await;
+            let mut flow = Flow::open(&outbound, &inbound).await;
             // More than version 2 allows without a reader.
-            flow.far.0.write_chunk(vec![0; MIB].into()).await.expect("fits the fixed window");
-            Flow::open(&near, &far).await.download(6 * MIB).await;
+            flow.inbound.0.write_chunk(vec![0; MIB].into()).await.expect("fits the fixed window");
+            Flow::open(&outbound, &inbound).await.download(6 * MIB).await;
         }
     })
     .await;
@@ -91,42 +92,42 @@ async fn version_1_is_negotiated_with_an_older_peer_whichever_side_dials() {
 #[tokio::test]
 async fn the_window_for_an_older_peer_grows_to_cover_its_stalled_readers() {
     let budget = MemoryBudget::default();
-    let (near, far) =
+    let (outbound, inbound) =
         connected_as(TransportKind::Quic, [TunnelVersion::V2, TunnelVersion::V1], &budget).await;
     let mut stalled = Vec::new();
     for _ in 0..2 {
-        let mut flow = Flow::open(&near, &far).await;
+        let mut flow = Flow::open(&outbound, &inbound).await;
         flow.download(64 * KIB).await;
-        flow.far.0.write_chunk(vec![0; 3 * MIB].into()).await.expect("writes");
+        flow.inbound.0.write_chunk(vec![0; 3 * MIB].into()).await.expect("writes");
         // As a relay does while its reader has stalled.
-        let Flow { near: (send, mut recv), far } = flow;
-        stalled.push((send, far, tokio::spawn(async move { recv.reset_by_peer().await })));
+        let Flow { outbound: (send, mut recv), inbound } = flow;
+        stalled.push((send, inbound, tokio::spawn(async move { recv.reset_by_peer().await })));
     }
-    Flow::open(&near, &far).await.download(64 * KIB).await;
+    Flow::open(&outbound, &inbound).await.download(64 * KIB).await;
     assert!(budget.usage().used >= 8 * MIB, "{budget:?}");
 }
 
 #[tokio::test]
 async fn writers_that_wait_for_the_send_window_take_turns() {
     const WRITERS: usize = 40;
-    let (near, far) =
+    let (outbound, inbound) =
         connected_as(TransportKind::Quic, [TunnelVersion::V1; 2], &MemoryBudget::default()).await;
     let (wrote, mut order) = tokio::sync::mpsc::channel(3 * WRITERS);
     let mut flows = Vec::new();
     for _ in 0..=WRITERS {
-        flows.push(Flow::open(&near, &far).await);
+        flows.push(Flow::open(&outbound, &inbound).await);
     }
     let mut small = flows.pop().expect("one more");
     flows[0].fill();
-    let written = small.far.0.write_chunk("small".into()).now_or_never();
+    let written = small.inbound.0.write_chunk("small".into()).now_or_never();
     assert!(matches!(written, Some(Ok(()))), "a small write does not wait: {written:?}");
     let mut tasks = tokio::task::JoinSet::new();
     for (number, mut flow) in flows.into_iter().enumerate() {
         let wrote = wrote.clone();
         tasks.spawn(async move {
-            let reads = async { while let Ok(Some(_)) = flow.near.1.read_chunk().await {} };
+            let reads = async { while let Ok(Some(_)) = flow.outbound.1.read_chunk().await {} };
             let writes = async {
-                while flow.far.0.write_chunks(&mut [vec![0; MIB].into()]).await.is_ok() {
+                while flow.inbound.0.write_chunks(&mut [vec![0; MIB].into()]).await.is_ok() {
                     let _ = wrote.try_send(number);
                 }
             };
@@ -145,31 +146,31 @@ async fn writers_that_wait_for_the_send_window_take_turns() {
 
 /// Both ends of a stream that the dialling side opened.
 struct Flow {
-    near: (SendStream, RecvStream),
-    far: (SendStream, RecvStream),
+    outbound: (SendStream, RecvStream),
+    inbound: (SendStream, RecvStream),
 }
 
 impl Flow {
-    async fn open(near: &TunnelConnection, far: &TunnelConnection) -> Self {
-        let mut near = near.open().await.expect("opens");
-        near.0.write_chunk("request".into()).await.expect("writes");
-        Self { near, far: far.accept().await.expect("accepts") }
+    async fn open(outbound: &TunnelConnection, inbound: &TunnelConnection) -> Self {
+        let mut outbound = outbound.open().await.expect("opens");
+        outbound.0.write_chunk("request".into()).await.expect("writes");
+        Self { outbound, inbound: inbound.accept().await.expect("accepts") }
     }
 
     async fn download(&mut self, bytes: usize) {
         let read = async {
             let mut left = bytes;
             while left > 0 {
-                left -= self.near.1.read_chunk().await.expect("reads").expect("is open").len();
+                left -= self.outbound.1.read_chunk().await.expect("reads").expect("is open").len();
             }
         };
-        let (written, ()) = tokio::join!(self.far.0.write_chunk(vec![0; bytes].into()), read);
+        let (written, ()) = tokio::join!(self.inbound.0.write_chunk(vec![0; bytes].into()), read);
         written.expect("writes");
     }
 
     /// Writes as much as the stream accepts without blocking, and returns the byte count.
     fn fill(&mut self) -> usize {
-        let write = || self.far.0.write_chunks(&mut [vec![0; 64 * KIB].into()]).now_or_never();
+        let write = || self.inbound.0.write_chunks(&mut [vec![0; 64 * KIB].into()]).now_or_never();
         std::iter::from_fn(write).map(|written| written.expect("writes").bytes).sum()
     }
 }
@@ -177,7 +178,7 @@ impl Flow {
 /// A connection whose dialling side has this budget.
 async fn connected_as(
     transport: TransportKind,
-    [near, far]: [TunnelVersion; 2],
+    [outbound, inbound]: [TunnelVersion; 2],
     budget: &MemoryBudget,
 ) -> (TunnelConnection, TunnelConnection) {
     let authority = Authority::new();
@@ -187,6 +188,6 @@ async fn connected_as(
         let settings = TunnelOptions { transports: transport.into(), quic };
         TunnelEndpoint::bind(&settings, &authority.tls(name)).expect("binds")
     };
-    let near = bind("east.rialto", near, budget.clone());
-    connect(&near, &bind("west.rialto", far, MemoryBudget::default())).await
+    let outbound = bind("east.rialto", outbound, budget.clone());
+    connect(&outbound, &bind("west.rialto", inbound, MemoryBudget::default())).await
 }

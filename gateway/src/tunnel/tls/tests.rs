@@ -9,18 +9,18 @@ use crate::tunnel::tests::{Authority, endpoint};
 #[tokio::test]
 async fn garbage_and_idle_connections_from_unauthenticated_clients_are_harmless() {
     let authority = Authority::new();
-    let far = endpoint(TransportKind::Tcp, &authority.tls("west.rialto"));
-    let near = endpoint(TransportKind::Tcp, &authority.tls("east.rialto"));
-    let address = far.local_address().expect("bound");
+    let inbound = endpoint(TransportKind::Tcp, &authority.tls("west.rialto"));
+    let outbound = endpoint(TransportKind::Tcp, &authority.tls("east.rialto"));
+    let address = inbound.local_address().expect("bound");
     let mut garbage = TcpStream::connect(address).await.expect("connects");
     garbage.write_all(&[0xfe; 5_000]).await.expect("writes");
     let mut silent = TcpStream::connect(address).await.expect("connects");
-    let refused = far.accept().await.expect("somebody knocks").handshake().await;
+    let refused = inbound.accept().await.expect("somebody knocks").handshake().await;
     assert!(matches!(refused, Err(ConnectionLost::Transport(_))), "{refused:?}");
-    let waiting = far.accept().await.expect("somebody knocks");
+    let waiting = inbound.accept().await.expect("somebody knocks");
     let (dialled, accepted) =
-        tokio::join!(near.dial(TransportKind::Tcp, address, "west.rialto"), async {
-            far.accept().await.expect("somebody knocks").handshake().await
+        tokio::join!(outbound.dial(TransportKind::Tcp, address, "west.rialto"), async {
+            inbound.accept().await.expect("somebody knocks").handshake().await
         });
     assert_eq!(dialled.expect("dials").peer_certificates().len(), 2);
     assert_eq!(accepted.expect("accepts").peer_certificates().len(), 2);
@@ -31,18 +31,18 @@ async fn garbage_and_idle_connections_from_unauthenticated_clients_are_harmless(
 #[tokio::test]
 async fn a_client_of_another_protocol_is_refused() {
     let authority = Authority::new();
-    let far = endpoint(TransportKind::Tcp, &authority.tls("west.rialto"));
-    let address = far.local_address().expect("bound");
+    let inbound = endpoint(TransportKind::Tcp, &authority.tls("west.rialto"));
+    let address = inbound.local_address().expect("bound");
     let client = authority.tls("east.rialto").client;
     let name = "west.rialto".try_into().expect("valid");
-    let stranger = async {
+    let outsider = async {
         let client = rustls::ClientConnection::new(client, name).expect("valid");
         let socket = TcpStream::connect(address).await.expect("connects");
         // Without an ALPN protocol, the TLS handshake itself has no reason to fail.
         TlsSession::new(client.into()).handshake(&socket).await
     };
-    let (_, accepted) = tokio::join!(stranger, async {
-        far.accept().await.expect("somebody knocks").handshake().await
+    let (_, accepted) = tokio::join!(outsider, async {
+        inbound.accept().await.expect("somebody knocks").handshake().await
     });
     assert!(matches!(accepted, Err(ConnectionLost::Transport(_))), "{accepted:?}");
 }
@@ -51,12 +51,12 @@ async fn a_client_of_another_protocol_is_refused() {
 async fn path_statistics_are_read_from_the_kernel() {
     let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
     let address = listener.local_addr().expect("bound");
-    let (near, far) = tokio::join!(TcpStream::connect(address), listener.accept());
-    let mut near = near.expect("connects");
-    let mut far = far.expect("accepts").0;
-    near.write_all(b"x").await.expect("writes");
-    far.read_exact(&mut [0]).await.expect("reads");
-    let facts = TcpStats::of(&near).expect("known");
+    let (outbound, inbound) = tokio::join!(TcpStream::connect(address), listener.accept());
+    let mut outbound = outbound.expect("connects");
+    let mut inbound = inbound.expect("accepts").0;
+    outbound.write_all(b"x").await.expect("writes");
+    inbound.read_exact(&mut [0]).await.expect("reads");
+    let facts = TcpStats::of(&outbound).expect("known");
     assert!(facts.round_trip > Duration::ZERO && facts.round_trip < Duration::from_secs(1));
     assert!(facts.round_trip_min > Duration::ZERO && facts.round_trip_min <= facts.round_trip);
     assert!(facts.timeout >= Duration::from_millis(100), "{facts:?}");

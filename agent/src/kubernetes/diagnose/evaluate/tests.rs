@@ -41,14 +41,14 @@ fn facts() -> ClusterFacts {
 /// The findings that report a problem, as `LEVEL ABOUT: TEXT`.
 fn check(facts: &ClusterFacts, expected: &[&str]) {
     let bad = evaluate(facts).into_iter().filter(|finding| finding.level != FindingLevel::Good);
-    let told: Vec<String> = bad
+    let reported: Vec<String> = bad
         .map(|Finding { about, level, text, fix }| {
             let wants_fix = level != FindingLevel::Unknown;
             assert_eq!(fix.is_some(), wants_fix, "{text} says what to do");
             format!("{level:?} {about}: {text}")
         })
         .collect();
-    assert_eq!(told, expected);
+    assert_eq!(reported, expected);
 }
 
 #[test]
@@ -71,9 +71,9 @@ fn missing_permissions_are_reported() {
     rules.retain(|rule| rule.resources != ["pods"] && rule.resources != ["secrets"]);
     rules.push(rule("", "secrets", Some("another"), &["get", "patch"]));
     rules.push(rule("", "pods", None, &["list"]));
-    let told =
+    let reported =
         "Failed permissions: the agent may not watch pods; get, patch secrets `rialto-agent`";
-    check(&ClusterFacts { rules: Ok(rules), ..facts() }, &[told]);
+    check(&ClusterFacts { rules: Ok(rules), ..facts() }, &[reported]);
     check(&ClusterFacts { rules: Ok(vec![rule("*", "*", None, &["*"])]), ..facts() }, &[]);
 }
 
@@ -125,9 +125,9 @@ fn an_unsupported_cluster_is_reported() {
 fn other_controllers_that_create_imports_are_reported() {
     let stopped = Some("`other-mcs` makes ServiceImports here, such as shop/web".to_owned());
     let imports = Some(ImportHealth { stopped, ..ImportHealth::default() });
-    let told = "Failed ServiceImports: `other-mcs` makes ServiceImports here, such as shop/web, so \
+    let reported = "Failed ServiceImports: `other-mcs` makes ServiceImports here, such as shop/web, so \
                 the agent writes none";
-    check(&ClusterFacts { imports, ..facts() }, &[told]);
+    check(&ClusterFacts { imports, ..facts() }, &[reported]);
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn headless_services_need_pod_networks_that_are_routed() {
     let reached = ClusterFacts { imports, ..facts() };
     check(&reached, &[]);
     assert_eq!(evaluate(&reached).len(), 7);
-    let told = "Warning headless services: pods of west (10.2.0.1:42) are unreachable from this \
+    let reported = "Warning headless services: pods of west (10.2.0.1:42) are unreachable from this \
                 cluster, and so are their headless services";
-    check(&ClusterFacts { unreached: vec![(west, pod)], ..reached }, &[told]);
+    check(&ClusterFacts { unreached: vec![(west, pod)], ..reached }, &[reported]);
 }

@@ -46,9 +46,9 @@ fn the_first_nameserver_in_the_file_is_queried() {
 
 #[tokio::test]
 async fn a_file_without_a_nameserver_is_reported() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("resolv.conf");
+    let dir = tempfile::tempdir().expect("a folder");
+    let file = dir.path().join("resolv.conf");
     std::fs::write(&file, "search shop\n").expect("written");
-    let told = query(&file).await.expect_err("no server").to_string();
-    assert!(told.contains("names no server"), "{told}");
+    let reported = query(&file).await.expect_err("no server").to_string();
+    assert!(reported.contains("names no server"), "{reported}");
 }

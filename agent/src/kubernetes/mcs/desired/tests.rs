@@ -251,8 +251,8 @@ fn unsupported_ports_and_one_pod_per_remote_cluster_are_recorded() {
     moved.ports = [(42, 4242)].into();
     let pods = vec![endpoint("north", None, "10.9.0.1"), moved, endpoint("west", None, "10.2.0.2")];
     let desired = build(&snapshot(Some(pods), traits()), &VirtualIps::new(), &Exports::new());
-    let told: Vec<String> = desired.pods.iter().map(|(of, at)| format!("{of} {at}")).collect();
-    assert_eq!(told, ["west 10.2.0.1:4242"], "the own cluster's are not asked");
+    let reported: Vec<String> = desired.pods.iter().map(|(of, at)| format!("{of} {at}")).collect();
+    assert_eq!(reported, ["west 10.2.0.1:4242"], "the own cluster's are not asked");
     assert!(desired.unsupported.is_empty(), "pods are dialled themselves");
 }
 

@@ -17,13 +17,13 @@ fn an_address_is_retained_while_the_name_resolves_to_it() {
 #[tokio::test]
 async fn a_name_is_resolved_on_demand_and_reported_once() {
     let (want, wanted) = watch::channel(BTreeSet::new());
-    let (updates, mut told) = mpsc::channel(4);
+    let (updates, mut reported) = mpsc::channel(4);
     let resolving = tokio::spawn(resolve(wanted, updates));
     want.send_replace(BTreeSet::from(["localhost".into()]));
-    let Some(CacheUpdate::Hosts(hosts)) = told.recv().await else { panic!("hosts are told") };
+    let Some(CacheUpdate::Hosts(hosts)) = reported.recv().await else { panic!("hosts are told") };
     assert!(hosts["localhost"].is_loopback(), "{hosts:?}");
     want.send_replace(BTreeSet::new());
-    let Some(CacheUpdate::Hosts(hosts)) = told.recv().await else { panic!("hosts are told") };
+    let Some(CacheUpdate::Hosts(hosts)) = reported.recv().await else { panic!("hosts are told") };
     assert!(hosts.is_empty(), "{hosts:?}");
     drop(want);
     resolving.await.expect("it ends with who wants");

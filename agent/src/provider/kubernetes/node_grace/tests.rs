@@ -33,7 +33,7 @@ fn the_grace_period_lasts_while_local_pods_are_not_ready_and_a_while_after() {
     let own: ObjectKey = ("rialto".into(), "agent".into());
     let other_node = pods(&[("agent", "one", true), ("web", "two", false)]);
     let own_node = pods(&[("agent", "one", true), ("dns", "one", false), ("web", "two", false)]);
-    let ours_is_heard =
+    let ours_is_liveness =
         pods(&[("agent", "one", true), ("dns", "one", true), ("web", "two", false)]);
     let mut doubt = NodeGrace::default();
     let start = Instant::now();
@@ -47,8 +47,8 @@ fn the_grace_period_lasts_while_local_pods_are_not_ready_and_a_while_after() {
     let end = Some(start + minute + enough);
     assert_eq!(count(&own_node, minute), (3, end), "we are called ready still");
     let just_before = minute + enough - Duration::from_millis(1);
-    assert_eq!(count(&ours_is_heard, just_before), (3, end), "others may not be heard yet");
-    assert_eq!(count(&ours_is_heard, minute + enough), (0, None));
+    assert_eq!(count(&ours_is_liveness, just_before), (3, end), "others may not be heard yet");
+    assert_eq!(count(&ours_is_liveness, minute + enough), (0, None));
     let later = 3 * minute;
     assert_eq!(count(&own_node, later), (3, Some(start + later + enough)));
 }
@@ -65,9 +65,9 @@ fn the_grace_period_continues_while_its_cause_persists() {
         // No event arrives, but the state is evaluated again.
         now = doubt.until().expect("there is doubt");
     }
-    let heard = pods(&[("agent", "one", true)]);
+    let liveness = pods(&[("agent", "one", true)]);
     assert_eq!(
-        doubt.presumed_ready(&heard, &own, now, true).len(),
+        doubt.presumed_ready(&liveness, &own, now, true).len(),
         1,
         "the API server is gone again"
     );

@@ -14,15 +14,15 @@ use crate::provider::kubernetes::node_grace::NodeGrace;
 /// Each block has Kubernetes objects as a YAML list, `----`, and the expected result.
 #[test]
 fn transcripts() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kubernetes");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kubernetes");
     let mut count = 0;
-    for entry in std::fs::read_dir(&folder).expect("testdata/kubernetes exists") {
+    for entry in std::fs::read_dir(&dir).expect("testdata/kubernetes exists") {
         let path = entry.expect("a readable folder").path();
         let text = std::fs::read_to_string(&path).expect("a readable transcript");
         expect_file![path].assert_eq(&replay(&text));
         count += 1;
     }
-    assert!(count >= 4, "{count} transcripts in {}", folder.display());
+    assert!(count >= 4, "{count} transcripts in {}", dir.display());
 }
 
 fn replay(text: &str) -> String {

@@ -25,18 +25,18 @@ struct Stub {
     api: KubeClient,
     /// The requested paths.
     requests: Arc<Mutex<Vec<String>>>,
-    _folder: tempfile::TempDir,
+    _dir: tempfile::TempDir,
     _serving: JoinSet<()>,
 }
 
 /// An API server that sends the given responses in order, and then stops responding.
 async fn stub(answers: Vec<Answer>) -> Stub {
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a folder");
     let key = rcgen::KeyPair::generate().expect("a key");
     let parameters = rcgen::CertificateParams::new(vec!["127.0.0.1".to_owned()]);
     let certificate = parameters.expect("an address").self_signed(&key).expect("a certificate");
-    let ca_file = folder.path().join("ca.crt");
-    let token_file = folder.path().join("token");
+    let ca_file = dir.path().join("ca.crt");
+    let token_file = dir.path().join("token");
     std::fs::write(&ca_file, certificate.pem()).expect("written");
     std::fs::write(&token_file, "secret\n").expect("written");
     let mut config = rustls::ServerConfig::builder_with_provider(crypto::provider().clone())
@@ -72,7 +72,7 @@ async fn stub(answers: Vec<Answer>) -> Stub {
         }
     });
     let api = KubeClient::new(&ApiServerConfig { address: Some(address), ca_file, token_file });
-    Stub { api: api.expect("an API server"), requests, _folder: folder, _serving: serving }
+    Stub { api: api.expect("an API server"), requests, _dir: dir, _serving: serving }
 }
 
 fn answer(

@@ -12,10 +12,10 @@ const MEMBER: &str = "spiffe://east.rialto/rialto/member/one";
 #[tokio::test]
 async fn sni_selects_the_host_certificate_and_no_sni_selects_the_nodes_own() {
     let world = World::new();
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a folder");
     let files = CertificateFiles {
-        certificate_file: folder.path().join("tls.crt"),
-        key_file: folder.path().join("tls.key"),
+        certificate_file: dir.path().join("tls.crt"),
+        key_file: dir.path().join("tls.key"),
     };
     let write = |name: &str| {
         let made = rcgen::generate_simple_self_signed([name.to_owned()]).expect("a certificate");

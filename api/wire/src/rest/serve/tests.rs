@@ -8,10 +8,10 @@ use super::*;
 async fn an_in_flight_request_completes_after_shutdown_begins() {
     let begun = Arc::new(Notify::new());
     let go_on = Arc::new(Notify::new());
-    let told = begun.clone();
+    let reported = begun.clone();
     let waits = go_on.clone();
     let answer = async move || {
-        told.notify_one();
+        reported.notify_one();
         waits.notified().await;
         "written"
     };

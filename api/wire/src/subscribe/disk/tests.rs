@@ -2,8 +2,8 @@ use super::*;
 
 #[test]
 fn the_newest_valid_document_comes_first() {
-    let folder = tempfile::tempdir().expect("a temp folder");
-    let disk = DiskCache::new(folder.path(), "snapshot");
+    let dir = tempfile::tempdir().expect("a temp folder");
+    let disk = DiskCache::new(dir.path(), "snapshot");
     assert!(disk.load().is_empty());
     disk.store(b"one").expect("stored");
     disk.store(b"two").expect("stored");
@@ -12,11 +12,11 @@ fn the_newest_valid_document_comes_first() {
 
 #[test]
 fn a_flipped_bit_falls_back_to_the_previous_generation() {
-    let folder = tempfile::tempdir().expect("a temp folder");
-    let disk = DiskCache::new(folder.path(), "snapshot");
+    let dir = tempfile::tempdir().expect("a temp folder");
+    let disk = DiskCache::new(dir.path(), "snapshot");
     disk.store(b"one").expect("stored");
     disk.store(b"two").expect("stored");
-    let path = folder.path().join("snapshot.good");
+    let path = dir.path().join("snapshot.good");
     let mut bytes = fs::read(&path).expect("readable");
     for at in 0..bytes.len() {
         bytes[at] ^= 1;

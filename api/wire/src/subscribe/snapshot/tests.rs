@@ -14,10 +14,10 @@ use crate::grpc::Table;
 
 /// The state that a component starts with when it finds this directory.
 fn served(format: &str) -> (Revision, AssembledSnapshot) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(format);
-    let table = DiskCache::new(&folder, "local").load().remove(0);
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(format);
+    let table = DiskCache::new(&dir, "local").load().remove(0);
     Table::decode(table.as_slice()).expect("a table").to_table().expect("of a form that is known");
-    let kept = Journal::new(&folder, "snapshot").load().remove(0);
+    let kept = Journal::new(&dir, "snapshot").load().remove(0);
     let whole = Delta::decode(kept.base.as_slice()).expect("a snapshot").revision;
     (whole.expect("stated").into(), replay(&kept).expect("a snapshot").1)
 }

@@ -173,16 +173,16 @@ fn other_platforms_get_manual_instructions() {
 #[test]
 fn no_patch_replaces_a_list_of_servers() {
     let found = DnsSetup { openshift: true, ..DnsSetup::default() };
-    let told =
+    let reported =
         manual_steps(&found, "10.0.0.9".parse().expect("an address")).expect("OpenShift writes");
-    let patches: Vec<Value> = told
+    let patches: Vec<Value> = reported
         .what
         .split('\'')
         .skip(1)
         .step_by(2)
         .map(|patch| serde_json::from_str(patch).expect("JSON"))
         .collect();
-    let [added, begun] = &patches[..] else { panic!("{}", told.what) };
+    let [added, begun] = &patches[..] else { panic!("{}", reported.what) };
     assert_eq!(added[0]["path"], "/spec/servers/-");
     assert_eq!(begun[0], json!({"op": "test", "path": "/spec/servers", "value": null}));
     assert_eq!(begun[1]["value"][0], added[0]["value"]);

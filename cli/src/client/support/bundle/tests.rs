@@ -14,14 +14,13 @@ fn tar_reads_the_added_files_and_the_list_of_missing_ones() {
     bundle.add_missing("c.txt", "nobody has it");
     let (count, bytes) = bundle.into_archive("case", Timestamp::from_unix_ms(1_000));
     assert_eq!(count, 3);
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("case.tar.gz");
+    let dir = tempfile::tempdir().expect("a folder");
+    let path = dir.path().join("case.tar.gz");
     std::fs::write(&path, bytes).expect("written");
-    let unpacked = Command::new("tar").arg("xzf").arg(&path).current_dir(folder.path()).output();
+    let unpacked = Command::new("tar").arg("xzf").arg(&path).current_dir(dir.path()).output();
     assert!(unpacked.as_ref().is_ok_and(|it| it.status.success()), "{unpacked:?}");
-    let read = |name: &str| {
-        std::fs::read_to_string(folder.path().join("case").join(name)).expect("unpacked")
-    };
+    let read =
+        |name: &str| std::fs::read_to_string(dir.path().join("case").join(name)).expect("unpacked");
     assert!(!read("a.txt").contains("my-token"));
     assert!(read("a.txt").starts_with("one ") && read("a.txt").ends_with(" two"));
     assert_eq!(read(&deep).len(), BLOCK + 1);

@@ -3,8 +3,9 @@ use crate::limits;
 
 #[tokio::test(start_paused = true)]
 async fn an_unresponsive_peer_is_detected_while_requests_are_pending() {
-    let (near, far) = tokio::io::duplex(4_096);
-    let (client, server) = tokio::join!(h2::client::handshake(near), h2::server::handshake(far));
+    let (outbound, inbound) = tokio::io::duplex(4_096);
+    let (client, server) =
+        tokio::join!(h2::client::handshake(outbound), h2::server::handshake(inbound));
     let (_requests, mut client) = client.expect("begun");
     let mut server = server.expect("begun");
     let busy = Cell::new(1);

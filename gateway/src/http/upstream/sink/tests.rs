@@ -13,24 +13,24 @@ const UPLOAD_BYTES: usize = 16 << 20;
 
 #[tokio::test]
 async fn a_service_may_stop_reading_while_its_host_is_reachable() {
-    let (mut near, mut far) = connect().await;
-    let mut sink = sink(&mut near);
+    let (mut outbound, mut inbound) = connect().await;
+    let mut sink = sink(&mut outbound);
     let mut chunks = upload();
     let taken = timeout(4 * ACK_TIMEOUT, sink.write(&mut chunks)).await;
     assert!(taken.is_err(), "who reads nothing has not taken it: {taken:?}");
     let mut content = vec![0; UPLOAD_BYTES];
-    let (written, read) = tokio::join!(sink.write(&mut chunks), far.read_exact(&mut content));
+    let (written, read) = tokio::join!(sink.write(&mut chunks), inbound.read_exact(&mut content));
     written.expect("the connection has waited");
     assert_eq!(read.expect("all of it"), UPLOAD_BYTES);
 }
 
 #[tokio::test]
 async fn an_upload_to_a_dead_host_fails() {
-    let (mut near, far) = connect().await;
+    let (mut outbound, inbound) = connect().await;
     // From here on the server's kernel drops all segments of this connection and acknowledges none.
     let take_nothing = SockFilter::new(0x06, 0, 0, 0);
-    SockRef::from(&far).attach_filter(&[take_nothing]).expect("a filter");
-    let ended = timeout(50 * ACK_TIMEOUT, sink(&mut near).write(&mut upload())).await;
+    SockRef::from(&inbound).attach_filter(&[take_nothing]).expect("a filter");
+    let ended = timeout(50 * ACK_TIMEOUT, sink(&mut outbound).write(&mut upload())).await;
     let error = ended.expect("it ends").expect_err("nobody took it");
     assert_eq!(error.kind(), io::ErrorKind::TimedOut);
 }
@@ -49,6 +49,6 @@ fn upload() -> Chunks {
 async fn connect() -> (TcpStream, TcpStream) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
     let address = listener.local_addr().expect("bound");
-    let (near, far) = tokio::join!(TcpStream::connect(address), listener.accept());
-    (near.expect("connects"), far.expect("accepts").0)
+    let (outbound, inbound) = tokio::join!(TcpStream::connect(address), listener.accept());
+    (outbound.expect("connects"), inbound.expect("accepts").0)
 }

@@ -17,17 +17,17 @@ impl Peer {
         self.now += limits::TRANSPORT_CHECK_INTERVAL;
         let round_trip = Duration::from_micros(round_trip_us);
         self.preference.evaluate(PathSample { round_trip, sent: 1_000, lost }, self.now);
-        self.told()
+        self.reported()
     }
 
-    fn told(&self) -> (TransportKind, Reason) {
+    fn reported(&self) -> (TransportKind, Reason) {
         (self.preference.transport(), self.preference.report().because)
     }
 }
 
 #[test]
 fn a_short_lossless_path_uses_tcp_and_any_other_uses_quic() {
-    assert_eq!(Peer::new().told(), (Quic, Reason::Usual));
+    assert_eq!(Peer::new().reported(), (Quic, Reason::Usual));
     assert_eq!(Peer::new().look(300, 0), (Tcp, Reason::ShortPath));
     assert_eq!(Peer::new().look(20_000, 0), (Quic, Reason::LongPath));
     assert_eq!(Peer::new().look(300, 50), (Quic, Reason::LossyPath));
@@ -43,7 +43,7 @@ fn late_acknowledgements_do_not_make_a_short_path_long() {
     };
     for _ in 0..2 * limits::TRANSPORT_SWITCH_CHECKS {
         peer.preference.evaluate(PathSample::since((0, 0), &stats), peer.now);
-        assert_eq!(peer.told(), (Tcp, Reason::ShortPath));
+        assert_eq!(peer.reported(), (Tcp, Reason::ShortPath));
     }
 }
 
@@ -73,7 +73,7 @@ fn a_dial_started_before_the_preference_changed_does_not_affect_it() {
     let mut peer = Peer::new();
     assert_eq!(peer.look(100, 0), (Tcp, Reason::ShortPath));
     peer.preference.handle_connected(Quic, Quic, peer.now);
-    assert_eq!(peer.told(), (Tcp, Reason::ShortPath));
+    assert_eq!(peer.reported(), (Tcp, Reason::ShortPath));
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn blocked_udp_falls_back_to_tcp_and_quic_is_retried() {
     let mut peer = Peer::new();
     peer.preference.handle_connected(Tcp, Quic, peer.now);
     let blocked = (Tcp, Reason::UdpBlocked);
-    assert_eq!(peer.told(), blocked);
+    assert_eq!(peer.reported(), blocked);
     let mut tries = Vec::new();
     for second in 1..200 {
         assert_eq!(peer.look(40_000, 0), blocked);
@@ -95,7 +95,7 @@ fn blocked_udp_falls_back_to_tcp_and_quic_is_retried() {
     peer.now += limits::TRANSPORT_RETRY_MAX;
     peer.look(40_000, 0);
     peer.preference.handle_connected(Quic, Quic, peer.now);
-    assert_eq!(peer.told(), (Quic, Reason::Usual));
+    assert_eq!(peer.reported(), (Quic, Reason::Usual));
     assert_eq!(peer.look(40_000, 0), (Quic, Reason::LongPath));
 }
 
@@ -109,5 +109,5 @@ fn a_peer_without_tcp_keeps_quic_on_a_short_path() {
     }
     // An upgrade of the peer is noticed.
     while peer.look(300, 0).0 == Quic {}
-    assert_eq!(peer.told(), (Tcp, Reason::ShortPath));
+    assert_eq!(peer.reported(), (Tcp, Reason::ShortPath));
 }

@@ -28,16 +28,16 @@ impl QuicEndpoint {
 #[tokio::test]
 async fn a_connection_stays_with_its_worker_when_the_clients_address_changes() {
     let authority = Authority::new();
-    let near = authority.tls("near");
-    let far = authority.tls("far");
+    let outbound = authority.tls("near");
+    let inbound = authority.tls("far");
     let any = (Ipv4Addr::LOCALHOST, 0).into();
     let workers: Vec<QuicEndpoint> = bind_worker_sockets(any, 2)
         .expect("binds")
         .into_iter()
         .map(|socket| QuicOptions { socket: Some(socket), ..QuicOptions::new(any) })
-        .map(|settings| QuicEndpoint::bind(&settings, &far).expect("binds"))
+        .map(|settings| QuicEndpoint::bind(&settings, &inbound).expect("binds"))
         .collect();
-    let client = QuicEndpoint::bind(&QuicOptions::new(any), &near).expect("binds");
+    let client = QuicEndpoint::bind(&QuicOptions::new(any), &outbound).expect("binds");
     let address = workers[0].local_address().expect("bound");
     assert_eq!(workers[1].local_address().expect("bound"), address);
 
@@ -58,9 +58,9 @@ async fn a_connection_stays_with_its_worker_when_the_clients_address_changes() {
         while accepted.remote_address() == before {
             let (mut send, mut recv) = dialled.open().await.expect("opens");
             send.write_chunk("question".into()).await.expect("writes");
-            let (mut far_send, mut far_recv) = accepted.accept().await.expect("accepts");
-            assert_eq!(far_recv.read_chunk().await.expect("reads"), Some("question".into()));
-            far_send.write_chunk("answer".into()).await.expect("writes");
+            let (mut inbound_send, mut inbound_recv) = accepted.accept().await.expect("accepts");
+            assert_eq!(inbound_recv.read_chunk().await.expect("reads"), Some("question".into()));
+            inbound_send.write_chunk("answer".into()).await.expect("writes");
             assert_eq!(recv.read_chunk().await.expect("reads"), Some("answer".into()));
         }
     }
@@ -77,9 +77,9 @@ async fn two_workers_dial_both_workers_of_a_peer() {
             sockets.map(|socket| QuicOptions { socket: Some(socket), ..QuicOptions::new(any) });
         settings.map(|settings| QuicEndpoint::bind(&settings, &tls).expect("binds")).collect()
     };
-    let near = gateway("near");
-    let far = gateway("far");
-    let address = far[0].local_address().expect("bound");
+    let outbound = gateway("near");
+    let inbound = gateway("far");
+    let address = inbound[0].local_address().expect("bound");
     let accept = async |worker: &QuicEndpoint| {
         let mut accepted = Vec::new();
         for _ in 0..2 {
@@ -95,7 +95,7 @@ async fn two_workers_dial_both_workers_of_a_peer() {
         let second = worker.dial(address, "far").await;
         [first.expect("connects"), second.expect("connects")]
     };
-    tokio::join!(accept(&far[0]), accept(&far[1]), dial(&near[0]), dial(&near[1]));
+    tokio::join!(accept(&inbound[0]), accept(&inbound[1]), dial(&outbound[0]), dial(&outbound[1]));
 }
 
 #[tokio::test]

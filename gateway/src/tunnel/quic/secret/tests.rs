@@ -2,13 +2,13 @@ use super::*;
 
 #[test]
 fn the_secret_is_persisted_and_a_corrupt_file_is_replaced() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let first = ResetSecret::load(folder.path());
-    assert_eq!(ResetSecret::load(folder.path()).0, first.0);
-    file::write_private(&folder.path().join(FILE), b"short").expect("writes");
-    let second = ResetSecret::load(folder.path());
+    let dir = tempfile::tempdir().expect("a folder");
+    let first = ResetSecret::load(dir.path());
+    assert_eq!(ResetSecret::load(dir.path()).0, first.0);
+    file::write_private(&dir.path().join(FILE), b"short").expect("writes");
+    let second = ResetSecret::load(dir.path());
     assert_ne!(second.0, first.0);
-    assert_eq!(ResetSecret::load(folder.path()).0, second.0);
+    assert_eq!(ResetSecret::load(dir.path()).0, second.0);
     // A missing directory only disables stateless resets after a restart.
-    ResetSecret::load(&folder.path().join("absent"));
+    ResetSecret::load(&dir.path().join("absent"));
 }

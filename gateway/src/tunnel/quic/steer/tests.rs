@@ -26,8 +26,8 @@ fn packets_without_a_worker_id_are_steered_by_address() {
         assert_eq!(group.receiver(&long(0, &[byte; 20])), Some(first), "{byte}");
     }
     // Different addresses map to different workers, and every worker gets some.
-    let of_stranger = |_| group.from(&client(), &long(0, &[1; 20])).expect("arrives");
-    let receivers: BTreeSet<usize> = (0..200).map(of_stranger).collect();
+    let of_outsider = |_| group.from(&client(), &long(0, &[1; 20])).expect("arrives");
+    let receivers: BTreeSet<usize> = (0..200).map(of_outsider).collect();
     assert_eq!(receivers, BTreeSet::from([0, 1, 2]));
     for cut_short in [&[][..], &[0x40], &[0xc0, 0, 0, 0, 1]] {
         assert!(group.receiver(cut_short).is_some(), "{cut_short:?}");

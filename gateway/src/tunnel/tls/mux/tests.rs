@@ -14,8 +14,8 @@ struct Pair {
     budget: MemoryBudget,
 }
 
-const NEAR: usize = 0;
-const FAR: usize = 1;
+const OUTBOUND: usize = 0;
+const INBOUND: usize = 1;
 
 impl Pair {
     fn new() -> Self {
@@ -88,7 +88,7 @@ impl Pair {
     }
 
     fn settle(&mut self) {
-        while self.carry(NEAR).expect("valid") | self.carry(FAR).expect("valid") {}
+        while self.carry(OUTBOUND).expect("valid") | self.carry(INBOUND).expect("valid") {}
     }
 }
 
@@ -99,33 +99,33 @@ fn context() -> Context<'static> {
 #[test]
 fn a_small_flow_waits_for_at_most_two_records_of_bulk_data() {
     let mut pair = Pair::of(TunnelVersion::V1);
-    let bulk: Vec<u32> = (0..2).map(|_| pair.open(NEAR)).collect();
+    let bulk: Vec<u32> = (0..2).map(|_| pair.open(OUTBOUND)).collect();
     for id in &bulk {
-        assert_eq!(pair.write(NEAR, *id, 10 << 20), limits::TLS_STREAM_QUEUE_BYTES_MAX);
+        assert_eq!(pair.write(OUTBOUND, *id, 10 << 20), limits::TLS_STREAM_QUEUE_BYTES_MAX);
     }
-    let small = pair.open(NEAR);
-    pair.write(NEAR, small, 100);
+    let small = pair.open(OUTBOUND);
+    pair.write(OUTBOUND, small, 100);
     for _ in 0..3 {
-        pair.carry(NEAR).expect("valid");
+        pair.carry(OUTBOUND).expect("valid");
     }
-    assert_eq!(pair.read(FAR, small, 9), Some(100));
+    assert_eq!(pair.read(INBOUND, small, 9), Some(100));
 }
 
 #[test]
 fn a_stalled_reader_is_sent_one_window_and_does_not_block_others() {
     for (version, window) in [(TunnelVersion::V1, 1024 * 1024), (TunnelVersion::V2, 160 * 1024)] {
         let mut pair = Pair::of(version);
-        let stalled = pair.open(NEAR);
-        let lively = pair.open(NEAR);
-        assert_eq!(pair.write_until_blocked(NEAR, stalled), window);
-        assert_eq!(pair.flows[NEAR].queued, 0);
+        let stalled = pair.open(OUTBOUND);
+        let lively = pair.open(OUTBOUND);
+        assert_eq!(pair.write_until_blocked(OUTBOUND, stalled), window);
+        assert_eq!(pair.flows[OUTBOUND].queued, 0);
         for _ in 0..10 {
-            let written = pair.write_until_blocked(NEAR, lively);
-            assert_eq!(pair.read_all(FAR, lively), written);
+            let written = pair.write_until_blocked(OUTBOUND, lively);
+            assert_eq!(pair.read_all(INBOUND, lively), written);
             assert!(written > 0);
         }
-        assert_eq!(pair.read_all(FAR, stalled), window);
-        assert!(pair.write_until_blocked(NEAR, stalled) > 0);
+        assert_eq!(pair.read_all(INBOUND, stalled), window);
+        assert!(pair.write_until_blocked(OUTBOUND, stalled) > 0);
     }
 }
 
@@ -139,24 +139,24 @@ fn version_1_renews_its_shared_window_while_most_of_it_is_stalled() {
 #[test]
 fn tiny_unread_chunks_are_coalesced() {
     let mut pair = Pair::new();
-    let id = pair.open(NEAR);
+    let id = pair.open(OUTBOUND);
     for _ in 0..1_000 {
-        pair.write(NEAR, id, 1);
+        pair.write(OUTBOUND, id, 1);
         pair.settle();
     }
-    assert_eq!(pair.read(FAR, id, 1), Some(1_000));
+    assert_eq!(pair.read(INBOUND, id, 1), Some(1_000));
 }
 
 #[test]
 fn a_peer_that_exceeds_its_credit_or_misuses_stream_ids_is_disconnected() {
     let mut pair = Pair::new();
-    let id = pair.open(NEAR);
-    pair.write(NEAR, id, 1);
+    let id = pair.open(OUTBOUND);
+    pair.write(OUTBOUND, id, 1);
     // A sender that grants itself credit.
-    pair.flows[NEAR].streams.get_mut(&id).expect("open").credit.send.handle_grant(1 << 20);
+    pair.flows[OUTBOUND].streams.get_mut(&id).expect("open").credit.send.handle_grant(1 << 20);
     let ended = loop {
-        pair.write(NEAR, id, 1 << 20);
-        if let Err(ended) = pair.carry(NEAR) {
+        pair.write(OUTBOUND, id, 1 << 20);
+        if let Err(ended) = pair.carry(OUTBOUND) {
             break ended;
         }
     };
@@ -165,50 +165,50 @@ fn a_peer_that_exceeds_its_credit_or_misuses_stream_ids_is_disconnected() {
     for stream in [2, id] {
         let mut pair = Pair::new();
         let data = DataHeader { stream, is_first: true, is_last: false };
-        let far = &mut pair.flows[FAR];
-        let ended = far
+        let inbound = &mut pair.flows[INBOUND];
+        let ended = inbound
             .handle(DecodedFrame::Data(data, b"x"))
-            .and_then(|()| far.handle(DecodedFrame::Data(data, b"x")));
+            .and_then(|()| inbound.handle(DecodedFrame::Data(data, b"x")));
         assert_eq!(ended, Err(MuxError::InvalidStream(stream)));
     }
 }
 
 #[test]
 fn streams_over_the_limit_are_refused_and_leave_no_state() {
-    let mut far = Mux::new(false, TunnelVersion::V2, &MemoryBudget::default());
+    let mut inbound = Mux::new(false, TunnelVersion::V2, &MemoryBudget::default());
     let most = 2 * limits::TUNNEL_STREAMS_MAX;
     for number in 0..most + 100 {
         let data = DataHeader { stream: 2 * number + 1, is_first: true, is_last: false };
-        far.handle(DecodedFrame::Data(data, b"x")).expect("not worth the connection");
+        inbound.handle(DecodedFrame::Data(data, b"x")).expect("not worth the connection");
     }
-    assert_eq!(far.streams.len(), most as usize + 1);
-    assert!(far.frames.len() > 100);
+    assert_eq!(inbound.streams.len(), most as usize + 1);
+    assert!(inbound.frames.len() > 100);
 }
 
 #[test]
 fn opening_a_stream_waits_at_the_stream_limit() {
     let mut pair = Pair::new();
-    let opened: Vec<u32> = (0..limits::TUNNEL_STREAMS_MAX).map(|_| pair.open(NEAR)).collect();
-    assert!(pair.flows[NEAR].poll_open(&context()).is_pending());
-    pair.flows[NEAR].reset(opened[5], ResetCode::Cancelled);
-    pair.flows[NEAR].drop_sender(opened[5]);
-    pair.flows[NEAR].drop_receiver(opened[5]);
-    assert!(pair.flows[NEAR].poll_open(&context()).is_ready());
+    let opened: Vec<u32> = (0..limits::TUNNEL_STREAMS_MAX).map(|_| pair.open(OUTBOUND)).collect();
+    assert!(pair.flows[OUTBOUND].poll_open(&context()).is_pending());
+    pair.flows[OUTBOUND].reset(opened[5], ResetCode::Cancelled);
+    pair.flows[OUTBOUND].drop_sender(opened[5]);
+    pair.flows[OUTBOUND].drop_receiver(opened[5]);
+    assert!(pair.flows[OUTBOUND].poll_open(&context()).is_ready());
 }
 
 #[test]
 fn drained_means_that_the_peer_has_received_everything() {
     let mut pair = Pair::new();
-    let id = pair.open(NEAR);
-    let written = pair.write(NEAR, id, 100_000);
-    pair.flows[NEAR].finish(id).expect("open");
-    pair.flows[NEAR].drain();
-    while !pair.flows[NEAR].is_drained() {
-        pair.carry(NEAR).expect("valid");
-        pair.carry(FAR).expect("valid");
+    let id = pair.open(OUTBOUND);
+    let written = pair.write(OUTBOUND, id, 100_000);
+    pair.flows[OUTBOUND].finish(id).expect("open");
+    pair.flows[OUTBOUND].drain();
+    while !pair.flows[OUTBOUND].is_drained() {
+        pair.carry(OUTBOUND).expect("valid");
+        pair.carry(INBOUND).expect("valid");
     }
-    assert_eq!(pair.read_all(FAR, id), written);
-    assert_eq!(pair.read(FAR, id, 1), None);
+    assert_eq!(pair.read_all(INBOUND, id), written);
+    assert_eq!(pair.read(INBOUND, id, 1), None);
 }
 
 /// An operation that either end can perform on its streams.
@@ -275,7 +275,7 @@ proptest! {
                 Step::Open | Step::Carry => {}
             }
         }
-        for side in [NEAR, FAR] {
+        for side in [OUTBOUND, INBOUND] {
             for id in std::mem::take(&mut held[side]) {
                 pair.flows[side].reset(id, ResetCode::Cancelled);
                 pair.flows[side].drop_sender(id);
@@ -285,7 +285,7 @@ proptest! {
         loop {
             pair.settle();
             let mut late = 0;
-            for side in [NEAR, FAR] {
+            for side in [OUTBOUND, INBOUND] {
                 while let Poll::Ready(Ok(id)) = pair.flows[side].poll_accept(&context()) {
                     pair.flows[side].reset(id, ResetCode::Cancelled);
                     pair.flows[side].drop_sender(id);
@@ -297,11 +297,11 @@ proptest! {
                 break;
             }
         }
-        for (near, far) in [(NEAR, FAR), (FAR, NEAR)] {
-            let Mux { streams, opened, queued, shared_window, .. } = &pair.flows[near];
+        for (outbound, inbound) in [(OUTBOUND, INBOUND), (INBOUND, OUTBOUND)] {
+            let Mux { streams, opened, queued, shared_window, .. } = &pair.flows[outbound];
             prop_assert_eq!((streams.len(), *opened, *queued), (1, 0, 0), "{:?}", streams);
             // The credit for data that was sent but never read has been returned.
-            if let (Some(ours), Some(theirs)) = (shared_window, &pair.flows[far].shared_window) {
+            if let (Some(ours), Some(theirs)) = (shared_window, &pair.flows[inbound].shared_window) {
                 prop_assert_eq!(ours.credit, theirs.granted);
                 let whole = theirs.granted + theirs.consumed;
                 prop_assert_eq!(whole, limits::TLS_V1_CONNECTION_WINDOW_BYTES);
