@@ -47,6 +47,8 @@ async fn unshift_is_a_rest_action_with_a_dry_run() {
     let preview = unshift("?dryRun=server", "{}").json();
     assert_eq!(preview["written"][0]["outcome"], "deleted", "{preview}");
     assert!(preview["diff"].as_str().expect("a diff").contains("reviews-v1"), "{preview}");
+    let stored = bridge.get("/api/v1/namespaces/shop/httproutes").json();
+    assert_eq!(preview["revision"], stored["revision"], "a dry run reports the revision it read");
     assert_eq!(bridge.get(ROUTE).status, 200, "a dry run stores nothing");
 
     let ended = unshift("?reason=done", "{}").json();
@@ -86,7 +88,7 @@ async fn with_two_versions() -> (Bridge, Agent) {
     (bridge, agent)
 }
 
-/// Returns the URL of a proxy that turns `:unshift` into an action that `bridge` does not know.
+/// Returns the URL of a proxy that, like the first release, knows neither `:unshift` nor GRPCRoute.
 fn proxy_without_unshift(bridge: &Bridge) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let url = format!("http://{}", listener.local_addr().expect("bound"));
@@ -96,7 +98,8 @@ fn proxy_without_unshift(bridge: &Bridge) -> String {
             let mut client = BufReader::new(client.expect("a connection"));
             let mut line = String::new();
             client.read_line(&mut line).expect("a request line");
-            let line = line.replace(":unshift", ":unknown") + "Connection: close\r\n";
+            let line = line.replace(":unshift", ":unknown").replace("/grpcroutes", "/unknown")
+                + "Connection: close\r\n";
             let mut server = TcpStream::connect(&upstream).expect("the node listens");
             server.write_all(line.as_bytes()).expect("the node reads");
             let mut to_client = client.get_ref().try_clone().expect("a socket");

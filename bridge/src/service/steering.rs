@@ -87,16 +87,21 @@ impl TrafficApi for SteeringService {
         let unshift = shift::unshift(&service, scope, &routes);
         let unshift = unshift.map_err(|problem| problem.with_subject(&service))?;
         let mut written = Vec::new();
+        let mut changed: Vec<String> = Vec::new();
+        let mut revision = state.revision();
         for (key, route) in unshift.routes {
-            let action = replace_route(&state, key, route)?;
-            let result = write(&self.node, action, context.clone()).await;
-            let is_partial = !written.is_empty() && !context.dry_run;
-            written.push(result.map_err(|problem: Problem| match is_partial {
-                true => problem.with_hint("some routes are changed already; unshift again"),
-                false => problem,
-            })?);
+            let action = replace_route(&state, key.clone(), route);
+            let result = async { write(&self.node, action?, context.clone()).await }.await;
+            let result = result.map_err(|problem: Problem| match changed.join(", ").as_str() {
+                "" => problem,
+                keys => problem.with_hint(format!("{keys} changed already; unshift again")),
+            })?;
+            if !context.dry_run {
+                revision = result.revision;
+                changed.push(key.to_string());
+            }
+            written.push(result);
         }
-        let revision = written.last().map_or(state.revision(), |it| it.revision);
         Ok(ActionWrites { written, revision, warnings: unshift.warnings })
     }
 

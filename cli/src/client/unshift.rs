@@ -68,7 +68,12 @@ async fn unshift_in_client(
     let mut versions = BTreeMap::new();
     let mut routes = Vec::new();
     for kind in Kind::of(Category::Route) {
-        for document in client.list(kind, Some(&service.namespace)).await?.items {
+        let listed = match client.list(kind, Some(&service.namespace)).await {
+            // The first release has only some of the route kinds.
+            Err(Error::Refused(problem)) if problem.code == Code::PathUnknown => continue,
+            listed => listed?,
+        };
+        for document in listed.items {
             let version = document.metadata.resource_version;
             let Ok(route) = document.into_resource() else { continue };
             versions.extend(version.map(|version| (route.key(), version)));
