@@ -98,9 +98,11 @@ pub(crate) fn lock_dir(dir: &Path) -> anyhow::Result<File> {
 /// Every release first creates an empty `lock`, and then `demo.json` before it starts a server.
 fn is_empty_or_demo(dir: &Path) -> std::io::Result<bool> {
     let entries = fs::read_dir(dir)?.count();
+    let early = ["lock", "collector.sock", "demo.json.new"].map(|name| dir.join(name).exists());
+    let is_starting = entries == early.iter().filter(|exists| **exists).count();
     let has_lock =
         fs::symlink_metadata(lock_path(dir)).is_ok_and(|it| it.is_file() && it.len() == 0);
-    Ok(entries == 0 || (has_lock && (entries == 1 || RunningDemo::read(dir).is_ok())))
+    Ok(entries == 0 || (has_lock && (is_starting || RunningDemo::read(dir).is_ok())))
 }
 
 /// Waits until the outer process is gone.

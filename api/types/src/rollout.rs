@@ -45,12 +45,13 @@ fn requests_default() -> u64 {
 }
 
 impl RolloutPlan {
-    /// Returns the first validation error.
+    /// Returns the first validation error. Its text is stored in the replicated history, so
+    /// every release must produce the same words.
     pub fn check(&self) -> Result<(), FieldError> {
         let is_percent = |percent: &u8| (1..=100).contains(percent);
         let grows = self.steps.windows(2).all(|pair| pair[0] < pair[1]);
         if self.steps.is_empty() || !grows || !self.steps.iter().all(is_percent) {
-            let reason = "expected increasing percentages from 1 to 100, such as 1,10,50,100";
+            let reason = "expected growing percents of 1 to 100, such as 1,10,50,100";
             return invalid("steps", reason);
         }
         if !(limits::ROLLOUT_STEP_MIN..=limits::ROLLOUT_STEP_MAX).contains(&self.every) {

@@ -368,7 +368,7 @@ async fn a_request_is_retried_if_safe_when_its_endpoint_dies_before_responding()
 }
 
 #[tokio::test]
-async fn a_dead_gateway_delays_a_request_by_at_most_the_liveness_timeout() {
+async fn requests_fail_over_from_a_dead_gateway() {
     local(async {
         let west = Server::start(|_| text("west")).await;
         let vms = Server::start(|_| text("vms")).await;

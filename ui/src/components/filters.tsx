@@ -9,7 +9,7 @@ import { useShortcuts } from '../shortcuts';
 
 /** The API's workspace name for services that belong to no workspace. */
 export const NO_WORKSPACE = '-';
-const TYPING_MS = 120;
+const SEARCH_DEBOUNCE_MS = 120;
 
 /** A text field that writes its value to the URL once typing pauses. */
 function SearchField({
@@ -38,7 +38,7 @@ function SearchField({
     const timer = setTimeout(() => {
       sent.current = text;
       onSearch(text);
-    }, TYPING_MS);
+    }, SEARCH_DEBOUNCE_MS);
     return () => clearTimeout(timer);
   }, [text, onSearch]);
   return (

@@ -34,12 +34,12 @@ export function refName(of: Ref): string {
   return `${of.kind} ${name}${of.cluster && of.cluster !== of.name ? ` @${of.cluster}` : ''}`;
 }
 
-export function subjectOf(of: Ref): string {
+export function historySubject(of: Ref): string {
   return of.namespace ? `${of.kind}/${of.namespace}/${of.name}` : `${of.kind}/${of.name}`;
 }
 
 /** Kinds that have no page of their own, and are shown as plain text. */
-const PLAIN = new Set(['Member', 'Link', 'JoinToken']);
+const KINDS_WITHOUT_PAGE = new Set(['Member', 'Link', 'JoinToken']);
 
 export function RefLink({ of, text }: { of: Ref; text?: string }) {
   const name = text ?? refName(of);
@@ -53,9 +53,9 @@ export function RefLink({ of, text }: { of: Ref; text?: string }) {
         {name}
       </Link>
     );
-  if (PLAIN.has(of.kind)) return <span className="wrap">{name}</span>;
+  if (KINDS_WITHOUT_PAGE.has(of.kind)) return <span className="wrap">{name}</span>;
   return (
-    <Link to="/changes" search={{ subject: subjectOf(of) }} className="wrap">
+    <Link to="/changes" search={{ subject: historySubject(of) }} className="wrap">
       {name}
     </Link>
   );

@@ -7,7 +7,7 @@ import type { FaultRequest, FaultsChanged, ServicePage } from '../api/views';
 import { ActionDialog } from '../components/action';
 import { Diff } from '../components/changes';
 
-const TYPING_MS = 300;
+const SEARCH_DEBOUNCE_MS = 300;
 const KINDS = [
   { value: 'abort', label: 'Abort with a status' },
   { value: 'delay', label: 'Delay' },
@@ -39,7 +39,7 @@ export default function StartFaultDialog({
 }) {
   const { namespace, name } = page.row;
   const [form, setForm] = useState(DEFAULTS);
-  const [inputs] = useDebouncedValue(form, TYPING_MS);
+  const [inputs] = useDebouncedValue(form, SEARCH_DEBOUNCE_MS);
   const field = (key: keyof Form) => ({
     value: form[key],
     onChange: (event: ChangeEvent<HTMLInputElement | HTMLSelectElement>) =>

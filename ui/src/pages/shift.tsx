@@ -9,7 +9,7 @@ import { useView } from '../live/live';
 import { ActionDialog } from '../components/action';
 import { Diff } from '../components/changes';
 
-const TYPING_MS = 150;
+const SEARCH_DEBOUNCE_MS = 150;
 const TOTAL_WEIGHT = 100;
 /** The API's maximum page size. */
 const PAGE_SIZE = 500;
@@ -59,7 +59,7 @@ export default function ShiftDialog({ page, onClose }: { page: ServicePage; onCl
     setAll((before) => ({ ...before, [between]: change(before[between]) }));
   const names = Object.keys(weights);
   const sum = Object.values(weights).reduce((all, weight) => all + weight, 0);
-  const [inputs] = useDebouncedValue(weights, TYPING_MS);
+  const [inputs] = useDebouncedValue(weights, SEARCH_DEBOUNCE_MS);
   return (
     <ActionDialog<Shifted>
       title={`Shift traffic of ${namespace}/${name}`}
