@@ -6,7 +6,7 @@ use std::process::Command;
 fn main() {
     let package = std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from).expect("cargo sets it");
     println!("cargo::rerun-if-changed=build.rs");
-    list_charts(&package.join("../deploy/helm"));
+    embed_charts(&package.join("../deploy/helm"));
     let version = std::env::var("CARGO_PKG_VERSION").expect("cargo sets it");
     // A source archive may be unpacked inside an unrelated checkout.
     let is_checkout = git(&package, &["ls-files", "--error-unmatch", "Cargo.toml"]).is_some();
@@ -24,7 +24,7 @@ fn main() {
     println!("cargo::rustc-env=RIALTO_RELEASE={release}");
 }
 
-fn list_charts(root: &Path) {
+fn embed_charts(root: &Path) {
     println!("cargo::rerun-if-changed={}", root.display());
     let mut directories = vec![root.to_owned()];
     let mut entries = Vec::new();

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use rialto_core::state::check_reported;
+use rialto_core::state::check_reported_service;
 use rialto_types::cluster::GatewayAddress;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName};
 use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
@@ -110,7 +110,7 @@ impl Aggregator {
     }
 
     /// Why services of the registry are left out of the report.
-    pub fn unreported(&self) -> impl Iterator<Item = &str> {
+    pub fn unreported_reasons(&self) -> impl Iterator<Item = &str> {
         self.compiled.values().filter_map(|compiled| compiled.refused.as_deref())
     }
 
@@ -138,7 +138,7 @@ impl Aggregator {
     /// Rebuilds the documents after any number of inputs.
     pub fn refresh(&mut self) -> ChangedDocuments {
         let Some(registry) = &self.registry else { return ChangedDocuments::default() };
-        let checks = checks(registry);
+        let checks = check_targets(registry);
         // A result may arrive after its target was removed.
         self.check_results.retain(|target, _| checks.contains_key(target));
 
@@ -147,7 +147,7 @@ impl Aggregator {
         let compiled = compiled.collect();
         let table = self.next_table(registry, &compiled);
         let report = self.next_report(registry, &compiled);
-        let summaries = summaries(&compiled);
+        let summaries = health_summaries(&compiled);
         self.compiled = compiled;
         let changed = ChangedDocuments {
             table: self.table.revision == 0
@@ -184,7 +184,7 @@ impl Aggregator {
     }
 
     /// Gateways that cannot be reported because their address is unknown.
-    pub fn unaddressed(&self) -> Vec<InstanceId> {
+    pub fn unaddressed_gateways(&self) -> Vec<InstanceId> {
         let Some(registry) = &self.registry else { return Vec::new() };
         let is_known = |id: &InstanceId| registry.gateways.contains_key(id);
         let without =
@@ -192,8 +192,8 @@ impl Aggregator {
         without.map(|(id, _)| id.clone()).collect()
     }
 
-    pub fn checks(&self) -> BTreeMap<CheckTarget, HealthCheckSpec> {
-        self.registry.as_ref().map(checks).unwrap_or_default()
+    pub fn check_targets(&self) -> BTreeMap<CheckTarget, HealthCheckSpec> {
+        self.registry.as_ref().map(check_targets).unwrap_or_default()
     }
 
     /// Reuses the cached result for an unchanged service without health checks, so a registry
@@ -219,7 +219,7 @@ impl Aggregator {
             export: service.export.clone(),
             headless: service.headless.then(|| self.headless_endpoints(&endpoints)),
         };
-        let refused = check_reported(&self.table.cluster, name, &reported).err();
+        let refused = check_reported_service(&self.table.cluster, name, &reported).err();
         let refused = refused.map(|refused| refused.to_string());
         let reported = Arc::new(reported);
         CompiledLocalService { source: service.clone(), endpoints, reported, refused }
@@ -238,7 +238,7 @@ impl Aggregator {
             revision: self.table.revision,
             services: services.collect(),
             callers: registry.callers.clone(),
-            usage: self.usage(compiled),
+            usage: self.usage_by_service(compiled),
         }
     }
 
@@ -248,13 +248,13 @@ impl Aggregator {
         service: &RegistryService,
         endpoint: &provider::RegistryEndpoint,
     ) -> EndpointHealth {
-        let target = service.check.as_ref().and_then(|check| target(name, check, endpoint));
+        let target = service.check.as_ref().and_then(|check| check_target(name, check, endpoint));
         let checked = target.and_then(|target| self.check_results.get(&target));
         checked.map(|(health, _)| *health).unwrap_or_default()
     }
 
     /// Load by service. Load that endpoints report takes precedence over the platform's.
-    fn usage(
+    fn usage_by_service(
         &self,
         compiled: &BTreeMap<ServiceName, CompiledLocalService>,
     ) -> BTreeMap<ServiceName, EndpointUsage> {
@@ -308,17 +308,18 @@ impl Aggregator {
     }
 }
 
-fn checks(registry: &Registry) -> BTreeMap<CheckTarget, HealthCheckSpec> {
+fn check_targets(registry: &Registry) -> BTreeMap<CheckTarget, HealthCheckSpec> {
     let mut checks = BTreeMap::new();
     for (name, service) in &registry.services {
         let Some(check) = &service.check else { continue };
-        let targets = service.endpoints.iter().filter_map(|endpoint| target(name, check, endpoint));
+        let targets =
+            service.endpoints.iter().filter_map(|endpoint| check_target(name, check, endpoint));
         checks.extend(targets.map(|target| (target, check.clone())));
     }
     checks
 }
 
-fn target(
+fn check_target(
     service: &ServiceName,
     check: &HealthCheckSpec,
     endpoint: &provider::RegistryEndpoint,
@@ -330,7 +331,7 @@ fn target(
 
 /// Counts healthy endpoints per service port. Without a health check, every listed endpoint is
 /// healthy. An endpoint whose first check is pending is not.
-fn summaries(compiled: &BTreeMap<ServiceName, CompiledLocalService>) -> Vec<HealthSummary> {
+fn health_summaries(compiled: &BTreeMap<ServiceName, CompiledLocalService>) -> Vec<HealthSummary> {
     let mut summaries = Vec::new();
     for (name, CompiledLocalService { source, endpoints, .. }) in compiled {
         let is_healthy = |endpoint: &&LocalEndpoint| match endpoint.health {

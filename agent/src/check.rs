@@ -103,7 +103,7 @@ impl Checker {
             let stays = targets.get(target) == Some(&entry.spec);
             if !stays {
                 due.remove(&(entry.due, target.clone()));
-                entry.stop();
+                entry.abort_probe();
             }
             stays
         });
@@ -142,7 +142,7 @@ impl Checker {
     fn handle_due(&mut self, now: Instant) {
         while self.probes.len() < limits::CHECKS_CONCURRENT_MAX {
             let Some(target) = self.queued.pop_front() else { break };
-            self.advance(&target, now);
+            self.fire_timer(&target, now);
         }
         while let Some((at, _)) = self.due.first()
             && *at <= now
@@ -153,7 +153,7 @@ impl Checker {
             if is_full && !probes_now {
                 self.queued.push_back(target);
             } else {
-                self.advance(&target, now);
+                self.fire_timer(&target, now);
             }
         }
     }
@@ -177,31 +177,31 @@ impl Checker {
             }
         }
         let change_count = self.changes.len();
-        self.drive(&target);
+        self.process_events(&target);
         if differs && self.changes.len() == change_count {
             self.push_result(&target);
         }
     }
 
-    fn advance(&mut self, target: &CheckTarget, now: Instant) {
+    fn fire_timer(&mut self, target: &CheckTarget, now: Instant) {
         if let Some(entry) = self.entries.get_mut(target) {
             if entry.running.is_some() {
                 let within = duration::format(entry.spec.timeout.min(entry.spec.interval));
                 entry.last_error = format!("{} did not respond within {within}", target.address);
             }
             entry.check.handle_timeout(now);
-            self.drive(target);
+            self.process_events(target);
         }
     }
 
     /// Handles the check's pending events and reschedules it.
-    fn drive(&mut self, target: &CheckTarget) {
+    fn process_events(&mut self, target: &CheckTarget) {
         let Some(entry) = self.entries.get_mut(target) else { return };
         let mut has_changed = false;
         while let Some(event) = entry.check.poll_event() {
             match event {
                 check::HealthCheckEvent::Probe => {
-                    entry.stop();
+                    entry.abort_probe();
                     self.probe_number += 1;
                     let number = self.probe_number;
                     let probe = entry.spec.probe.clone();
@@ -234,7 +234,7 @@ impl Checker {
 }
 
 impl CheckEntry {
-    fn stop(&mut self) {
+    fn abort_probe(&mut self) {
         if let Some((_, handle)) = self.running.take() {
             handle.abort();
         }

@@ -87,7 +87,7 @@ pub struct KubernetesConfig {
 
 impl KubernetesConfig {
     /// This process's Lease holder identity.
-    pub(crate) fn holder(&self) -> Result<String, Error> {
+    pub(crate) fn lease_holder(&self) -> Result<String, Error> {
         let pod = self.pod.clone().or_else(|| std::env::var("HOSTNAME").ok());
         pod.filter(|pod| !pod.is_empty()).ok_or(Error::NoPod)
     }

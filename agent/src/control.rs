@@ -21,7 +21,7 @@ use rialto_wire::admin::{self, Admin, StartupAdmin};
 use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::{self, IdentityDir, PeerAddresses};
 use rialto_wire::grpc::control_client::ControlClient;
-use rialto_wire::grpc::{Credentials, IssueRequest, status_problem};
+use rialto_wire::grpc::{Credentials, IssueRequest, status_to_problem};
 use rialto_wire::identity::{self, ClientAuth, ExpectedPeer, Identity};
 use rialto_wire::transport;
 use tokio::net::{TcpListener, TcpSocket, UnixListener};
@@ -63,7 +63,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
         RegistrySource::Static(_) => None,
         RegistrySource::Kubernetes(settings) => Some(InCluster::new(settings)?),
     };
-    let standby = || starting.wait_for_peer("the Lease, which another agent holds", true);
+    let standby = || starting.set_waiting("the Lease, which another agent holds", true);
     let (enrolled, election) = tokio::select! {
         entered = acquire_identity(&config, &dir, in_cluster.as_ref(), standby) => entered?,
         () = stop.cancelled() => return Ok(()),
@@ -71,7 +71,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let identity =
         Identity::new(enrolled.svid, enrolled.bundle).with_grace(config.certificate_grace);
     if let (Some(kube), Some(election)) = (&in_cluster, election) {
-        kube.start(&mut tasks, election, &dir, &identity);
+        kube.start_leader_tasks(&mut tasks, election, &dir, &identity);
     }
     let cluster = enrolled.contacts.cluster.clone().context("the identity is of no cluster")?;
     let id = identity.id();
@@ -84,8 +84,8 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     let epoch = identity::now().unix_ms;
     let joined = Joined { identity, cluster, contacts, bridges, epoch, dir, in_cluster };
     let agent = RunningAgent::start(&config, listeners, joined, tasks, &stop)?;
-    starting.run(agent.control.clone());
-    agent.run_until(&stop, in_cluster.map(|kube| kube.leave(&config))).await
+    starting.set_running(agent.admin.clone());
+    agent.run_until(&stop, in_cluster.map(|kube| kube.hand_over(&config))).await
 }
 
 /// The agent's state after joining.
@@ -106,7 +106,7 @@ struct RunningAgent {
     serving: JoinSet<()>,
     /// The open streams of gateways and DNS proxies.
     streams: TaskTracker,
-    control: Arc<AgentAdmin>,
+    admin: Arc<AgentAdmin>,
 }
 
 impl RunningAgent {
@@ -146,10 +146,10 @@ impl RunningAgent {
         let feed = Feed {
             domain: trust_domain(cluster),
             cluster: cluster.clone(),
-            user: listeners.user,
+            allowed_uid: listeners.user,
             reviewer: in_cluster.map(|kube| kube.reviewer.clone()),
             address: config.advertise.clone().unwrap_or_else(|| listeners.address.to_string()),
-            bridge: Arc::new(move || bridges.channel()),
+            channel: Arc::new(move || bridges.channel()),
             control_plane: Arc::new(control_plane),
             routing: outputs.routing.subscribe(),
             table: outputs.table.subscribe(),
@@ -165,7 +165,7 @@ impl RunningAgent {
         start_loop(&mut tasks, &config.registry, *in_cluster, main);
 
         let serving = listeners.serve(&feed, joined.identity, stop)?;
-        Ok(Self { tasks, serving, streams: feed.streams, control })
+        Ok(Self { tasks, serving, streams: feed.streams, admin: control })
     }
 
     /// Runs `leave` once the agent has stopped reading and writing.
@@ -214,7 +214,7 @@ fn start_link(
         identity: identity.clone(),
         dir: dir.clone(),
         epoch: joined.epoch,
-        pod: joined.in_cluster.map(|kube| kube.home().pod),
+        pod: joined.in_cluster.map(|kube| kube.agent_context().pod),
         report: outputs.report.subscribe(),
         summaries: outputs.summaries.subscribe(),
         findings,
@@ -229,7 +229,7 @@ fn start_link(
     };
     spawn(tasks, "the join token watcher", rejoin.run());
     let issuing = bridges.clone();
-    let issue = move |csr| issue_own(issuing.channel(), csr);
+    let issue = move |csr| request_renewal(issuing.channel(), csr);
     let renewal = enroll::keep_renewed(identity.clone(), dir.clone(), contacts.clone(), issue);
     spawn(tasks, "certificate renewal", renewal);
 }
@@ -240,7 +240,7 @@ fn control_plane_contacts(
     link: watch::Receiver<link::LinkStatus>,
 ) -> impl Fn() -> (Vec<String>, String) {
     move || match link.borrow().connected {
-        true => (bridges.addresses(), bridges.identity().trust()),
+        true => (bridges.addresses(), bridges.identity().trust_digest()),
         false => Default::default(),
     }
 }
@@ -255,7 +255,8 @@ fn start_loop(
     match (source, kube) {
         (RegistrySource::Static(path), _) => spawn(tasks, NAME, main.run(StaticFile::new(path))),
         (RegistrySource::Kubernetes(_), Some(kube)) => {
-            let provider = KubernetesProvider::new(&kube.api, kube.home(), kube.exports.clone());
+            let provider =
+                KubernetesProvider::new(&kube.api, kube.agent_context(), kube.exports.clone());
             spawn(tasks, NAME, main.run(provider));
         }
         (RegistrySource::Kubernetes(_), None) => unreachable!("made from the same setting"),
@@ -328,10 +329,10 @@ impl AgentListeners {
     }
 }
 
-async fn issue_own(bridge: Channel, csr: Vec<u8>) -> Result<Credentials, Problem> {
+async fn request_renewal(bridge: Channel, csr: Vec<u8>) -> Result<Credentials, Problem> {
     let request = IssueRequest { certificate_request: csr.into(), ..IssueRequest::default() };
     let issued = ControlClient::new(bridge).issue(request).await;
-    issued.map(tonic::Response::into_inner).map_err(|status| status_problem(&status))
+    issued.map(tonic::Response::into_inner).map_err(|status| status_to_problem(&status))
 }
 
 /// The state behind the admin endpoints.

@@ -139,7 +139,7 @@ impl EventLoop {
                 self.skipped.clone_from(&registry.skipped);
                 self.outputs.routing.send_replace(registry.routing.clone());
                 self.aggregator.handle_registry(registry);
-                let checks = self.aggregator.checks();
+                let checks = self.aggregator.check_targets();
                 self.failing.retain(|target, _| checks.contains_key(target));
                 self.outputs.check_targets.send_replace(Arc::new(checks));
                 self.outputs.errors.send_replace(Vec::new());
@@ -207,9 +207,9 @@ impl EventLoop {
         let changed = self.aggregator.refresh();
         let mut findings = findings::collect(&self.outputs.errors.borrow(), &self.failing);
         findings.extend(self.gateways.duplicate_ids().map(findings::duplicate_id));
-        let unreported = self.aggregator.unreported().map(str::to_owned);
+        let unreported = self.aggregator.unreported_reasons().map(str::to_owned);
         let skipped: Vec<String> = self.skipped.iter().cloned().chain(unreported).collect();
-        findings.extend(findings::skipped(&skipped));
+        findings.extend(findings::skipped_objects(&skipped));
         send_if_changed(&self.outputs.findings, findings);
         if changed.table
             && let Some(table) = self.aggregator.table()
@@ -223,7 +223,7 @@ impl EventLoop {
             self.metrics.report_revision.set(report.revision);
             self.outputs.report.send_replace(Some(report.clone()));
         }
-        send_if_changed(&self.outputs.unaddressed, self.aggregator.unaddressed());
+        send_if_changed(&self.outputs.unaddressed, self.aggregator.unaddressed_gateways());
         if changed.summaries {
             self.outputs.summaries.send_replace(Arc::new(self.aggregator.summaries().to_vec()));
         }
@@ -233,6 +233,6 @@ impl EventLoop {
 /// Loads the gateways that an earlier agent saw. Without the file they reconnect anyway, but other
 /// clusters have to learn them again.
 fn load_gateways(path: &Path) -> BTreeMap<InstanceId, Advertised> {
-    let bytes = file::read_private(path, limits::CONTACTS_FILE_BYTES_MAX);
+    let bytes = file::read_private(path, limits::ADDRESS_FILE_BYTES_MAX);
     bytes.ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
 }

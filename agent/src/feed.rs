@@ -24,7 +24,7 @@ use rialto_wire::grpc::local_reply::Message as ToPart;
 use rialto_wire::grpc::local_server::{Local, LocalServer};
 use rialto_wire::grpc::{
     Credentials, FirstRequest, Heartbeat, IssueRequest, LocalCredentials, LocalHello, LocalMessage,
-    LocalReply, Routing, Table, TableChange, TablePosition, problem_status,
+    LocalReply, Routing, Table, TableChange, TablePosition, problem_to_status,
 };
 use rialto_wire::heartbeat::{HeartbeatTick, HeartbeatTimer};
 use rialto_wire::transport::{PeerIdentity, PeerUser};
@@ -60,12 +60,12 @@ pub struct Feed {
     pub cluster: ClusterName,
     pub domain: TrustDomain,
     /// The uid that may use the Unix socket, besides root.
-    pub user: u32,
+    pub allowed_uid: u32,
     /// Authenticates the service account tokens of pods.
     pub reviewer: Option<TokenReviewer>,
     /// The advertised `HOST:PORT` of the mutual TLS listener.
     pub address: String,
-    pub bridge: ChannelFactory,
+    pub channel: ChannelFactory,
     /// Returns the control plane's addresses and the digest of its CAs. Both are empty while the
     /// agent is disconnected.
     pub control_plane: Arc<dyn Fn() -> (Vec<String>, String) + Send + Sync>,
@@ -112,16 +112,16 @@ impl Feed {
         let request =
             IssueRequest { certificate_request, role: role.to_string(), id: id.to_string() };
         // Pass the control plane's status on unchanged, including its problem details.
-        let issued = ControlClient::new((self.bridge)()).issue(request).await;
+        let issued = ControlClient::new((self.channel)()).issue(request).await;
         self.metrics.count_certificate(if issued.is_ok() { "issued" } else { "failed" });
         issued.map(Response::into_inner)
     }
 
     fn check_user(&self, user: u32) -> Result<(), Status> {
-        if user == 0 || user == self.user {
+        if user == 0 || user == self.allowed_uid {
             return Ok(());
         }
-        let own = self.user;
+        let own = self.allowed_uid;
         let detail =
             format!("user {user} may not have a certificate; run as user {own} or as root");
         Err(self.refuse("user", Code::IdentityRefused, detail))
@@ -131,7 +131,7 @@ impl Feed {
         self.metrics.count_refused(reason);
         let problem = Problem::new(code, detail);
         tracing::warn!(reason, %problem, "refused a request from a local component");
-        problem_status(&problem)
+        problem_to_status(&problem)
     }
 
     /// Authenticates the sender as a gateway or DNS proxy of this cluster.
@@ -243,9 +243,9 @@ struct TableSubscriber {
 struct SentState {
     accepts_deltas: bool,
     /// The subscriber's format, from its hello.
-    reader: Option<Format>,
+    format: Option<Format>,
     /// The epoch and revision that the subscriber had when it connected.
-    initial: (u64, u64),
+    initial_position: (u64, u64),
     table: Option<Arc<LocalTable>>,
 }
 
@@ -253,15 +253,15 @@ impl SentState {
     /// Returns the message that brings the subscriber to `newest`. It is the full table at first,
     /// in a new epoch, and for subscribers that accept no deltas. Returns `None` if the subscriber
     /// would reject the table as stale; one with a higher epoch follows.
-    fn next(&mut self, newest: Arc<LocalTable>) -> Option<ToPart> {
-        if (newest.epoch, newest.revision) < self.initial {
+    fn next_update(&mut self, newest: Arc<LocalTable>) -> Option<ToPart> {
+        if (newest.epoch, newest.revision) < self.initial_position {
             return None;
         }
-        let newest = newest.for_reader(self.reader.unwrap_or_default());
+        let newest = newest.for_reader(self.format.unwrap_or_default());
         let before = self.table.replace(newest.clone());
         Some(match before.filter(|before| self.accepts_deltas && before.epoch == newest.epoch) {
             Some(before) => ToPart::Change(TableChange::between(&before, &newest)),
-            None => ToPart::Table(Table::of(&newest)),
+            None => ToPart::Table(Table::from_table(&newest)),
         })
     }
 }
@@ -314,10 +314,10 @@ impl TableSubscriber {
                         Ok(None) | Err(_) => return "it ended the stream",
                     }
                 }
-                changed = table.changed(), if self.sent.reader.is_some() => match changed {
+                changed = table.changed(), if self.sent.format.is_some() => match changed {
                     Ok(()) => {
                         let newest = table.borrow_and_update().clone();
-                        newest.and_then(|newest| self.sent.next(newest))
+                        newest.and_then(|newest| self.sent.next_update(newest))
                     }
                     Err(_) => return "the agent is stopping",
                 },
@@ -350,11 +350,11 @@ impl TableSubscriber {
             Some(FromPart::Ack(_) | FromPart::Heartbeat(_)) | None => return Ok(()),
         };
         self.sent.accepts_deltas = hello.takes_changes;
-        self.sent.reader = Some(hello.format.into());
+        self.sent.format = Some(hello.format.into());
         let TablePosition { epoch, revision } = hello.position.unwrap_or_default();
-        self.sent.initial = (epoch, revision);
+        self.sent.initial_position = (epoch, revision);
         let own = self.feed.table.borrow().as_ref().map(|table| (table.epoch, table.revision));
-        if self.sent.initial > own.unwrap_or_default() {
+        if self.sent.initial_position > own.unwrap_or_default() {
             let sent = self.feed.events.send(FeedEvent::TableAhead { epoch, revision }).await;
             sent.map_err(|_| "the agent is stopping")?;
         }

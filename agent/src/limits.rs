@@ -96,7 +96,7 @@ pub(crate) const KUBERNETES_RESYNC: Duration = Duration::from_secs(30);
 /// Attempts to reclaim a deleted Service's address, and the delay between them. Kubernetes frees
 /// the address shortly after the deletion.
 pub(crate) const KUBERNETES_ADDRESS_TRIES: u32 = 5;
-pub(crate) const KUBERNETES_ADDRESS_PAUSE: Duration = Duration::from_millis(400);
+pub(crate) const KUBERNETES_ADDRESS_DELAY: Duration = Duration::from_millis(400);
 /// Services with failing endpoints that get a finding, so that a full outage does not list them
 /// all.
 pub(crate) const FAILING_SERVICES_SHOWN_MAX: usize = 16;

@@ -23,7 +23,7 @@ use rialto_wire::enroll::IdentityDir;
 use rialto_wire::grpc::agent_message::Message as ToBridge;
 use rialto_wire::grpc::agent_reply::Message as FromBridge;
 use rialto_wire::grpc::control_client::ControlClient;
-use rialto_wire::grpc::{AgentHello, AgentMessage, Heartbeat, status_problem};
+use rialto_wire::grpc::{AgentHello, AgentMessage, Heartbeat, status_to_problem};
 use rialto_wire::heartbeat::{HeartbeatTick, HeartbeatTimer};
 use rialto_wire::identity::{self, Identity};
 use rialto_wire::subscribe::Backoff;
@@ -72,7 +72,7 @@ impl FindingSources {
         }
     }
 
-    fn all(&mut self) -> Vec<Finding> {
+    fn merge_latest(&mut self) -> Vec<Finding> {
         let mut all = self.cluster.borrow_and_update().clone();
         all.extend(self.registry.borrow_and_update().iter().cloned());
         for found in self.components.borrow_and_update().values().flatten() {
@@ -129,7 +129,7 @@ struct Link {
 /// Why a session ended.
 #[derive(Debug, thiserror::Error)]
 enum SessionEnd {
-    #[error("{}", status_problem(.0).message_with_hint())]
+    #[error("{}", status_to_problem(.0).message_with_hint())]
     Status(Box<tonic::Status>),
     #[error("the control plane ended the session")]
     EndedByPeer,
@@ -179,12 +179,12 @@ impl Link {
                     HeartbeatTick::Send => send(&sender, heartbeat(&sources.identity)).await?,
                 },
             }
-            self.advance(&sender, sources).await?;
+            self.send_due_report(&sender, sources).await?;
         }
     }
 
     /// Sends the report if one is due.
-    async fn advance(
+    async fn send_due_report(
         &mut self,
         sender: &MessageSender,
         sources: &mut LinkInputs,
@@ -240,7 +240,7 @@ impl Link {
             }
             Some(FromBridge::Heartbeat(heartbeat)) => {
                 self.bridges.set_addresses(&heartbeat.bridges);
-                identity.expect_trust(&heartbeat.trust);
+                identity.set_expected_trust(&heartbeat.trust);
             }
             // An unknown message from a newer control plane.
             None => {}
@@ -253,7 +253,7 @@ impl Link {
         sender: &MessageSender,
         sources: &mut LinkInputs,
     ) -> Result<(), SessionEnd> {
-        let mut findings = sources.findings.all();
+        let mut findings = sources.findings.merge_latest();
         let at = identity::now();
         findings.extend(sources.identity.findings(at));
         findings.extend(self.state.borrow().refusal.as_ref().map(|reason| {
@@ -277,12 +277,12 @@ fn hello(sources: &LinkInputs, epoch: u64) -> AgentHello {
         id: id.map(|(_, id)| id.to_string()).unwrap_or_default(),
         version: env!("CARGO_PKG_VERSION").into(),
         format: Format::CURRENT.into(),
-        joined_by: sources.dir.joined_by(),
+        joined_by: sources.dir.join_token_name(),
     }
 }
 
 fn heartbeat(identity: &Identity) -> ToBridge {
-    ToBridge::Heartbeat(Heartbeat { trust: identity.trust(), ..Heartbeat::default() })
+    ToBridge::Heartbeat(Heartbeat { trust: identity.trust_digest(), ..Heartbeat::default() })
 }
 
 async fn send_health(sender: &MessageSender, sources: &mut LinkInputs) -> Result<(), SessionEnd> {

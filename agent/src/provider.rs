@@ -135,7 +135,7 @@ pub enum ProbeKind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegistryError {
     /// The file or object with the error.
-    pub place: String,
+    pub location: String,
     /// The 1-based line and column in the file, if known.
     pub position: Option<(u64, u64)>,
     /// The path of the field, such as `services[2].ports[0].port`.
@@ -147,13 +147,13 @@ pub struct RegistryError {
 impl RegistryError {
     /// An error about a whole file or kind.
     fn new(place: String, message: String) -> Self {
-        Self { place, position: None, field: String::new(), message }
+        Self { location: place, position: None, field: String::new(), message }
     }
 }
 
 impl fmt::Display for RegistryError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.place)?;
+        f.write_str(&self.location)?;
         if let Some((line, column)) = self.position {
             write!(f, ":{line}:{column}")?;
         }

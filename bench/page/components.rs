@@ -168,7 +168,7 @@ pub(crate) async fn gateway(
     let mut client =
         ControlClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
     let mut incoming = client.subscribe(ReceiverStream::new(outgoing)).await?.into_inner();
-    let mut beat = tokio::time::interval(limits::TRAFFIC_STEP);
+    let mut beat = tokio::time::interval(limits::TRAFFIC_INTERVAL);
     let started = tokio::time::Instant::now();
     let mut reported_ms = 0;
     loop {
@@ -217,7 +217,7 @@ fn entry(cluster: &Cluster, call: &Call, random: &mut StdRng) -> TrafficRecord {
         if random.random_range(0..10) == 0 { random.random_range(0..=requests) } else { 0 };
     let mut latency = Histogram::default();
     for _ in 0..requests {
-        latency.add(Duration::from_micros(random.random_range(500..200_000)));
+        latency.record(Duration::from_micros(random.random_range(500..200_000)));
     }
     let domain = trust_domain(&cluster.name);
     let account = call.caller.name.as_str().parse().expect("a name is an account's");

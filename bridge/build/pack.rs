@@ -9,7 +9,7 @@ use std::{fs, io};
 pub(crate) fn pack(dir: &Path) -> io::Result<Vec<u8>> {
     let mut paths = Vec::new();
     if dir.is_dir() {
-        find(dir, &mut paths)?;
+        collect_files(dir, &mut paths)?;
     }
     paths.sort();
     let mut index = String::new();
@@ -25,11 +25,11 @@ pub(crate) fn pack(dir: &Path) -> io::Result<Vec<u8>> {
     Ok([index.as_bytes(), b"\n", &content].concat())
 }
 
-fn find(dir: &Path, paths: &mut Vec<PathBuf>) -> io::Result<()> {
+fn collect_files(dir: &Path, paths: &mut Vec<PathBuf>) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         if path.is_dir() {
-            find(&path, paths)?;
+            collect_files(&path, paths)?;
         } else {
             paths.push(path);
         }

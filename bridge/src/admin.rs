@@ -53,7 +53,7 @@ impl Admin for BridgeAdmin {
         if is_alone { Vec::new() } else { self.pending() }
     }
 
-    fn proof(&self, nonce: &str) -> Option<AnchorProof> {
+    fn anchor_proof(&self, nonce: &str) -> Option<AnchorProof> {
         let state = self.node.store.read();
         let anchors = self.node.members.identity().bundle().to_pem(&bridge_trust_domain());
         let federation = state.federation().filter(|_| self.serves_tls)?;
@@ -66,7 +66,7 @@ impl Admin for BridgeAdmin {
             let state = self.node.store.read();
             state.rollouts().map(|(_, rollout)| rollout.phase).collect()
         };
-        self.node.metrics.text(&status, &phases, &self.problems.borrow())
+        self.node.metrics.render(&status, &phases, &self.problems.borrow())
     }
 
     fn debug(&self) -> serde_json::Value {
@@ -76,7 +76,7 @@ impl Admin for BridgeAdmin {
         serde_json::json!({
             "revision": state.revision(),
             "members": members,
-            "observed": self.node.own_report(),
+            "observed": self.node.local_liveness(),
         })
     }
 }

@@ -9,7 +9,7 @@ use crate::limits;
 use crate::node::Node;
 
 /// Returns once the replicated state has the address from this node's configuration.
-pub(crate) async fn announce(config: &Config, raft_id: u64, node: &Node) {
+pub(crate) async fn announce_address(config: &Config, raft_id: u64, node: &Node) {
     let address = config.member_address();
     let mut revision = node.store.watch();
     loop {
@@ -28,7 +28,7 @@ pub(crate) async fn announce(config: &Config, raft_id: u64, node: &Node) {
                 action: Action::PutMember(member),
             };
             let others = node.members.others().into_iter().map(|(id, _)| id);
-            let proposed = node.forward.propose_via(others, command.encode().into()).await;
+            let proposed = node.forwarder.propose_via(others, command.encode().into()).await;
             match proposed {
                 Ok(()) => tracing::info!(%address, "announced this node's address"),
                 Err(error) => tracing::debug!(%error, "could not announce this node's address yet"),

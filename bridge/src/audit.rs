@@ -34,7 +34,7 @@ use crate::store::Store;
 pub(crate) struct AuditLog {
     output: AuditSink,
     /// The last revision that was logged. It is persisted at `position_path`.
-    last: Option<Revision>,
+    last_logged: Option<Revision>,
     position_path: PathBuf,
     /// Whether the last attempt failed.
     is_broken: bool,
@@ -84,7 +84,7 @@ impl AuditLog {
         let persisted = std::fs::read_to_string(&position_path).ok();
         Ok(Self {
             output,
-            last: persisted.and_then(|text| text.trim().parse().ok()),
+            last_logged: persisted.and_then(|text| text.trim().parse().ok()),
             position_path,
             is_broken: false,
         })
@@ -117,23 +117,23 @@ impl AuditLog {
     }
 
     async fn write_new_entries(&mut self, store: &Store) -> anyhow::Result<()> {
-        let pending = entries_after(store, self.last);
+        let pending = entries_after(store, self.last_logged);
         let Some(newest) = pending.last().map(|entry| entry.revision) else { return Ok(()) };
         match &mut self.output {
             AuditSink::Off => {}
             AuditSink::File(file) => {
                 let mut lines = Vec::new();
                 for entry in &pending {
-                    serde_json::to_writer(&mut lines, &AuditRecord::of(entry))?;
+                    serde_json::to_writer(&mut lines, &AuditRecord::from_entry(entry))?;
                     lines.push(b'\n');
                 }
-                write(file, lines).await?;
+                write_on_thread(file, lines).await?;
             }
             AuditSink::Collector(exporter) => {
-                exporter.sender().send(Records::Logs(pending.iter().map(log).collect()));
+                exporter.sender().send(Records::Logs(pending.iter().map(to_otlp_log).collect()));
             }
         }
-        self.last = Some(newest);
+        self.last_logged = Some(newest);
         file::write_private(&self.position_path, newest.to_string().as_bytes())?;
         Ok(())
     }
@@ -141,13 +141,13 @@ impl AuditLog {
     /// Flushes the remaining records.
     pub(crate) async fn finish(self) {
         if let AuditSink::Collector(exporter) = self.output {
-            exporter.finish().await;
+            exporter.flush_and_stop().await;
         }
     }
 }
 
 /// Writes on a separate thread, so that a hung disk blocks nothing else.
-async fn write(file: &Arc<Mutex<LogFile>>, lines: Vec<u8>) -> anyhow::Result<()> {
+async fn write_on_thread(file: &Arc<Mutex<LogFile>>, lines: Vec<u8>) -> anyhow::Result<()> {
     let (sender, written) = oneshot::channel();
     let file = Arc::clone(file);
     thread::Builder::new().name("audit".into()).spawn(move || {
@@ -161,7 +161,7 @@ async fn write(file: &Arc<Mutex<LogFile>>, lines: Vec<u8>) -> anyhow::Result<()>
 /// Returns the history entries after `last`, oldest first.
 fn entries_after(store: &Store, last: Option<Revision>) -> Vec<HistoryEntry> {
     let state = store.read();
-    let entries = state.entries();
+    let entries = state.history_entries();
     let later = entries.take_while(|entry| last.is_none_or(|last| entry.revision > last));
     let mut pending: Vec<HistoryEntry> = later.cloned().collect();
     pending.reverse();
@@ -169,7 +169,7 @@ fn entries_after(store: &Store, last: Option<Revision>) -> Vec<HistoryEntry> {
 }
 
 impl<'a> AuditRecord<'a> {
-    fn of(entry: &'a HistoryEntry) -> Self {
+    fn from_entry(entry: &'a HistoryEntry) -> Self {
         Self {
             time: entry.time,
             revision: entry.revision,
@@ -182,8 +182,8 @@ impl<'a> AuditRecord<'a> {
     }
 }
 
-fn log(entry: &HistoryEntry) -> OtlpLog {
-    let line = AuditRecord::of(entry);
+fn to_otlp_log(entry: &HistoryEntry) -> OtlpLog {
+    let line = AuditRecord::from_entry(entry);
     let mut attributes: Attributes = vec![
         ("rialto.revision", line.revision.to_string().into()),
         ("user.id", line.actor.into()),

@@ -116,7 +116,7 @@ impl CertAuthority {
     ) -> Result<Vec<u8>, Error> {
         let sealed = decode(domain, &issuer.sealed_key)?;
         let sealing = self.keys.get(issuer.seal.as_deref());
-        let key = sealing.and_then(|sealing| sealing.open(&sealed, domain.as_str()));
+        let key = sealing.and_then(|sealing| sealing.unseal(&sealed, domain.as_str()));
         key.map_err(|source| Error::Open { domain: domain.clone(), source })
     }
 
@@ -134,7 +134,7 @@ impl CertAuthority {
 
     /// Signs `csr` for `id`. Returns the DER chain: the leaf, then the CA of its trust domain. The
     /// caller must have authenticated the requester as `id`.
-    pub fn certify(
+    pub fn sign_csr(
         &self,
         csr: &[u8],
         id: &SpiffeId,
@@ -147,14 +147,14 @@ impl CertAuthority {
     }
 
     /// Generates a key and certificate for this node.
-    pub fn certify_self(
+    pub fn issue_own_svid(
         &self,
         id: &SpiffeId,
         issuer: &trust::SealedCa,
         now: Timestamp,
     ) -> Result<Svid, Error> {
         let request = KeyRequest::new().map_err(|source| Error::Key { id: id.clone(), source })?;
-        let chain = self.certify(request.csr(), id, issuer, now)?;
+        let chain = self.sign_csr(request.csr(), id, issuer, now)?;
         request.into_svid(chain).map_err(|source| Error::Svid { id: id.clone(), source })
     }
 }

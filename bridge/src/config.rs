@@ -148,7 +148,7 @@ impl Config {
 
     /// Where the other nodes reach this one.
     pub(crate) fn member_address(&self) -> String {
-        self.peer_advertise.clone().unwrap_or_else(|| self.advertised())
+        self.peer_advertise.clone().unwrap_or_else(|| self.advertised_address())
     }
 
     /// The single address that clusters are given instead of the node addresses, if there is one.
@@ -158,7 +158,7 @@ impl Config {
 
     /// The address at which others reach this node. A wildcard `listen` address is replaced by the
     /// machine's outbound address.
-    pub(crate) fn advertised(&self) -> String {
+    pub(crate) fn advertised_address(&self) -> String {
         let listen = || match self.listen.ip() {
             any if any.is_unspecified() => SocketAddr::new(outbound_ip(any), self.listen.port()),
             _ => self.listen,

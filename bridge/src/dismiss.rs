@@ -14,9 +14,9 @@ pub(crate) async fn run(node: &Node) {
     loop {
         let (lost, epoch): (Vec<_>, u64) = {
             let state = node.store.read();
-            (state.dismissed(now()).cloned().collect(), state.revision().epoch)
+            (state.nodes_to_fence(now()).cloned().collect(), state.revision().epoch)
         };
-        let calls = join_all(lost.iter().map(|member| node.members.dismiss(member, epoch)));
+        let calls = join_all(lost.iter().map(|member| node.members.notify_removed(member, epoch)));
         tokio::join!(calls, tokio::time::sleep(limits::DISMISSAL_INTERVAL));
     }
 }

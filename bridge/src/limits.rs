@@ -26,7 +26,7 @@ pub(crate) const VIEW_RENDERED_MAX: usize = 256;
 /// How often a live stream checks its views for changes.
 pub(crate) const LIVE_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a view is resent when only its ages have changed.
-pub(crate) const LIVE_REFRESH: Duration = Duration::from_secs(5);
+pub(crate) const LIVE_RESEND_INTERVAL: Duration = Duration::from_secs(5);
 
 // browser sessions
 
@@ -47,9 +47,9 @@ pub(crate) const DELTA_PART_BYTES: usize = 1024 * 1024;
 pub(crate) const DELTAS_UNACKED_MAX: usize = 1_024;
 /// Snapshots of other clusters that are searched for an identical entry to share. Most entries are
 /// the same in all clusters.
-pub(crate) const PUBLISHED_SHARED_MAX: usize = 4;
+pub(crate) const DEDUP_SNAPSHOTS_MAX: usize = 4;
 /// The maximum age of the cached gateway list that a write uses to warn about older releases.
-pub(crate) const GATHER_CACHE_TTL: Duration = Duration::from_secs(3);
+pub(crate) const LIVENESS_CACHE_TTL: Duration = Duration::from_secs(3);
 /// A node that does not respond in this time is reported as unreachable. A user is waiting.
 pub(crate) const MEMBER_RPC_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time for every node to write the snapshot that finishes an upgrade; well below the client

@@ -28,7 +28,7 @@ pub(crate) fn membership_path(config: &Config) -> PathBuf {
 }
 
 pub(crate) fn load_membership(path: &Path) -> anyhow::Result<MemberFile> {
-    let bytes = file::read_private(path, limits::CONTACTS_FILE_BYTES_MAX)?;
+    let bytes = file::read_private(path, limits::ADDRESS_FILE_BYTES_MAX)?;
     serde_json::from_slice(&bytes).with_context(|| format!("`{}` is damaged", path.display()))
 }
 
@@ -52,5 +52,5 @@ pub(crate) fn enroll_self(
     let mut bundle = TrustBundle::default();
     bundle.insert(&domain, &authority::trust_anchor(&domain, issuer)?)?;
     let contacts = PeerAddresses { cluster: None, bridges: Vec::new(), agent: None };
-    Ok(Enrolled { svid: authority.certify_self(&id, issuer, now())?, bundle, contacts })
+    Ok(Enrolled { svid: authority.issue_own_svid(&id, issuer, now())?, bundle, contacts })
 }

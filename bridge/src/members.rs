@@ -16,7 +16,7 @@ use rialto_types::upgrade::MemberFormat;
 use rialto_wire::grpc::members_client::MembersClient;
 use rialto_wire::grpc::{
     AddSealKeyRequest, DismissRequest, ExplainAnswer, ExplainRelay, ObservedReply, ObservedRequest,
-    QuotaReply, QuotaRequest, TrafficReply, TrafficRequest, status_problem,
+    QuotaReply, QuotaRequest, TrafficReply, TrafficRequest, status_to_problem,
 };
 use rialto_wire::identity::{ExpectedPeer, Identity};
 use rialto_wire::transport;
@@ -30,16 +30,16 @@ use crate::store::Store;
 /// Holds the addresses of the nodes and calls them.
 #[derive(Debug)]
 pub struct Members {
-    own: MemberId,
+    own_id: MemberId,
     identity: Identity,
     store: Store,
     /// The node list received at join time, used until the replicated state arrives.
     seeds: Vec<Member>,
     channels: Mutex<BTreeMap<MemberId, (String, Channel)>>,
     unreachable_since: Mutex<BTreeMap<MemberId, Instant>>,
-    cached: tokio::sync::Mutex<Option<(Instant, Arc<LivenessReports>)>>,
-    /// The last result of [`Self::gather_shared`], and when it was started.
-    shared: tokio::sync::Mutex<Option<(Instant, Arc<LivenessReports>)>>,
+    cached_liveness: tokio::sync::Mutex<Option<(Instant, Arc<LivenessReports>)>>,
+    /// The last result of [`Self::liveness_coalesced`], and when it was started.
+    coalesced_liveness: tokio::sync::Mutex<Option<(Instant, Arc<LivenessReports>)>>,
 }
 
 /// The liveness reports of all nodes that responded.
@@ -66,14 +66,14 @@ pub enum AddKeyError {
 impl Members {
     pub fn new(own: MemberId, identity: Identity, store: Store, seeds: Vec<Member>) -> Self {
         Self {
-            own,
+            own_id: own,
             identity,
             store,
             seeds,
             channels: Mutex::default(),
             unreachable_since: Mutex::default(),
-            cached: tokio::sync::Mutex::default(),
-            shared: tokio::sync::Mutex::default(),
+            cached_liveness: tokio::sync::Mutex::default(),
+            coalesced_liveness: tokio::sync::Mutex::default(),
         }
     }
 
@@ -82,10 +82,10 @@ impl Members {
     }
 
     /// Asks every node which format it can read.
-    pub async fn formats(&self) -> Vec<MemberFormat> {
+    pub async fn fetch_formats(&self) -> Vec<MemberFormat> {
         let calls = self.all().into_iter().map(async |known| {
             let reads = match MemberId::new(known.raft_id) {
-                Some(member) if member == self.own => Some(Format::CURRENT),
+                Some(member) if member == self.own_id => Some(Format::CURRENT),
                 Some(member) => self.fetch_liveness(member).await.map(|reply| reply.format.into()),
                 None => None,
             };
@@ -136,8 +136,8 @@ impl Members {
     }
 
     /// Fetches the liveness report of every other node and merges them with `own`.
-    pub async fn gather(&self, own: LivenessReport) -> LivenessReports {
-        let others = self.all().into_iter().filter(|known| known.raft_id != self.own.get());
+    pub async fn gather_liveness(&self, own: LivenessReport) -> LivenessReports {
+        let others = self.all().into_iter().filter(|known| known.raft_id != self.own_id.get());
         let calls = others.map(async |known| {
             let member = MemberId::new(known.raft_id);
             let report = match member {
@@ -165,17 +165,17 @@ impl Members {
         gathered
     }
 
-    /// Like [`Self::gather`], but briefly cached, so that consecutive writes do not each wait for
-    /// an unreachable node.
-    pub async fn gather_cached(
+    /// Like [`Self::gather_liveness`], but briefly cached, so that consecutive writes do not each
+    /// wait for an unreachable node.
+    pub async fn liveness_cached(
         &self,
         own: impl FnOnce() -> LivenessReport,
     ) -> Arc<LivenessReports> {
-        let mut cached = self.cached.lock().await;
+        let mut cached = self.cached_liveness.lock().await;
         match &*cached {
-            Some((at, gathered)) if at.elapsed() < limits::GATHER_CACHE_TTL => gathered.clone(),
+            Some((at, gathered)) if at.elapsed() < limits::LIVENESS_CACHE_TTL => gathered.clone(),
             _ => {
-                let gathered = Arc::new(self.gather(own()).await);
+                let gathered = Arc::new(self.gather_liveness(own()).await);
                 *cached = Some((Instant::now(), gathered.clone()));
                 gathered
             }
@@ -184,17 +184,17 @@ impl Members {
 
     /// Returns reports gathered after this call began, and their start time. Concurrent callers
     /// share one round, so a thousand agents that start together do not cause a thousand rounds.
-    pub async fn gather_shared(
+    pub async fn liveness_coalesced(
         &self,
         own: impl FnOnce() -> LivenessReport,
     ) -> (Instant, Arc<LivenessReports>) {
         let called_at = Instant::now();
-        let mut shared = self.shared.lock().await;
+        let mut shared = self.coalesced_liveness.lock().await;
         if let Some(fresh) = shared.as_ref().filter(|(began, _)| *began >= called_at) {
             return fresh.clone();
         }
         let began = Instant::now();
-        shared.insert((began, Arc::new(self.gather(own()).await))).clone()
+        shared.insert((began, Arc::new(self.gather_liveness(own()).await))).clone()
     }
 
     async fn fetch_liveness(&self, member: MemberId) -> Option<ObservedReply> {
@@ -216,7 +216,7 @@ impl Members {
     }
 
     /// Relays an `explain` request to gateways subscribed at other nodes. The first response wins.
-    pub async fn explain(&self, relay: ExplainRelay) -> Option<ExplainAnswer> {
+    pub async fn relay_explain(&self, relay: ExplainRelay) -> Option<ExplainAnswer> {
         for (member, _) in self.others() {
             let Some(mut client) = self.client(member) else { continue };
             let call = client.explain(relay.clone());
@@ -230,24 +230,32 @@ impl Members {
     /// Returns all nodes except this one.
     pub fn others(&self) -> Vec<(MemberId, Member)> {
         let numbered = |known: Member| Some((MemberId::new(known.raft_id)?, known));
-        self.all().into_iter().filter_map(numbered).filter(|(id, _)| *id != self.own).collect()
+        self.all().into_iter().filter_map(numbered).filter(|(id, _)| *id != self.own_id).collect()
     }
 
     /// Fetches a node's traffic statistics. Returns `None` if it does not respond in time.
-    pub async fn traffic(&self, member: MemberId, request: TrafficRequest) -> Option<TrafficReply> {
+    pub async fn fetch_traffic(
+        &self,
+        member: MemberId,
+        request: TrafficRequest,
+    ) -> Option<TrafficReply> {
         let mut client = self.client(member)?;
         reply_within(limits::MEMBER_RPC_TIMEOUT, client.traffic(request)).await
     }
 
     /// Sends a node the rate limit shares of its gateways and fetches their demands. Times out when
     /// the next round is due.
-    pub async fn quota(&self, member: MemberId, request: QuotaRequest) -> Option<QuotaReply> {
+    pub async fn exchange_quota(
+        &self,
+        member: MemberId,
+        request: QuotaRequest,
+    ) -> Option<QuotaReply> {
         let mut client = self.client(member)?;
-        reply_within(limits::QUOTA_STEP, client.quota(request)).await
+        reply_within(limits::QUOTA_INTERVAL, client.quota(request)).await
     }
 
     /// Tells a node, if it is running, that a recovery excluded it.
-    pub async fn dismiss(&self, lost: &Member, epoch: u64) {
+    pub async fn notify_removed(&self, lost: &Member, epoch: u64) {
         let Some(channel) = self.channel(lost.clone()) else { return };
         let mut client = MembersClient::new(channel);
         let call = client.dismiss(DismissRequest { member_id: lost.raft_id, epoch });
@@ -262,15 +270,15 @@ impl Members {
         let call = client.add_seal_key(AddSealKeyRequest { key: key.as_bytes().to_vec().into() });
         let response = tokio::time::timeout(limits::CONNECT_TIMEOUT, call).await;
         let response = response.map_err(|_| AddKeyError::Timeout)?;
-        response.map(drop).map_err(|status| AddKeyError::Failed(status_problem(&status).into()))
+        response.map(drop).map_err(|status| AddKeyError::Failed(status_to_problem(&status).into()))
     }
 
     /// Polls the other nodes, so that a write does not wait a lease for one that has long been
     /// down.
-    pub async fn watch(self: Arc<Self>) {
+    pub async fn poll_reachability(self: Arc<Self>) {
         loop {
             tokio::time::sleep(limits::HEARTBEAT_INTERVAL).await;
-            self.gather(LivenessReport::default()).await;
+            self.gather_liveness(LivenessReport::default()).await;
         }
     }
 }

@@ -44,7 +44,7 @@ pub(crate) struct Metrics {
     registry: Mutex<Registry>,
     proposals: Family<ResultLabel, Counter>,
     proposal_seconds: Histogram,
-    watches: Arc<Semaphore>,
+    watch_permits: Arc<Semaphore>,
     watches_open: Gauge,
     term: Gauge,
     applied: Gauge,
@@ -53,7 +53,7 @@ pub(crate) struct Metrics {
     traffic_reports: Family<ResultLabel, Counter>,
     rollouts: Family<PhaseLabel, Gauge>,
     checks: Family<CheckLabels, Gauge>,
-    pub(crate) exported: ExportMetrics,
+    pub(crate) otlp_export: ExportMetrics,
 }
 
 fn gauge(registry: &mut Registry, name: &str, help: &str) -> Gauge {
@@ -89,10 +89,10 @@ impl Metrics {
         registry.register("check_problems", help, checks.clone());
         Self {
             checks,
-            exported,
+            otlp_export: exported,
             proposals,
             proposal_seconds,
-            watches: Arc::new(Semaphore::new(limits::REST_WATCHES_MAX)),
+            watch_permits: Arc::new(Semaphore::new(limits::REST_WATCHES_MAX)),
             watches_open: gauge(&mut registry, "api_watchers", "Watches open"),
             term: gauge(&mut registry, "raft_term", "The current term"),
             applied: gauge(&mut registry, "raft_applied_index", "The last applied entry"),
@@ -108,25 +108,25 @@ impl Metrics {
         }
     }
 
-    pub(crate) fn proposed(&self, is_ok: bool, took: Duration) {
+    pub(crate) fn record_proposal(&self, is_ok: bool, took: Duration) {
         let result = if is_ok { "ok" } else { "error" };
         self.proposals.get_or_create(&ResultLabel { result }).inc();
         self.proposal_seconds.observe(took.as_secs_f64());
     }
 
-    pub(crate) fn traffic_reported(&self, result: &'static str) {
+    pub(crate) fn record_traffic_report(&self, result: &'static str) {
         self.traffic_reports.get_or_create(&ResultLabel { result }).inc();
     }
 
     /// Fails if the limit of open watches is reached.
     pub(crate) fn acquire_watch(&self) -> Result<OwnedSemaphorePermit, Problem> {
-        self.watches.clone().try_acquire_owned().map_err(|_| {
+        self.watch_permits.clone().try_acquire_owned().map_err(|_| {
             let text = format!("{} watches are open already", limits::REST_WATCHES_MAX);
             Problem::new(Code::Overloaded, text)
         })
     }
 
-    pub(crate) fn text(
+    pub(crate) fn render(
         &self,
         raft: &RaftStatus,
         rollouts: &[RolloutPhase],
@@ -154,7 +154,7 @@ impl Metrics {
             let label = PhaseLabel { phase: phase.as_str() };
             self.rollouts.get_or_create(&label).set(i64::try_from(count).unwrap_or(i64::MAX));
         }
-        let open = limits::REST_WATCHES_MAX - self.watches.available_permits();
+        let open = limits::REST_WATCHES_MAX - self.watch_permits.available_permits();
         self.watches_open.set(i64::try_from(open).unwrap_or(i64::MAX));
         encode_metrics(&registry)
     }

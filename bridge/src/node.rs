@@ -34,7 +34,7 @@ pub(crate) struct Node {
     pub(crate) shared_address: Option<String>,
     pub(crate) store: Store,
     pub(crate) raft: Raft,
-    pub(crate) forward: LeaderForwarder,
+    pub(crate) forwarder: LeaderForwarder,
     pub(crate) members: Arc<Members>,
     pub(crate) liveness: SharedLiveness,
     pub(crate) authority: Arc<CertAuthority>,
@@ -48,9 +48,9 @@ pub(crate) struct Node {
 #[derive(Debug, Clone)]
 pub(crate) struct ShutdownTokens {
     /// Cancelled first: ends REST streams and stops accepting REST requests.
-    pub(crate) stop: CancellationToken,
+    pub(crate) rest: CancellationToken,
     /// Cancelled last: ends the streams of agents, gateways and DNS proxies.
-    pub(crate) close: CancellationToken,
+    pub(crate) grpc: CancellationToken,
 }
 
 impl Node {
@@ -76,8 +76,8 @@ impl Node {
     ) -> ApiResult<CommandOutcome> {
         let started = Instant::now();
         let command = Command { now: now(), actor, reason, action };
-        let applied = self.forward.propose(command.encode().into()).await;
-        self.metrics.proposed(applied.is_ok(), started.elapsed());
+        let applied = self.forwarder.propose(command.encode().into()).await;
+        self.metrics.record_proposal(applied.is_ok(), started.elapsed());
         let outcome = serde_json::from_slice(&applied?.result).map_err(|error| {
             Problem::new(Code::Internal, format!("the leader's response cannot be read: {error}"))
         })?;
@@ -90,20 +90,20 @@ impl Node {
     pub(crate) async fn check_format(&self, action: &Action) -> ApiResult<()> {
         if action.format() > self.store.format() {
             // The upgrade may just have been finished at another node.
-            self.catch_up().await?;
+            self.read_barrier().await?;
         }
         upgrade::check_write(action, self.store.format())
     }
 
     pub(crate) async fn upgrade_status(&self) -> ApiResult<Upgrade> {
-        self.catch_up().await?;
-        let members = self.members.formats().await;
+        self.read_barrier().await?;
+        let members = self.members.fetch_formats().await;
         Ok(upgrade::status(&self.store.read(), self.store.format(), members))
     }
 
     /// Waits until this node has applied every acknowledged write, so that the next read is
     /// linearizable.
-    pub(crate) async fn catch_up(&self) -> ApiResult<()> {
+    pub(crate) async fn read_barrier(&self) -> ApiResult<()> {
         match self.raft.read_index().await {
             Ok(_) => Ok(()),
             Err(raft::Error::Timeout) => Err(self.no_quorum_problem().await),
@@ -113,7 +113,7 @@ impl Node {
 
     /// Builds the error for a lost quorum, naming the unreachable nodes.
     async fn no_quorum_problem(&self) -> Problem {
-        let gathered = self.gather().await;
+        let gathered = self.gather_liveness().await;
         let members = self.member_statuses(&gathered);
         let is_unreachable = |member: &&MemberStatus| member.state != ContactState::Connected;
         let unreachable = members.iter().filter(is_unreachable).map(|member| member.id.to_string());
@@ -127,7 +127,7 @@ impl Node {
     }
 
     /// Where clusters reach the control plane.
-    pub(crate) fn addresses(&self) -> Vec<String> {
+    pub(crate) fn advertised_addresses(&self) -> Vec<String> {
         match &self.shared_address {
             Some(address) => vec![address.clone()],
             None => self.members.all().into_iter().map(|known| known.address).collect(),
@@ -135,7 +135,7 @@ impl Node {
     }
 
     /// Returns this node's own liveness report.
-    pub(crate) fn own_report(&self) -> LivenessReport {
+    pub(crate) fn local_liveness(&self) -> LivenessReport {
         let status = self.raft.status().borrow().clone();
         let role = match status.role {
             RaftRole::Leader => MemberRole::Leader,
@@ -150,7 +150,7 @@ impl Node {
         let liveness = self.liveness.lock();
         let now = Instant::now();
         findings.extend(liveness.duplicate_agent_findings(now));
-        let own = NodeDiagnostics { trust: identity.trust(), clock: Some(clock), findings };
+        let own = NodeDiagnostics { trust: identity.trust_digest(), clock: Some(clock), findings };
         let member = MemberReport {
             raft_id: status.member.get(),
             role,
@@ -164,13 +164,13 @@ impl Node {
     }
 
     /// Returns the liveness reports of all nodes.
-    pub(crate) async fn gather(&self) -> LivenessReports {
-        self.members.gather(self.own_report()).await
+    pub(crate) async fn gather_liveness(&self) -> LivenessReports {
+        self.members.gather_liveness(self.local_liveness()).await
     }
 
-    /// Like [`Self::gather`], but briefly cached.
-    pub(crate) async fn gather_cached(&self) -> Arc<LivenessReports> {
-        self.members.gather_cached(|| self.own_report()).await
+    /// Like [`Self::gather_liveness`], but briefly cached.
+    pub(crate) async fn liveness_cached(&self) -> Arc<LivenessReports> {
+        self.members.liveness_cached(|| self.local_liveness()).await
     }
 
     pub(crate) fn member_statuses(&self, gathered: &LivenessReports) -> Vec<MemberStatus> {

@@ -8,7 +8,7 @@ use crate::store::CommandOutcome;
 use crate::{authority, raft};
 
 /// The error for an outcome that does not match the command: a different release, or a bug.
-pub(crate) fn unexpected(outcome: &CommandOutcome) -> Problem {
+pub(crate) fn unexpected_outcome(outcome: &CommandOutcome) -> Problem {
     Problem::new(Code::Internal, format!("the leader returned {outcome:?}"))
         .with_hint("run the same release on every node")
 }
@@ -19,7 +19,7 @@ pub(crate) fn not_bootstrapped() -> Problem {
 }
 
 /// The error for a missing CA: that of a cluster, or else of the control plane.
-pub(crate) fn no_authority(cluster: Option<&ClusterName>) -> Problem {
+pub(crate) fn missing_ca(cluster: Option<&ClusterName>) -> Problem {
     cluster.map_or_else(not_bootstrapped, unknown_cluster)
 }
 

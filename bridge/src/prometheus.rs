@@ -25,7 +25,7 @@ struct Matrix {
     values: Vec<(f64, String)>,
 }
 
-pub(crate) async fn history(
+pub(crate) async fn query_history(
     prometheus: Option<&ExternalServer>,
     query: &TrafficHistoryQuery,
 ) -> ApiResult<TrafficHistory> {

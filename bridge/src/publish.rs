@@ -58,13 +58,13 @@ impl EncodedEntry {
 #[derive(Debug, Default)]
 pub struct PublishedSnapshot {
     revision: Revision,
-    common: Arc<Compilation>,
+    compilation: Arc<Compilation>,
     entries: Entries,
 }
 
 impl PublishedSnapshot {
     /// Compiles a cluster's snapshot from scratch.
-    pub fn of(state: &State, cluster: &ClusterName) -> Self {
+    pub fn compile(state: &State, cluster: &ClusterName) -> Self {
         let common = Arc::new(Compilation::new(state, &Compilation::default()));
         Self::new(common, cluster, &Self::default(), &[])
     }
@@ -79,16 +79,16 @@ impl PublishedSnapshot {
     ) -> Self {
         let revision = common.revision();
         let encoded = |name: &Arc<str>, source: EntrySource| {
-            let entry = EncodedEntry::new(&source.entry());
+            let entry = EncodedEntry::new(&source.to_entry());
             let mut existing = others.iter().map(|other| &other.entries).chain([&before.entries]);
             let is_same = |existing: &&Arc<EncodedEntry>| existing.newest.hash == entry.newest.hash;
             let same = existing.find_map(|existing| existing.get(name).filter(is_same));
             same.cloned().unwrap_or_else(|| Arc::new(entry))
         };
-        let Some(changes) = common.since(&before.common, cluster) else {
+        let Some(changes) = common.changes_since(&before.compilation, cluster) else {
             let sources = common.sources(cluster).into_iter();
             let entries = sources.map(|(name, source)| (name.clone(), encoded(&name, source)));
-            return Self { revision, entries: entries.collect(), common };
+            return Self { revision, entries: entries.collect(), compilation: common };
         };
         let mut entries = before.entries.clone();
         for (name, source) in changes {
@@ -97,7 +97,7 @@ impl PublishedSnapshot {
                 None => entries.remove(&name),
             };
         }
-        Self { revision, common, entries }
+        Self { revision, compilation: common, entries }
     }
 }
 
@@ -116,12 +116,13 @@ struct PublisherState {
     store: Store,
     clusters: Mutex<BTreeMap<ClusterName, SnapshotSender>>,
     /// The cluster-independent result of the last compilation.
-    common: Mutex<Arc<Compilation>>,
+    compilation: Mutex<Arc<Compilation>>,
 }
 
 impl Publisher {
     pub fn new(store: Store) -> Self {
-        let shared = PublisherState { store, clusters: Mutex::default(), common: Mutex::default() };
+        let shared =
+            PublisherState { store, clusters: Mutex::default(), compilation: Mutex::default() };
         Self { shared: Arc::new(shared), subscribed: Notify::new() }
     }
 
@@ -150,13 +151,13 @@ impl Publisher {
             }
             revision.borrow_and_update();
             let shared = self.shared.clone();
-            run_blocking(move || shared.refresh()).await;
+            run_blocking(move || shared.recompile()).await;
         }
     }
 }
 
 impl PublisherState {
-    fn refresh(&self) {
+    fn recompile(&self) {
         let wanted: Vec<(ClusterName, SnapshotSender)> = {
             let mut clusters = lock(&self.clusters);
             clusters.retain(|_, sender| sender.receiver_count() > 0);
@@ -165,7 +166,7 @@ impl PublisherState {
         if wanted.is_empty() {
             return;
         }
-        let mut common = lock(&self.common);
+        let mut common = lock(&self.compilation);
         // Use one copy, so that all clusters get the same revision.
         let state = self.store.copy();
         if common.revision() != state.revision() {
@@ -186,7 +187,7 @@ impl PublisherState {
                 }
             };
             // Searching more snapshots is wasted work for entries that differ in every cluster.
-            if others.len() < limits::PUBLISHED_SHARED_MAX {
+            if others.len() < limits::DEDUP_SNAPSHOTS_MAX {
                 others.push(published);
             }
         }

@@ -37,7 +37,7 @@ pub(crate) struct NodeQuotas {
 /// The leader's state for dividing the limits.
 #[derive(Debug, Default)]
 struct QuotaLeader {
-    divider: Option<QuotaAllocator>,
+    allocator: Option<QuotaAllocator>,
     /// The latest shares, grouped by the node at which each gateway is subscribed.
     shares: BTreeMap<MemberId, Vec<GatewayShares>>,
 }
@@ -49,7 +49,7 @@ impl NodeQuotas {
     }
 
     /// Watches the latest shares of all gateways subscribed at this node.
-    pub(crate) fn watch(&self) -> watch::Receiver<Arc<BTreeMap<GatewayKey, Bytes>>> {
+    pub(crate) fn watch_shares(&self) -> watch::Receiver<Arc<BTreeMap<GatewayKey, Bytes>>> {
         self.shares.subscribe()
     }
 
@@ -63,13 +63,13 @@ impl NodeQuotas {
         if request.term < term {
             return QuotaReply { term, demands: Vec::new() };
         }
-        self.publish(request.shares);
-        QuotaReply { term: request.term, demands: self.demands(now) }
+        self.publish_shares(request.shares);
+        QuotaReply { term: request.term, demands: self.live_demands(now) }
     }
 
     /// Divides the federation-wide rate limits, if there are any, while this node is the leader.
-    pub(crate) async fn divide(&self, node: &Node) {
-        let mut rounds = tokio::time::interval(limits::QUOTA_STEP);
+    pub(crate) async fn run_allocator(&self, node: &Node) {
+        let mut rounds = tokio::time::interval(limits::QUOTA_INTERVAL);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut leader = QuotaLeader::default();
         let mut checked = None;
@@ -82,18 +82,18 @@ impl NodeQuotas {
                 let state = node.store.read();
                 if checked != Some(state.revision()) {
                     checked = Some(state.revision());
-                    is_used = rialto_core::quota::is_used(&state);
+                    is_used = rialto_core::quota::has_rate_limits(&state);
                     let all = state.clusters().map(|cluster| cluster.gateways.len()).sum::<usize>();
                     gateways = u32::try_from(all).unwrap_or(u32::MAX);
                 }
             }
             if is_used || status.role != RaftRole::Leader {
-                leader.divide(self, &node.members, &status, gateways).await;
+                leader.run_round(self, &node.members, &status, gateways).await;
             }
         }
     }
 
-    fn demands(&self, now: Instant) -> Vec<GatewayDemands> {
+    fn live_demands(&self, now: Instant) -> Vec<GatewayDemands> {
         let mut reported = lock(&self.demands);
         let age = |last_seen: Instant| now.saturating_duration_since(last_seen);
         reported.retain(|_, (last_seen, _)| age(*last_seen) < limits::LEASE);
@@ -106,13 +106,13 @@ impl NodeQuotas {
         demands.collect()
     }
 
-    fn publish(&self, shares: Vec<GatewayShares>) {
+    fn publish_shares(&self, shares: Vec<GatewayShares>) {
         if shares.is_empty() {
             return;
         }
-        let named = shares
-            .into_iter()
-            .filter_map(|given| Some((gateway(&given.cluster, &given.gateway)?, given.shares)));
+        let named = shares.into_iter().filter_map(|given| {
+            Some((parse_gateway_key(&given.cluster, &given.gateway)?, given.shares))
+        });
         self.shares.send_replace(Arc::new(named.collect()));
     }
 }
@@ -120,7 +120,7 @@ impl NodeQuotas {
 impl QuotaLeader {
     /// Runs one round: polls all nodes, and divides the limits if a quorum is in this leader's
     /// term.
-    async fn divide(
+    async fn run_round(
         &mut self,
         quotas: &NodeQuotas,
         members: &Members,
@@ -137,11 +137,11 @@ impl QuotaLeader {
         let others = members.others().into_iter().map(|(member, _)| {
             let shares = shares.remove(&member).unwrap_or_default();
             let request = QuotaRequest { term, shares };
-            async move { Some((member, members.quota(member, request).await?)) }
+            async move { Some((member, members.exchange_quota(member, request).await?)) }
         });
         let replies = join_all(others).await;
         let now = Instant::now();
-        let own = QuotaReply { term, demands: quotas.demands(now) };
+        let own = QuotaReply { term, demands: quotas.live_demands(now) };
         let replies = replies.into_iter().flatten().chain([(status.member, own)]);
         let replies = replies.filter(|(_, reply)| reply.term == term).collect::<Vec<_>>();
         let voters = status.members.iter().filter(|member| member.voter);
@@ -151,16 +151,16 @@ impl QuotaLeader {
             tracing::debug!(follow, "no quorum to divide the federation's rate limits");
             return;
         }
-        let divider = self.divider.take().filter(|divider| divider.term() == term);
+        let divider = self.allocator.take().filter(|divider| divider.term() == term);
         let divider =
-            self.divider.insert(divider.unwrap_or_else(|| QuotaAllocator::new(term, now)));
+            self.allocator.insert(divider.unwrap_or_else(|| QuotaAllocator::new(term, now)));
         divider.set_gateway_count(gateways);
         let reached = collect_demands(divider, replies, now);
         for (gateway, shares) in divider.allocate(now) {
             let Some(member) = reached.get(&gateway) else { continue };
             self.shares.entry(*member).or_default().push(encode_shares(&gateway, &shares));
         }
-        quotas.publish(self.shares.remove(&status.member).unwrap_or_default());
+        quotas.publish_shares(self.shares.remove(&status.member).unwrap_or_default());
     }
 }
 
@@ -176,7 +176,7 @@ fn collect_demands(
     });
     for (member, GatewayDemands { cluster, gateway: id, age_ms, demands }) in reported {
         let (Some(gateway), Ok(demands)) =
-            (gateway(&cluster, &id), serde_json::from_slice(&demands))
+            (parse_gateway_key(&cluster, &id), serde_json::from_slice(&demands))
         else {
             tracing::debug!(cluster, id, "a gateway's demands cannot be read");
             continue;
@@ -197,6 +197,6 @@ fn encode_shares(gateway: &GatewayKey, shares: &QuotaShares) -> GatewayShares {
     }
 }
 
-fn gateway(cluster: &str, id: &str) -> Option<GatewayKey> {
+fn parse_gateway_key(cluster: &str, id: &str) -> Option<GatewayKey> {
     Some(GatewayKey { cluster: cluster.parse().ok()?, id: id.parse().ok()? })
 }

@@ -220,7 +220,7 @@ pub struct RaftStatus {
     pub leader: Option<MemberId>,
     pub commit: u64,
     pub applied: u64,
-    pub snapshot: u64,
+    pub snapshot_index: u64,
     pub members: Vec<MemberProgress>,
 }
 
@@ -248,7 +248,7 @@ enum RaftEvent {
     Read {
         reply: oneshot::Sender<Result<u64, Error>>,
     },
-    Change {
+    ChangeMembership {
         change: MembershipChange,
         reply: oneshot::Sender<Result<u64, MembershipError>>,
     },
@@ -282,7 +282,7 @@ struct ReceivedSnapshot {
 #[derive(Debug, Clone)]
 pub struct Raft {
     events: SyncSender<RaftEvent>,
-    requests: Arc<Semaphore>,
+    request_permits: Arc<Semaphore>,
     status: watch::Receiver<RaftStatus>,
     ended: watch::Receiver<bool>,
     request_timeout: Duration,
@@ -311,7 +311,7 @@ impl Raft {
         let (ended_sender, ended) = watch::channel(false);
         let raft = Raft {
             events,
-            requests: Arc::new(Semaphore::new(RAFT_REQUESTS_MAX)),
+            request_permits: Arc::new(Semaphore::new(RAFT_REQUESTS_MAX)),
             status,
             ended,
             request_timeout: options.timing.request_timeout,
@@ -320,7 +320,7 @@ impl Raft {
         let tick = options.timing.tick;
         let body = move || {
             let mut member = member;
-            member.connect(peers);
+            member.set_peers(peers);
             let run = AssertUnwindSafe(|| run(&mut member, &inbox, &status_sender, tick));
             match catch_unwind(run) {
                 Ok(Ok(())) => {}
@@ -353,8 +353,11 @@ impl Raft {
     }
 
     /// Resolves when the membership change is applied.
-    pub async fn change(&self, change: MembershipChange) -> Result<u64, MembershipError> {
-        self.request(|reply| RaftEvent::Change { change, reply }).await?
+    pub async fn change_membership(
+        &self,
+        change: MembershipChange,
+    ) -> Result<u64, MembershipError> {
+        self.request(|reply| RaftEvent::ChangeMembership { change, reply }).await?
     }
 
     /// Reports that an authenticated peer says this member was removed.
@@ -420,7 +423,7 @@ impl Raft {
                 let _ = status.wait_for(|status| status.role != RaftRole::Leader).await;
             }
             let all = u32::try_from(RAFT_REQUESTS_MAX).unwrap_or(u32::MAX);
-            drop(self.requests.acquire_many(all).await);
+            drop(self.request_permits.acquire_many(all).await);
         };
         if tokio::time::timeout(RAFT_HANDOVER_TIMEOUT, handed_over).await.is_err() {
             tracing::info!(
@@ -433,14 +436,14 @@ impl Raft {
     pub async fn stop(&self) {
         while !*self.ended.borrow() {
             match self.events.try_send(RaftEvent::Stop) {
-                Ok(()) | Err(TrySendError::Disconnected(_)) => self.ended().await,
+                Ok(()) | Err(TrySendError::Disconnected(_)) => self.wait_stopped().await,
                 Err(TrySendError::Full(_)) => tokio::task::yield_now().await,
             }
         }
     }
 
     /// Resolves when the thread has ended, by `stop` or by a failure.
-    pub async fn ended(&self) {
+    pub async fn wait_stopped(&self) {
         // An error means that the sender was dropped, so the thread has ended too.
         let _ = self.ended.clone().wait_for(|ended| *ended).await;
     }
@@ -450,7 +453,7 @@ impl Raft {
         event: impl FnOnce(oneshot::Sender<T>) -> RaftEvent,
     ) -> Result<T, Error> {
         let waiting = async {
-            let _permit = self.requests.acquire().await.map_err(|_| Error::Shutdown)?;
+            let _permit = self.request_permits.acquire().await.map_err(|_| Error::Shutdown)?;
             let (reply, response) = oneshot::channel();
             match self.events.try_send(event(reply)) {
                 Ok(()) => {}
@@ -479,7 +482,7 @@ fn run(
     let mut next_tick = Instant::now() + tick;
     member.process_ready()?;
     loop {
-        publish(member, status);
+        publish_status(member, status);
         let wait = next_tick.saturating_duration_since(Instant::now());
         let first = match inbox.recv_timeout(wait) {
             Ok(event) => Some(event),
@@ -510,7 +513,7 @@ fn run(
     }
 }
 
-fn publish(member: &Replica, status: &watch::Sender<RaftStatus>) {
+fn publish_status(member: &Replica, status: &watch::Sender<RaftStatus>) {
     let current = member.status();
     status.send_if_modified(|published| {
         let changed = *published != current;

@@ -35,7 +35,7 @@ pub struct RecoveryResult {
     /// The newest revision that survived.
     pub last_revision: Revision,
     /// The nodes that are no longer members.
-    pub lost: Vec<InstanceId>,
+    pub removed_members: Vec<InstanceId>,
     /// Where the replaced log was moved.
     pub old_log: Option<PathBuf>,
     /// Whether the previous release can no longer read the state as a result.
@@ -44,7 +44,7 @@ pub struct RecoveryResult {
 
 /// Creates a backup. Returns `None` before the federation is bootstrapped.
 pub(crate) fn create_backup(state: &State, keys: &KeyRing, now: Timestamp) -> Option<Backup> {
-    let seal_key = keys.get(state.seal()).ok()?;
+    let seal_key = keys.get(state.sealing_key_id()).ok()?;
     let bytes = codec::encode(state);
     Some(Backup {
         federation: state.federation()?.id.clone(),
@@ -66,10 +66,10 @@ pub fn read_backup(path: &Path) -> anyhow::Result<Backup> {
 /// Checks that the backup can be restored: it is intact, and its key unseals the control plane's
 /// CA.
 pub fn verify_backup(backup: &Backup) -> anyhow::Result<()> {
-    open(backup).map(|_| ())
+    decode_backup(backup).map(|_| ())
 }
 
-fn open(backup: &Backup) -> anyhow::Result<(State, SealKey)> {
+fn decode_backup(backup: &Backup) -> anyhow::Result<(State, SealKey)> {
     let damaged = "the backup is truncated or was modified; take another one";
     let bytes = STANDARD.decode(&backup.state).context(damaged)?;
     ensure!(hex(&sha256(&bytes)) == backup.digest, damaged);
@@ -96,7 +96,7 @@ pub fn restore(
     now: Timestamp,
 ) -> anyhow::Result<RecoveryResult> {
     config.validate()?;
-    let (mut state, seal_key) = open(backup)?;
+    let (mut state, seal_key) = decode_backup(backup)?;
     let data = config.data.display();
     ensure!(
         is_empty(&config.data)?,
@@ -106,7 +106,7 @@ pub fn restore(
     let member = Member { raft_id, name: config.id.clone(), address: config.member_address() };
     let mut end = LogEnd { index: state.applied_index(), term: 1 };
     let why = "restored from a backup";
-    let result = start_new_epoch(&mut state, member, end, (epoch(after, now), now), why);
+    let result = start_new_epoch(&mut state, member, end, (next_epoch(after, now), now), why);
     if let Some(token) = token {
         if let Some(path) = &config.admin_token_file {
             // The token file is often next to the data, in a directory that a new machine lacks.
@@ -143,15 +143,15 @@ pub fn recover(config: &Config, after: Revision, now: Timestamp) -> anyhow::Resu
     for step in replay.by_ref() {
         step?;
     }
-    let (mut state, end) = replay.into_end();
+    let (mut state, end) = replay.into_state_and_end();
     let Some(member) = state.member(own).cloned() else {
         bail!("this node is not a member in its own state; recover another one");
     };
     let lost = state.members().filter(|other| other.raft_id != own).cloned().collect();
     let why = "the other members are lost for good";
-    let result = start_new_epoch(&mut state, member, end, (epoch(after, now), now), why);
+    let result = start_new_epoch(&mut state, member, end, (next_epoch(after, now), now), why);
     // A restore does not do this, because testing a backup must not stop the real control plane.
-    state.dismiss(lost, now);
+    state.record_lost_nodes(lost, now);
     if fresh.exists() {
         std::fs::remove_dir_all(&fresh)?;
     }
@@ -169,7 +169,7 @@ pub fn recover(config: &Config, after: Revision, now: Timestamp) -> anyhow::Resu
 
 /// Derives the epoch from the clock, so that two restores of one backup differ. The state also
 /// raises it above its current epoch.
-fn epoch(after: Revision, now: Timestamp) -> u64 {
+fn next_epoch(after: Revision, now: Timestamp) -> u64 {
     (now.unix_ms / 1_000).max(after.epoch.saturating_add(1))
 }
 
@@ -190,7 +190,7 @@ fn start_new_epoch(
     RecoveryResult {
         member,
         last_revision,
-        lost,
+        removed_members: lost,
         old_log: None,
         finishes_upgrade: state.agreed_format() > agreed,
     }

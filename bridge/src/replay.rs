@@ -56,7 +56,7 @@ impl LogReplay {
     }
 
     /// The state after the steps so far, and where the log ends.
-    pub(crate) fn into_end(self) -> (State, LogEnd) {
+    pub(crate) fn into_state_and_end(self) -> (State, LogEnd) {
         (self.state, self.end)
     }
 }

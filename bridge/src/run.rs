@@ -23,7 +23,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin::BridgeAdmin;
-use crate::announce::announce;
+use crate::announce::announce_address;
 use crate::audit::AuditLog;
 use crate::config::Config;
 use crate::liveness::SharedLiveness;
@@ -36,7 +36,7 @@ use crate::raft::disk::RaftDir;
 use crate::raft::transport::client::GrpcPeers;
 use crate::raft::transport::forward::LeaderForwarder;
 use crate::raft::{FatalError, MemberId, MembershipChange, Raft, RaftOptions, RaftRole, StartMode};
-use crate::service::{Services, certify};
+use crate::service::{Services, issue_credentials};
 use crate::start::{self, PreparedNode};
 use crate::store::Store;
 use crate::{dismiss, group, limits, trust, ui};
@@ -63,7 +63,7 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
 struct NodeListeners {
     grpc: DeferredListener,
     rest: TcpListener,
-    remote: Option<TcpSocket>,
+    rest_remote: Option<TcpSocket>,
 }
 
 /// A node may wait a long time for its group. It refuses connections until it has joined, so that
@@ -81,7 +81,7 @@ impl DeferredListener {
         }
     }
 
-    fn open(self) -> std::io::Result<TcpListener> {
+    fn listen(self) -> std::io::Result<TcpListener> {
         match self {
             Self::Bound(socket) => socket.listen(limits::LISTEN_BACKLOG),
             Self::Listening(listener) => Ok(listener),
@@ -108,7 +108,7 @@ impl NodeListeners {
         if let Some(remote) = &remote {
             print_line(&format!("rest-remote {}", remote.local_addr()?))?;
         }
-        Ok(Self { grpc, rest, remote })
+        Ok(Self { grpc, rest, rest_remote: remote })
     }
 }
 
@@ -118,38 +118,38 @@ async fn serve(
     admin: &StartupAdmin<BridgeAdmin>,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
-    let with_owner = |error| start::with_permission_hint(error, config);
+    let with_hint = |error| start::with_permission_hint(error, config);
     let prepared = tokio::select! {
         biased;
-        prepared = start::prepare(config) => prepared.map_err(with_owner)?,
+        prepared = start::prepare(config) => prepared.map_err(with_hint)?,
         () = stop.cancelled() => return Ok(()),
         never = report_waiting(config, admin) => match never {},
     };
     let failure = FailureSlot::default();
-    let shutdown = ShutdownTokens { stop: stop.clone(), close: CancellationToken::new() };
-    let node = start_node(config, &prepared, &shutdown, failure.clone()).map_err(with_owner)?;
+    let shutdown = ShutdownTokens { rest: stop.clone(), grpc: CancellationToken::new() };
+    let node = start_node(config, &prepared, &shutdown, failure.clone()).map_err(with_hint)?;
     let (checked, problems) = watch::channel(Vec::new());
     let services = Services::new(config, node.clone(), checked);
     let serves_tls = config.rest_remote.is_some() || !config.rest.ip().is_loopback();
-    admin.run(Arc::new(BridgeAdmin {
+    admin.set_running(Arc::new(BridgeAdmin {
         node: node.clone(),
         problems,
         started: Instant::now(),
         serves_tls,
     }));
-    let mut audit = AuditLog::start(config, &node.metrics.exported)?;
+    let mut audit = AuditLog::start(config, &node.metrics.otlp_export)?;
     // Run the servers as separate tasks, so that nothing delays accepting. They listen from the
     // start, so joining nodes and agents wait for a leader instead of a port.
     let mut grpc = JoinSet::new();
     let mut rest_servers = JoinSet::new();
     let identity = prepared.identity.clone();
     let clients = ClientAuth::Optional(ExpectedPeer::Anyone);
-    let listener = listeners.grpc.open()?;
+    let listener = listeners.grpc.listen()?;
     let routes = services.grpc_routes();
-    grpc.spawn(transport::serve(listener, identity, clients, routes, shutdown.close.clone()));
+    grpc.spawn(transport::serve(listener, identity, clients, routes, shutdown.grpc.clone()));
     let tls = rest_tls(config, &prepared.identity);
     let router = rest::router(services.rest_backends(), ui::assets()?);
-    if let Some(remote) = listeners.remote {
+    if let Some(remote) = listeners.rest_remote {
         let remote = remote.listen(limits::LISTEN_BACKLOG)?;
         rest_servers.spawn(rest::serve(remote, router.clone(), Some(tls.clone()), stop.clone()));
     }
@@ -158,7 +158,7 @@ async fn serve(
     tokio::select! {
         _ = grpc.join_next() => {}
         _ = rest_servers.join_next() => {}
-        ended = background(config, &prepared, &node) => ended?,
+        ended = run_background(config, &prepared, &node) => ended?,
         () = services.run() => {}
         () = audit.run(&node.store) => {}
         () = stop.cancelled() => {}
@@ -170,7 +170,7 @@ async fn serve(
     while rest_servers.join_next().await.is_some() {}
     node.raft.stop().await;
     audit.finish().await;
-    shutdown.close.cancel();
+    shutdown.grpc.cancel();
     while grpc.join_next().await.is_some() {}
     let failure = lock(&failure).take();
     match failure {
@@ -184,7 +184,7 @@ async fn report_waiting(config: &Config, admin: &StartupAdmin<BridgeAdmin>) -> I
     loop {
         tokio::time::sleep(limits::QUORUM_WAIT).await;
         let is_alone = !group::is_joinable(config).await;
-        admin.wait_for_peer("another node to let this one join", is_alone);
+        admin.set_waiting("another node to let this one join", is_alone);
     }
 }
 
@@ -226,7 +226,7 @@ fn start_node(
     let disk = RaftDir::open(&config.data.join("raft"))?;
     let options = RaftOptions::new(own, prepared.start);
     let peers_dial = dial.clone();
-    let stop = shutdown.stop.clone();
+    let stop = shutdown.rest.clone();
     let raft = Raft::start(
         Box::new(disk),
         options,
@@ -245,7 +245,7 @@ fn start_node(
         id: config.id.clone(),
         shared_address: config.shared_address(),
         token_finding: watch::Sender::default(),
-        forward: LeaderForwarder::new(raft.clone(), dial),
+        forwarder: LeaderForwarder::new(raft.clone(), dial),
         store,
         raft,
         members,
@@ -266,7 +266,11 @@ fn rest_tls(config: &Config, identity: &Identity) -> Arc<rustls::ServerConfig> {
 }
 
 /// Runs the background tasks: membership, trust, certificate renewal.
-async fn background(config: &Config, prepared: &PreparedNode, node: &Node) -> anyhow::Result<()> {
+async fn run_background(
+    config: &Config,
+    prepared: &PreparedNode,
+    node: &Node,
+) -> anyhow::Result<()> {
     let settled = async {
         become_voter(config, prepared, node).await?;
         let contacts = PeerAddresses { cluster: None, bridges: Vec::new(), agent: None };
@@ -274,16 +278,16 @@ async fn background(config: &Config, prepared: &PreparedNode, node: &Node) -> an
         let id = SpiffeId::component(&bridge_trust_domain(), Role::Member, &config.id);
         // A node signs its own certificate, using its sealing key to unseal the CA.
         let renewed = keep_renewed(identity, identity_dir(config), contacts, |csr| {
-            std::future::ready(certify(node, &id, &csr))
+            std::future::ready(issue_credentials(node, &id, &csr))
         });
-        tokio::join!(renewed, announce(config, prepared.membership.raft_id, node));
+        tokio::join!(renewed, announce_address(config, prepared.membership.raft_id, node));
         anyhow::Ok(())
     };
     tokio::select! {
         ended = settled => ended,
-        () = node.members.clone().watch() => Ok(()),
+        () = node.members.clone().poll_reachability() => Ok(()),
         () = dismiss::run(node) => Ok(()),
-        () = trust::sync(node) => Ok(()),
+        () = trust::sync_with_state(node) => Ok(()),
     }
 }
 
@@ -299,12 +303,18 @@ async fn become_voter(config: &Config, prepared: &PreparedNode, node: &Node) -> 
             bootstrap(config, node, issuer).await?;
         }
         let stored = node.store.read().federation().map(|stored| stored.issuer.clone());
-        start::persist_first(config, prepared, &stored.context("the federation was just made")?)?;
+        start::persist_bootstrap(
+            config,
+            prepared,
+            &stored.context("the federation was just made")?,
+        )?;
     }
     let member = MemberId::new(own).context("a member id of zero")?;
     let mut status = node.raft.status();
     while status.borrow_and_update().role == RaftRole::Learner {
-        if let Err(error) = node.forward.change(MembershipChange::Promote(vec![member])).await {
+        if let Err(error) =
+            node.forwarder.change_membership(MembershipChange::Promote(vec![member])).await
+        {
             tracing::debug!(%error, "not promoted yet");
         }
         tokio::time::sleep(limits::RAFT_LEADER_RETRY_DELAY).await;
@@ -318,7 +328,7 @@ async fn bootstrap(
     node: &Node,
     issuer: rialto_core::state::trust::SealedCa,
 ) -> anyhow::Result<()> {
-    let (command, admin) = start::bootstrap(config, issuer, now())?;
+    let (command, admin) = start::bootstrap_command(config, issuer, now())?;
     if let Some(path) = &config.admin_token_file {
         file::write_private(path, admin.reveal().as_bytes())?;
     }

@@ -46,7 +46,7 @@ use rollout::RolloutService;
 use rotation::RotationService;
 use steering::SteeringService;
 
-pub(crate) use certificates::certify;
+pub(crate) use certificates::issue_credentials;
 
 /// The services that have state or background work; one per process.
 pub(crate) struct Services {
@@ -122,11 +122,11 @@ impl Services {
     pub(crate) async fn run(&self) {
         tokio::select! {
             () = self.subscribers.publisher.run() => {}
-            () = self.subscribers.traffic.gather(&self.node.members) => {}
-            () = self.subscribers.quotas.divide(&self.node) => {}
-            () = self.views.watch_levels() => {}
+            () = self.subscribers.traffic.run_poller(&self.node.members) => {}
+            () = self.subscribers.quotas.run_allocator(&self.node) => {}
+            () = self.views.track_health_levels() => {}
             () = self.rollouts.run() => {}
-            () = self.diagnostics.watch_checks() => {}
+            () = self.diagnostics.run_periodic_checks() => {}
         }
     }
 }

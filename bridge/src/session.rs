@@ -46,7 +46,7 @@ pub(crate) struct Sessions {
 }
 
 /// Associated data for the cipher, so that no other sealed value is accepted as a session.
-const CONTEXT: &str = "session";
+const SESSION_AAD: &str = "session";
 
 impl Sessions {
     pub(crate) fn new(node: Arc<Node>) -> Self {
@@ -56,10 +56,10 @@ impl Sessions {
     fn session_key(&self) -> Option<SealKey> {
         let state = self.node.store.read();
         let token_hash = &state.federation()?.admin_token_hash;
-        Some(self.node.authority.keys().current().derive(&format!("{CONTEXT} {token_hash}")))
+        Some(self.node.authority.keys().current().derive(&format!("{SESSION_AAD} {token_hash}")))
     }
 
-    fn describe(&self, claims: SessionClaims) -> BrowserSession {
+    fn session_from_claims(&self, claims: SessionClaims) -> BrowserSession {
         let SessionClaims { actor, expires, csrf } = claims;
         let state = self.node.store.read();
         let federation = state.federation().map(|stored| stored.id.clone()).unwrap_or_default();
@@ -80,14 +80,14 @@ impl SessionApi for Sessions {
         self.node.store.read().federation().is_some()
     }
 
-    fn session(&self, sealed: &str) -> Option<BrowserSession> {
+    fn decode_session(&self, sealed: &str) -> Option<BrowserSession> {
         let sealed = URL_SAFE_NO_PAD.decode(sealed).ok()?;
-        let claims = self.session_key()?.open(&sealed, CONTEXT).ok()?;
+        let claims = self.session_key()?.unseal(&sealed, SESSION_AAD).ok()?;
         let claims: SessionClaims = serde_json::from_slice(&claims).ok()?;
         let id = session_id(&claims.csrf);
-        let is_valid =
-            now() < claims.expires && !self.node.store.read().is_session_ended(&id, claims.expires);
-        is_valid.then(|| self.describe(claims))
+        let is_valid = now() < claims.expires
+            && !self.node.store.read().is_session_revoked(&id, claims.expires);
+        is_valid.then(|| self.session_from_claims(claims))
     }
 
     fn sign_in(&self, proof: &SignIn, from: IpAddr) -> Result<NewSession, Problem> {
@@ -105,7 +105,7 @@ impl SessionApi for Sessions {
             }
         };
         let Some(actor) = actor else {
-            lock(&self.attempts).failed(from, moment);
+            lock(&self.attempts).record_failure(from, moment);
             let problem = Problem::new(Code::Unauthenticated, "the token or code is not valid");
             return Err(problem.with_hint(
                 "a code works once, for 10 minutes, at the node that issued it: `rialto ui` \
@@ -121,9 +121,9 @@ impl SessionApi for Sessions {
         let bytes = serde_json::to_vec(&claims).expect("text keys only");
         let key = self.session_key();
         let key = key.ok_or_else(|| Problem::new(Code::NoLeader, "not bootstrapped yet"))?;
-        let sealed = key.seal(&bytes, CONTEXT).map_err(|error| internal(&error))?;
+        let sealed = key.seal(&bytes, SESSION_AAD).map_err(|error| internal(&error))?;
         let sealed = URL_SAFE_NO_PAD.encode(sealed);
-        Ok(NewSession { session: self.describe(claims), sealed })
+        Ok(NewSession { session: self.session_from_claims(claims), sealed })
     }
 
     async fn sign_out(&self, session: &BrowserSession) -> Result<(), Problem> {
@@ -133,10 +133,10 @@ impl SessionApi for Sessions {
         self.node.commit(session.actor.clone(), None, action).await.map(drop)
     }
 
-    async fn signed_out(&self, session: &BrowserSession) {
+    async fn wait_for_sign_out(&self, session: &BrowserSession) {
         let id = session_id(&session.csrf);
         let mut revision = self.node.store.watch();
-        while !self.node.store.read().is_session_ended(&id, session.expires_at)
+        while !self.node.store.read().is_session_revoked(&id, session.expires_at)
             && revision.changed().await.is_ok()
         {}
     }

@@ -57,14 +57,14 @@ pub(crate) async fn prepare(config: &Config) -> anyhow::Result<PreparedNode> {
         return resume(config, &path);
     }
     if let Some(file) = &config.join_token_file {
-        return prepare_joined(config, redeem(config, file).await?);
+        return prepare_joined(config, redeem_join_token(config, file).await?);
     }
     if let Some(group) = &config.group
         && let Some(redeemed) = group::join(config, group).await?
     {
         return prepare_joined(config, redeemed);
     }
-    let Some(file) = &config.restore_from else { return prepare_first(config) };
+    let Some(file) = &config.restore_from else { return prepare_bootstrap(config) };
     let token = config.given_token_file.as_deref().map(TokenSecret::read).transpose()?;
     let backup = recovery::read_backup(file)?;
     let restored = recovery::restore(config, &backup, token.as_ref(), Revision::default(), now())?;
@@ -94,14 +94,14 @@ pub fn is_removed(error: &anyhow::Error) -> bool {
         || matches!(error.downcast_ref(), Some(RaftStartError::Removed(_)))
 }
 
-fn is_denied(error: &anyhow::Error) -> bool {
+fn is_permission_denied(error: &anyhow::Error) -> bool {
     let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>());
     causes.any(|cause| cause.kind() == io::ErrorKind::PermissionDenied)
 }
 
 /// Adds a hint to a permission error.
 pub(crate) fn with_permission_hint(error: anyhow::Error, config: &Config) -> anyhow::Error {
-    if !is_denied(&error) {
+    if !is_permission_denied(&error) {
         return error;
     }
     let data = config.data.display();
@@ -112,7 +112,7 @@ pub(crate) fn with_permission_hint(error: anyhow::Error, config: &Config) -> any
 
 /// Adds a hint to an error that may mean lost data.
 pub(crate) fn with_recovery_hint(error: anyhow::Error, config: &Config) -> anyhow::Error {
-    if is_denied(&error) || is_removed(&error) {
+    if is_permission_denied(&error) || is_removed(&error) {
         error
     } else {
         error.context(recovery_hint(config))
@@ -130,7 +130,7 @@ fn recovery_hint(config: &Config) -> String {
     )
 }
 
-fn prepare_first(config: &Config) -> anyhow::Result<PreparedNode> {
+fn prepare_bootstrap(config: &Config) -> anyhow::Result<PreparedNode> {
     let keys = match KeyRing::load(&config.data)? {
         Some(keys) => keys,
         None => KeyRing::create(&config.data, SealKey::from_bytes(random_bytes()?))?,
@@ -143,7 +143,7 @@ fn prepare_first(config: &Config) -> anyhow::Result<PreparedNode> {
     Ok(PreparedNode { issuer: Some(issuer), ..prepared })
 }
 
-async fn redeem(config: &Config, token_file: &Path) -> anyhow::Result<Redeemed> {
+async fn redeem_join_token(config: &Config, token_file: &Path) -> anyhow::Result<Redeemed> {
     let file = token_file.display();
     let text = std::fs::read_to_string(token_file)
         .with_context(|| format!("cannot read the join token in `{file}`"))?;
@@ -161,7 +161,7 @@ async fn redeem(config: &Config, token_file: &Path) -> anyhow::Result<Redeemed> 
 
 fn prepare_joined(config: &Config, (enrolled, secrets): Redeemed) -> anyhow::Result<PreparedNode> {
     let secrets = secrets.context("the control plane sent no node secrets")?;
-    let membership = membership(&secrets)?;
+    let membership = parse_membership(&secrets)?;
     let seal_key: [u8; 32] =
         secrets.seal_key[..].try_into().context("the seal key has the wrong length")?;
     let keys = KeyRing::create(&config.data, SealKey::from_bytes(seal_key))?;
@@ -171,7 +171,7 @@ fn prepare_joined(config: &Config, (enrolled, secrets): Redeemed) -> anyhow::Res
     Ok(PreparedNode::new(config, membership, StartMode::Join, authority, enrolled))
 }
 
-fn membership(secrets: &MemberSecrets) -> anyhow::Result<MemberFile> {
+fn parse_membership(secrets: &MemberSecrets) -> anyhow::Result<MemberFile> {
     let known = |member: &rialto_wire::grpc::MemberAddress| {
         anyhow::Ok(Member {
             raft_id: member.member_id,
@@ -185,7 +185,7 @@ fn membership(secrets: &MemberSecrets) -> anyhow::Result<MemberFile> {
 
 /// Persists the first node's membership once the federation exists, with an identity signed by the
 /// CA in the state.
-pub(crate) fn persist_first(
+pub(crate) fn persist_bootstrap(
     config: &Config,
     prepared: &PreparedNode,
     issuer: &trust::SealedCa,
@@ -193,12 +193,12 @@ pub(crate) fn persist_first(
     let enrolled = enroll_self(config, &prepared.authority, issuer)?;
     identity_dir(config).store(&enrolled)?;
     prepared.identity.set_bundle(enrolled.bundle);
-    prepared.identity.rotate(enrolled.svid);
+    prepared.identity.set_svid(enrolled.svid);
     store_membership(config, &prepared.membership)
 }
 
 /// Returns the first command of a federation, and the admin token.
-pub(crate) fn bootstrap(
+pub(crate) fn bootstrap_command(
     config: &Config,
     issuer: trust::SealedCa,
     now: Timestamp,

@@ -165,16 +165,18 @@ fn apply(state: &mut State, index: u64, command: Command) -> CommandOutcome {
     let applied = state.apply(index, command);
     let revision = applied.revision;
     match &applied.outcome {
-        Err(refused) if refused.needs_full() => CommandOutcome::NeedsFull,
+        Err(refused) if refused.needs_full_report() => CommandOutcome::NeedsFull,
         Err(refused) => CommandOutcome::Refused(Box::new(Problem::from(refused))),
         Ok(Success::Redeemed(spec)) => CommandOutcome::Redeemed(spec.clone()),
         Ok(Success::Reverted(changes)) => {
             CommandOutcome::Reverted { revision, changes: changes.clone() }
         }
-        Ok(Success::Written(_) | Success::Accepted) if is_write => match applied.into_written() {
-            Ok(written) => CommandOutcome::Written(Box::new(written)),
-            Err(refused) => CommandOutcome::Refused(Box::new(Problem::from(refused))),
-        },
+        Ok(Success::Written(_) | Success::Accepted) if is_write => {
+            match applied.into_write_response() {
+                Ok(written) => CommandOutcome::Written(Box::new(written)),
+                Err(refused) => CommandOutcome::Refused(Box::new(Problem::from(refused))),
+            }
+        }
         Ok(Success::Written(_) | Success::Accepted) => CommandOutcome::Accepted { revision },
     }
 }

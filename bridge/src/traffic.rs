@@ -37,7 +37,7 @@ pub(crate) struct TrafficStore {
     replicas: Mutex<BTreeMap<MemberId, TrafficReplica>>,
     queried: Notify,
     last_query: Mutex<Option<Instant>>,
-    gathered: watch::Sender<Option<Instant>>,
+    last_poll: watch::Sender<Option<Instant>>,
 }
 
 /// The statistics fetched so far from another node.
@@ -79,7 +79,7 @@ impl TrafficStore {
             replicas: Mutex::default(),
             queried: Notify::new(),
             last_query: Mutex::default(),
-            gathered: watch::Sender::default(),
+            last_poll: watch::Sender::default(),
         }
     }
 
@@ -95,9 +95,9 @@ impl TrafficStore {
     }
 
     /// Returns the next page of reports for another node.
-    pub(crate) fn since(&self, request: &TrafficRequest, now: Instant) -> TrafficReply {
+    pub(crate) fn next_page(&self, request: &TrafficRequest, now: Instant) -> TrafficReply {
         let position = if request.epoch == self.epoch { request.position } else { 0 };
-        let page = lock(&self.own).since(position, limits::TRAFFIC_PAGE_BYTES, now);
+        let page = lock(&self.own).reports_since(position, limits::TRAFFIC_PAGE_BYTES, now);
         let intervals = page.reports.into_iter().map(|item| TrafficInterval {
             cluster: item.gateway.cluster.to_string(),
             gateway: item.gateway.id.to_string(),
@@ -109,24 +109,24 @@ impl TrafficStore {
     }
 
     /// Returns the last minutes of traffic of all gateways, merged from all nodes.
-    pub(crate) async fn merged(&self, store: &Store) -> MetricsWindow {
-        self.refresh().await;
+    pub(crate) async fn fetch_window(&self, store: &Store) -> MetricsWindow {
+        self.wait_for_replicas().await;
         let mut expected = BTreeSet::new();
         for cluster in store.read().clusters() {
             let key =
                 |id: &InstanceId| GatewayKey { cluster: cluster.name.clone(), id: id.clone() };
             expected.extend(cluster.gateways.iter().map(|gateway| key(&gateway.id)));
         }
-        self.window(expected, Instant::now())
+        self.merge_window(expected, Instant::now())
     }
 
     /// Waits until the replicas are fresh. A node that does not respond in time leaves a gap.
-    async fn refresh(&self) {
+    async fn wait_for_replicas(&self) {
         *lock(&self.last_query) = Some(Instant::now());
         self.queried.notify_one();
-        let mut gathered = self.gathered.subscribe();
+        let mut gathered = self.last_poll.subscribe();
         let is_fresh =
-            |at: &Option<Instant>| at.is_some_and(|at| at.elapsed() < 2 * limits::TRAFFIC_STEP);
+            |at: &Option<Instant>| at.is_some_and(|at| at.elapsed() < 2 * limits::TRAFFIC_INTERVAL);
         let wait = gathered.wait_for(is_fresh);
         if tokio::time::timeout(2 * limits::MEMBER_RPC_TIMEOUT, wait).await.is_err() {
             tracing::debug!("the other nodes' traffic statistics are stale");
@@ -134,25 +134,25 @@ impl TrafficStore {
     }
 
     /// Merges the statistics of all nodes.
-    fn window(&self, expected: BTreeSet<GatewayKey>, now: Instant) -> MetricsWindow {
+    fn merge_window(&self, expected: BTreeSet<GatewayKey>, now: Instant) -> MetricsWindow {
         let replicas = lock(&self.replicas);
         let own = lock(&self.own);
         let silent = replicas.values().filter(|replica| replica.is_unreachable).map(|replica| {
             UnreachableNode {
-                member: replica.name.clone(),
-                since: replica.last_response.map(|at| now.saturating_duration_since(at)),
+                node: replica.name.clone(),
+                silent_for: replica.last_response.map(|at| now.saturating_duration_since(at)),
             }
         });
         let silent = silent.collect();
         let others = replicas.values().map(|replica| &replica.rings);
         let rings: Vec<&MetricsStore> = std::iter::once(&*own).chain(others).collect();
-        MetricsWindow::merge(&WindowSources { rings: &rings, expected, unreachable: silent }, now)
+        MetricsWindow::merge(&WindowSources { stores: &rings, expected, unreachable: silent }, now)
     }
 
     /// Polls the other nodes for as long as this node receives queries.
-    pub(crate) async fn gather(&self, members: &Members) {
+    pub(crate) async fn run_poller(&self, members: &Members) {
         loop {
-            if !self.is_wanted() {
+            if !self.has_recent_query() {
                 let queried =
                     tokio::time::timeout(limits::TRAFFIC_IDLE_TIMEOUT, self.queried.notified());
                 if queried.await.is_err() {
@@ -162,13 +162,13 @@ impl TrafficStore {
             }
             let started = Instant::now();
             self.poll_all(members).await;
-            self.gathered.send_replace(Some(started));
-            tokio::time::sleep(limits::TRAFFIC_STEP.saturating_sub(started.elapsed())).await;
+            self.last_poll.send_replace(Some(started));
+            tokio::time::sleep(limits::TRAFFIC_INTERVAL.saturating_sub(started.elapsed())).await;
         }
     }
 
-    fn is_wanted(&self) -> bool {
-        lock(&self.last_query).is_some_and(|at| at.elapsed() < 3 * limits::TRAFFIC_STEP)
+    fn has_recent_query(&self) -> bool {
+        lock(&self.last_query).is_some_and(|at| at.elapsed() < 3 * limits::TRAFFIC_INTERVAL)
     }
 
     async fn poll_all(&self, members: &Members) {
@@ -199,7 +199,7 @@ impl TrafficStore {
                 let Some(replica) = replicas.get(&member) else { return };
                 TrafficRequest { epoch: replica.epoch, position: replica.position }
             };
-            let reply = members.traffic(member, request).await;
+            let reply = members.fetch_traffic(member, request).await;
             let mut replicas = lock(&self.replicas);
             let Some(replica) = replicas.get_mut(&member) else { return };
             let Some(reply) = reply else {
@@ -222,7 +222,7 @@ impl TrafficReplica {
         self.last_response = Some(now);
         self.is_unreachable = false;
         for interval in reply.intervals {
-            let Some(item) = read(&interval) else {
+            let Some(item) = decode_interval(&interval) else {
                 tracing::debug!(member = %self.name, "a node sent an unreadable traffic report");
                 continue;
             };
@@ -232,7 +232,7 @@ impl TrafficReplica {
     }
 }
 
-fn read(interval: &TrafficInterval) -> Option<ForwardedReport> {
+fn decode_interval(interval: &TrafficInterval) -> Option<ForwardedReport> {
     Some(ForwardedReport {
         gateway: GatewayKey {
             cluster: interval.cluster.parse().ok()?,

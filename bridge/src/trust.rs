@@ -16,12 +16,12 @@ pub(crate) fn domain_of(cluster: Option<&ClusterName>) -> TrustDomain {
 }
 
 /// Every trusted CA of the state; in each trust domain the signing one comes first.
-pub(crate) fn bundle(state: &State) -> TrustBundle {
-    bundle_of(&issuers(state))
+pub(crate) fn trust_bundle(state: &State) -> TrustBundle {
+    bundle_of(&trusted_issuers(state))
 }
 
 /// The digest that components of a cluster, or control plane nodes, should report.
-pub(crate) fn expected(bundle: &TrustBundle, cluster: Option<&ClusterName>) -> String {
+pub(crate) fn expected_digest(bundle: &TrustBundle, cluster: Option<&ClusterName>) -> String {
     let domain = domain_of(cluster);
     let signer = bundle.anchors(&domain).first();
     signer.map(|signer| trust_digest(signer.der(), &domain, bundle)).unwrap_or_default()
@@ -34,7 +34,7 @@ pub(crate) fn anchor_fingerprint(state: &State, name: &ClusterName) -> Option<St
 }
 
 /// Applies each change of the state until dropped.
-pub(crate) async fn sync(node: &Node) {
+pub(crate) async fn sync_with_state(node: &Node) {
     let identity = node.members.identity();
     let mut revision = node.store.watch();
     let mut changes = identity.watch();
@@ -42,10 +42,10 @@ pub(crate) async fn sync(node: &Node) {
     let mut bundle = TrustBundle::default();
     loop {
         let state = node.store.copy();
-        if let Err(error) = node.authority.keys().promote(state.seal()) {
+        if let Err(error) = node.authority.keys().promote(state.sealing_key_id()) {
             tracing::error!(error = %Chain(&error), "the old sealing key cannot be deleted");
         }
-        let issuers = issuers(&state);
+        let issuers = trusted_issuers(&state);
         if issuers != trusted {
             (bundle, trusted) = (bundle_of(&issuers), issuers);
         }
@@ -53,7 +53,7 @@ pub(crate) async fn sync(node: &Node) {
         if !bundle.is_empty() && bundle != *identity.bundle() {
             identity.set_bundle(bundle.clone());
         }
-        identity.expect_trust(&expected(&bundle, None));
+        identity.set_expected_trust(&expected_digest(&bundle, None));
         tokio::select! {
             changed = revision.changed() => if changed.is_err() { return },
             Ok(()) = changes.changed() => {}
@@ -61,8 +61,8 @@ pub(crate) async fn sync(node: &Node) {
     }
 }
 
-fn issuers(state: &State) -> Vec<(TrustDomain, SealedCa)> {
-    let all = state.authorities().flat_map(|(cluster, authority)| {
+fn trusted_issuers(state: &State) -> Vec<(TrustDomain, SealedCa)> {
+    let all = state.all_cas().flat_map(|(cluster, authority)| {
         authority.trusted().map(move |issuer| (domain_of(cluster), issuer.clone()))
     });
     all.collect()

@@ -46,13 +46,13 @@ pub(crate) struct Views {
     /// Locked while a frame is built, so that concurrent requests share it.
     frame: Arc<tokio::sync::Mutex<Option<Arc<ViewFrame>>>>,
     catalog: Mutex<Arc<Catalog>>,
-    since: Mutex<LevelHistory>,
+    level_history: Mutex<LevelHistory>,
 }
 
 /// The federation at one moment, and the views rendered from it.
 #[derive(Debug)]
 struct ViewFrame {
-    picture: FederationView,
+    federation: FederationView,
     created: Instant,
     rendered: Mutex<BTreeMap<ViewQuery, Arc<RenderedView>>>,
 }
@@ -72,7 +72,7 @@ impl ViewApi for Views {
         self.render(&query, Freshness::Current).await
     }
 
-    fn live(self: Arc<Self>, topics: Vec<Topic>) -> ApiResult<BoxStream<'static, LiveEvent>> {
+    fn subscribe(self: Arc<Self>, topics: Vec<Topic>) -> ApiResult<BoxStream<'static, LiveEvent>> {
         live::stream(self, topics)
     }
 }
@@ -89,7 +89,7 @@ impl Views {
             problems,
             frame: Arc::default(),
             catalog: Mutex::default(),
-            since: Mutex::default(),
+            level_history: Mutex::default(),
         }
     }
 
@@ -99,7 +99,7 @@ impl Views {
         query: &ViewQuery,
         freshness: Freshness,
     ) -> ApiResult<Arc<RenderedView>> {
-        let frame = self.frame(freshness).await;
+        let frame = self.get_or_build_frame(freshness).await;
         if let Some(rendered) = lock(&frame.rendered).get(query) {
             return Ok(rendered.clone());
         }
@@ -107,7 +107,7 @@ impl Views {
         let shared = frame.clone();
         let request = query.clone();
         let rendered = run_blocking(move || -> ApiResult<RenderedView> {
-            Ok(RenderedView::new(&views.build_view(&shared.picture, &request)?))
+            Ok(RenderedView::new(&views.build_view(&shared.federation, &request)?))
         });
         let rendered = Arc::new(rendered.await?);
         let mut cache = lock(&frame.rendered);
@@ -122,7 +122,7 @@ impl Views {
         let state = self.node.store.copy();
         Ok(match query {
             ViewQuery::Overview(query) => {
-                let since = lock(&self.since);
+                let since = lock(&self.level_history);
                 let overview = picture.overview(&state, &since, query)?;
                 let checks = self.problems.borrow().clone();
                 ViewResponse::Overview(Box::new(Overview { checks, ..overview }))
@@ -131,8 +131,8 @@ impl Views {
                 ViewResponse::Services(Box::new(picture.services(query)?))
             }
             ViewQuery::Service(service, query) => {
-                let since = lock(&self.since);
-                let page = picture.service(&state, &since, service, query)?;
+                let since = lock(&self.level_history);
+                let page = picture.service_page(&state, &since, service, query)?;
                 ViewResponse::Service(Box::new(page))
             }
             ViewQuery::Clusters(query) => {
@@ -145,7 +145,7 @@ impl Views {
                     anchor_fingerprint: fingerprint.as_deref(),
                     over: query.over,
                 };
-                ViewResponse::Cluster(Box::new(picture.cluster(&state, request)?))
+                ViewResponse::Cluster(Box::new(picture.cluster_page(&state, request)?))
             }
             ViewQuery::Topology(query) => {
                 ViewResponse::Topology(Box::new(picture.topology(query)?))
@@ -158,18 +158,19 @@ impl Views {
     }
 
     /// Returns the cached frame, or builds a new one: soon after a change, otherwise once a second.
-    async fn frame(self: &Arc<Self>, freshness: Freshness) -> Arc<ViewFrame> {
+    async fn get_or_build_frame(self: &Arc<Self>, freshness: Freshness) -> Arc<ViewFrame> {
         let mut cached = self.frame.clone().lock_owned().await;
         if let Some(frame) = cached.as_ref().filter(|frame| self.is_fresh(frame, freshness)) {
             return frame.clone();
         }
         let (gathered, window) =
-            tokio::join!(self.node.gather(), self.traffic.merged(&self.node.store));
+            tokio::join!(self.node.gather_liveness(), self.traffic.fetch_window(&self.node.store));
         let views = self.clone();
         let made = run_blocking(move || {
-            let picture = views.picture(gathered, window);
+            let picture = views.build_federation_view(gathered, window);
             let rendered = Mutex::default();
-            let frame = Arc::new(ViewFrame { picture, created: Instant::now(), rendered });
+            let frame =
+                Arc::new(ViewFrame { federation: picture, created: Instant::now(), rendered });
             // Cache the frame here, in case the requester has gone.
             *cached = Some(frame.clone());
             frame
@@ -178,7 +179,11 @@ impl Views {
     }
 
     /// CPU-heavy; call it on a blocking thread.
-    fn picture(&self, gathered: LivenessReports, window: MetricsWindow) -> FederationView {
+    fn build_federation_view(
+        &self,
+        gathered: LivenessReports,
+        window: MetricsWindow,
+    ) -> FederationView {
         let members = self.node.member_statuses(&gathered);
         let unreachable = members.iter().filter(|member| member.state != ContactState::Connected);
         let gaps = unreachable.map(|member| ReportingGap {
@@ -200,13 +205,13 @@ impl Views {
         let catalog = self.catalog();
         let stats = ViewMetrics::new(Arc::new(window), &catalog);
         let picture = FederationView::new(catalog, liveness, stats, now());
-        lock(&self.since).observe(&picture);
+        lock(&self.level_history).observe(&picture);
         picture
     }
 
     fn is_fresh(&self, frame: &ViewFrame, freshness: Freshness) -> bool {
         let age = frame.created.elapsed();
-        if frame.picture.revision() == self.node.store.read().revision() {
+        if frame.federation.revision() == self.node.store.read().revision() {
             return age < limits::VIEW_AGE_MAX;
         }
         freshness == Freshness::Recent && age < limits::VIEW_AGE_MIN
@@ -224,13 +229,13 @@ impl Views {
 
     /// The services whose callers see failures.
     pub(crate) async fn failing_services(self: &Arc<Self>) -> Vec<ServiceRow> {
-        self.frame(Freshness::Current).await.picture.failing_services()
+        self.get_or_build_frame(Freshness::Current).await.federation.failing_services()
     }
 
     /// Builds frames even without requests, to record when each health level last changed.
-    pub(crate) async fn watch_levels(self: &Arc<Self>) {
+    pub(crate) async fn track_health_levels(self: &Arc<Self>) {
         loop {
-            self.frame(Freshness::Recent).await;
+            self.get_or_build_frame(Freshness::Recent).await;
             let state = self.node.store.copy();
             self.node.liveness.lock().retain_clusters(|name| state.cluster(name).is_some());
             tokio::time::sleep(limits::HEARTBEAT_INTERVAL).await;

@@ -109,7 +109,7 @@ struct ApiOptions {
 }
 
 impl ApiOptions {
-    fn open(&self) -> Result<(RestClient, Printer), CliError> {
+    fn client_and_printer(&self) -> Result<(RestClient, Printer), CliError> {
         Ok((self.connection.client()?, self.output.printer()))
     }
 }

@@ -3,7 +3,7 @@
 use rialto_types::error::Code;
 
 /// The suggested next step for an error code.
-pub(crate) fn fix(code: Code) -> &'static str {
+pub(crate) fn hint_for(code: Code) -> &'static str {
     match code {
         Code::TokenUnknown => "issue a new token: `rialto join token --cluster NAME`",
         Code::TokenUsed => "a token is for one use; issue another: `rialto join token`",

@@ -93,7 +93,7 @@ impl From<Problem> for CliError {
             ("field", problem.field),
             ("expected", problem.expected),
             ("found", problem.found),
-            ("hint", Some(hint.unwrap_or_else(|| codes::fix(code).into()))),
+            ("hint", Some(hint.unwrap_or_else(|| codes::hint_for(code).into()))),
             ("request", problem.request_id),
         ];
         for (name, value) in details {

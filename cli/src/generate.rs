@@ -78,7 +78,7 @@ pub(crate) fn run(tool: &Tool) -> Result<(), CliError> {
         Tool::Completion { shell } => completion(*shell),
         Tool::Generate(GenerateCommand::Charts { directory }) => charts::write(directory),
         Tool::Generate(GenerateCommand::Openapi) => {
-            Printer::new(OutputFormat::Json).data(&print::json(&rialto_wire::rest::openapi()))
+            Printer::new(OutputFormat::Json).write(&print::json(&rialto_wire::rest::openapi()))
         }
         Tool::Generate(GenerateCommand::BenchState(arguments)) => Ok(bench::run(arguments)?),
         Tool::Generate(GenerateCommand::BenchNames(arguments)) => Ok(bench::names::run(arguments)?),
@@ -94,7 +94,7 @@ fn version(printer: &Printer) -> Result<(), CliError> {
     if !commit.is_empty() {
         value["commit"] = commit.into();
     }
-    printer.value(&value, |_| format!("rialto {}\n", env!("RIALTO_RELEASE")))
+    printer.print(&value, |_| format!("rialto {}\n", env!("RIALTO_RELEASE")))
 }
 
 fn completion(shell: clap_complete::Shell) -> Result<(), CliError> {
@@ -106,7 +106,7 @@ fn completion(shell: clap_complete::Shell) -> Result<(), CliError> {
 
 /// Queries several times, each from a new port, so as to reach all of the cluster's DNS servers.
 async fn probe_names() -> Result<(), CliError> {
-    for _ in 0..limits::PROBE_NAMES {
+    for _ in 0..limits::DNS_PROBE_COUNT {
         let status = names::query(Path::new(names::RESOLVER_FILE)).await;
         let what = match status.map_err(|error| CliError::failed(error.to_string()))? {
             names::ForwardingStatus::Forwarded => continue,
@@ -126,25 +126,25 @@ fn explain_code(text: Option<&str>, printer: &Printer) -> Result<(), CliError> {
         CliError::new(Exit::NotFound, format!("`{text}` is not an error code"))
             .with_hint("`rialto explain-code` lists them all")
     })?;
-    printer.value(&value(code), |_| explanation(code))
+    printer.print(&code_to_json(code), |_| explanation(code))
 }
 
 fn list(printer: &Printer) -> Result<(), CliError> {
-    let values: Vec<_> = Code::ALL.iter().map(|code| value(*code)).collect();
+    let values: Vec<_> = Code::ALL.iter().map(|code| code_to_json(*code)).collect();
     let mut table = TextTable::new(&["CODE", "HTTP", "MEANING"]);
     for code in Code::ALL {
-        table.row(vec![code.to_string(), code.status().to_string(), code.title().to_string()]);
+        table.add_row(vec![code.to_string(), code.status().to_string(), code.title().to_string()]);
     }
-    printer.list(&values, Code::ALL, |_| table.render())
+    printer.print_list(&values, Code::ALL, |_| table.render())
 }
 
-fn value(code: Code) -> serde_json::Value {
+fn code_to_json(code: Code) -> serde_json::Value {
     serde_json::json!({
         "code": code,
         "status": code.status(),
         "title": code.title(),
         "retryable": code.is_retryable(),
-        "fix": codes::fix(code),
+        "fix": codes::hint_for(code),
     })
 }
 
@@ -157,6 +157,6 @@ fn explanation(code: Code) -> String {
         "{code}  {}\n\n  HTTP status  {}\n  try again    {again}\n  what to do   {}\n",
         code.title(),
         code.status(),
-        codes::fix(code)
+        codes::hint_for(code)
     )
 }

@@ -14,10 +14,10 @@ pub(crate) const ALIAS_EVENTS_MAX: usize = 100_000;
 /// The poll interval of `install` and `uninstall`.
 pub(crate) const INSTALL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout for Kubernetes' garbage collection, which normally takes seconds.
-pub(crate) const UNINSTALL_CLEAN_MAX: Duration = Duration::from_secs(60);
+pub(crate) const CLEANUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Consecutive queries that a cluster's DNS must answer. If one of three servers has not reloaded
 /// yet, one probe in 26 passes by chance.
-pub(crate) const PROBE_NAMES: usize = 8;
+pub(crate) const DNS_PROBE_COUNT: usize = 8;
 /// The default step duration of `shift --steps`: the period for which traffic statistics are
 /// retained.
 pub(crate) const ROLLOUT_STEP_DEFAULT: Duration = Duration::from_secs(300);

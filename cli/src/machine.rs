@@ -58,7 +58,7 @@ pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
     let token = node_config::read_token(&arguments.token_file)?;
     // A non-root user previewing the plan cannot bind port 53, but the DNS proxy will be able to.
     let can_bind = node_config::can_bind_dns_port() || !geteuid().is_root();
-    let addresses = NodeAddresses::from(&token, can_bind)?;
+    let addresses = NodeAddresses::detect(&token, can_bind)?;
     let machine = inspect()?;
     let text = fs::read_to_string(&arguments.token_file).context("it was read before")?;
     let plan = plan::join(&machine, &addresses, &text);
@@ -82,7 +82,7 @@ pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
         ));
     }
     if machine.has_systemd {
-        unit::until_joined(&token.bridges).await?;
+        unit::wait_until_joined(&token.bridges).await?;
     }
     let registry = PATHS.registry;
     print::note(&format!("Done. List this machine's services in {registry}."));

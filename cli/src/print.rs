@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
-pub(crate) use rialto_core::check::text::{age, count};
+pub(crate) use rialto_core::check::text::{format_age, pluralize};
 use serde::Serialize;
 
 use crate::failure::CliError;
@@ -99,7 +99,7 @@ impl Printer {
     }
 
     /// Writes data to stdout. A closed pipe (`| head`) ends the command successfully.
-    pub(crate) fn data(&self, text: &str) -> Result<(), CliError> {
+    pub(crate) fn write(&self, text: &str) -> Result<(), CliError> {
         let text = escape::for_terminal(text, self.format);
         let mut stdout = io::stdout().lock();
         match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
@@ -110,22 +110,22 @@ impl Printer {
     }
 
     /// Prints `value` as JSON or YAML if requested, otherwise `text`.
-    pub(crate) fn value(
+    pub(crate) fn print(
         &self,
         value: &impl Serialize,
         text: impl FnOnce(Style) -> String,
     ) -> Result<(), CliError> {
         match self.format {
-            OutputFormat::Json => self.data(&json(value)),
-            OutputFormat::Yaml => self.data(&yaml(value)?),
+            OutputFormat::Json => self.write(&json(value)),
+            OutputFormat::Yaml => self.write(&yaml(value)?),
             OutputFormat::Table | OutputFormat::Wide | OutputFormat::Name => {
-                self.data(&text(self.style))
+                self.write(&text(self.style))
             }
         }
     }
 
-    /// Like [`Self::value`], but prints `names` for `--output name`.
-    pub(crate) fn list(
+    /// Like [`Self::print`], but prints `names` for `--output name`.
+    pub(crate) fn print_list(
         &self,
         value: &impl Serialize,
         names: impl IntoIterator<Item = impl Display>,
@@ -133,15 +133,15 @@ impl Printer {
     ) -> Result<(), CliError> {
         if self.format == OutputFormat::Name {
             return self
-                .data(&names.into_iter().map(|name| format!("{name}\n")).collect::<String>());
+                .write(&names.into_iter().map(|name| format!("{name}\n")).collect::<String>());
         }
-        self.value(value, text)
+        self.print(value, text)
     }
 }
 
 /// Writes data to stdout, for a command without `--output`.
 pub(crate) fn text(text: &str) -> Result<(), CliError> {
-    Printer::new(OutputFormat::Table).data(text)
+    Printer::new(OutputFormat::Table).write(text)
 }
 
 /// Prints a message to stderr, ignoring write errors.

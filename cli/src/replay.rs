@@ -20,14 +20,14 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), CliError> {
     let mut replay = LogReplay::open(&arguments.folder).map_err(CliError::caused_by)?;
     print::text(&format!("the log continues revision {}\n", replay.state().revision()))?;
     while let Some(step) = replay.next().transpose().map_err(CliError::caused_by)? {
-        print::text(&text(&step))?;
+        print::text(&render_step(&step))?;
     }
     let state = replay.state();
     let digest = digest::hex(&digest::sha256(&codec::encode(state)));
     print::text(&format!("state at {}: SHA-256 {digest}\n", state.applied_index()))
 }
 
-fn text(step: &ReplayStep) -> String {
+fn render_step(step: &ReplayStep) -> String {
     let ReplayStep { index, command, applied } = step;
     let reason = command.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
     let what = command.action.summary();

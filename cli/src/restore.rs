@@ -89,7 +89,7 @@ fn restore(
     let backup = recovery::read_backup(path)?;
     let Some(config) = config else {
         recovery::verify_backup(&backup)?;
-        let age = print::age(backup.taken_at.age(now()));
+        let age = print::format_age(backup.taken_at.age(now()));
         let Backup { federation, revision, .. } = backup;
         return Ok(format!("federation {federation} at revision {revision}, {age} ago: intact\n"));
     };
@@ -139,8 +139,13 @@ fn load_as_node_user(config_path: &Path) -> anyhow::Result<Config> {
 }
 
 fn summary(restored: &RecoveryResult) -> String {
-    let RecoveryResult { member, last_revision: kept, lost, old_log: aside, finishes_upgrade } =
-        restored;
+    let RecoveryResult {
+        member,
+        last_revision: kept,
+        removed_members: lost,
+        old_log: aside,
+        finishes_upgrade,
+    } = restored;
     let mut text = format!(
         "{} is the only control plane node, with all changes up to revision {kept}\n",
         member.name

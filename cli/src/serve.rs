@@ -140,7 +140,7 @@ fn serve_node(arguments: &NodeArguments) -> anyhow::Result<()> {
         let agent = &mut config.agent;
         agent.token_file = token_file.clone().or(agent.token_file.take());
     };
-    serve(&Arguments { config, start: start.clone() }, adjust, node)
+    serve(&Arguments { config, start: start.clone() }, adjust, run_node)
 }
 
 fn serve<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
@@ -151,7 +151,7 @@ fn serve<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
     let mut config: C = read(path)?;
     adjust(&mut config);
     config.check().with_context(|| config::invalid_message(path))?;
-    let filter = filter(&start.log)?;
+    let filter = parse_log_filter(&start.log)?;
     if start.check {
         return config::print_check(path, &config);
     }
@@ -170,7 +170,7 @@ fn serve<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
     })
 }
 
-fn filter(text: &str) -> anyhow::Result<EnvFilter> {
+fn parse_log_filter(text: &str) -> anyhow::Result<EnvFilter> {
     EnvFilter::try_new(text)
         .with_context(|| format!("`--log {text}` is not a level nor a list of directives"))
 }
@@ -211,7 +211,7 @@ fn stop_on_signals(stop: CancellationToken) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn node(config: NodeConfig, stop: CancellationToken) -> anyhow::Result<()> {
+async fn run_node(config: NodeConfig, stop: CancellationToken) -> anyhow::Result<()> {
     let NodeConfig { agent, gateway, dns } = config;
     run_and_stop_in_order(
         stop,

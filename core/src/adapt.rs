@@ -22,7 +22,7 @@ use rialto_types::route::HeaderMatch;
 use rialto_types::snapshot::TrafficEntry;
 use rialto_types::traffic::Histogram;
 
-use crate::authorize::{Call, caller_matches, is_path_certainly_within, is_path_within};
+use crate::authorize::{Call, caller_matches, matches_any_path, may_match_any_path};
 use crate::choose::CallError;
 use crate::limits;
 use crate::runtime::{AdaptiveLimit, GatewayView, OutstandingRequest, SampleWindow, Slowdown};
@@ -65,8 +65,8 @@ pub(crate) fn importance_percent(entry: &TrafficEntry, call: &Call<'_>) -> u32 {
     let matched = importance.says.iter().find(|rule| {
         caller_matches(&rule.from, caller)
             && match rule.class {
-                ImportanceClass::High => is_path_certainly_within(&rule.paths, http.path),
-                ImportanceClass::Low => is_path_within(&rule.paths, http.path),
+                ImportanceClass::High => matches_any_path(&rule.paths, http.path),
+                ImportanceClass::Low => may_match_any_path(&rule.paths, http.path),
             }
             && rule.headers.iter().all(has)
     });
@@ -109,7 +109,7 @@ fn current_limit(limit: &AdaptiveLimit, bounds: &AdaptiveConcurrency) -> u32 {
 impl AdaptivePermit {
     /// Restarts the latency timer once the request is fully sent, so that a slow upload does not
     /// count against the endpoint.
-    pub fn sent(&self, now: Instant) {
+    pub fn record_sent(&self, now: Instant) {
         self.is_sent.set(true);
         for slot in [&self.backend, &self.service] {
             if let Some((_, waiting)) = &mut *slot.borrow_mut() {
@@ -119,27 +119,27 @@ impl AdaptivePermit {
     }
 
     /// Records the start of the response. Later calls have no effect.
-    pub fn responded(&self, now: Instant) {
-        self.end(now, |_, _| true);
+    pub fn record_response(&self, now: Instant) {
+        self.release_and_sample(now, |_, _| true);
     }
 
     /// Records an error response or an abandoned request. Failures can be faster than any real
     /// response, so the sample counts only if it exceeds the baseline latency.
-    pub fn failed(&self, now: Instant) {
+    pub fn record_failure(&self, now: Instant) {
         let is_sent = self.is_sent.get();
-        self.end(now, |window, waited| {
+        self.release_and_sample(now, |window, waited| {
             is_sent && !window.baseline.is_zero() && waited > window.baseline
         });
     }
 
-    fn end(&self, now: Instant, counts: impl Fn(&SampleWindow, Duration) -> bool) {
+    fn release_and_sample(&self, now: Instant, counts: impl Fn(&SampleWindow, Duration) -> bool) {
         for slot in [&self.backend, &self.service] {
             let Some((bounds, waiting)) = slot.take() else { continue };
             let limit = waiting.limit();
             let since = waiting.since;
-            limit.measure(|window| {
+            limit.try_update_window(|window| {
                 if counts(window, now.saturating_duration_since(since)) {
-                    measure(window, limit, &bounds, (since, now));
+                    record_sample(window, limit, &bounds, (since, now));
                 }
             });
         }
@@ -147,7 +147,7 @@ impl AdaptivePermit {
 }
 
 /// Adds a latency sample, and recomputes the limit when the window is complete.
-fn measure(
+fn record_sample(
     window: &mut SampleWindow,
     limit: &AdaptiveLimit,
     bounds: &AdaptiveConcurrency,
@@ -159,8 +159,8 @@ fn measure(
     let began = *window.began.get_or_insert(since);
     window.samples += 1;
     window.total_latency += now.saturating_duration_since(since);
-    window.latencies.add(now.saturating_duration_since(since));
-    window.peak = window.peak.max(limit.waiting());
+    window.latencies.record(now.saturating_duration_since(since));
+    window.peak = window.peak.max(limit.outstanding());
     let elapsed = now.saturating_duration_since(began);
     if elapsed < limits::ADAPTIVE_WINDOW || window.samples < limits::ADAPTIVE_SAMPLES_MIN {
         return;
@@ -173,7 +173,7 @@ fn measure(
         ),
         concurrency: window.total_latency.div_duration_f64(elapsed),
         peak: window.peak,
-        has_refused: limit.take_refused() > 0,
+        has_rejections: limit.take_refused() > 0,
     };
     let next = next_limit(window, &stats, bounds.min_requests.get(), now);
     let next = next.clamp(bounds.min_requests.get(), bounds.max_requests.get());
@@ -199,11 +199,11 @@ struct WindowStats {
     /// The mean number of outstanding requests, computed from the completed ones.
     concurrency: f64,
     peak: u32,
-    has_refused: bool,
+    has_rejections: bool,
 }
 
 fn next_limit(window: &mut SampleWindow, stats: &WindowStats, min: u32, now: Instant) -> u32 {
-    let WindowStats { limit, latency, latency_p10, peak, has_refused, .. } = *stats;
+    let WindowStats { limit, latency, latency_p10, peak, has_rejections: has_refused, .. } = *stats;
     window.baseline_p10 = window.baseline_p10.min(latency_p10);
     if let Some(before) = window.pre_probe_latency {
         if latency < before * 4 / 5 && limit > min {

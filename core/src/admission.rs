@@ -81,7 +81,7 @@ pub fn admit(
             return Admission::Wait(Box::new(QueuedRequest { slots, queued, charge }));
         }
         Ok(None) => check_limits(view, call, slots, charge, now),
-        Err(refusal) => Err(Rejection::of(refusal, "breaker")),
+        Err(refusal) => Err(Rejection::from_error(refusal, "breaker")),
     };
     limited.map_or_else(Admission::Refused, Admission::Permit)
 }
@@ -104,7 +104,7 @@ pub fn recheck(
     let backend = call.operation.backend;
     choose::find_export(view.snapshot, &view.local.cluster, backend, transport, port)
         .map(drop)
-        .map_err(|refusal| Rejection::of(refusal, "not_exported"))
+        .map_err(|refusal| Rejection::from_error(refusal, "not_exported"))
 }
 
 /// Charges the rate limits of a service for a request that its fallback is to serve. Its other
@@ -122,8 +122,8 @@ pub fn admit_fallback(
 /// local endpoint of that service, such as those that its fallback serves.
 pub fn check_access(snapshot: &Snapshot, call: &Call<'_>) -> Result<(), Rejection> {
     let verdict = authorize(snapshot, call.caller, &call.operation);
-    match verdict.refusal(call.caller) {
-        Some(refusal) => Err(Rejection::of(refusal, verdict.reason.label())),
+    match verdict.to_error(call.caller) {
+        Some(refusal) => Err(Rejection::from_error(refusal, verdict.reason.label())),
         None => Ok(()),
     }
 }
@@ -151,7 +151,7 @@ impl QueuedRequest {
     ) -> Poll<Result<Permit, Rejection>> {
         check_access(view.snapshot, call)?;
         let acquired = self.slots.acquire(view, call, waker);
-        if acquired.map_err(|refusal| Rejection::of(refusal, "breaker"))?.is_some() {
+        if acquired.map_err(|refusal| Rejection::from_error(refusal, "breaker"))?.is_some() {
             return Poll::Pending;
         }
         Poll::Ready(check_limits(view, call, std::mem::take(&mut self.slots), self.charge, now))
@@ -164,7 +164,7 @@ impl QueuedRequest {
 
     /// The rejection for a request whose queue timeout has expired.
     pub fn expire(self) -> Rejection {
-        Rejection::of(self.queued.refusal, "pending")
+        Rejection::from_error(self.queued.refusal, "pending")
     }
 }
 
@@ -191,14 +191,14 @@ fn check_limits(
     let is_request = operation.http.is_some();
     let adaptive =
         if is_request { adapt::acquire(view, call, now) } else { Ok(AdaptivePermit::default()) };
-    let adaptive = adaptive.map_err(|refusal| Rejection::of(refusal, "adaptive"))?;
+    let adaptive = adaptive.map_err(|refusal| Rejection::from_error(refusal, "adaptive"))?;
     let reserve = || {
         if !is_request {
             return Ok(CapacityPermit::default());
         }
         let services = (operation.service, operation.backend);
         capacity::acquire(view, services, &call.caller.cluster, now)
-            .map_err(|refusal| Rejection::of_code(RefusalCode::AtCapacity, refusal.text))
+            .map_err(|refusal| Rejection::from_refusal(RefusalCode::AtCapacity, refusal.text))
     };
     let capacity = match charge {
         RateLimitCharge::Due => rate::acquire(view, call, now, reserve)?,
@@ -210,7 +210,7 @@ fn check_limits(
 
 impl From<RateLimited> for Rejection {
     fn from(exceeded: RateLimited) -> Self {
-        Self { retry_after: Some(exceeded.wait), ..Self::of(exceeded.refusal, "limit") }
+        Self { retry_after: Some(exceeded.wait), ..Self::from_error(exceeded.refusal, "limit") }
     }
 }
 

@@ -124,19 +124,20 @@ pub fn is_in_zone(name: &str) -> bool {
     end.eq_ignore_ascii_case(CLUSTERSET_DOMAIN) && (start == 0 || name[..start].ends_with('.'))
 }
 
-pub fn answer(zone: &ZoneData<'_>, question: &DnsQuestion<'_>) -> DnsAnswer {
+pub fn resolve(zone: &ZoneData<'_>, question: &DnsQuestion<'_>) -> DnsAnswer {
     let snapshot = zone.snapshot;
     let lower = question.name.to_ascii_lowercase();
     let owner: Arc<str> =
         format!("{}.", question.name.strip_suffix('.').unwrap_or(question.name)).into();
     if !is_in_zone(question.name) {
-        let address = reverse::address(&lower).filter(|_| question.kind == DnsQueryType::Ptr);
-        let names = address.map(|address| reverse::names(zone, address, &owner));
+        let address =
+            reverse::parse_reverse_name(&lower).filter(|_| question.kind == DnsQueryType::Ptr);
+        let names = address.map(|address| reverse::ptr_records(zone, address, &owner));
         // Other addresses in the reverse zones are resolved upstream.
         let names = names.filter(|names| !names.is_empty());
         return names.map_or(DnsAnswer::OutOfZone, DnsAnswer::Records);
     }
-    let Some(name) = name::find(zone, &lower) else {
+    let Some(name) = name::lookup(zone, &lower) else {
         return DnsAnswer::NxDomain { soa: soa_record(snapshot) };
     };
     let one = |data| vec![RecordGroup::one(records::record(&owner, data))];

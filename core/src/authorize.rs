@@ -24,13 +24,13 @@ use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ResourceName, ServiceName, SpiffeId};
 use rialto_types::local::LocalTable;
 use rialto_types::policy::{AccessAction, AccessOperation};
-use rialto_types::route::is_normal_path;
+use rialto_types::route::is_normalized_path;
 use rialto_types::snapshot::{
     Access, AccessEntry, CompiledPolicy, CompiledRule, CompiledSource, Snapshot,
 };
 
 use crate::choose::{CallError, HttpRequest};
-use crate::normalize::{self, MethodOverride, decoded};
+use crate::normalize::{self, MethodOverride, percent_decode};
 
 /// The source of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -157,7 +157,7 @@ impl AuthzDecision<'_> {
 
     /// The error for the client; `None` if the call is allowed. A denial says how the caller was
     /// identified.
-    pub fn refusal(&self, caller: &CallerInfo) -> Option<CallError> {
+    pub fn to_error(&self, caller: &CallerInfo) -> Option<CallError> {
         let text = match self.reason {
             // No rule could name this caller, because it has no identity.
             AuthzReason::NoRuleMatches if caller.identity.is_none() => {
@@ -245,7 +245,7 @@ pub fn local_caller(snapshot: &Snapshot, table: &LocalTable, source: IpAddr) -> 
 
 /// Validates the caller identity that a peer gateway asserts. It must be in the peer's trust domain
 /// and must not be reserved.
-pub fn check_caller(
+pub fn verify_peer_caller(
     snapshot: &Snapshot,
     peer: &ClusterName,
     asserted: Option<SpiffeId>,
@@ -415,7 +415,7 @@ fn operation_matches(
     http: Option<&HttpRequest<'_>>,
 ) -> bool {
     let AccessOperation { methods, paths } = operation;
-    if operation.is_any() {
+    if operation.matches_all() {
         return true;
     }
     let Some(http) = http else { return action == AccessAction::Deny };
@@ -432,14 +432,14 @@ fn operation_matches(
 }
 
 /// Whether any server might read the path as one of `wanted`. For rules that restrict a request.
-pub(crate) fn is_path_within(wanted: &[String], path: &str) -> bool {
+pub(crate) fn may_match_any_path(wanted: &[String], path: &str) -> bool {
     wanted.is_empty()
         || !is_unambiguous_path(path)
         || wanted.iter().any(|it| path_may_match(it, path))
 }
 
 /// Whether every server reads the path as one of `wanted`. For rules that favour a request.
-pub(crate) fn is_path_certainly_within(wanted: &[String], path: &str) -> bool {
+pub(crate) fn matches_any_path(wanted: &[String], path: &str) -> bool {
     wanted.is_empty()
         || (is_unambiguous_path(path) && wanted.iter().any(|it| path_matches(it, path)))
 }
@@ -459,8 +459,8 @@ fn compare_paths(wanted: &str, path: &str, is_same: impl Fn(&u8, &u8) -> bool) -
         Some(prefix) => (prefix, true),
         None => (wanted, false),
     };
-    let mut rest = decoded(path);
-    decoded(wanted).all(|byte| rest.next().is_some_and(|other| is_same(&byte, &other)))
+    let mut rest = percent_decode(path);
+    percent_decode(wanted).all(|byte| rest.next().is_some_and(|other| is_same(&byte, &other)))
         && rest.next().is_none_or(|byte| is_prefix && byte == b'/')
 }
 
@@ -481,7 +481,7 @@ fn is_unambiguous_path(path: &str) -> bool {
             return false;
         }
     }
-    path.starts_with('/') && is_normal_path(path) && !normalize::has_dot_segment(path)
+    path.starts_with('/') && is_normalized_path(path) && !normalize::has_dot_segment(path)
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 use rialto_types::error::Code;
-use rialto_types::limits::PENDING_TIME_DEFAULT;
+use rialto_types::limits::PENDING_TIMEOUT_DEFAULT;
 use rialto_types::policy::CircuitBreakerSpec;
 use rialto_types::snapshot::{FromPolicy, TrafficEntry};
 
@@ -57,13 +57,14 @@ impl Slots {
             if held.is_some() {
                 continue;
             }
-            let ticket = ticket.or_else(|| gate.join_queue()).ok_or_else(|| gate.refusal())?;
+            let ticket =
+                ticket.or_else(|| gate.join_queue()).ok_or_else(|| gate.overflow_error())?;
             // Try again after joining the queue: a call that ended just before woke nobody.
-            *held = ticket.is_first(waker).then(|| gate.acquire()).flatten();
+            *held = ticket.poll_is_first(waker).then(|| gate.acquire()).flatten();
             if held.is_none() {
                 self.ticket = Some(ticket);
-                let timeout = gate.breaker.says.pending_timeout.unwrap_or(PENDING_TIME_DEFAULT);
-                return Ok(Some(Queued { timeout, refusal: gate.refusal() }));
+                let timeout = gate.breaker.says.pending_timeout.unwrap_or(PENDING_TIMEOUT_DEFAULT);
+                return Ok(Some(Queued { timeout, refusal: gate.overflow_error() }));
             }
         }
         self.ticket = None;
@@ -88,7 +89,7 @@ struct CircuitBreaker<'a> {
     is_request: bool,
     max: NonZeroU32,
     /// The percentage of the slots and of the queue that the call may fill, by its importance.
-    percent: u32,
+    importance_percent: u32,
 }
 
 impl<'a> CircuitBreaker<'a> {
@@ -98,11 +99,19 @@ impl<'a> CircuitBreaker<'a> {
         let is_request = call.operation.http.is_some();
         let max = if is_request { breaker.says.max_requests } else { breaker.says.max_connections };
         let percent = adapt::importance_percent(entry, call);
-        Some(Self { index, entry, state, breaker, is_request, max: max?, percent })
+        Some(Self {
+            index,
+            entry,
+            state,
+            breaker,
+            is_request,
+            max: max?,
+            importance_percent: percent,
+        })
     }
 
     fn acquire(&self) -> Option<ConcurrencySlot> {
-        let max = self.scaled(self.max);
+        let max = self.scale_by_importance(self.max);
         if self.is_request {
             self.state.requests.acquire(max, Some(&self.state.queue))
         } else {
@@ -111,22 +120,24 @@ impl<'a> CircuitBreaker<'a> {
     }
 
     fn has_waiter(&self) -> bool {
-        self.pending_max().is_some() && self.state.queue.has_waiter(self.percent)
+        self.pending_max().is_some() && self.state.queue.has_waiter(self.importance_percent)
     }
 
     fn join_queue(&self) -> Option<QueueTicket> {
-        self.state.queue.join(self.percent, self.scaled(self.pending_max()?))
+        self.state
+            .queue
+            .join(self.importance_percent, self.scale_by_importance(self.pending_max()?))
     }
 
     fn pending_max(&self) -> Option<NonZeroU32> {
         self.breaker.says.max_pending.filter(|_| self.is_request)
     }
 
-    fn scaled(&self, max: NonZeroU32) -> u32 {
-        (max.get().saturating_mul(self.percent) / 100).max(1)
+    fn scale_by_importance(&self, max: NonZeroU32) -> u32 {
+        (max.get().saturating_mul(self.importance_percent) / 100).max(1)
     }
 
-    fn refusal(&self) -> CallError {
+    fn overflow_error(&self) -> CallError {
         let service = &self.entry.service;
         let what = if self.is_request { "requests" } else { "connections" };
         let text = format!(

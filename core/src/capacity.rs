@@ -38,7 +38,7 @@ pub(crate) fn acquire(
         let gateways = snapshot.clusters.get(own).map_or(1, |entry| entry.gateways.len().max(1));
         let gateways = u32::try_from(gateways).unwrap_or(u32::MAX);
         let share = CapacityShare { capacity, gateways, is_remote: own != from };
-        share.acquire(state, now).ok_or_else(|| refusal(entry, own, capacity))
+        share.acquire(state, now).ok_or_else(|| capacity_error(entry, own, capacity))
     };
     let backend_slot = acquire_for(backend)?;
     let service_slot = if service == backend { None } else { acquire_for(service)? };
@@ -81,7 +81,7 @@ impl CapacityShare<'_> {
     }
 }
 
-fn refusal(entry: &TrafficEntry, own: &ClusterName, capacity: &Capacity) -> CallError {
+fn capacity_error(entry: &TrafficEntry, own: &ClusterName, capacity: &Capacity) -> CallError {
     let service = &entry.service;
     let policy = entry.capacity.as_ref().map(|configured| &configured.policy);
     let policy = policy.map(|name| format!(" (TrafficPolicy `{}/{name}`)", service.namespace));

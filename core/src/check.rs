@@ -52,7 +52,7 @@ pub struct StoredObjects {
 impl StoredObjects {
     pub fn from_state(state: &State, liveness: &LivenessReport) -> Self {
         let documents = |kind| {
-            state.keys(kind, None).filter_map(|key| problems::document(state, &key)).collect()
+            state.keys(kind, None).filter_map(|key| problems::with_problems(state, &key)).collect()
         };
         let (mut clusters, mut services): (Vec<Document>, Vec<Document>) =
             (documents(Kind::Cluster), documents(Kind::Service));
@@ -61,7 +61,11 @@ impl StoredObjects {
             document.status = status.and_then(|status| serde_json::to_value(status).ok());
         }
         services.iter_mut().for_each(|document| status::add_health(document, liveness));
-        Self { clusters, services, rules: Kind::with_problems().flat_map(documents).collect() }
+        Self {
+            clusters,
+            services,
+            rules: Kind::with_problem_status().flat_map(documents).collect(),
+        }
     }
 }
 
@@ -75,22 +79,22 @@ impl CheckInput {
 
     /// Runs all checks. `version` is the release of the program that runs them.
     pub fn check(&self, version: &str, now: Timestamp) -> Vec<CheckOutcome> {
-        let mut checks = components::control_plane(&self.status);
+        let mut checks = components::check_control_plane(&self.status);
         checks.extend(self.upgrade.as_ref().and_then(components::check_upgrade));
-        checks.extend(self.internal.control_plane(&self.status, now));
+        checks.extend(self.internal.check_control_plane(&self.status, now));
         let Some(stored) = &self.stored else {
             let text =
                 "cannot check clusters, services and rules while the control plane has no leader";
             checks.push(CheckOutcome::new("everything else", Level::Skipped, text));
             return checks;
         };
-        checks.extend(components::clusters(&self.status));
-        checks.extend(components::data_planes(&self.status));
+        checks.extend(components::check_clusters(&self.status));
+        checks.extend(components::check_data_planes(&self.status));
         checks.extend(self.internal.check_agent_connections(&self.status));
         checks.extend(clusters::check_each(&stored.clusters, version));
         checks.extend(clusters::check_connectivity(&stored.clusters, self.traffic.as_ref()));
-        checks.extend(services::services(&stored.services, &self.failing_services));
-        checks.extend(rules::rules(&stored.rules, now));
+        checks.extend(services::check_services(&stored.services, &self.failing_services));
+        checks.extend(rules::check_rules(&stored.rules, now));
         checks
     }
 }

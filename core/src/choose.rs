@@ -50,8 +50,8 @@ use balancing::BalancingPolicy;
 use route::PinMode;
 
 pub use balancing::{LoadGuard, track_load};
-pub use cluster::{RankedCluster, order};
-pub use filters::{RouteFilters, preflight, route_filters};
+pub use cluster::{RankedCluster, failover_order};
+pub use filters::{RouteFilters, preflight_headers, route_filters};
 pub use mirror::mirror_snapshot;
 pub use route::pins_sessions;
 pub use session::{ServedBy, StickySession};
@@ -281,8 +281,8 @@ fn choose_target<'a, T: DecisionTrace>(
     // A backend that a route chose inherits affinity.
     let wants_affinity = parent.client_affinity || routed.backend.client_affinity;
     let affinity = if wants_affinity { key() } else { None };
-    let balancing = BalancingPolicy::of(snapshot, &parent.name, &routed.backend.name);
-    let hashed = balancing.and_then(|rules| rules.key(request));
+    let balancing = BalancingPolicy::for_backend(snapshot, &parent.name, &routed.backend.name);
+    let hashed = balancing.and_then(|rules| rules.hash_key(request));
     let affinity = routed.session.or(hashed).or(affinity);
     if routed.session.is_some() {
         trace.step(Stage::Cluster, format_args!("session persistence selects the target"));
@@ -319,7 +319,7 @@ fn choose_target<'a, T: DecisionTrace>(
         backend: &routed.backend.name,
         port: routed.port,
         target,
-        route: routed.source,
+        route: routed.rule_name,
         timeout: routed.timeout,
         affinity,
     })
@@ -375,7 +375,7 @@ pub fn choose_endpoint(
     let endpoints = local_endpoints(table, service);
     let wants_affinity =
         |service| snapshot.services.get(service).is_some_and(|it| it.client_affinity);
-    let balancing = BalancingPolicy::of(snapshot, dialled, service);
+    let balancing = BalancingPolicy::for_backend(snapshot, dialled, service);
     let affinity = affinity.filter(|_| {
         let wants_affinity = entry.client_affinity || wants_affinity(dialled);
         let is_hashed = || balancing.is_some_and(|rules| rules.is_hash());
@@ -431,7 +431,7 @@ fn is_exported_by(
 }
 
 /// Whether `address` is still an endpoint of the service and is not failing its health checks.
-pub fn is_endpoint(
+pub fn is_live_endpoint(
     table: &LocalTable,
     service: &ServiceName,
     (transport, port): (Transport, u16),
@@ -451,7 +451,7 @@ pub fn reads_server_name(snapshot: &Snapshot, service: &ServiceName, port: u16) 
 }
 
 /// The application protocol of a TCP port; `None` if no cluster exports the port.
-pub fn protocol(snapshot: &Snapshot, service: &ServiceName, port: u16) -> Option<AppProtocol> {
+pub fn port_protocol(snapshot: &Snapshot, service: &ServiceName, port: u16) -> Option<AppProtocol> {
     protocol_of(snapshot.services.get(service)?, port)
 }
 
@@ -463,7 +463,7 @@ fn protocol_of(entry: &ServiceEntry, port: u16) -> Option<AppProtocol> {
 /// its endpoints fail their health checks, a TCP client is better refused than accepted and reset.
 /// HTTP ports stay open, to return an error response. So do ports with a route or fallback, and
 /// ports of a cluster that is only unreachable, because it may return while the client waits.
-pub fn is_served(
+pub fn should_accept(
     snapshot: &Snapshot,
     table: &LocalTable,
     health: &Health,

@@ -33,7 +33,7 @@ pub fn compile(state: &State, cluster: &ClusterName) -> (Vec<SnapshotEntry>, Vec
     let mut problems = Vec::new();
     let common = Compilation::with_problems(state, &Compilation::default(), &mut problems);
     let sources = common.sources(cluster);
-    let entries = sources.iter().map(|(_, source)| source.entry());
+    let entries = sources.iter().map(|(_, source)| source.to_entry());
     (entries.collect(), common.problems(cluster, problems))
 }
 
@@ -43,7 +43,7 @@ fn cluster_entry(cluster: &ClusterView<'_>) -> ClusterEntry {
     ClusterEntry {
         name: cluster.name.clone(),
         trust_domain: trust_domain(cluster.name),
-        anchors: cluster.authority().trusted().map(|ca| ca.certificate.clone()).collect(),
+        anchors: cluster.cas().trusted().map(|ca| ca.certificate.clone()).collect(),
         gateways,
         drained: cluster.spec.drained,
         region: cluster.spec.region.clone(),
@@ -51,7 +51,7 @@ fn cluster_entry(cluster: &ClusterView<'_>) -> ClusterEntry {
 }
 
 /// Merges all exports of a service. `None` if no cluster exports it.
-fn definition(
+fn merge_exports(
     state: &State,
     service: &ServiceName,
     problems: &mut Vec<Problem>,
@@ -69,7 +69,11 @@ fn definition(
 }
 
 /// Compiles the FailoverPolicy that targets the service. If there are several, the oldest wins.
-fn failover(state: &State, service: &ServiceName, problems: &mut Vec<Problem>) -> FailoverEntry {
+fn compile_failover(
+    state: &State,
+    service: &ServiceName,
+    problems: &mut Vec<Problem>,
+) -> FailoverEntry {
     let mut chosen: Option<(FailoverEntry, String)> = None;
     for resource in oldest_first(state, service, Kind::FailoverPolicy) {
         let Spec::FailoverPolicy(spec) = &resource.spec else { continue };
@@ -108,7 +112,7 @@ fn default_failover() -> FailoverEntry {
 
 /// Collects the problems that can be found in each object on its own.
 fn check_objects(state: &State, problems: &mut Vec<Problem>) {
-    for resource in Kind::with_problems().flat_map(|kind| state.resources(kind)) {
+    for resource in Kind::with_problem_status().flat_map(|kind| state.resources(kind)) {
         problems::check_references(state, resource, problems);
         routes::check_weights(resource, problems);
         access::check_operations(state, resource, problems);
@@ -120,11 +124,11 @@ fn check_objects(state: &State, problems: &mut Vec<Problem>) {
 fn oldest_first<'a>(state: &'a State, service: &ServiceName, kind: Kind) -> Vec<&'a Resource> {
     let naming = state.referrers(&Reference::Service(service.clone()));
     let mut resources: Vec<&Resource> = naming.filter(|it| it.spec.kind() == kind).collect();
-    resources.sort_by_key(|resource| age(resource));
+    resources.sort_by_key(|resource| age_sort_key(resource));
     resources
 }
 
-fn age(resource: &Resource) -> impl Ord + use<'_> {
+fn age_sort_key(resource: &Resource) -> impl Ord + use<'_> {
     let metadata = &resource.metadata;
     (metadata.created_at, &metadata.namespace, &metadata.name)
 }

@@ -73,7 +73,7 @@ pub struct UpstreamProtocol {
 impl UpstreamProtocol {
     /// The minimum format that the destination gateway must support; an older one would use
     /// HTTP/1.1.
-    pub fn format(self) -> Format {
+    pub fn min_format(self) -> Format {
         match (self.protocol, self.is_guess) {
             (AppProtocol::Http2, true) => Format::SEVENTH,
             (protocol, _) => protocol.format(),
@@ -89,7 +89,7 @@ pub fn upstream_protocol(
     downstream: DownstreamProtocol,
 ) -> UpstreamProtocol {
     use AppProtocol::{Auto, Detect, Http, Http2};
-    let (protocol, is_guess) = match (choose::protocol(snapshot, backend, port), downstream) {
+    let (protocol, is_guess) = match (choose::port_protocol(snapshot, backend, port), downstream) {
         (Some(Http2), DownstreamProtocol::Upgrade) => (Http, true),
         (Some(Http2), _) => (Http2, false),
         (Some(Auto | Detect), DownstreamProtocol::Http2) => (Http2, true),

@@ -10,7 +10,7 @@ use rialto_types::service::{AppProtocol, Transport, dns_name};
 use rialto_types::snapshot::Snapshot;
 
 use crate::answer::{self, ReverseIndex, RoutedFamilies, ZoneData};
-use crate::authorize::{CallerInfo, Operation, authorize, check_caller};
+use crate::authorize::{CallerInfo, Operation, authorize, verify_peer_caller};
 use crate::choose::{
     self, CallError, DecisionTrace, FlowKind, HttpRequest, RouteRequest, SEE_EXPLAIN, Stage,
 };
@@ -73,13 +73,13 @@ fn trace_request(
     let head = HttpRequest::new(method, path, query, &headers);
     let http = protocol.is_http().then_some(head);
     let server_name = request.server_name.as_deref();
-    let flow = flow(http, protocol, server_name);
+    let flow = flow_kind(http, protocol, server_name);
     let call = RouteRequest { service: &request.service, port, flow, caller: None, excluded: &[] };
-    let caller = check_caller(snapshot, &request.from_cluster, request.caller.clone());
+    let caller = verify_peer_caller(snapshot, &request.from_cluster, request.caller.clone());
     let filters =
         http.and_then(|http| choose::route_filters(snapshot, &request.service, port, http));
     // Authorization applies to the rewritten path, which is what the service receives.
-    let rewritten = filters.and_then(|filters| filters.path(path));
+    let rewritten = filters.and_then(|filters| filters.rewritten_path(path));
     let authz_http =
         http.map(|http| HttpRequest { path: rewritten.as_deref().unwrap_or(path), ..http });
     let check_access = |backend, steps: &mut Vec<ExplainStep>| {
@@ -88,7 +88,8 @@ fn trace_request(
     };
     let check_faults = |backend, steps: &mut Vec<ExplainStep>| {
         let operation = Operation { service: &request.service, backend, http: authz_http };
-        policies::faults(snapshot, &operation, caller.as_ref().ok()?, (protocol, time), steps)
+        let caller = caller.as_ref().ok()?;
+        policies::explain_faults(snapshot, &operation, caller, (protocol, time), steps)
     };
     let host = format!("{}:{port}", dns_name(&request.service));
     if let Some((status, location)) = filters.and_then(|it| it.redirect(&host, port, &head)) {
@@ -99,7 +100,7 @@ fn trace_request(
     let Some(LocalView { table, health }) = view else {
         let (backend, port) = choose::choose_backend(snapshot, &call, draw, steps)?;
         let denied = check_access(backend, steps).or_else(|| check_faults(backend, steps));
-        return Ok((without_view(&request.from_cluster, backend, port, steps), denied));
+        return Ok((explain_without_gateway(&request.from_cluster, backend, port, steps), denied));
     };
     let choice = match choose::choose_traced(snapshot, table, health, &call, now, draw, steps) {
         Ok(choice) => choice,
@@ -120,7 +121,7 @@ fn trace_request(
 }
 
 /// Describes the destination as far as the control plane knows it.
-fn without_view(
+fn explain_without_gateway(
     cluster: &ClusterName,
     backend: &ServiceName,
     port: u16,
@@ -133,7 +134,7 @@ fn without_view(
     )
 }
 
-fn flow<'a>(
+fn flow_kind<'a>(
     http: Option<HttpRequest<'a>>,
     protocol: AppProtocol,
     server_name: Option<&'a str>,
@@ -204,7 +205,7 @@ fn explain_name(
         steps.step(Stage::Name, format_args!("{dns} is {}", addresses.join(", ")));
     }
     let protocol = match transport {
-        Transport::Tcp => choose::protocol(snapshot, service, port).unwrap_or_default(),
+        Transport::Tcp => choose::port_protocol(snapshot, service, port).unwrap_or_default(),
         Transport::Udp => AppProtocol::Udp,
     };
     steps.step(Stage::Name, format_args!("port {port} speaks {}", protocol.as_str()));
@@ -225,7 +226,7 @@ fn explain_access(
 ) -> Option<CallError> {
     let allowed = caller.and_then(|caller| {
         let verdict = authorize(snapshot, &caller, operation);
-        verdict.refusal(&caller).map_or(Ok(verdict.to_string()), Err)
+        verdict.to_error(&caller).map_or(Ok(verdict.to_string()), Err)
     });
     match &allowed {
         Ok(text) => steps.step(Stage::Access, format_args!("{text}")),

@@ -42,14 +42,14 @@ pub fn sample(
     if snapshot.traffic.is_empty() {
         return None;
     }
-    let (_, entry, fault) = matching(snapshot, service, backend, caller, now)
+    let (_, entry, fault) = matching_faults(snapshot, service, backend, caller, now)
         .find(|(number, _, fault)| hits(fault, mix(draw, *number)))?;
     let delay = if fault.loss { FAULT_DELAY_MAX } else { fault.delay.unwrap_or_default() };
     Some(InjectedFault { delay, action: action(entry, fault) })
 }
 
 /// The active faults that match the caller, each with the `mix` step for its sampling.
-pub fn matching<'a>(
+pub fn matching_faults<'a>(
     snapshot: &'a Snapshot,
     service: &'a ServiceName,
     backend: &'a ServiceName,
@@ -75,7 +75,7 @@ pub fn drops_datagram(
     now: Timestamp,
     draw: u64,
 ) -> bool {
-    matching(snapshot, service, backend, caller, now)
+    matching_faults(snapshot, service, backend, caller, now)
         .any(|(number, _, fault)| fault.loss && hits(fault, mix(draw, number)))
 }
 

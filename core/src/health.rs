@@ -68,7 +68,7 @@ pub struct Health {
     runtime: Runtime,
     notices: VecDeque<HealthNotice>,
     /// A lower bound for the next time at which `handle_timeout` has work.
-    next: Option<Instant>,
+    next_timeout: Option<Instant>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -129,7 +129,7 @@ pub enum EndpointOutcome {
 
 impl EndpointOutcome {
     /// Converts a call's outcome; `None` if it alone says nothing about the endpoint.
-    pub fn of(call: outcome::Outcome) -> Option<Self> {
+    pub fn from_call(call: outcome::Outcome) -> Option<Self> {
         match call {
             outcome::Outcome::Served => Some(Self::Success),
             outcome::Outcome::Failed(Cause::ErrorResponse) => Some(Self::ServerError),
@@ -167,13 +167,15 @@ impl Health {
             }
             HealthEvent::Call { address, outcome } => self.observe_call(address, outcome, now),
             HealthEvent::Responded { address, took } => {
-                self.responsiveness.responded(address, took, now)
+                self.responsiveness.record_response(address, took, now)
             }
             HealthEvent::Latency { address, took } => {
-                self.sample(Transport::Tcp, address, now, |sampled| sampled.is_slow(took));
+                self.sample_or_eject(Transport::Tcp, address, now, |sampled| {
+                    sampled.record_latency(took)
+                });
             }
             HealthEvent::EjectedElsewhere { transport, address, duration } => {
-                let endpoints = self.endpoints_mut(transport);
+                let endpoints = self.outliers_mut(transport);
                 if let Some(next) = endpoints.apply_ejection(address, duration, now) {
                     self.wake_at(next);
                 }
@@ -185,7 +187,7 @@ impl Health {
             HealthEvent::PeerSeen { peer, path } => self.observe_seen(peer, path, now),
             HealthEvent::PeerLost { peer } => {
                 let changed = self.gateway_mut(peer).mark_lost();
-                self.peer_mut(peer.cluster).note_lost(now);
+                self.peer_mut(peer.cluster).mark_lost_if_all_down(now);
                 if changed {
                     let cluster = peer.cluster.clone();
                     let gateway = peer.gateway.clone();
@@ -278,17 +280,17 @@ impl Health {
 
     /// When `handle_timeout` should be called next.
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.next
+        self.next_timeout
     }
 
     /// Ends ejections, marks unresponsive peers as down, and expires old summaries.
     pub fn handle_timeout(&mut self, now: Instant) {
-        if self.next.is_none_or(|next| now < next) {
+        if self.next_timeout.is_none_or(|next| now < next) {
             return;
         }
         let mut notices = Vec::new();
         for transport in [Transport::Tcp, Transport::Udp] {
-            self.endpoints_mut(transport).handle_timeout(now, |address| {
+            self.outliers_mut(transport).handle_timeout(now, |address| {
                 notices.push(HealthNotice::EndpointReturned { transport, address });
             });
         }
@@ -302,7 +304,7 @@ impl Health {
             self.notify(notice);
         }
         let outliers = [&self.tcp, &self.udp].into_iter().filter_map(Outliers::next_deadline);
-        self.next =
+        self.next_timeout =
             outliers.chain(self.peers.values().filter_map(PeerCluster::next_deadline)).min();
     }
 
@@ -312,13 +314,13 @@ impl Health {
     }
 
     /// A peer gateway's state as this gateway sees it.
-    pub fn gateway(&self, peer: PeerRef<'_>, now: Instant) -> GatewayState {
+    pub fn gateway_state(&self, peer: PeerRef<'_>, now: Instant) -> GatewayState {
         let known = self.peers.get(peer.cluster).and_then(|p| p.gateways.get(peer.gateway));
         known.map_or(GatewayState::Unknown, |gateway| gateway.state(now))
     }
 
     /// A peer cluster's summary of a service port and its age; `None` if unknown.
-    pub fn summary(
+    pub fn peer_summary(
         &self,
         cluster: &ClusterName,
         service: &ServiceName,
@@ -347,7 +349,7 @@ impl Health {
         now: Instant,
     ) -> Option<Duration> {
         self.recovered_at?;
-        self.slow_start.service(service, now)
+        self.slow_start.since_recovery(service, now)
     }
 
     /// The percentage of its calls that a local endpoint gets during slow start.
@@ -358,12 +360,12 @@ impl Health {
         ramp: Duration,
         now: Instant,
     ) -> u32 {
-        let since = self.slow_start.endpoint(service, address, now);
+        let since = self.slow_start.endpoint_age(service, address, now);
         since.map_or(100, |since| ramp_percent(since, ramp))
     }
 
     /// The local endpoints that failed recently.
-    pub fn endpoints(&self, transport: Transport) -> &Outliers {
+    pub fn outliers(&self, transport: Transport) -> &Outliers {
         match transport {
             Transport::Tcp => &self.tcp,
             Transport::Udp => &self.udp,
@@ -372,7 +374,7 @@ impl Health {
 
     /// The health summaries to send to peers, one per exported service port. If a port number is
     /// used for both TCP and UDP, the TCP summary covers both.
-    pub fn summaries(
+    pub fn local_summaries(
         &self,
         snapshot: &Snapshot,
         table: &LocalTable,
@@ -392,7 +394,7 @@ impl Health {
             for (transport, port) in tcp.chain(udp.map(|port| (Transport::Udp, port))) {
                 let endpoints = table.services.get(service).map_or(&[][..], |list| &**list);
                 let HealthCounts { usable, total } =
-                    self.counts(endpoints, transport, port, |_| false, now);
+                    self.count_endpoints(endpoints, transport, port, |_| false, now);
                 let service = service.clone();
                 summaries.push(HealthSummary { service, port, healthy: usable, total });
             }
@@ -401,7 +403,7 @@ impl Health {
     }
 
     /// Counts the local endpoints of a port, except those for which `skip` is true.
-    pub(crate) fn counts(
+    pub(crate) fn count_endpoints(
         &self,
         endpoints: &[LocalEndpoint],
         transport: Transport,
@@ -417,7 +419,7 @@ impl Health {
             }
             counts.total += 1;
             let is_eligible = endpoint.health != EndpointHealth::Unhealthy;
-            let is_ejected = self.endpoints(transport).ejected_until(address, now).is_some();
+            let is_ejected = self.outliers(transport).ejected_until(address, now).is_some();
             counts.usable += u32::from(is_eligible && !is_ejected);
         }
         counts
@@ -427,7 +429,7 @@ impl Health {
         let counted = if let outcome::Outcome::Failed(Cause::NoResponse { waited }) = outcome {
             self.responsiveness.is_frozen(address, waited, now).then_some(EndpointOutcome::Reset)
         } else {
-            EndpointOutcome::of(outcome)
+            EndpointOutcome::from_call(outcome)
         };
         if let Some(counted) = counted {
             self.observe_endpoint(Transport::Tcp, address, counted, now);
@@ -443,13 +445,13 @@ impl Health {
     ) {
         let sampler = self.samplers.get(&(transport, address));
         let rules = sampler.map_or(OutlierDetection::DEFAULT, |sampler| sampler.rules);
-        if let Some(failed) = self.endpoints_mut(transport).observe(address, outcome, &rules, now) {
+        if let Some(failed) = self.outliers_mut(transport).observe(address, outcome, &rules, now) {
             self.handle_failure(transport, address, &failed);
         }
-        self.sample(transport, address, now, |sampled| sampled.fails_often(outcome));
+        self.sample_or_eject(transport, address, now, |sampled| sampled.record_outcome(outcome));
     }
 
-    fn sample(
+    fn sample_or_eject(
         &mut self,
         transport: Transport,
         address: SocketAddr,
@@ -457,12 +459,12 @@ impl Health {
         is_bad: impl FnOnce(&mut OutlierSampler) -> bool,
     ) {
         // Calls sent before the ejection carry no new information.
-        let is_ejected = self.endpoints(transport).ejected_until(address, now).is_some();
+        let is_ejected = self.outliers(transport).ejected_until(address, now).is_some();
         let Some(sampled) = self.samplers.get_mut(&(transport, address)) else { return };
         let rules = sampled.rules;
         if !is_ejected
             && is_bad(sampled)
-            && let Some(failed) = self.endpoints_mut(transport).eject(address, &rules, now)
+            && let Some(failed) = self.outliers_mut(transport).eject(address, &rules, now)
         {
             self.handle_failure(transport, address, &failed);
         }
@@ -474,7 +476,7 @@ impl Health {
         address: SocketAddr,
         failed: &FailureEffect,
     ) {
-        self.wake_at(failed.next);
+        self.wake_at(failed.deadline);
         let Some(duration) = failed.ejected_for else { return };
         if let Some(sampled) = self.samplers.get_mut(&(transport, address)) {
             *sampled = OutlierSampler::new(sampled.rules);
@@ -482,7 +484,7 @@ impl Health {
         self.notify(HealthNotice::EndpointEjected { transport, address, duration });
     }
 
-    fn endpoints_mut(&mut self, transport: Transport) -> &mut Outliers {
+    fn outliers_mut(&mut self, transport: Transport) -> &mut Outliers {
         match transport {
             Transport::Tcp => &mut self.tcp,
             Transport::Udp => &mut self.udp,
@@ -496,7 +498,7 @@ impl Health {
             self.wake_at(next);
         }
         if changed {
-            if self.peer_mut(peer.cluster).note_up(now) {
+            if self.peer_mut(peer.cluster).mark_recovered(now) {
                 self.recovered_at = Some(now);
             }
             let cluster = peer.cluster.clone();
@@ -521,7 +523,7 @@ impl Health {
     }
 
     fn wake_at(&mut self, at: Instant) {
-        self.next = Some(self.next.map_or(at, |next| next.min(at)));
+        self.next_timeout = Some(self.next_timeout.map_or(at, |next| next.min(at)));
     }
 
     fn notify(&mut self, notice: HealthNotice) {

@@ -37,7 +37,7 @@ pub fn vacancy(agent: &ComponentContact, waited: Duration, is_unsettled: bool) -
 
 /// Refuses an agent that was replaced while it was disconnected and still has a valid certificate.
 /// Agents of earlier releases do not report their join token, and pass.
-pub fn check_current(
+pub fn check_not_replaced(
     cluster: &ClusterView<'_>,
     joined_by: &str,
     format: Format,
@@ -82,7 +82,7 @@ pub struct DisconnectedAgent<'a> {
     /// The name of the token with which it joined.
     pub joined_by: &'a str,
     /// The last token that it redeemed or rejected since it started.
-    pub tried: Option<&'a JoinToken>,
+    pub last_tried: Option<&'a JoinToken>,
 }
 
 /// What a disconnected agent does with the join token in its file.
@@ -96,8 +96,11 @@ pub enum TokenAction {
 
 /// Decides whether an agent joins again. The control plane may have been restored at another
 /// address, or from a backup that does not know this cluster.
-pub fn rejoin(agent: &DisconnectedAgent<'_>, token: &JoinToken) -> TokenAction {
-    if !agent.has_failed || agent.tried == Some(token) || token.name.as_str() == agent.joined_by {
+pub fn rejoin_action(agent: &DisconnectedAgent<'_>, token: &JoinToken) -> TokenAction {
+    if !agent.has_failed
+        || agent.last_tried == Some(token)
+        || token.name.as_str() == agent.joined_by
+    {
         return TokenAction::Ignore;
     }
     let is_own_cluster = token.cluster.as_ref().map(trust_domain) == Some(agent.id.trust_domain());

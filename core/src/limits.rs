@@ -56,7 +56,7 @@ pub(crate) const VIEW_TOPOLOGY_EDGES_MAX: usize = 1_000;
 pub(crate) const VIEW_CALLERS_MAX: usize = 50;
 /// Below this many requests in the rate window, the error rate is significant only if most requests
 /// fail.
-pub(crate) const VIEW_JUDGED_REQUESTS_MIN: u64 = 20;
+pub(crate) const VIEW_SAMPLE_REQUESTS_MIN: u64 = 20;
 /// The error rate at which a service is degraded: above the noise of restarts, below what callers
 /// tolerate for long.
 pub(crate) const VIEW_DEGRADED_ERROR_SHARE: f64 = 0.02;
@@ -98,7 +98,7 @@ pub(crate) const QUOTA_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// leader has noticed, and all gateways with larger shares have shrunk.
 pub(crate) const QUOTA_SETTLE_TIME: Duration = Duration::from_secs(4);
 /// A gateway without demand keeps an equal share divided by this: 2 % for all gateways together.
-pub(crate) const QUOTA_RESERVE: u32 = 50;
+pub(crate) const QUOTA_RESERVE_DIVISOR: u32 = 50;
 /// Unacknowledged allocation rounds per gateway: more than happen in one lease.
 pub(crate) const QUOTA_ROUNDS_MAX: usize = 16;
 /// Rate limits that a gateway reports, at 100 bytes each; the others are divided equally.
@@ -209,13 +209,13 @@ pub(crate) const TRAFFIC_GATEWAYS_MAX: usize = 4_096;
 /// Flows in one API response.
 pub(crate) const TRAFFIC_FLOWS_MAX: usize = 1_000;
 /// Points in a historical series: as many as a chart can show.
-pub(crate) const TRAFFIC_PAST_STEPS: usize = 120;
+pub(crate) const TRAFFIC_HISTORY_POINTS: usize = 120;
 /// The shortest scrape interval expected of Prometheus.
-pub(crate) const TRAFFIC_PAST_STEP_MIN: Duration = Duration::from_secs(15);
+pub(crate) const TRAFFIC_HISTORY_STEP_MIN: Duration = Duration::from_secs(15);
 /// Historical ranges end at a multiple of this, which is still close to now.
-pub(crate) const TRAFFIC_PAST_GRID: Duration = Duration::from_secs(60);
+pub(crate) const TRAFFIC_HISTORY_ALIGN: Duration = Duration::from_secs(60);
 /// Rates need two scrapes, which are a minute apart by default.
-pub(crate) const TRAFFIC_PAST_WINDOW_MIN: Duration = Duration::from_secs(180);
+pub(crate) const TRAFFIC_HISTORY_WINDOW_MIN: Duration = Duration::from_secs(180);
 
 // a gateway's memory
 
@@ -269,7 +269,7 @@ pub(crate) const ENDPOINT_LOADS_MAX: usize = 1_024;
 /// Entries that are searched for an endpoint's counters.
 pub(crate) const ENDPOINT_LOAD_PROBES_MAX: usize = 16;
 /// How long the counters of an endpoint without calls are kept; by then its latency is stale.
-pub(crate) const ENDPOINT_LOAD_KEPT: Duration = Duration::from_secs(60);
+pub(crate) const ENDPOINT_LOAD_TTL: Duration = Duration::from_secs(60);
 /// Callers that one rate limit tells apart, at 16 bytes each. Beyond it some share a bucket.
 pub(crate) const RATE_BUCKETS_MAX: usize = 4_096;
 /// Cells that are searched for a caller's bucket.
@@ -309,4 +309,4 @@ pub(crate) const CA_EXPIRY_WARNING: Duration = Duration::from_secs(30 * 24 * 360
 pub(crate) const DISMISSAL_TIME_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 /// How long `check` reports a duplicate agent after it was rejected; a running duplicate retries
 /// sooner.
-pub(crate) const AGENT_COPY_SHOWN: Duration = Duration::from_secs(15);
+pub(crate) const DUPLICATE_AGENT_TTL: Duration = Duration::from_secs(15);

@@ -71,7 +71,7 @@ pub fn convergence(
 }
 
 /// Warns about connected gateways whose release cannot read all of `format`.
-pub fn outdated(subscribers: &[SubscriberStatus], format: Format) -> Vec<String> {
+pub fn outdated_warnings(subscribers: &[SubscriberStatus], format: Format) -> Vec<String> {
     let is_older = |part: &&SubscriberStatus| {
         let reads = part.format.map(Format::from);
         part.role == Role::Gateway

@@ -40,7 +40,7 @@ pub enum Priority {
 
 impl MemoryUsage {
     /// The size up to which one buffer may grow now.
-    pub fn share(self, priority: Priority) -> usize {
+    pub fn buffer_limit(self, priority: Priority) -> usize {
         self.free(priority) / limits::MEMORY_SHARE_DIVISOR
     }
 
@@ -57,7 +57,7 @@ impl MemoryUsage {
 
     /// The next size of a connection-level window that currently has `current` bytes.
     pub fn shared_window(self, current: usize, wanted: usize) -> usize {
-        wanted.min(current.saturating_add(self.share(Priority::Shared)))
+        wanted.min(current.saturating_add(self.buffer_limit(Priority::Shared)))
     }
 
     /// How many bytes to read from a socket at once. A flow holds them while its writer is blocked.
@@ -66,7 +66,7 @@ impl MemoryUsage {
             0 => limits::MEMORY_READ_BYTES_MIN,
             _ => limits::WINDOW_BYTES_MIN,
         };
-        wanted.min(self.share(Priority::Normal).max(minimum))
+        wanted.min(self.buffer_limit(Priority::Normal).max(minimum))
     }
 
     /// Whether one buffer may hold `bytes` now. A buffer of the smallest size always may.

@@ -19,7 +19,7 @@ pub enum MethodOverride<'a> {
 impl<'a> MethodOverride<'a> {
     pub fn from_headers(headers: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> Self {
         let overrides = headers.into_iter().filter(|(name, _)| is_override_header(name.as_bytes()));
-        overrides.fold(Self::None, |found, (_, value)| found.and(value))
+        overrides.fold(Self::None, |found, (_, value)| found.merge_value(value))
     }
 
     /// Adds the `_method` query parameter, which frameworks honour in a POST.
@@ -28,11 +28,11 @@ impl<'a> MethodOverride<'a> {
             return self;
         };
         let pairs = query.split(['&', ';']).filter_map(|pair| pair.split_once('='));
-        let overrides = pairs.filter(|(name, _)| decoded(name).eq(*b"_method"));
-        overrides.fold(self, |found, (_, value)| found.and(value.as_bytes()))
+        let overrides = pairs.filter(|(name, _)| percent_decode(name).eq(*b"_method"));
+        overrides.fold(self, |found, (_, value)| found.merge_value(value.as_bytes()))
     }
 
-    fn and(self, value: &'a [u8]) -> Self {
+    fn merge_value(self, value: &'a [u8]) -> Self {
         let value = value.trim_ascii();
         if value.is_empty() {
             return self;
@@ -139,7 +139,7 @@ fn merge_slashes(path: &str) -> String {
 }
 
 /// The bytes of a text with `%XX` decoded. A `%` without two hex digits stays.
-pub(crate) fn decoded(text: &str) -> impl Iterator<Item = u8> {
+pub(crate) fn percent_decode(text: &str) -> impl Iterator<Item = u8> {
     let mut rest = text.as_bytes();
     std::iter::from_fn(move || {
         let (first, after) = rest.split_first()?;

@@ -36,7 +36,7 @@ pub use allocator::{DemandReport, QuotaAllocator};
 pub use client::QuotaClient;
 
 /// Whether any policy has a rate limit. If not, no quota messages are needed.
-pub fn is_used(state: &State) -> bool {
+pub fn has_rate_limits(state: &State) -> bool {
     state.resources(Kind::TrafficPolicy).any(|resource| {
         let Spec::TrafficPolicy(spec) = &resource.spec else { return false };
         !spec.limits.is_empty()

@@ -21,7 +21,7 @@ use rialto_types::quota::WHOLE;
 use rialto_types::snapshot::{LimitEntry, LimitKey, Snapshot, TrafficEntry};
 use rialto_types::usage::EndpointUsage;
 
-use crate::authorize::{Call, caller_matches, is_path_within, namespace_of};
+use crate::authorize::{Call, caller_matches, may_match_any_path, namespace_of};
 use crate::choose::CallError;
 use crate::runtime::{GatewayView, RateLimiter, TokenBucket};
 use crate::{limits, quota};
@@ -45,10 +45,10 @@ pub(crate) fn acquire<R, E: From<RateLimited>>(
 ) -> Result<R, E> {
     bytes::check_backlog(view, call, now)?;
     let unit = if call.operation.http.is_some() { Unit::Requests } else { Unit::Connections };
-    let rates = || rates(view, call, unit, now);
-    if let Some(rate) = rates().find(|rate| !rate.wait(1).is_zero()) {
+    let rates = || effective_rates(view, call, unit, now);
+    if let Some(rate) = rates().find(|rate| !rate.wait_time(1).is_zero()) {
         rates().for_each(|rate| rate.record_demand(1));
-        return Err(rate.exceeded(call, rate.wait(1)).into());
+        return Err(rate.rejection(call, rate.wait_time(1)).into());
     }
     let entered = enter()?;
     for rate in rates() {
@@ -69,7 +69,7 @@ fn matching_limits<'a>(
     let is_match = move |limit: &LimitEntry| {
         limit.unit == unit
             && caller_matches(&limit.from, caller)
-            && path.map_or(!limit.needs_http(), |path| is_path_within(&limit.paths, path))
+            && path.map_or(!limit.needs_http(), |path| may_match_any_path(&limit.paths, path))
     };
     let policies = call.operation.services().filter_map(move |name| view.policy(name));
     policies.flat_map(move |(entry, state)| {
@@ -80,7 +80,7 @@ fn matching_limits<'a>(
 }
 
 /// This gateway's share of each matching limit that is currently active.
-fn rates<'a>(
+fn effective_rates<'a>(
     view: GatewayView<'a>,
     call: &'a Call<'a>,
     unit: Unit,
@@ -92,7 +92,7 @@ fn rates<'a>(
     });
     active.map(move |(entry, limit, limiter)| {
         let gateways = snapshot.clusters.get(&local.cluster).map_or(1, |it| it.gateways.len());
-        let bucket = limiter.bucket(limit, key(limit, call), now);
+        let bucket = limiter.bucket(limit, bucket_key(limit, call), now);
         let part = bucket.share().or_else(|| limiter.share());
         let equal = (1, gateways.max(1) as u128);
         let (mut parts, of) = part.map_or(equal, |part| (part.get().into(), WHOLE.into()));
@@ -107,7 +107,7 @@ fn rates<'a>(
             share: part,
             amount: u128::from(limit.amount.get()) * parts,
             per_ns: (limit.per.as_nanos() * of).max(1),
-            burst: capped((u128::from(limit.burst.get()) * parts).div_ceil(of)),
+            burst: saturating_u64((u128::from(limit.burst.get()) * parts).div_ceil(of)),
         }
     })
 }
@@ -128,11 +128,11 @@ struct EffectiveRate<'a> {
 
 impl EffectiveRate<'_> {
     fn time_ns(&self, amount: u64) -> u64 {
-        capped(self.per_ns.saturating_mul(amount.into()) / self.amount)
+        saturating_u64(self.per_ns.saturating_mul(amount.into()) / self.amount)
     }
 
     fn amount_in(&self, time_ns: u128) -> u64 {
-        capped(self.amount.saturating_mul(time_ns) / self.per_ns)
+        saturating_u64(self.amount.saturating_mul(time_ns) / self.per_ns)
     }
 
     fn spent_ns(&self) -> u64 {
@@ -140,7 +140,7 @@ impl EffectiveRate<'_> {
     }
 
     /// The time until `amount` more is allowed.
-    fn wait(&self, amount: u64) -> Duration {
+    fn wait_time(&self, amount: u64) -> Duration {
         let spent_ns = self.spent_ns().saturating_add(self.time_ns(amount));
         Duration::from_nanos(spent_ns.saturating_sub(self.time_ns(self.burst)))
     }
@@ -156,16 +156,16 @@ impl EffectiveRate<'_> {
             self.limiter.add_demand(amount);
         } else {
             let whole_ns = u128::from(self.time_ns(amount)) * u128::from(share.get());
-            self.bucket.add_demand(capped(whole_ns / u128::from(WHOLE)));
+            self.bucket.add_demand(saturating_u64(whole_ns / u128::from(WHOLE)));
         }
     }
 
-    fn exceeded(&self, call: &Call<'_>, wait: Duration) -> RateLimited {
-        RateLimited { refusal: refusal(self.entry, self.limit, call), wait }
+    fn rejection(&self, call: &Call<'_>, wait: Duration) -> RateLimited {
+        RateLimited { refusal: rate_limit_error(self.entry, self.limit, call), wait }
     }
 }
 
-fn capped(number: u128) -> u64 {
+fn saturating_u64(number: u128) -> u64 {
     u64::try_from(number).unwrap_or(u64::MAX)
 }
 
@@ -184,7 +184,7 @@ fn is_active(
         exceeds(above.cpu_percent, usage.cpu_percent)
             || exceeds(above.memory_percent, usage.memory_percent)
     });
-    limiter.were_busy(are_busy, limits::USAGE_COOLDOWN, now)
+    limiter.update_busy(are_busy, limits::USAGE_COOLDOWN, now)
 }
 
 /// The number of endpoints that are not unhealthy, at least 1.
@@ -196,7 +196,7 @@ fn endpoint_count(local: &LocalTable, service: &ServiceName) -> u64 {
 
 /// The local services with a usage-based limit that cannot activate, because no usage is reported
 /// for them.
-pub fn unmeasured<'a>(
+pub fn services_without_usage<'a>(
     snapshot: &'a Snapshot,
     local: &'a LocalTable,
 ) -> impl Iterator<Item = &'a ServiceName> {
@@ -218,7 +218,7 @@ pub fn unmeasured<'a>(
 
 /// The key of the caller's bucket. All gateways compute the same key, so that the control plane can
 /// sum a caller's demand.
-fn key(limit: &LimitEntry, Call { caller, headers, .. }: &Call<'_>) -> u64 {
+fn bucket_key(limit: &LimitEntry, Call { caller, headers, .. }: &Call<'_>) -> u64 {
     let Some(each) = &limit.each else { return 0 };
     let mut hasher = DefaultHasher::new();
     match each {
@@ -235,7 +235,7 @@ fn key(limit: &LimitEntry, Call { caller, headers, .. }: &Call<'_>) -> u64 {
     hasher.finish()
 }
 
-fn refusal(entry: &TrafficEntry, limit: &LimitEntry, call: &Call<'_>) -> CallError {
+fn rate_limit_error(entry: &TrafficEntry, limit: &LimitEntry, call: &Call<'_>) -> CallError {
     let service = &entry.service;
     let amount = limit.amount;
     let per = duration::format(limit.per);

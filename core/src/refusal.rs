@@ -121,7 +121,7 @@ impl RefusalCode {
 
     /// The refusal code to send to a peer for a local error.
     #[expect(clippy::wildcard_enum_match_arm, reason = "a new code is no refusal of its own")]
-    pub fn of(code: Code) -> Self {
+    pub fn from_code(code: Code) -> Self {
         match code {
             Code::NotExported => Self::NotExported,
             Code::AccessDenied | Code::PolicyUnreadable => Self::Denied,
@@ -136,7 +136,7 @@ impl RefusalCode {
         }
     }
 
-    pub fn retry(self) -> RetryScope {
+    pub fn retry_scope(self) -> RetryScope {
         match self {
             Self::NotUnderstood | Self::Draining | Self::Overloaded => RetryScope::OtherGateway,
             Self::NotExported
@@ -177,14 +177,20 @@ pub struct Rejection {
 
 impl Rejection {
     pub fn new(code: Code, reason: &'static str, text: impl Into<String>) -> Self {
-        Self { code, refusal: RefusalCode::of(code), reason, text: text.into(), retry_after: None }
+        Self {
+            code,
+            refusal: RefusalCode::from_code(code),
+            reason,
+            text: text.into(),
+            retry_after: None,
+        }
     }
 
-    pub fn of(refusal: choose::CallError, reason: &'static str) -> Self {
+    pub fn from_error(refusal: choose::CallError, reason: &'static str) -> Self {
         Self::new(refusal.code, reason, refusal.text)
     }
 
-    pub fn of_code(refusal: RefusalCode, text: impl Into<String>) -> Self {
+    pub fn from_refusal(refusal: RefusalCode, text: impl Into<String>) -> Self {
         Self { refusal, ..Self::new(refusal.code(), refusal.label(), text) }
     }
 }

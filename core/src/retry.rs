@@ -52,7 +52,7 @@ pub enum AttemptFailure {
     Reset,
     /// The per-try timeout expired before a response began.
     TimedOut,
-    /// A response that [`Retries::retries_status`] chose to discard.
+    /// A response that [`Retries::try_retry_status`] chose to discard.
     Status,
     /// The target of a UDP flow is gone.
     TargetGone { has_responded: bool },
@@ -100,7 +100,7 @@ pub struct Retries<'a> {
     /// The random number for backoff jitter.
     draw: u64,
     deadline: Option<Instant>,
-    failed: u32,
+    failed_attempts: u32,
     /// Attempts that were made although an earlier one may have been delivered.
     resent: u32,
     excluded: Vec<TriedTarget>,
@@ -116,7 +116,7 @@ impl<'a> Retries<'a> {
             kind,
             draw,
             deadline: None,
-            failed: 0,
+            failed_attempts: 0,
             resent: 0,
             excluded: Vec::new(),
             readmittable: Vec::new(),
@@ -126,7 +126,7 @@ impl<'a> Retries<'a> {
     }
 
     /// No attempt begins at or after this time.
-    pub fn handle_deadline(&mut self, deadline: Option<Instant>) {
+    pub fn set_deadline(&mut self, deadline: Option<Instant>) {
         self.deadline = deadline;
     }
 
@@ -135,10 +135,10 @@ impl<'a> Retries<'a> {
             // A flow may last for days, so forget the failures from before it was served.
             *self = Self::new(self.kind, self.draw);
         }
-        self.failed += 1;
+        self.failed_attempts += 1;
         let is_resend = self.may_be_delivered(attempt.failure);
         let backoff = if is_resend { self.backoff() } else { Duration::ZERO };
-        if let Err(reason) = self.check(&attempt, is_resend, now + backoff) {
+        if let Err(reason) = self.try_admit_retry(&attempt, is_resend, now + backoff) {
             return RetryDecision::GiveUp(reason);
         }
         self.resent += u32::from(is_resend);
@@ -148,11 +148,11 @@ impl<'a> Retries<'a> {
 
     /// Whether a response with this status is discarded and retried. If so, the retry is withdrawn
     /// from the budget, and the caller must report [`AttemptFailure::Status`] next.
-    pub fn retries_status(&self, status: u16, now: Instant) -> bool {
+    pub fn try_retry_status(&self, status: u16, now: Instant) -> bool {
         let RetryKind::Request { route: Some(route), budget, .. } = self.kind else { return false };
         route.codes.contains(&status)
             && self.has_retries_left()
-            && self.failed + 1 < self.attempts_max()
+            && self.failed_attempts + 1 < self.attempts_max()
             && self.deadline.is_none_or(|deadline| now + self.backoff() < deadline)
             && budget.withdraw()
     }
@@ -168,7 +168,7 @@ impl<'a> Retries<'a> {
 
     /// Call when no target is left: readmits those that may have recovered. Returns whether there
     /// were any.
-    pub fn handle_no_target(&mut self) -> bool {
+    pub fn readmit_targets(&mut self) -> bool {
         if self.readmittable.is_empty() {
             return false;
         }
@@ -211,7 +211,7 @@ impl<'a> Retries<'a> {
     }
 
     /// Checks the budget last, because checking it withdraws from it.
-    fn check(
+    fn try_admit_retry(
         &self,
         attempt: &FailedAttempt<'_>,
         is_resend: bool,
@@ -220,10 +220,10 @@ impl<'a> Retries<'a> {
         let require = |holds: bool, reason| if holds { Ok(()) } else { Err(reason) };
         let failure = attempt.failure;
         if let AttemptFailure::Refused(code) = failure {
-            require(code.retry() != RetryScope::Never, GiveUpReason::RefusedEverywhere)?;
+            require(code.retry_scope() != RetryScope::Never, GiveUpReason::RefusedEverywhere)?;
         }
         require(attempt.can_replay, GiveUpReason::BodyNotBuffered)?;
-        require(self.failed < self.attempts_max(), GiveUpReason::AttemptsExhausted)?;
+        require(self.failed_attempts < self.attempts_max(), GiveUpReason::AttemptsExhausted)?;
         require(self.deadline.is_none_or(|deadline| at < deadline), GiveUpReason::Deadline)?;
         if !is_resend || failure == AttemptFailure::Status {
             return Ok(());
@@ -243,7 +243,7 @@ impl<'a> Retries<'a> {
         let FailedAttempt { target, cluster, failure, .. } = attempt;
         if let AttemptFailure::Refused(code) = failure {
             self.met_overload |= matches!(code, RefusalCode::AtCapacity | RefusalCode::Overloaded);
-            let is_whole_cluster = code.retry() == RetryScope::OtherCluster;
+            let is_whole_cluster = code.retry_scope() == RetryScope::OtherCluster;
             let tried =
                 if is_whole_cluster { TriedTarget::Cluster(cluster.clone()) } else { target };
             self.excluded.push(tried);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  traffic window ──▶ RolloutMonitor (sums per step) ──▶ CanaryMetrics ──┐
-//!                                        Rollout (replicated), now ──────┴──▶ next ──▶ NextAction
+//!                                        Rollout (replicated), now ──────┴──▶ next_action
 //! ```
 //!
 //! A rollout never advances on missing, stale or insufficient metrics. It rolls back as soon as the
@@ -32,7 +32,7 @@ pub enum NextAction {
 
 /// Decides the next action of an unfinished rollout. `manual_change` describes who changed the
 /// weights manually, if anyone did.
-pub fn next(
+pub fn next_action(
     rollout: &RolloutRecord,
     manual_change: Option<String>,
     metrics: &CanaryMetrics,
@@ -87,13 +87,13 @@ fn inconclusive_reason(
     if !is_settled {
         return Some("gateways learn of this step".into());
     }
-    if let Some(silent) = &metrics.missing {
+    if let Some(silent) = &metrics.reporting_gap {
         return Some(format!("figures are missing: {silent}"));
     }
     if metrics.rates.is_none() {
         return Some("figures are missing: no gateway tells what it carries".into());
     }
-    guard::undecided(&rollout.plan, metrics)
+    guard::undecided_reason(&rollout.plan, metrics)
 }
 
 /// The status of a service's rollout, as the API returns it.
@@ -107,7 +107,7 @@ pub fn status(
     let why = match (&rollout.why, rollout.phase.is_active()) {
         (Some(why), false) => why.clone(),
         (None, _) | (Some(_), true) => {
-            match next(rollout, state.manual_change(service), metrics, now) {
+            match next_action(rollout, state.manual_change(service), metrics, now) {
                 NextAction::Wait(why)
                 | NextAction::Propose(
                     RolloutTransition::GoBack { why } | RolloutTransition::GiveUp { why },
@@ -122,7 +122,7 @@ pub fn status(
     };
     rollout::Rollout {
         service: service.clone(),
-        to: rollout.to.share_name(),
+        to: rollout.to.shift_name(),
         plan: rollout.plan.clone(),
         deadline: rollout.deadline(),
         phase: rollout.phase,

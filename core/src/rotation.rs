@@ -19,7 +19,7 @@ pub struct RotationProgress<'a> {
     pub liveness: &'a LivenessReport,
     pub reports: &'a [MemberReport],
     /// The digest of CAs that components of a cluster, or control plane nodes, should report.
-    pub expected: &'a dyn Fn(Option<&ClusterName>) -> String,
+    pub expected_ca_digest: &'a dyn Fn(Option<&ClusterName>) -> String,
     /// Whether the rotated trust domain's signing CA is valid now. If not, nobody can renew.
     pub can_sign: bool,
     pub now: Timestamp,
@@ -40,11 +40,11 @@ const NOT_RENEWED: &str = "has not renewed its certificate yet";
 impl RotationProgress<'_> {
     /// The components that the phase which began at `since` waits for, each with the reason.
     pub fn waiting_for(&self, rotated: Option<&ClusterName>, since: Revision) -> Vec<String> {
-        let mut waiting = self.nodes(since);
+        let mut waiting = self.waiting_for_nodes(since);
         for cluster in self.state.clusters() {
             let renews = rotated.is_none_or(|rotated| rotated == cluster.name && self.can_sign);
-            let expected = renews.then(|| (self.expected)(Some(cluster.name)));
-            waiting.extend(self.cluster(&cluster, expected.as_deref(), since));
+            let expected = renews.then(|| (self.expected_ca_digest)(Some(cluster.name)));
+            waiting.extend(self.waiting_for_cluster(&cluster, expected.as_deref(), since));
         }
         waiting
     }
@@ -54,13 +54,15 @@ impl RotationProgress<'_> {
     }
 
     fn is_agent_skewed(&self, cluster: &ClusterName) -> bool {
-        let skew =
-            self.liveness.diagnosis(cluster).map_or(0, |it| it.clock_ahead_ms.unsigned_abs());
+        let skew = self
+            .liveness
+            .agent_diagnostics(cluster)
+            .map_or(0, |it| it.clock_ahead_ms.unsigned_abs());
         Duration::from_millis(skew) > limits::CLOCK_SKEW_MAX
     }
 
-    fn nodes(&self, since: Revision) -> Vec<String> {
-        let expected = (self.expected)(None);
+    fn waiting_for_nodes(&self, since: Revision) -> Vec<String> {
+        let expected = (self.expected_ca_digest)(None);
         let waiting = self.state.members().filter_map(|member| {
             let report = self.reports.iter().find(|report| report.raft_id == member.raft_id);
             let reason = match report {
@@ -79,7 +81,7 @@ impl RotationProgress<'_> {
 
     /// `expected` is set if the cluster's own components have to renew. Otherwise its gateways
     /// only have to trust the CAs in their snapshot.
-    fn cluster(
+    fn waiting_for_cluster(
         &self,
         cluster: &ClusterView<'_>,
         expected: Option<&str>,
@@ -88,13 +90,13 @@ impl RotationProgress<'_> {
         let name = cluster.name;
         let mut waiting = Vec::new();
         // A cluster that never reported has no agent yet.
-        if let Some(expected) = expected.filter(|_| cluster.position.is_some()) {
-            let reason = match self.liveness.trust(name, Role::Agent, None) {
-                _ if self.liveness.agent(name).state != ContactState::Connected => {
+        if let Some(expected) = expected.filter(|_| cluster.report_revision.is_some()) {
+            let reason = match self.liveness.trust_digest(name, Role::Agent, None) {
+                _ if self.liveness.agent_contact(name).state != ContactState::Connected => {
                     Some(UNREACHABLE)
                 }
                 _ if self.is_agent_skewed(name) => Some(CLOCK_SKEWED),
-                trust => mismatch(trust, expected),
+                trust => ca_mismatch(trust, expected),
             };
             waiting.extend(reason.map(|reason| format!("the agent of {name} {reason}")));
         }
@@ -108,23 +110,24 @@ impl RotationProgress<'_> {
                     Some(OLD_RELEASE)
                 }
                 _ if part.acked < Some(since) => Some("has not acknowledged this phase yet"),
-                Some(expected) => {
-                    mismatch(self.liveness.trust(name, part.role, Some(&part.id)), expected)
-                }
+                Some(expected) => ca_mismatch(
+                    self.liveness.trust_digest(name, part.role, Some(&part.id)),
+                    expected,
+                ),
                 None => None,
             };
             waiting
                 .extend(reason.map(|reason| format!("{} {name}/{} {reason}", part.role, part.id)));
         }
         let seen = self.liveness.subscribers_of(name).filter(|part| part.role == Role::Gateway);
-        if seen.count() < self.liveness.gateways(name, cluster.gateways).total {
+        if seen.count() < self.liveness.count_gateways(name, cluster.gateways).total {
             waiting.push(format!("a gateway of {name} {UNREACHABLE}"));
         }
         waiting
     }
 }
 
-fn mismatch(reported: Option<&str>, expected: &str) -> Option<&'static str> {
+fn ca_mismatch(reported: Option<&str>, expected: &str) -> Option<&'static str> {
     match reported {
         Some("") => Some(OLD_RELEASE),
         reported => (reported != Some(expected)).then_some(NOT_RENEWED),

@@ -68,7 +68,7 @@ impl Runtime {
     #[must_use]
     pub fn for_snapshot(&self, snapshot: &Snapshot) -> Self {
         let mut next = Self { policies: snapshot.traffic.clone(), ..self.clone() };
-        for difference in snapshot.traffic.since(&self.policies) {
+        for difference in snapshot.traffic.diff_since(&self.policies) {
             let service = difference.key;
             let Some(entry) = snapshot.traffic.get(service) else {
                 next.services.remove(service);

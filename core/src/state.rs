@@ -57,7 +57,7 @@ mod upgrade;
 pub use cluster::ClusterView;
 pub use command::{Action, Command, Precondition};
 pub use error::ApplyError;
-pub use report::check_reported;
+pub use report::check_reported_service;
 
 use copy_on_write::CowArc;
 pub(crate) use diff::StateDiff;
@@ -148,7 +148,7 @@ pub struct ObjectWrite {
 
 impl ApplyResult {
     /// Converts the result into the API's response to a write of one object.
-    pub fn into_written(self) -> Result<api::WriteResponse, ApplyError> {
+    pub fn into_write_response(self) -> Result<api::WriteResponse, ApplyError> {
         let (outcome, before, after) = match self.outcome? {
             Success::Written(write) => (write.outcome, write.before, write.after),
             Success::Reverted(changes) if changes.is_empty() => {
@@ -251,7 +251,7 @@ impl State {
             Ok(effect) => (Ok(effect.success), effect.warnings),
             Err(refused) => {
                 // An agent recovers from a gap by itself, so that needs no audit entry.
-                if !refused.needs_full() {
+                if !refused.needs_full_report() {
                     let refused = Some(refused.to_string());
                     let reason = entry.reason.filter(|reason| check_reason(Some(reason)).is_ok());
                     self.history.record_audit(HistoryEntry { refused, reason, ..entry });
@@ -272,7 +272,7 @@ impl State {
     }
 
     /// Dry run: returns the resulting state and the command's result, without changing `self`.
-    pub fn preview(&self, command: Command) -> (Self, ApplyResult) {
+    pub fn dry_run(&self, command: Command) -> (Self, ApplyResult) {
         let mut copy = self.clone();
         let applied = copy.apply(self.applied + 1, command);
         (copy, applied)
@@ -287,12 +287,14 @@ impl State {
             Action::RedeemToken(redeem) => self.redeem_token(redeem, at),
             Action::ApplyReport(report) => self.apply_report(*report, at),
             Action::PutMember(member) => self.put_member(member),
-            Action::ReplaceToken { admin_token_hash } => Ok(self.replace_token(admin_token_hash)),
+            Action::ReplaceToken { admin_token_hash } => {
+                Ok(self.replace_admin_token(admin_token_hash))
+            }
             Action::RemoveMember { name } => self.remove_member(name),
-            Action::Refound(restore) => Ok(self.restore(restore.member)),
+            Action::Refound(restore) => Ok(self.reset_membership(restore.member)),
             Action::FinishUpgrade { format } => Ok(self.finish_upgrade(format)),
             Action::Revert { to } => self.revert(to, at),
-            Action::Shift { parent, weights } => self.shift(&parent, &weights, at),
+            Action::Shift { parent, weights } => self.shift_single_rule(&parent, &weights, at),
             Action::ShiftClusters { parent, weights } => self.shift_clusters(&parent, &weights, at),
             Action::ShiftService { parent, backends } => self.shift_service(&parent, &backends, at),
             Action::BeginRollout { parent, to, plan } => self.begin_rollout(&parent, to, plan, at),
@@ -300,16 +302,16 @@ impl State {
                 self.begin_service_rollout(&parent, to, plan, deadline, at)
             }
             Action::SteerRollout { parent, began, order } => {
-                self.steer_rollout(&parent, began, order, at)
+                self.transition_rollout(&parent, began, order, at)
             }
             Action::SetDrained { cluster, drained } => self.set_drained(&cluster, drained, at),
             Action::AdmitAgent { cluster, token } => self.admit_agent(&cluster, token),
             Action::AdoptAddresses { cluster, addresses } => {
                 self.adopt_addresses(&cluster, &addresses, at)
             }
-            Action::Rotate { cluster, order } => self.rotate(cluster.as_ref(), order, at),
-            Action::Reseal(reseal) => self.reseal(reseal),
-            Action::EndSession { id, expires } => Ok(self.end_session(id, expires)),
+            Action::Rotate { cluster, order } => self.rotate_ca(cluster.as_ref(), order, at),
+            Action::Reseal(reseal) => self.reseal_ca_keys(reseal),
+            Action::EndSession { id, expires } => Ok(self.revoke_session(id, expires)),
         }
     }
 
@@ -409,17 +411,17 @@ impl State {
     }
 
     /// The history, newest first, including rejected writes.
-    pub fn entries(&self) -> impl Iterator<Item = &HistoryEntry> {
+    pub fn history_entries(&self) -> impl Iterator<Item = &HistoryEntry> {
         self.history.entries()
     }
 
     /// The oldest revision that a revert can restore.
     pub fn oldest_revision(&self) -> Revision {
-        self.history.floor()
+        self.history.oldest_revision()
     }
 
     /// Rebuilds the derived indexes.
-    fn rebuild(&mut self) {
+    fn rebuild_indexes(&mut self) {
         self.holders = Map::default();
         for (cluster, record) in &self.clusters {
             for service in record.services.keys() {
@@ -427,10 +429,10 @@ impl State {
             }
         }
         for table in self.vips.values_mut() {
-            table.rebuild();
+            table.rebuild_indexes();
         }
         for table in self.gateway_ports.values_mut() {
-            table.rebuild();
+            table.rebuild_indexes();
         }
     }
 }

@@ -25,13 +25,13 @@ pub fn federation(
             "no control plane node reports that it is the leader: configuration cannot be changed";
         warnings.push(text.into());
     }
-    warnings.extend(liveness::outdated(&liveness.subscribers, state.format()));
+    warnings.extend(liveness::outdated_warnings(&liveness.subscribers, state.format()));
     let clusters = state.clusters().map(|view| {
-        let gateways = liveness.gateways(view.name, view.gateways);
+        let gateways = liveness.count_gateways(view.name, view.gateways);
         ClusterSummary {
             name: view.name.clone(),
             drained: view.spec.drained,
-            agent: liveness.agent(view.name),
+            agent: liveness.agent_contact(view.name),
             gateways: count(gateways.total),
             gateways_live: count(gateways.live),
             services: count(view.services),
@@ -85,12 +85,12 @@ pub fn cluster(
     Some(ClusterStatus {
         trust_domain: trust_domain(name),
         anchor_fingerprint: None,
-        agent: liveness.agent(name),
+        agent: liveness.agent_contact(name),
         gateways: view.gateways.to_vec(),
         subscribers: liveness.subscribers_of(name).cloned().collect(),
         services: count(view.services),
         exports: count(state.export_count(name)),
-        examined: liveness.diagnosis(name).cloned(),
+        examined: liveness.agent_diagnostics(name).cloned(),
     })
 }
 

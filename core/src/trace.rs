@@ -49,9 +49,9 @@ impl From<SampleRate> for f64 {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TraceContext {
-    pub trace: u128,
+    pub trace_id: u128,
     /// The span id of the request's sender.
-    pub parent: Option<u64>,
+    pub parent_span_id: Option<u64>,
     /// Whether the trace is recorded even if the request succeeds.
     pub is_sampled: bool,
     formats: PropagationFormats,
@@ -110,8 +110,8 @@ impl TraceContext {
         let is_sampled = all.iter().find_map(|parsed| parsed.is_sampled);
         let is_debug = all.iter().any(|parsed| parsed.is_debug);
         Self {
-            trace,
-            parent,
+            trace_id: trace,
+            parent_span_id: parent,
             is_sampled: is_debug || is_sampled.unwrap_or_else(|| rate.samples(trace)),
             formats: PropagationFormats {
                 traceparent: traceparent.ids.is_some(),
@@ -124,8 +124,8 @@ impl TraceContext {
         }
     }
 
-    /// Whether to drop this header, because [`Self::write`] replaces it or it no longer applies.
-    pub fn replaces(&self, name: &[u8]) -> bool {
+    /// Whether to drop this header, because [`Self::inject`] replaces it or it no longer applies.
+    pub fn replaces_header(&self, name: &[u8]) -> bool {
         const B3_HEADERS: [&[u8]; 4] =
             [b"x-b3-traceid", b"x-b3-spanid", b"x-b3-parentspanid", b"x-b3-sampled"];
         let is = |known: &[u8]| name.eq_ignore_ascii_case(known);
@@ -138,8 +138,8 @@ impl TraceContext {
 
     /// Appends the trace headers, as HTTP/1.1 header lines, for a request sent from `span`, a child
     /// of `parent`.
-    pub fn write(&self, span: u64, parent: Option<u64>, out: &mut String) {
-        let Self { trace, is_sampled, formats, is_debug, .. } = *self;
+    pub fn inject(&self, span: u64, parent: Option<u64>, out: &mut String) {
+        let Self { trace_id: trace, is_sampled, formats, is_debug, .. } = *self;
         let digits = if self.is_short { 16 } else { 32 };
         let sampled = u8::from(is_sampled);
         let mut line = |line: Arguments<'_>| {
@@ -166,7 +166,7 @@ impl TraceContext {
 
     /// The W3C `traceparent` value, which logs also use.
     pub fn traceparent(&self, span: u64) -> String {
-        format!("00-{:032x}-{span:016x}-{:02x}", self.trace, self.flags())
+        format!("00-{:032x}-{span:016x}-{:02x}", self.trace_id, self.flags())
     }
 
     pub fn flags(&self) -> u8 {
@@ -204,7 +204,7 @@ impl<'a> TraceHeaders<'a> {
     fn read_b3_multi(&self) -> ParsedContext {
         let is_debug = self.flags == Some("1");
         let is_sampled = self.sampled.and_then(read_sampled);
-        let ids = || Some((read_trace_id(self.trace_id?)?, read_id(self.span_id?)?));
+        let ids = || Some((read_trace_id(self.trace_id?)?, read_span_id(self.span_id?)?));
         let ids = ids().map(|((trace, short), span)| (trace, span, short));
         ParsedContext { ids, is_sampled, is_debug, is_random: false }
     }
@@ -228,7 +228,7 @@ fn read_traceparent(text: &str) -> Option<ParsedContext> {
     }
     let trace = u128::from_str_radix(trace, 16).ok().filter(|id| *id != 0)?;
     let flags = u8::from_str_radix(flags, 16).ok()?;
-    let ids = Some((trace, read_id(span)?, false));
+    let ids = Some((trace, read_span_id(span)?, false));
     let is_sampled = Some(flags & 1 == 1);
     Some(ParsedContext { ids, is_sampled, is_debug: false, is_random: flags & 2 == 2 })
 }
@@ -241,7 +241,7 @@ fn read_b3(text: &str) -> ParsedContext {
         return ParsedContext { is_sampled, is_debug, ..ParsedContext::default() };
     };
     let mut parts = rest.split('-');
-    let span = parts.next().and_then(read_id);
+    let span = parts.next().and_then(read_span_id);
     let (is_sampled, is_debug) = parts.next().map(state).unwrap_or_default();
     let ids = read_trace_id(trace).zip(span).map(|((trace, short), span)| (trace, span, short));
     let parsed = ParsedContext { ids, is_sampled, is_debug, is_random: false };
@@ -264,7 +264,7 @@ fn read_trace_id(text: &str) -> Option<(u128, bool)> {
     Some((id, text.len() == 16))
 }
 
-fn read_id(text: &str) -> Option<u64> {
+fn read_span_id(text: &str) -> Option<u64> {
     let is_id = text.len() == 16 && text.bytes().all(|it| it.is_ascii_hexdigit());
     u64::from_str_radix(text, 16).ok().filter(|id| is_id && *id != 0)
 }

@@ -14,8 +14,10 @@ pub const NO_DOWNGRADE_WARNING: &str =
 /// The status of the upgrade, while the control plane stores formats up to `stored`.
 pub fn status(state: &State, stored: Format, members: Vec<MemberFormat>) -> Upgrade {
     let finished = state.agreed_format() == Format::CURRENT;
-    let warnings =
-        members.iter().filter_map(if finished { left_behind } else { blocker }).collect();
+    let warnings = members
+        .iter()
+        .filter_map(if finished { left_behind_warning } else { finish_blocker })
+        .collect();
     let revision = state.revision();
     Upgrade { finished, stored, newest: Format::CURRENT, members, revision, warnings }
 }
@@ -40,7 +42,7 @@ pub fn check_write(action: &Action, stored: Format) -> Result<(), Problem> {
 pub fn check_finish<'a>(
     members: impl IntoIterator<Item = &'a MemberFormat>,
 ) -> Result<(), Problem> {
-    let blockers: Vec<String> = members.into_iter().filter_map(blocker).collect();
+    let blockers: Vec<String> = members.into_iter().filter_map(finish_blocker).collect();
     if blockers.is_empty() {
         return Ok(());
     }
@@ -53,13 +55,13 @@ pub fn check_finish<'a>(
 /// What must happen before an urgent repair can be proposed.
 #[derive(Debug, Default, PartialEq)]
 pub struct Repair {
-    pub first: Option<Action>,
+    pub prerequisite: Option<Action>,
     pub warnings: Vec<String>,
 }
 
 /// Removing a node or replacing a leaked token cannot wait for nodes that may be lost. If such an
 /// action needs the new format, it finishes the upgrade with the reachable nodes among `remaining`.
-pub fn repair(
+pub fn plan_repair(
     action: &Action,
     stored: Format,
     remaining: &[MemberFormat],
@@ -77,20 +79,20 @@ pub fn repair(
         format!("{} is unreachable: start it only with this release, or remove it", member.id)
     });
     Ok(Repair {
-        first: Some(Action::FinishUpgrade { format: Format::CURRENT }),
+        prerequisite: Some(Action::FinishUpgrade { format: Format::CURRENT }),
         warnings: [NO_DOWNGRADE_WARNING.into()].into_iter().chain(unreachable).collect(),
     })
 }
 
 /// Warns about a node that was unreachable during a repair, and has since skipped that command.
-fn left_behind(member: &MemberFormat) -> Option<String> {
-    let what = member.reads.and(blocker(member))?;
+fn left_behind_warning(member: &MemberFormat) -> Option<String> {
+    let what = member.reads.and(finish_blocker(member))?;
     Some(format!(
         "{what} and has missed changes: remove it, and join it again with an empty data directory"
     ))
 }
 
-fn blocker(MemberFormat { id, reads }: &MemberFormat) -> Option<String> {
+fn finish_blocker(MemberFormat { id, reads }: &MemberFormat) -> Option<String> {
     match reads {
         None => Some(format!("{id} is unreachable")),
         Some(reads) => (*reads < Format::CURRENT).then(|| format!("{id} runs an earlier release")),

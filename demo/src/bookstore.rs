@@ -88,7 +88,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         .with_context(|| format!("could not listen for UDP on {listen}"))?;
     let args = arguments.clone();
     tokio::spawn(messages::serve_datagrams(datagrams, move |caller| {
-        about(&args, caller).to_string()
+        instance_info(&args, caller).to_string()
     }));
     let mut ended = signal(SignalKind::terminate()).context("could not wait for SIGTERM")?;
     serve(listener, arguments, async move {
@@ -145,51 +145,65 @@ async fn handle(
     if let Some(key) = request.headers().get("sec-websocket-key") {
         let accepted = derive_accept_key(key.as_bytes());
         let upgrade = hyper::upgrade::on(&mut request);
-        tokio::spawn(messages::serve_websocket(upgrade, about(arguments, caller).to_string()));
+        let info = instance_info(arguments, caller).to_string();
+        tokio::spawn(messages::serve_websocket(upgrade, info));
         return upgrade_response(accepted);
     }
     let path = request.uri().path();
     if path == "/health" {
-        let mut healthy = text(StatusCode::OK, "ok\n".to_owned(), "text/plain");
+        let mut healthy = text_response(StatusCode::OK, "ok\n".to_owned(), "text/plain");
         if let Some(load) = load::orca_report().and_then(|load| load.parse().ok()) {
             healthy.headers_mut().insert("endpoint-load-metrics", load);
         }
         return healthy;
     }
     if path == "/live" {
-        return text(StatusCode::OK, include_str!("bookstore/live.html").to_owned(), "text/html");
+        let page = include_str!("bookstore/live.html").to_owned();
+        return text_response(StatusCode::OK, page, "text/html");
     }
     if let Some(size) = path.strip_prefix("/bytes/") {
         return download(size);
     }
     if request.headers().get("content-type").is_some_and(|kind| kind == grpc::CONTENT_TYPE) {
-        return grpc_response(&about(arguments, caller));
+        return grpc_response(&instance_info(arguments, caller));
     }
     if ![Method::GET, Method::HEAD].contains(request.method()) {
         // Read the body, so that the client sees it consumed.
         let body = Limited::new(request.into_body(), limits::BODY_BYTES_MAX).collect().await;
         return match body {
             Ok(body) => {
-                let mut reply = about(arguments, caller);
+                let mut reply = instance_info(arguments, caller);
                 reply["received_bytes"] = json!(body.to_bytes().len());
-                as_json(StatusCode::OK, &reply)
+                json_response(StatusCode::OK, &reply)
             }
-            Err(_) => text(StatusCode::PAYLOAD_TOO_LARGE, "too large\n".to_owned(), "text/plain"),
+            Err(_) => {
+                text_response(StatusCode::PAYLOAD_TOO_LARGE, "too large\n".to_owned(), "text/plain")
+            }
         };
     }
-    let mut reply = about(arguments, caller);
+    serve_books(arguments, caller, &request).await
+}
+
+/// Calls the services that this one depends on, and combines their responses.
+async fn serve_books(
+    arguments: &Arguments,
+    caller: SocketAddr,
+    request: &Request<Incoming>,
+) -> Response<ResponseBody> {
+    let mut reply = instance_info(arguments, caller);
     let results = match arguments.service {
         _ if request.uri().path() == ABOUT_PATH => Vec::new(),
         BookstoreService::Productpage => {
             let headers = request.headers();
             let (details, reviews) = tokio::join!(
-                call(&arguments.details, arguments.client, headers),
-                call(&arguments.reviews, arguments.client, headers)
+                call_upstream(&arguments.details, arguments.client, headers),
+                call_upstream(&arguments.reviews, arguments.client, headers)
             );
             vec![("details", details), ("reviews", reviews)]
         }
         BookstoreService::Reviews if arguments.version != "v1" => {
-            vec![("ratings", call(&arguments.ratings, arguments.client, request.headers()).await)]
+            let ratings = call_upstream(&arguments.ratings, arguments.client, request.headers());
+            vec![("ratings", ratings.await)]
         }
         BookstoreService::Details | BookstoreService::Reviews | BookstoreService::Ratings => {
             Vec::new()
@@ -203,10 +217,10 @@ async fn handle(
             json!({ "failed": failure })
         });
     }
-    as_json(status, &reply)
+    json_response(status, &reply)
 }
 
-fn about(arguments: &Arguments, caller: SocketAddr) -> Value {
+fn instance_info(arguments: &Arguments, caller: SocketAddr) -> Value {
     json!({
         "service": arguments.service,
         "version": arguments.version,
@@ -232,7 +246,7 @@ fn add_content(arguments: &Arguments, reply: &mut Value) {
     }
 }
 
-async fn call(
+async fn call_upstream(
     url: &Url,
     client: ClientOptions,
     headers: &HeaderMap,
@@ -254,7 +268,7 @@ async fn call(
 fn download(size: &str) -> Response<ResponseBody> {
     let Some(size) = size.parse().ok().filter(|size| *size <= limits::DOWNLOAD_BYTES_MAX) else {
         let reply = format!("ask for at most {} bytes\n", limits::DOWNLOAD_BYTES_MAX);
-        return text(StatusCode::BAD_REQUEST, reply, "text/plain");
+        return text_response(StatusCode::BAD_REQUEST, reply, "text/plain");
     };
     let chunks = TestPayload::new(size).map(|chunk| Ok(Frame::data(chunk)));
     let mut response = Response::new(StreamBody::new(stream::iter(chunks)).boxed());
@@ -285,11 +299,15 @@ fn grpc_response(reply: &Value) -> Response<ResponseBody> {
     Response::builder().header("content-type", grpc::CONTENT_TYPE).body(body).expect("a valid type")
 }
 
-fn as_json(status: StatusCode, value: &Value) -> Response<ResponseBody> {
-    text(status, format!("{value}\n"), "application/json")
+fn json_response(status: StatusCode, value: &Value) -> Response<ResponseBody> {
+    text_response(status, format!("{value}\n"), "application/json")
 }
 
-fn text(status: StatusCode, body: String, content_type: &'static str) -> Response<ResponseBody> {
+fn text_response(
+    status: StatusCode,
+    body: String,
+    content_type: &'static str,
+) -> Response<ResponseBody> {
     let response = Response::builder().status(status).header("content-type", content_type);
     response.body(Full::from(body).boxed()).expect("a valid content type")
 }

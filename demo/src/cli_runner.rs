@@ -28,7 +28,7 @@ impl CliRunner {
             .env("RIALTO_SERVER", format!("http://{}", self.server))
             .env("RIALTO_TOKEN_FILE", &self.token);
         let shown = format!("rialto {}", arguments.join(" "));
-        output_within(&mut command, &shown, limits::CLI_TIMEOUT).await
+        run_with_timeout(&mut command, &shown, limits::CLI_TIMEOUT).await
     }
 
     /// Runs a command that must succeed, and returns its stdout.
@@ -81,7 +81,7 @@ impl CliRunner {
 }
 
 /// Runs a program without stdin, and kills it after `limit`. Errors name it as `shown`.
-pub(crate) async fn output_within(
+pub(crate) async fn run_with_timeout(
     command: &mut Command,
     shown: &str,
     limit: Duration,

@@ -38,19 +38,19 @@ impl Files {
         self.dir.join("data").join(format!("{name}.token"))
     }
 
-    pub(crate) fn config(&self, name: &str) -> PathBuf {
+    pub(crate) fn config_path(&self, name: &str) -> PathBuf {
         self.dir.join("settings").join(format!("{name}.yaml"))
     }
 
-    pub(crate) fn resources(&self, name: &str) -> PathBuf {
+    pub(crate) fn resource_path(&self, name: &str) -> PathBuf {
         self.dir.join("resources").join(format!("{name}.yaml"))
     }
 
-    pub(crate) fn log(&self, name: &str) -> PathBuf {
+    pub(crate) fn log_path(&self, name: &str) -> PathBuf {
         self.dir.join("logs").join(format!("{name}.log"))
     }
 
-    pub(crate) fn data(&self, name: &str) -> PathBuf {
+    pub(crate) fn data_dir(&self, name: &str) -> PathBuf {
         self.dir.join("data").join(name)
     }
 
@@ -61,18 +61,18 @@ impl Files {
             "listen": plan.bridge(host),
             "rest": plan.rest(host),
             "admin": plan.bridge_admin(host),
-            "data": self.data(&name),
+            "data": self.data_dir(&name),
         });
         if host == BRIDGE_HOSTS[0] {
             config["adminTokenFile"] = json!(self.admin_token());
-            config["auditLog"] = json!({ "file": self.log("audit") });
+            config["auditLog"] = json!({ "file": self.log_path("audit") });
         } else {
             config["joinTokenFile"] = json!(self.join_token(&name));
         }
         if let Some(address) = self.prometheus {
             config["prometheus"] = json!({ "url": format!("http://{address}") });
         }
-        write(&self.config(&name), &config)
+        write(&self.config_path(&name), &config)
     }
 
     /// Configures an agent that joins with the named token. One that is not named after its site is
@@ -89,17 +89,17 @@ impl Files {
         } else {
             (anywhere, anywhere)
         };
-        let registry = self.config(&format!("{site}.registry"));
+        let registry = self.config_path(&format!("{site}.registry"));
         write(&registry, &registry_of(site, plan))?;
         let config = json!({
-            "dataFolder": self.data(&format!("{token}.agent")),
+            "dataFolder": self.data_dir(&format!("{token}.agent")),
             "registry": { "static": registry },
             "socket": self.socket(token),
             "listen": listen,
             "tokenFile": self.join_token(token),
             "admin": admin,
         });
-        write(&self.config(&format!("{token}.agent")), &config)
+        write(&self.config_path(&format!("{token}.agent")), &config)
     }
 
     pub(crate) fn write_gateway(
@@ -112,7 +112,7 @@ impl Files {
         let name = format!("{site}.{id}");
         let mut config = json!({
             "id": id,
-            "dataFolder": self.data(&name),
+            "dataFolder": self.data_dir(&name),
             "agentSocket": self.socket(site.name()),
             "tunnel": { "listen": plan.tunnel(site, host) },
             "admin": plan.gateway_admin(site, host),
@@ -121,26 +121,26 @@ impl Files {
             config["otlp"] = json!({ "endpoint": collector });
             config["traceShare"] = json!(1);
         }
-        write(&self.config(&name), &config)
+        write(&self.config_path(&name), &config)
     }
 
     pub(crate) fn write_dns(&self, plan: AddressPlan, site: DemoSite) -> anyhow::Result<()> {
         let name = format!("{site}.dns");
         let config = json!({
             "id": "dns",
-            "dataFolder": self.data(&name),
+            "dataFolder": self.data_dir(&name),
             "agentSocket": self.socket(site.name()),
             "listen": [plan.resolver(site)],
             // The demo's networks have no route to an upstream resolver.
             "upstreams": [],
             "admin": plan.dns_admin(site),
         });
-        write(&self.config(&name), &config)
+        write(&self.config_path(&name), &config)
     }
 
     /// Writes resources for `rialto apply` and returns the path.
     pub(crate) fn write_resources(&self, name: &str, resources: &Value) -> anyhow::Result<PathBuf> {
-        let path = self.resources(name);
+        let path = self.resource_path(name);
         write(&path, resources)?;
         Ok(path)
     }
@@ -173,7 +173,7 @@ fn registry_of(site: DemoSite, plan: AddressPlan) -> Value {
     let mut endpoints: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for workload in workloads(site) {
         for service in services_of(workload.app) {
-            let address = plan.workload(site, workload.host);
+            let address = plan.workload_ip(site, workload.host);
             endpoints.entry(service).or_default().push(json!({ "address": address }));
         }
     }
@@ -193,7 +193,7 @@ fn registry_of(site: DemoSite, plan: AddressPlan) -> Value {
         .collect();
     let callers: Vec<_> = workloads(site)
         .map(|workload| {
-            let address = plan.workload(site, workload.host);
+            let address = plan.workload_ip(site, workload.host);
             json!({ "address": address, "namespace": NAMESPACE, "account": account(workload) })
         })
         .collect();

@@ -14,7 +14,7 @@ use anyhow::{Context as _, bail};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::cli_runner::{CliRunner, output_within};
+use super::cli_runner::{CliRunner, run_with_timeout};
 use super::config_files::{Files, NAMESPACE, account, bridge_name, cluster_resource, gateway_id};
 use super::limits;
 use super::link;
@@ -34,7 +34,7 @@ pub(crate) struct DemoFederation {
     pub(crate) cli: CliRunner,
     pub(crate) files: Files,
     dir: PathBuf,
-    loads: u32,
+    loads_started: u32,
 }
 
 impl DemoFederation {
@@ -48,7 +48,7 @@ impl DemoFederation {
         let files = Files::new(dir);
         let cli = CliRunner { exe: exe.clone(), server, token: files.admin_token() };
         let supervisor = Supervisor::new(exe, dir, namespaces)?;
-        Ok(Self { plan, supervisor, cli, files, dir: dir.to_owned(), loads: 0 })
+        Ok(Self { plan, supervisor, cli, files, dir: dir.to_owned(), loads_started: 0 })
     }
 
     pub(crate) async fn start_link(&mut self, seed: u64) -> anyhow::Result<()> {
@@ -83,11 +83,11 @@ impl DemoFederation {
             self.join_cluster(site).await?;
         }
         for site in DemoSite::CLUSTERS {
-            self.start_edge(site).await?;
+            self.start_data_plane(site).await?;
         }
         let names: Vec<_> = self.supervisor.names().map(str::to_owned).collect();
         for name in names {
-            self.supervisor.ready(&name).await?;
+            self.supervisor.wait_ready(&name).await?;
         }
         for site in DemoSite::CLUSTERS {
             for service in ["productpage", "details", "reviews", "ratings"] {
@@ -107,7 +107,7 @@ impl DemoFederation {
                 self.write_token(&name, &token)?;
             }
             let admin = ReadinessProbe::Http(self.plan.bridge_admin(host), "/readyz");
-            let spec = self.server("bridge", &name, DemoSite::Control, admin);
+            let spec = self.server_spec("bridge", &name, DemoSite::Control, admin);
             self.supervisor.start(spec).await?;
         }
         Ok(())
@@ -121,35 +121,35 @@ impl DemoFederation {
         self.files.write_agent(self.plan, site, site.name())?;
         let name = format!("{site}.agent");
         let admin = ReadinessProbe::Http(self.plan.agent_admin(site), "/readyz");
-        let spec = self.server("agent", &name, site, admin);
+        let spec = self.server_spec("agent", &name, site, admin);
         self.supervisor.launch(spec)
     }
 
-    async fn start_edge(&mut self, site: DemoSite) -> anyhow::Result<()> {
-        self.supervisor.ready(&format!("{site}.agent")).await?;
+    async fn start_data_plane(&mut self, site: DemoSite) -> anyhow::Result<()> {
+        self.supervisor.wait_ready(&format!("{site}.agent")).await?;
         self.files.write_dns(self.plan, site)?;
         let admin = ReadinessProbe::Http(self.plan.dns_admin(site), "/readyz");
-        let spec = self.server("dns", &format!("{site}.dns"), site, admin);
+        let spec = self.server_spec("dns", &format!("{site}.dns"), site, admin);
         self.supervisor.launch(spec)?;
         for host in link_hosts(site) {
             self.files.write_gateway(self.plan, site, *host)?;
             let name = format!("{site}.{}", gateway_id(*host));
             let admin = ReadinessProbe::Http(self.plan.gateway_admin(site, *host), "/readyz");
-            let spec = self.server("gateway", &name, site, admin);
+            let spec = self.server_spec("gateway", &name, site, admin);
             self.supervisor.launch(spec)?;
         }
         Ok(())
     }
 
     /// Returns the spec of a Rialto server that uses the configuration file `name`.
-    pub(crate) fn server(
+    pub(crate) fn server_spec(
         &self,
         component: &str,
         name: &str,
         site: DemoSite,
         ready: ReadinessProbe,
     ) -> ProcessSpec {
-        let config = self.files.config(name).display().to_string();
+        let config = self.files.config_path(name).display().to_string();
         let arguments = [component, "--config", &config];
         let spec = ProcessSpec::new(name, &NetworkLocation::node(site), &arguments, ready);
         // Servers resolve no names, so they can use the host's resolver files.
@@ -184,7 +184,7 @@ impl DemoFederation {
         let begun = Instant::now();
         loop {
             let report =
-                self.load(site, "client", &url(service, "/about"), &["--count", "1"]).await?;
+                self.run_load(site, "client", &url(service, "/about"), &["--count", "1"]).await?;
             if report.good == 1 {
                 return Ok(begun.elapsed());
             }
@@ -196,7 +196,7 @@ impl DemoFederation {
     }
 
     /// Runs the load generator from a workload of a cluster until it finishes.
-    pub(crate) async fn load(
+    pub(crate) async fn run_load(
         &self,
         site: DemoSite,
         workload: &str,
@@ -221,8 +221,8 @@ impl DemoFederation {
         url: &str,
         options: &[&str],
     ) -> anyhow::Result<String> {
-        self.loads += 1;
-        let name = format!("load-{}", self.loads);
+        self.loads_started += 1;
+        let name = format!("load-{}", self.loads_started);
         let client_args = self.client_args(site, workload)?;
         let mut arguments = vec!["demo", "load", url];
         arguments.extend(options);
@@ -235,7 +235,7 @@ impl DemoFederation {
 
     pub(crate) async fn end_load(&mut self, name: &str) -> anyhow::Result<LoadReport> {
         self.supervisor.stop(name).await?;
-        let log = self.supervisor.log_of(name)?;
+        let log = self.supervisor.read_log(name)?;
         let report = log.lines().rev().find_map(|line| serde_json::from_str(line).ok());
         self.supervisor.forget(name);
         report.with_context(|| format!("the load gave no report: {}", log.trim()))
@@ -248,7 +248,7 @@ impl DemoFederation {
         }
         let known = WORKLOADS.iter().find(|it| it.site == site && it.name == workload);
         let host = known.with_context(|| format!("`{site}` has no workload `{workload}`"))?.host;
-        let source = self.plan.workload(site, host).to_string();
+        let source = self.plan.workload_ip(site, host).to_string();
         let resolver = self.plan.resolver(site).to_string();
         Ok(vec!["--source".to_owned(), source, "--resolver".to_owned(), resolver])
     }
@@ -261,7 +261,8 @@ impl DemoFederation {
     ) -> anyhow::Result<String> {
         let mut running = self.supervisor.command_at(&place.to_string(), Some(place.site));
         let shown = command.join(" ");
-        let output = output_within(running.args(command), &shown, limits::PROGRAM_TIMEOUT).await?;
+        let output =
+            run_with_timeout(running.args(command), &shown, limits::PROGRAM_TIMEOUT).await?;
         if !output.status.success() {
             let errors = String::from_utf8_lossy(&output.stderr);
             bail!("`{shown}` failed ({}): {}", output.status, errors.trim());
@@ -306,7 +307,7 @@ fn app_spec(workload: &Workload, plan: AddressPlan) -> Option<ProcessSpec> {
         App::Console | App::Client => return None,
     };
     let place = NetworkLocation::workload(workload.site, workload.name);
-    let address = plan.workload(workload.site, workload.host);
+    let address = plan.workload_ip(workload.site, workload.host);
     let listen = SocketAddr::from((address, BOOKSTORE_PORT));
     let listen_text = listen.to_string();
     let source = address.to_string();

@@ -27,14 +27,14 @@ pub(crate) async fn forward(listener: TcpListener, bridges: Vec<SocketAddr>) {
         let bridges = Arc::clone(&bridges);
         connections.spawn(async move {
             let _permit = permit;
-            if let Some(mut inside) = first_alive(&bridges).await {
+            if let Some(mut inside) = connect_any(&bridges).await {
                 let _ = copy_bidirectional(&mut outside, &mut inside).await;
             }
         });
     }
 }
 
-async fn first_alive(bridges: &[SocketAddr]) -> Option<TcpStream> {
+async fn connect_any(bridges: &[SocketAddr]) -> Option<TcpStream> {
     for bridge in bridges {
         let connecting = TcpStream::connect(bridge);
         if let Ok(Ok(stream)) = timeout(limits::FORWARD_CONNECT_TIMEOUT, connecting).await {

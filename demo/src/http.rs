@@ -78,11 +78,11 @@ pub(crate) enum DemoConnection {
 
 impl DemoConnection {
     pub(crate) async fn open(url: &Url, client: ClientOptions) -> Result<Self, RequestFailure> {
-        Self::over(connect(url, client).await?).await
+        Self::handshake(connect(url, client).await?).await
     }
 
     /// Speaks HTTP/1.1 on an open stream.
-    pub(crate) async fn over(stream: TcpStream) -> Result<Self, RequestFailure> {
+    pub(crate) async fn handshake(stream: TcpStream) -> Result<Self, RequestFailure> {
         let (sender, connection) =
             http1::handshake(TokioIo::new(stream)).await.map_err(|_| RequestFailure::Connect)?;
         // Ends when the sender is dropped or the peer closes.
@@ -138,7 +138,7 @@ impl DemoConnection {
 
 /// Resolves the URL's host to an IPv4 address. Without namespaces it queries the given DNS server
 /// directly, because `/etc/resolv.conf` cannot name a port.
-pub(crate) async fn address_of(url: &Url, client: ClientOptions) -> Result<IpAddr, RequestFailure> {
+pub(crate) async fn resolve(url: &Url, client: ClientOptions) -> Result<IpAddr, RequestFailure> {
     if let Ok(address) = url.host.parse() {
         return Ok(address);
     }
@@ -158,7 +158,7 @@ pub(crate) async fn address_of(url: &Url, client: ClientOptions) -> Result<IpAdd
 }
 
 pub(crate) async fn connect(url: &Url, client: ClientOptions) -> Result<TcpStream, RequestFailure> {
-    let address = address_of(url, client).await?;
+    let address = resolve(url, client).await?;
     let opening = async {
         let socket = TcpSocket::new_v4()?;
         if let Some(source) = client.source {

@@ -178,7 +178,7 @@ fn run_command(dir: &Path, command: DemoCommand) -> anyhow::Result<ExitCode> {
         }
         DemoCommand::App(arguments) => runtime()?.block_on(bookstore::run(arguments))?,
         DemoCommand::Load(arguments) => load::runtime()?.block_on(load::run(arguments))?,
-        DemoCommand::Inside(arguments) => return inside(dir, arguments),
+        DemoCommand::Inside(arguments) => return run_inner_process(dir, arguments),
         DemoCommand::Outside(arguments) => collector::run_relay(dir, &arguments)?,
         DemoCommand::Enter(arguments) => match enter::run(&arguments)? {},
         DemoCommand::Probe => namespaces::run_probe()?,
@@ -215,16 +215,16 @@ fn start(dir: &Path, options: &DemoOptions, program: Program) -> anyhow::Result<
     let code = match (network, options.traces) {
         (Network::Namespaces, Some(address)) => {
             let mut relay = collector::spawn_relay(&started.exe, dir, address)?;
-            let code = start_inside(&started, rest);
+            let code = run_in_namespaces(&started, rest);
             // Closing its stdin stops the relay.
             drop(relay.stdin.take());
             let _ = relay.wait();
             code
         }
-        (Network::Namespaces, None) => start_inside(&started, rest),
-        (Network::Loopback, _) => on_loopback(started, rest),
+        (Network::Namespaces, None) => run_in_namespaces(&started, rest),
+        (Network::Loopback, _) => run_on_loopback(started, rest),
     };
-    remove(dir, lock);
+    remove_run_dir(dir, lock);
     code
 }
 
@@ -260,9 +260,9 @@ fn choose_network(file: &Path, options: &DemoOptions) -> anyhow::Result<Network>
     }
 }
 
-fn start_inside(started: &DemoContext, rest: TcpListener) -> anyhow::Result<ExitCode> {
+fn run_in_namespaces(started: &DemoContext, rest: TcpListener) -> anyhow::Result<ExitCode> {
     let user = attach::unprivileged_user();
-    namespaces::leave_host()?;
+    namespaces::unshare_user_and_pid()?;
     let blocked =
         SigSet::from_iter([Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGCHLD]);
     blocked.thread_block().context("could not block signals")?;
@@ -284,7 +284,7 @@ fn start_inside(started: &DemoContext, rest: TcpListener) -> anyhow::Result<Exit
 }
 
 /// The first process of the PID namespace.
-fn inside(dir: &Path, arguments: InsideArgs) -> anyhow::Result<ExitCode> {
+fn run_inner_process(dir: &Path, arguments: InsideArgs) -> anyhow::Result<ExitCode> {
     signals::unblock()?;
     let stdin = std::io::stdin().as_fd().try_clone_to_owned();
     let rest = TcpListener::from(stdin.context("the REST listener was not inherited")?);
@@ -304,22 +304,22 @@ fn inside(dir: &Path, arguments: InsideArgs) -> anyhow::Result<ExitCode> {
 
 /// Cleans up and exits if the outer process is killed.
 fn exit_with_parent(dir: &Path) {
-    let Ok(lock) = running::wait_for_end(dir) else { return };
+    let Ok(lock) = running::wait_for_lock(dir) else { return };
     assert_eq!(getpid(), Pid::from_raw(1), "only in a PID namespace of its own may it kill all");
     let _ = kill(Pid::from_raw(-1), Signal::SIGKILL);
     Namespaces::unmount(dir);
-    remove(dir, lock);
+    remove_run_dir(dir, lock);
     std::process::exit(1);
 }
 
-fn on_loopback(started: DemoContext, rest: TcpListener) -> anyhow::Result<ExitCode> {
+fn run_on_loopback(started: DemoContext, rest: TcpListener) -> anyhow::Result<ExitCode> {
     let plan = AddressPlan { network: Network::Loopback };
     RunningDemo { process: std::process::id(), network: Network::Loopback, user: None }
         .publish(&started.dir)?;
     runtime()?.block_on(show::run(started, plan, None, rest))
 }
 
-fn remove(dir: &Path, lock: File) {
+fn remove_run_dir(dir: &Path, lock: File) {
     // Ignore errors; the next demo cleans up again.
     let _ = fs::remove_dir_all(dir);
     drop(lock);

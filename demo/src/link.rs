@@ -59,7 +59,7 @@ pub(crate) fn run(command_socket: &Path, seed: u64) -> anyhow::Result<()> {
     let mut switch = LinkSwitch::open(command_socket, seed)?;
     writeln!(std::io::stdout(), "{READY_LINE}").context("could not report readiness")?;
     loop {
-        let moved = switch.turn(Instant::now());
+        let moved = switch.forward_batch(Instant::now());
         switch.serve_commands();
         if !moved {
             switch.wait()?;
@@ -75,7 +75,7 @@ struct LinkSwitch {
     ports: Vec<OwnedFd>,
     commands: UnixDatagram,
     /// By sender, then by receiver, in the order of `DemoSite::ALL`.
-    lines: Vec<Vec<Shaper<EthernetFrame>>>,
+    shapers: Vec<Vec<Shaper<EthernetFrame>>>,
     /// Buffers for reuse.
     free: Vec<EthernetFrame>,
 }
@@ -91,11 +91,11 @@ impl LinkSwitch {
         let line = |number: usize| Shaper::new(Shape::default(), seed + number as u64, now);
         let lines = (0..sites).map(|from| (0..sites).map(|to| line(from * sites + to)).collect());
         let lines = lines.collect();
-        Ok(Self { ports, commands, lines, free: Vec::new() })
+        Ok(Self { ports, commands, shapers: lines, free: Vec::new() })
     }
 
     /// Delivers due frames and receives waiting ones, one batch each, so that neither starves.
-    fn turn(&mut self, now: Instant) -> bool {
+    fn forward_batch(&mut self, now: Instant) -> bool {
         let mut moved = false;
         for from in 0..self.ports.len() {
             for to in 0..self.ports.len() {
@@ -109,10 +109,10 @@ impl LinkSwitch {
     fn deliver(&mut self, from: usize, to: usize, now: Instant) -> bool {
         let mut count = 0;
         while count < limits::LINK_BATCH_FRAMES
-            && let Some(frame) = self.lines[from][to].poll_packet(now)
+            && let Some(frame) = self.shapers[from][to].poll_packet(now)
         {
             if send(self.ports[to].as_raw_fd(), &frame, MsgFlags::empty()).is_err() {
-                self.lines[from][to].handle_overflow();
+                self.shapers[from][to].count_overflow();
             }
             self.free.push(frame);
             count += 1;
@@ -130,14 +130,14 @@ impl LinkSwitch {
                 return count > 0;
             };
             frame.truncate(size);
-            let line = receiver(&frame).and_then(|to| self.lines[from].get_mut(to));
+            let line = destination_port(&frame).and_then(|to| self.shapers[from].get_mut(to));
             let refused = match line {
                 Some(line) if size > FRAME_BYTES_MAX => {
-                    line.handle_overflow();
+                    line.count_overflow();
                     Some(frame)
                 }
                 Some(line) if line.shape().udp == Udp::Dropped && is_udp(&frame) => {
-                    line.handle_dropped();
+                    line.count_dropped();
                     Some(frame)
                 }
                 Some(line) => line.handle_packet(frame, Instant::now()).err(),
@@ -168,7 +168,7 @@ impl LinkSwitch {
             let one = usize::from(one.number());
             let other = usize::from(other.number());
             for (from, to) in [(one, other), (other, one)] {
-                let line = &mut self.lines[from][to];
+                let line = &mut self.shapers[from][to];
                 line.reshape(change.applied_to(line.shape()));
             }
         }
@@ -178,14 +178,14 @@ impl LinkSwitch {
     fn directions(&self) -> impl Iterator<Item = LinkDirection> {
         let pairs = DemoSite::ALL.into_iter().flat_map(|from| DemoSite::ALL.map(|to| (from, to)));
         pairs.filter(|(from, to)| from != to).map(|(from, to)| {
-            let line = &self.lines[usize::from(from.number())][usize::from(to.number())];
+            let line = &self.shapers[usize::from(from.number())][usize::from(to.number())];
             LinkDirection { from, to, shape: line.shape(), counters: line.counters() }
         })
     }
 
     fn wait(&self) -> anyhow::Result<()> {
         let now = Instant::now();
-        let next = self.lines.iter().flatten().filter_map(Shaper::poll_timeout).min();
+        let next = self.shapers.iter().flatten().filter_map(Shaper::poll_timeout).min();
         let timeout = next.map(|due| due.saturating_duration_since(now));
         let mut waited_on: Vec<_> =
             self.ports.iter().map(|port| PollFd::new(port.as_fd(), PollFlags::POLLIN)).collect();
@@ -197,7 +197,7 @@ impl LinkSwitch {
     }
 }
 
-fn receiver(frame: &[u8]) -> Option<usize> {
+fn destination_port(frame: &[u8]) -> Option<usize> {
     frame.get(VNET_HEADER_BYTES + 5).map(|number| usize::from(*number))
 }
 

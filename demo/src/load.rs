@@ -85,12 +85,12 @@ pub(crate) fn runtime() -> anyhow::Result<Runtime> {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
-    let report = measure(arguments, signals::shutdown()?).await?;
+    let report = generate_load(arguments, signals::shutdown_signal()?).await?;
     let text = serde_json::to_string(&report).context("could not write the report")?;
     writeln!(std::io::stdout(), "{text}").context("could not print the report")
 }
 
-pub(crate) async fn measure(
+pub(crate) async fn generate_load(
     arguments: Arguments,
     interrupted: impl Future<Output = ()>,
 ) -> anyhow::Result<LoadReport> {
@@ -114,7 +114,7 @@ pub(crate) async fn measure(
             number,
             arguments: arguments.clone(),
             start,
-            tickets: Arc::clone(&tickets),
+            requests_left: Arc::clone(&tickets),
             finished: Arc::clone(&finished),
             observations: observations.clone(),
             connection: None,
@@ -149,7 +149,7 @@ struct LoadWorker {
     number: usize,
     arguments: Arguments,
     start: Instant,
-    tickets: Arc<AtomicU64>,
+    requests_left: Arc<AtomicU64>,
     finished: Arc<Barrier>,
     observations: mpsc::Sender<Observation>,
     connection: Option<DemoConnection>,
@@ -166,7 +166,7 @@ impl LoadWorker {
             ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
             ticker
         });
-        while take(&self.tickets) {
+        while claim_request(&self.requests_left) {
             if let Some(ticker) = &mut ticker {
                 ticker.tick().await;
             }
@@ -174,7 +174,7 @@ impl LoadWorker {
             let outcome = self.request().await.unwrap_or_else(RequestOutcome::Failed);
             let has_failed = matches!(outcome, RequestOutcome::Failed(_));
             let observation =
-                Observation { at: self.start.elapsed(), took: sent.elapsed(), outcome };
+                Observation { at: self.start.elapsed(), latency: sent.elapsed(), outcome };
             if self.observations.send(observation).await.is_err() {
                 return;
             }
@@ -188,7 +188,7 @@ impl LoadWorker {
     }
 
     /// Sends one message and reads the response.
-    async fn message(&mut self) -> Result<RequestOutcome, RequestFailure> {
+    async fn send_message(&mut self) -> Result<RequestOutcome, RequestFailure> {
         let Arguments { url, client, udp, connections, .. } = &self.arguments;
         let mut sender = match self.message_client.take() {
             Some(sender) => sender,
@@ -203,7 +203,7 @@ impl LoadWorker {
     /// Sends one request. After a failure the connection is closed.
     async fn request(&mut self) -> Result<RequestOutcome, RequestFailure> {
         if self.arguments.udp || self.arguments.websocket {
-            return self.message().await;
+            return self.send_message().await;
         }
         let Arguments { url, client, grpc, connections, .. } = &self.arguments;
         let mut connection = match self.connection.take() {
@@ -212,13 +212,13 @@ impl LoadWorker {
             None => DemoConnection::open(url, *client).await?,
         };
         let response = timeout(limits::REQUEST_TIMEOUT, connection.get(url, &[])).await;
-        let outcome = read(response.unwrap_or(Err(RequestFailure::Timeout))?).await?;
+        let outcome = read_outcome(response.unwrap_or(Err(RequestFailure::Timeout))?).await?;
         self.connection = Some(connection).filter(|_| *connections != ConnectionMode::Fresh);
         Ok(outcome)
     }
 }
 
-fn take(tickets: &AtomicU64) -> bool {
+fn claim_request(tickets: &AtomicU64) -> bool {
     tickets.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
 }
 
@@ -227,7 +227,7 @@ fn reason(body: &[u8]) -> String {
     String::from_utf8_lossy(body).lines().next().unwrap_or_default().to_owned()
 }
 
-async fn read(response: Response<Incoming>) -> Result<RequestOutcome, RequestFailure> {
+async fn read_outcome(response: Response<Incoming>) -> Result<RequestOutcome, RequestFailure> {
     let status = response.status().as_u16();
     let header = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok());
     let expected = header(CHECKSUM_HEADER).map(str::to_owned);

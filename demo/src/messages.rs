@@ -12,7 +12,7 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::Role;
 use tokio_tungstenite::{WebSocketStream, client_async};
 
-use super::http::{ClientOptions, RequestFailure, Url, address_of, connect};
+use super::http::{ClientOptions, RequestFailure, Url, connect, resolve};
 use super::limits;
 
 /// A WebSocket or UDP client.
@@ -36,7 +36,7 @@ impl MessageClient {
     pub(crate) async fn udp(url: &Url, client: ClientOptions) -> Result<Self, RequestFailure> {
         let own = SocketAddr::from((client.source.unwrap_or([0; 4].into()), 0));
         let socket = UdpSocket::bind(own).await.map_err(|_| RequestFailure::Connect)?;
-        let address = address_of(url, client).await?;
+        let address = resolve(url, client).await?;
         socket.connect((address, url.port)).await.map_err(|_| RequestFailure::Connect)?;
         Ok(Self::Datagrams(socket))
     }

@@ -36,7 +36,7 @@ pub(crate) mod enter;
 ///
 /// Must be called while the process has one thread, and starts no thread afterwards: Linux refuses
 /// both.
-pub(crate) fn leave_host() -> anyhow::Result<()> {
+pub(crate) fn unshare_user_and_pid() -> anyhow::Result<()> {
     let user = geteuid();
     let group = getegid();
     if unshare(CloneFlags::CLONE_NEWPID).is_ok() {
@@ -76,7 +76,7 @@ pub(crate) fn probe(program: &Path) -> anyhow::Result<()> {
 
 /// The body of `rialto demo probe`.
 pub(crate) fn run_probe() -> anyhow::Result<()> {
-    leave_host().and_then(|()| unshare_mounts()).with_context(fix_hint)?;
+    unshare_user_and_pid().and_then(|()| unshare_mounts()).with_context(fix_hint)?;
     unshare(CloneFlags::CLONE_NEWNET)
         .context("the kernel refuses a network namespace")
         .with_context(fix_hint)?;
@@ -123,7 +123,7 @@ impl Namespaces {
         for site in DemoSite::ALL {
             namespaces.create(&site.to_string())?;
             for workload in workloads(site) {
-                namespaces.create(&place_of(workload).to_string())?;
+                namespaces.create(&location_of(workload).to_string())?;
             }
             enter::write_resolver_files(dir, site, plan)?;
         }
@@ -136,7 +136,7 @@ impl Namespaces {
             namespaces.ip(&site.to_string(), &namespaces.node_commands(site, plan))?;
             for workload in workloads(site) {
                 namespaces
-                    .ip(&place_of(workload).to_string(), &workload_commands(workload, plan))?;
+                    .ip(&location_of(workload).to_string(), &workload_commands(workload, plan))?;
             }
         }
         enter_network(dir, DemoSite::Control.name())?;
@@ -144,7 +144,7 @@ impl Namespaces {
     }
 
     /// Runs `work` on a thread in the named network; a socket opened by it stays there.
-    pub(crate) fn within<T: Send>(
+    pub(crate) fn run_in<T: Send>(
         &self,
         name: &str,
         work: impl FnOnce() -> T + Send,
@@ -196,26 +196,26 @@ impl Namespaces {
             link::mac(site)
         );
         for host in link_hosts(site).iter().chain(&[1]) {
-            text += &format!("address add {}/24 dev wan0\n", plan.link(site, *host));
+            text += &format!("address add {}/24 dev wan0\n", plan.link_ip(site, *host));
         }
         for other in DemoSite::ALL.into_iter().filter(|other| *other != site) {
-            let network = plan.link(other, 0);
-            let hop = plan.link(other, 1);
+            let network = plan.link_ip(other, 0);
+            let hop = plan.link_ip(other, 1);
             let mac = link::mac(other);
             text += &format!("neighbour add {hop} lladdr {mac} dev wan0 nud permanent\n");
             text += &format!("route add {network}/24 via {hop} dev wan0 onlink\n");
         }
-        let node = plan.node(site);
+        let node = plan.node_ip(site);
         text += &format!("address add {node}/32 dev lo\n");
         // A workload's packets must not leak to other sites, which have no route back.
-        let workloads_here = plan.workload(site, 0);
-        let links = plan.link(DemoSite::Control, 0);
+        let workloads_here = plan.workload_ip(site, 0);
+        let links = plan.link_ip(DemoSite::Control, 0);
         text += &format!("rule add from {workloads_here}/24 to {links}/16 prohibit\n");
         text += &format!("route add local {} dev lo src {node}\n", plan.vip_range(site));
         for workload in workloads(site) {
             let interface = format!("w{}", workload.host);
-            let peer = namespace_path(&self.dir, &place_of(workload).to_string());
-            let address = plan.workload(site, workload.host);
+            let peer = namespace_path(&self.dir, &location_of(workload).to_string());
+            let address = plan.workload_ip(site, workload.host);
             text += &format!(
                 "link add {interface} type veth peer name eth0 netns {}\n\
                  link set {interface} up\n\
@@ -231,8 +231,8 @@ impl Namespaces {
 pub(crate) const HUB: &str = "hub";
 
 fn workload_commands(workload: &Workload, plan: AddressPlan) -> String {
-    let address = plan.workload(workload.site, workload.host);
-    let node = plan.node(workload.site);
+    let address = plan.workload_ip(workload.site, workload.host);
+    let node = plan.node_ip(workload.site);
     format!(
         "link set eth0 up\n\
          address add {address}/32 dev eth0\n\
@@ -240,7 +240,7 @@ fn workload_commands(workload: &Workload, plan: AddressPlan) -> String {
     )
 }
 
-fn place_of(workload: &Workload) -> NetworkLocation {
+fn location_of(workload: &Workload) -> NetworkLocation {
     NetworkLocation::workload(workload.site, workload.name)
 }
 

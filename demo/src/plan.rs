@@ -183,20 +183,20 @@ impl AddressPlan {
     }
 
     /// An address on the link between the sites.
-    pub(crate) fn link(self, site: DemoSite, host: u8) -> Ipv4Addr {
+    pub(crate) fn link_ip(self, site: DemoSite, host: u8) -> Ipv4Addr {
         Ipv4Addr::new(self.first_octet(), 88, site.number(), host)
     }
 
-    pub(crate) fn node(self, site: DemoSite) -> Ipv4Addr {
-        self.workload(site, NODE_HOST)
+    pub(crate) fn node_ip(self, site: DemoSite) -> Ipv4Addr {
+        self.workload_ip(site, NODE_HOST)
     }
 
-    pub(crate) fn workload(self, site: DemoSite, host: u8) -> Ipv4Addr {
+    pub(crate) fn workload_ip(self, site: DemoSite, host: u8) -> Ipv4Addr {
         Ipv4Addr::new(self.first_octet(), 89, site.number(), host)
     }
 
     pub(crate) fn bridge(self, host: u8) -> SocketAddr {
-        SocketAddr::from((self.link(DemoSite::Control, host), BRIDGE_PORT))
+        SocketAddr::from((self.link_ip(DemoSite::Control, host), BRIDGE_PORT))
     }
 
     /// Plain HTTP, so only on loopback.
@@ -213,7 +213,7 @@ impl AddressPlan {
     }
 
     pub(crate) fn tunnel(self, site: DemoSite, host: u8) -> SocketAddr {
-        SocketAddr::from((self.link(site, host), TUNNEL_PORT))
+        SocketAddr::from((self.link_ip(site, host), TUNNEL_PORT))
     }
 
     pub(crate) fn gateway_admin(self, site: DemoSite, host: u8) -> SocketAddr {
@@ -237,7 +237,7 @@ impl AddressPlan {
             Network::Namespaces => 53,
             Network::Loopback => 5353,
         };
-        SocketAddr::from((self.node(site), port))
+        SocketAddr::from((self.node_ip(site), port))
     }
 
     pub(crate) fn vip_range(self, site: DemoSite) -> Ipv4Net {

@@ -121,11 +121,11 @@ impl Supervisor {
     }
 
     /// Waits until the process is ready. The error names its log file.
-    pub(crate) async fn ready(&mut self, name: &str) -> anyhow::Result<()> {
+    pub(crate) async fn wait_ready(&mut self, name: &str) -> anyhow::Result<()> {
         let begun = Instant::now();
-        while !self.seems_ready(name).await? {
+        while !self.probe_ready(name).await? {
             let log = self.log_path(name).display().to_string();
-            if let Some(status) = self.exit_of(name)? {
+            if let Some(status) = self.exit_status(name)? {
                 bail!("`{name}` ended ({status}); see `{log}`");
             }
             let limit = limits::READY_TIMEOUT;
@@ -138,7 +138,7 @@ impl Supervisor {
     pub(crate) async fn start(&mut self, spec: ProcessSpec) -> anyhow::Result<()> {
         let name = spec.name.clone();
         self.launch(spec)?;
-        self.ready(&name).await
+        self.wait_ready(&name).await
     }
 
     /// Restarts a killed or stopped process, and waits until it is ready.
@@ -181,7 +181,7 @@ impl Supervisor {
     }
 
     pub(crate) fn is_running(&mut self, name: &str) -> bool {
-        matches!(self.exit_of(name), Ok(None)) && self.running.contains_key(name)
+        matches!(self.exit_status(name), Ok(None)) && self.running.contains_key(name)
     }
 
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
@@ -189,7 +189,7 @@ impl Supervisor {
     }
 
     /// What the current run of a process has written.
-    pub(crate) fn log_of(&self, name: &str) -> anyhow::Result<String> {
+    pub(crate) fn read_log(&self, name: &str) -> anyhow::Result<String> {
         let log_start = self.running.get(name).map_or(0, |running| running.log_start);
         let bytes = fs::read(self.log_path(name))
             .with_context(|| format!("could not read the log of `{name}`"))?;
@@ -233,21 +233,21 @@ impl Supervisor {
         self.running.remove(name).with_context(|| format!("`{name}` is not running"))
     }
 
-    fn exit_of(&mut self, name: &str) -> anyhow::Result<Option<ExitStatus>> {
+    fn exit_status(&mut self, name: &str) -> anyhow::Result<Option<ExitStatus>> {
         let Some(running) = self.running.get_mut(name) else { return Ok(None) };
         running.child.try_wait().with_context(|| format!("could not check the status of `{name}`"))
     }
 
-    async fn seems_ready(&self, name: &str) -> anyhow::Result<bool> {
+    async fn probe_ready(&self, name: &str) -> anyhow::Result<bool> {
         let spec = self.spec(name)?;
         match &spec.ready {
             ReadinessProbe::Immediate => Ok(true),
             ReadinessProbe::Line(beginning) => {
-                Ok(self.log_of(name)?.lines().any(|line| line.starts_with(beginning.as_str())))
+                Ok(self.read_log(name)?.lines().any(|line| line.starts_with(beginning.as_str())))
             }
             ReadinessProbe::Http(address, path) => {
                 let socket = match &self.namespaces {
-                    Some(namespaces) => namespaces.within(&spec.network, TcpSocket::new_v4)?,
+                    Some(namespaces) => namespaces.run_in(&spec.network, TcpSocket::new_v4)?,
                     None => TcpSocket::new_v4(),
                 };
                 let socket = socket.context("could not open a socket")?;
@@ -261,7 +261,8 @@ impl Supervisor {
 /// The status of a GET request; `None` if there is no response.
 async fn probe(socket: TcpSocket, address: SocketAddr, path: &str) -> Option<u16> {
     let url = Url { host: address.ip().to_string(), port: address.port(), path: path.to_owned() };
-    let mut connection = DemoConnection::over(socket.connect(address).await.ok()?).await.ok()?;
+    let mut connection =
+        DemoConnection::handshake(socket.connect(address).await.ok()?).await.ok()?;
     Some(connection.get(&url, &[]).await.ok()?.status().as_u16())
 }
 

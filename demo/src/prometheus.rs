@@ -21,8 +21,8 @@ pub(crate) fn ensure_installed() -> anyhow::Result<()> {
 
 /// Writes its configuration and returns its process spec.
 pub(crate) fn prepare(files: &Files, plan: AddressPlan) -> anyhow::Result<ProcessSpec> {
-    let config = files.config(PROGRAM);
-    let rules = files.config("prometheus.rules");
+    let config = files.config_path(PROGRAM);
+    let rules = files.config_path("prometheus.rules");
     let scrape = json!({ "job_name": "rialto", "static_configs": [{ "targets": targets(plan) }] });
     let global = json!({ "scrape_interval": "5s", "evaluation_interval": "5s" });
     let all = json!({ "global": global, "rule_files": [rules], "scrape_configs": [scrape] });
@@ -30,7 +30,7 @@ pub(crate) fn prepare(files: &Files, plan: AddressPlan) -> anyhow::Result<Proces
     fs::write(&rules, RULES).with_context(|| format!("could not write `{}`", rules.display()))?;
     let arguments = vec![
         format!("--config.file={}", config.display()),
-        format!("--storage.tsdb.path={}", files.data(PROGRAM).display()),
+        format!("--storage.tsdb.path={}", files.data_dir(PROGRAM).display()),
         format!("--web.listen-address={}", plan.prometheus()),
     ];
     let ready = ReadinessProbe::Http(plan.prometheus(), "/-/ready");

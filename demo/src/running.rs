@@ -106,7 +106,7 @@ fn is_empty_or_demo(dir: &Path) -> std::io::Result<bool> {
 }
 
 /// Waits until the outer process is gone.
-pub(crate) fn wait_for_end(dir: &Path) -> anyhow::Result<File> {
+pub(crate) fn wait_for_lock(dir: &Path) -> anyhow::Result<File> {
     let opened = OpenOptions::new().write(true).open(lock_path(dir));
     let lock = opened.context("could not open the lock file")?;
     loop {

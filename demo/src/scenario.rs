@@ -56,20 +56,20 @@ async fn run_steps(
             reporter.write($name, begun, ended)?;
         };
     }
-    step!("three nodes, three clusters, single-use tokens", control::joined);
-    step!("names of other clusters resolve", traffic::names);
-    step!("1,000 requests and 1,000 connections across clusters", traffic::across);
+    step!("three nodes, three clusters, single-use tokens", control::verify_joined);
+    step!("names of other clusters resolve", traffic::resolve_names);
+    step!("1,000 requests and 1,000 connections across clusters", traffic::cross_cluster_calls);
     step!("gRPC calls on one connection", traffic::grpc_calls);
     step!("messages over WebSocket and UDP", traffic::messages);
     step!("a firewall between east and west drops UDP", transport::udp_blocked);
     if program == Program::Script {
         step!("a download of 256 MiB across clusters", traffic::download);
-        step!("a download over a link that loses packets", transport::lossy);
+        step!("a download over a link that loses packets", transport::lossy_download);
     }
-    step!("the last endpoint of details in east dies", traffic::last_endpoint);
+    step!("the last endpoint of details in east dies", traffic::kill_last_endpoint);
     step!("a gateway of west is killed", traffic::gateway_killed);
-    step!("the leader is killed, then all nodes", control::members_killed);
-    step!("the control plane is stopped", control::without_bridges);
+    step!("the leader is killed, then all nodes", control::kill_nodes);
+    step!("the control plane is stopped", control::control_plane_down);
     step!("reviews shifts from v1 to v3", policy::shift);
     step!("productpage may call reviews, other callers may not", policy::access);
     step!("west is drained and comes back", policy::drain);

@@ -23,7 +23,7 @@ pub(crate) async fn run(
     namespaces: Option<Namespaces>,
     rest: TcpListener,
 ) -> anyhow::Result<ExitCode> {
-    let shutdown = signals::shutdown()?;
+    let shutdown = signals::shutdown_signal()?;
     let outside = rest.local_addr().context("REST has no address")?;
     let bridges: Vec<_> = BRIDGE_HOSTS.map(|host| plan.rest(host)).to_vec();
     rest.set_nonblocking(true).context("could not make REST non-blocking")?;

@@ -8,7 +8,7 @@ use nix::unistd::Pid;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Installs the handlers now, and returns a future that completes on SIGTERM or SIGINT.
-pub(crate) fn shutdown() -> anyhow::Result<impl Future<Output = ()>> {
+pub(crate) fn shutdown_signal() -> anyhow::Result<impl Future<Output = ()>> {
     let mut terminated = signal(SignalKind::terminate()).context("could not wait for SIGTERM")?;
     let mut interrupted = signal(SignalKind::interrupt()).context("could not wait for SIGINT")?;
     Ok(async move {

@@ -172,8 +172,8 @@ fn telemetry_to_try(plan: AddressPlan, files: &Files, outside: SocketAddr) -> St
          tail -n 1 {audit}\n\
          {past}{traces}\n",
         admin = plan.gateway_admin(DemoSite::East, link_hosts(DemoSite::East)[0]),
-        access = files.log("east.gateway-1").display(),
-        audit = files.log("audit").display(),
+        access = files.log_path("east.gateway-1").display(),
+        audit = files.log_path("audit").display(),
     )
 }
 
@@ -223,7 +223,7 @@ fn calls_to_try(plan: AddressPlan, file: &Path) -> String {
                  curl -s --interface {from} --connect-to \
                  {reviews}:{BOOKSTORE_PORT}:$(dig -p {port} @{address} +short {reviews}):\
                  {BOOKSTORE_PORT} http://{reviews}:{BOOKSTORE_PORT}/\n",
-                from = plan.workload(DemoSite::East, 9),
+                from = plan.workload_ip(DemoSite::East, 9),
             )
         }
     }

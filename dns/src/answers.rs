@@ -38,7 +38,7 @@ pub(crate) enum ZoneLookup<'a> {
 }
 
 impl AnswerCache {
-    pub(crate) fn find(&mut self, names: &DnsZone, query: &DnsQuery) -> ZoneLookup<'_> {
+    pub(crate) fn get_or_resolve(&mut self, names: &DnsZone, query: &DnsQuery) -> ZoneLookup<'_> {
         if !names.is_current(&self.state) {
             self.state = names.current();
             self.clear();
@@ -47,13 +47,13 @@ impl AnswerCache {
         if let Some(position) = self.index.get(&self.key) {
             return ZoneLookup::InZone(&self.answers[*position]);
         }
-        let name = packet::text(query.name());
+        let name = packet::name_to_string(query.name());
         let question = DnsQuestion { name: &name, kind: query.kind() };
         let Some(zone) = self.state.zone_data() else {
             let is_in_zone = answer::is_in_zone(&name);
             return if is_in_zone { ZoneLookup::NotReady } else { ZoneLookup::OutOfZone };
         };
-        let answer = answer::answer(&zone, &question);
+        let answer = answer::resolve(&zone, &question);
         let Some(encoded) = EncodedAnswer::new(&answer, query.name()) else {
             return ZoneLookup::OutOfZone;
         };
@@ -67,7 +67,7 @@ impl AnswerCache {
 
     fn insert(&mut self, encoded: EncodedAnswer) -> &EncodedAnswer {
         let size = encoded.size() + self.key.len();
-        if self.bytes + size > limits::DNS_ANSWERS_BYTES_MAX {
+        if self.bytes + size > limits::DNS_ZONE_CACHE_BYTES_MAX {
             self.clear();
         }
         self.bytes += size;

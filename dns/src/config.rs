@@ -96,7 +96,7 @@ impl Config {
         if let Some(open) = self.clients.iter().find(|range| range.prefix_len() == 0) {
             return Err(Error::Open(*open));
         }
-        self.introducer()?;
+        self.bootstrap_source()?;
         self.id()?;
         match &self.upstreams {
             Some(upstreams) if upstreams.len() > limits::DNS_UPSTREAMS_MAX => {
@@ -110,7 +110,7 @@ impl Config {
         self.id.as_ref().ok_or(Error::NoId)
     }
 
-    pub(crate) fn introducer(&self) -> Result<BootstrapSource, NoAgent> {
+    pub(crate) fn bootstrap_source(&self) -> Result<BootstrapSource, NoAgent> {
         BootstrapSource::from_config(self.agent_socket.as_ref(), self.agent.as_ref())
     }
 }

@@ -74,7 +74,7 @@ async fn serve(
     let server = Arc::new(DnsServer::new(zone.clone(), forwarder, clients, metrics));
     let control = Arc::new(DnsProxyState {
         identity: Arc::default(),
-        bridges: OnceLock::new(),
+        control_plane: OnceLock::new(),
         zone,
         registry,
         snapshot_state: watch::Sender::default(),
@@ -97,7 +97,7 @@ async fn serve(
     let mut serving = start_serving(&server, listeners, (tls_listeners, tls), &stop);
     let mut tasks = start_tasks(admin, control.clone(), monitor);
     let result = tokio::select! {
-        () = after(&stopping, config.shutdown_delay) => Ok(()),
+        () = wait_for_shutdown(&stopping, config.shutdown_delay) => Ok(()),
         result = run_subscriptions(&mut tasks, &control, &config) => result,
         Some(ended) = serving.join_next() => {
             Err(anyhow::anyhow!("a DNS listener ended: {ended:?}"))
@@ -109,8 +109,8 @@ async fn serve(
     }
     tasks.shutdown().await;
     // After a clean shutdown, deregister, so that the proxy is not reported as unreachable.
-    if let Some(bridges) = control.bridges.get().filter(|_| result.is_ok()) {
-        bridges.leave().await;
+    if let Some(bridges) = control.control_plane.get().filter(|_| result.is_ok()) {
+        bridges.notify_shutdown().await;
     }
     tracing::info!("DNS proxy has stopped");
     result
@@ -136,7 +136,7 @@ fn start_tasks(
     tasks
 }
 
-async fn after(stopping: &CancellationToken, delay: Duration) {
+async fn wait_for_shutdown(stopping: &CancellationToken, delay: Duration) {
     stopping.cancelled().await;
     tokio::time::sleep(delay).await;
 }
@@ -146,7 +146,7 @@ fn upstreams(config: &Config, discovery: &ResolverDiscovery, own: &[SocketAddr])
     let is_other = |upstream: &&Upstream| !resolvers::is_own(upstream.address, own);
     match &config.upstreams {
         Some(upstreams) => upstreams.iter().filter(is_other).cloned().collect(),
-        None => discovery.find().into_iter().map(Upstream::from).collect(),
+        None => discovery.discover_and_persist().into_iter().map(Upstream::from).collect(),
     }
 }
 
@@ -178,9 +178,9 @@ async fn run_subscriptions(
 ) -> anyhow::Result<()> {
     let dir = IdentityDir::new(config.data_folder.join("identity"));
     let id = config.id()?;
-    let introducer = config.introducer()?;
+    let source = config.bootstrap_source()?;
     let grace = config.certificate_grace;
-    let enrolled = enroll::load_or_bootstrap(&dir, &introducer, Role::Dns, id, grace).await;
+    let enrolled = enroll::load_or_bootstrap(&dir, &source, Role::Dns, id, grace).await;
     let enrolled = enrolled.context("no identity for this DNS proxy")?;
     let identity = Identity::new(enrolled.svid, enrolled.bundle).with_grace(grace);
     control.identity.get_or_init(|| identity.clone());
@@ -188,16 +188,16 @@ async fn run_subscriptions(
         identity,
         contacts: enrolled.contacts,
         identity_dir: dir,
-        bootstrap: introducer,
+        bootstrap: source,
         table: subscribe::restore_table(&config.data_folder, &**control).await,
         data_dir: config.data_folder.clone(),
         advertise: None,
         advertise_tcp: None,
-        snapshot: control.snapshot_state.clone(),
-        agent: control.agent_connected.clone(),
+        snapshot_status: control.snapshot_state.clone(),
+        agent_connected: control.agent_connected.clone(),
     };
     let bridges = component.start(control, tasks);
-    control.bridges.get_or_init(|| bridges);
+    control.control_plane.get_or_init(|| bridges);
     match tasks.join_next().await {
         Some(Ok(component)) => anyhow::bail!("{component} ended"),
         Some(Err(error)) => Err(error).context("a task of the DNS proxy panicked"),
@@ -234,7 +234,7 @@ async fn bind_tls(config: &Config) -> anyhow::Result<Vec<TcpListener>> {
 /// The state that the subscriptions update and the admin endpoints show.
 struct DnsProxyState {
     identity: Arc<OnceLock<Identity>>,
-    bridges: OnceLock<ControlPlaneNodes>,
+    control_plane: OnceLock<ControlPlaneNodes>,
     zone: Arc<DnsZone>,
     registry: Registry,
     snapshot_state: watch::Sender<subscribe::SubscriptionStatus>,

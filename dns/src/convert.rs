@@ -4,7 +4,7 @@ use crate::limits;
 use hickory_server::proto::op::Message;
 use rialto_core::answer::DnsQueryType;
 
-use crate::packet::{self, CLASS_IN, DnsHeader, Edns, HEADER, QUESTION_FIXED, code};
+use crate::packet::{self, CLASS_IN, DnsHeader, Edns, HEADER_LEN, QTYPE_QCLASS_LEN, code};
 
 /// A valid query: one question of class IN, for a data type.
 #[derive(Debug, Clone)]
@@ -25,7 +25,7 @@ pub(crate) struct InvalidQuery {
 }
 
 /// Parses as much of a packet as is needed to validate it.
-pub(crate) fn read(bytes: &[u8]) -> Result<DnsQuery, InvalidQuery> {
+pub(crate) fn parse_query(bytes: &[u8]) -> Result<DnsQuery, InvalidQuery> {
     let silent = |reason| InvalidQuery { reason, reply: None };
     let header = packet::header(bytes).ok_or(silent("short"))?;
     // Responding to a response could make two servers loop forever.
@@ -45,15 +45,15 @@ pub(crate) fn read(bytes: &[u8]) -> Result<DnsQuery, InvalidQuery> {
     }
     let malformed = || bare("malformed", code::FORMAT_ERROR);
     let question = packet::question(bytes).ok_or_else(malformed)?;
-    let only = packet::only_edns(bytes, question.end).filter(|_| header.counts[3] == 1);
+    let only = packet::parse_sole_opt(bytes, question.end).filter(|_| header.counts[3] == 1);
     let edns = match header.counts[3] {
         0 if question.end == bytes.len() => None,
         _ if only.is_some() => only,
         _ => read_additionals(bytes).ok_or_else(malformed)?,
     };
 
-    let query = DnsQuery { header, question: bytes[HEADER..question.end].to_vec(), edns };
-    let refused = |reason, code| InvalidQuery { reason, reply: Some(query.error(code)) };
+    let query = DnsQuery { header, question: bytes[HEADER_LEN..question.end].to_vec(), edns };
+    let refused = |reason, code| InvalidQuery { reason, reply: Some(query.error_response(code)) };
     if edns.is_some_and(|edns| edns.version != 0) {
         return Err(refused("edns-version", code::BAD_VERSION));
     }
@@ -72,7 +72,7 @@ pub(crate) fn read(bytes: &[u8]) -> Result<DnsQuery, InvalidQuery> {
 /// message is malformed.
 fn read_additionals(bytes: &[u8]) -> Option<Option<Edns>> {
     // Check the layout first, because hickory ignores trailing bytes.
-    packet::layout(bytes)?;
+    packet::parse_layout(bytes)?;
     let message = Message::from_vec(bytes).ok()?;
     Some(message.edns.map(|edns| Edns {
         payload: edns.max_payload(),
@@ -84,7 +84,7 @@ fn read_additionals(bytes: &[u8]) -> Option<Option<Edns>> {
 impl DnsQuery {
     /// The name in wire form.
     pub(crate) fn name(&self) -> &[u8] {
-        &self.question[..self.question.len() - QUESTION_FIXED]
+        &self.question[..self.question.len() - QTYPE_QCLASS_LEN]
     }
 
     pub(crate) fn kind(&self) -> DnsQueryType {
@@ -100,12 +100,12 @@ impl DnsQuery {
     }
 
     pub(crate) fn wire_question(&self) -> packet::WireQuestion<'_> {
-        let (name, fixed) = self.question.split_at(self.question.len() - QUESTION_FIXED);
+        let (name, fixed) = self.question.split_at(self.question.len() - QTYPE_QCLASS_LEN);
         packet::WireQuestion {
             name,
             kind: u16::from_be_bytes([fixed[0], fixed[1]]),
             class: u16::from_be_bytes([fixed[2], fixed[3]]),
-            end: HEADER + self.question.len(),
+            end: HEADER_LEN + self.question.len(),
         }
     }
 
@@ -114,7 +114,7 @@ impl DnsQuery {
     pub(crate) fn write_cache_key(&self, key: &mut Vec<u8>) {
         key.clear();
         key.extend(&self.question);
-        key[..self.question.len() - QUESTION_FIXED].make_ascii_lowercase();
+        key[..self.question.len() - QTYPE_QCLASS_LEN].make_ascii_lowercase();
     }
 
     /// The maximum size of a UDP response to this client.
@@ -124,21 +124,21 @@ impl DnsQuery {
     }
 
     /// A response with this code and no records.
-    pub(crate) fn error(&self, code: u16) -> Vec<u8> {
+    pub(crate) fn error_response(&self, code: u16) -> Vec<u8> {
         DnsResponseBuilder::new(self, code, usize::MAX).finish()
     }
 
     /// A SERVFAIL response: the snapshot or the upstream resolvers are unavailable.
-    pub(crate) fn failure(&self) -> Vec<u8> {
-        self.error(code::SERVER_FAILURE.into())
+    pub(crate) fn servfail_response(&self) -> Vec<u8> {
+        self.error_response(code::SERVER_FAILURE.into())
     }
 
-    pub(crate) fn refused(&self) -> Vec<u8> {
-        self.error(code::REFUSED.into())
+    pub(crate) fn refused_response(&self) -> Vec<u8> {
+        self.error_response(code::REFUSED.into())
     }
 
     /// Adapts an upstream response, possibly fetched for another client, to this query.
-    pub(crate) fn forwarded(&self, upstream: &[u8], limit: usize) -> Vec<u8> {
+    pub(crate) fn relay_response(&self, upstream: &[u8], limit: usize) -> Vec<u8> {
         if upstream.len() > limit {
             let mut reply = DnsResponseBuilder::new(self, u16::from(upstream[3] & 0x0f), limit);
             reply.set_truncated();
@@ -146,7 +146,7 @@ impl DnsQuery {
         }
         let mut bytes = upstream.to_vec();
         bytes[..2].copy_from_slice(&self.header.id.to_be_bytes());
-        bytes[HEADER..HEADER + self.question.len()].copy_from_slice(&self.question);
+        bytes[HEADER_LEN..HEADER_LEN + self.question.len()].copy_from_slice(&self.question);
         // Not authoritative, never AD: nothing was validated here.
         bytes[2] = bytes[2] & !0x05 | u8::from(self.header.recursion_desired);
         bytes[3] = bytes[3] & !0x30 | 0x80 | u8::from(self.header.checking_disabled) << 4;
@@ -196,7 +196,7 @@ impl<'a> DnsResponseBuilder<'a> {
     }
 
     /// Adds records; `false` if they do not fit. Sections must be filled in order.
-    pub(crate) fn put(&mut self, section: Section, records: &[u8], count: u16) -> bool {
+    pub(crate) fn try_add(&mut self, section: Section, records: &[u8], count: u16) -> bool {
         let fits = self.bytes.len() + records.len() <= self.max_len;
         if fits {
             self.bytes.extend(records);
@@ -231,7 +231,7 @@ fn put_opt(out: &mut Vec<u8>, code: u8, dnssec_ok: bool) {
 /// Builds a query for an upstream resolver, with the client's question and DNSSEC flags but none of
 /// its options.
 pub(crate) fn upstream_query(id: u16, query: &DnsQuery) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(HEADER + query.question.len() + packet::OPT_BYTES);
+    let mut bytes = Vec::with_capacity(HEADER_LEN + query.question.len() + packet::OPT_BYTES);
     bytes.extend(id.to_be_bytes());
     let checking_disabled = u8::from(query.header.checking_disabled) << 4;
     let additionals = u8::from(query.edns.is_some());

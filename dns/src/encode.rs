@@ -77,20 +77,27 @@ impl EncodedAnswer {
         reply.set_authoritative();
         let rotated = || answer::rotate(&self.groups, draw, |part| part.answers.into());
         for part in rotated() {
-            if !reply.put(Section::Answer, &self.bytes[part.start..part.middle], part.answers) {
+            if !reply.try_add(Section::Answer, &self.bytes[part.start..part.middle], part.answers) {
                 // Keep the records that fit, for clients that cannot retry over TCP (RFC 2181, 9).
                 reply.set_truncated();
                 return reply.finish();
             }
         }
-        if !reply.put(Section::Authority, &self.authority, u16::from(!self.authority.is_empty())) {
+        if !reply.try_add(
+            Section::Authority,
+            &self.authority,
+            u16::from(!self.authority.is_empty()),
+        ) {
             reply.set_truncated();
         }
         // Additional addresses for SRV records are optional (RFC 2782), so omitting them is not
         // truncation.
         for part in rotated().filter(|part| part.additional > 0) {
-            if !reply.put(Section::Additional, &self.bytes[part.middle..part.end], part.additional)
-            {
+            if !reply.try_add(
+                Section::Additional,
+                &self.bytes[part.middle..part.end],
+                part.additional,
+            ) {
                 break;
             }
         }
@@ -165,7 +172,8 @@ fn put_name(out: &mut Vec<u8>, text: &str, question: &[u8]) {
     });
     if let Some((at, offset)) = shared {
         out.truncate(start + at);
-        let pointer = u16::try_from(POINTER + packet::HEADER + offset).expect("a name is short");
+        let pointer =
+            u16::try_from(POINTER + packet::HEADER_LEN + offset).expect("a name is short");
         out.extend(pointer.to_be_bytes());
     }
 }

@@ -141,7 +141,7 @@ impl Forwarder {
         let _source = self.per_source.try_acquire(source).ok_or(ForwardError::SourceOverloaded)?;
         let key = QueryKey::of(query);
         loop {
-            match self.join(&key) {
+            match self.join_in_flight(&key) {
                 InFlightRole::Leader(announce) => {
                     let leader = InFlightGuard { forwarder: self, key: &key };
                     let outcome = self.query_upstreams(query).await;
@@ -164,7 +164,7 @@ impl Forwarder {
         }
     }
 
-    fn join(&self, key: &QueryKey) -> InFlightRole {
+    fn join_in_flight(&self, key: &QueryKey) -> InFlightRole {
         let mut in_flight = lock(&self.in_flight);
         if let Some(outcome) = in_flight.get(key) {
             return InFlightRole::Follower(outcome.clone());

@@ -17,10 +17,10 @@ pub fn queries(bytes: &[u8]) {
     if let QueryAction::Reply(answer) = SERVER.handle(bytes, caller, DnsTransport::Udp) {
         assert_eq!(answer[..2], bytes[..2]);
         // An unparsable question cannot be echoed, so the response may be a bare header.
-        let is_header_only = answer.len() == packet::HEADER;
-        assert!(is_header_only || packet::layout(&answer).is_some(), "{answer:?}");
+        let is_header_only = answer.len() == packet::HEADER_LEN;
+        assert!(is_header_only || packet::parse_layout(&answer).is_some(), "{answer:?}");
     }
-    for (at, _) in packet::layout(bytes).into_iter().flat_map(|layout| layout.ttls) {
+    for (at, _) in packet::parse_layout(bytes).into_iter().flat_map(|layout| layout.ttls) {
         assert!(at + 4 <= bytes.len());
     }
 }

@@ -16,7 +16,7 @@ pub(crate) const HOST_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The receive buffer of a UDP socket. The kernel counts about 800 bytes per query, so this holds a
 /// burst of 5,000; with the default 208 KiB, 165 of 1,000 were lost. A full buffer is read within
 /// 0.1 s, before clients time out.
-pub(crate) const DNS_SOCKET_BYTES: usize = 4 * 1024 * 1024;
+pub(crate) const DNS_RECV_BUFFER_BYTES: usize = 4 * 1024 * 1024;
 /// UDP sockets per address, each with a thread: one per core, and at least two, so that one
 /// flooding client does not block all others.
 pub(crate) const DNS_SOCKETS_MIN: usize = 2;
@@ -25,7 +25,7 @@ pub(crate) const DNS_SOCKETS_MAX: usize = 16;
 pub(crate) const DNS_BATCH: usize = 32;
 pub(crate) const DNS_QUERY_BYTES_MAX: usize = 2_048;
 /// Bytes in each thread's answer cache: about 15,000 single-address answers.
-pub(crate) const DNS_ANSWERS_BYTES_MAX: usize = 4 * 1024 * 1024;
+pub(crate) const DNS_ZONE_CACHE_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The minimum interval between log messages about refused clients.
 pub(crate) const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Attempts to find an ephemeral port that is free for both UDP and TCP; conflicts are rare.

@@ -58,7 +58,7 @@ fn socket_count() -> usize {
 
 /// Enlarges the socket's receive buffer to absorb bursts.
 pub(crate) fn grow_receive_buffer(socket: &impl AsFd) -> io::Result<()> {
-    let wanted = limits::DNS_SOCKET_BYTES;
+    let wanted = limits::DNS_RECV_BUFFER_BYTES;
     let options = SockRef::from(socket);
     // `SO_RCVBUFFORCE` overrides the system limit and needs CAP_NET_ADMIN.
     if setsockopt(socket, sockopt::RcvBufForce, &wanted).is_err() {

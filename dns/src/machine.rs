@@ -26,9 +26,9 @@ use crate::server::DnsServer;
 use crate::zone::DnsZone;
 
 /// The kernel's IPv6 routing table as text, including local routes.
-const ROUTES: &str = "/proc/net/ipv6_route";
+const IPV6_ROUTES_FILE: &str = "/proc/net/ipv6_route";
 /// The flag of a route to this host's own addresses (RTF_LOCAL).
-const LOCAL: u32 = 0x8000_0000;
+const RTF_LOCAL: u32 = 0x8000_0000;
 /// The default prefix lengths of the virtual IP ranges, for suggested commands.
 const RANGE_BITS: u8 = 64;
 const RANGE_BITS_V4: u8 = 16;
@@ -51,7 +51,7 @@ pub(crate) struct HostMonitor {
 struct HostStatus {
     /// `None` if they are configured explicitly.
     resolvers: Option<Vec<SocketAddr>>,
-    unrouted: Option<Unrouted>,
+    unrouted_v6: Option<UnroutedV6>,
     /// An IPv4 virtual IP that should be routed to this host but is not.
     unrouted_v4: Option<Ipv4Addr>,
     /// The upstream resolvers, if none of them responds.
@@ -60,7 +60,7 @@ struct HostStatus {
 
 /// An IPv6 virtual IP that is not routed to this host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Unrouted {
+struct UnroutedV6 {
     address: Ipv6Addr,
     /// Whether the host has an IPv6 network address, so that the missing route matters.
     host_has_ipv6: bool,
@@ -80,8 +80,10 @@ impl HostMonitor {
             let unreachable = forwarder.is_unreachable().then(|| forwarder.upstreams().to_vec());
             let unreachable = unreachable.unwrap_or_default();
             let poll = move || HostStatus {
-                resolvers: discovery.map(|discovery| discovery.find()),
-                unrouted: snapshot.as_ref().and_then(|it| unrouted(it, Path::new(ROUTES))),
+                resolvers: discovery.map(|discovery| discovery.discover_and_persist()),
+                unrouted_v6: snapshot
+                    .as_ref()
+                    .and_then(|it| unrouted_v6(it, Path::new(IPV6_ROUTES_FILE))),
                 unrouted_v4: snapshot.filter(|_| is_colocated).and_then(|it| unrouted_v4(&it)),
                 unreachable,
             };
@@ -100,7 +102,7 @@ impl HostMonitor {
                 self.server.forwarder.set_upstreams(upstreams);
             }
         }
-        self.zone.set_routed(match status.unrouted {
+        self.zone.set_routed(match status.unrouted_v6 {
             Some(_) => RoutedFamilies::Ipv4Only,
             None => RoutedFamilies::Both,
         });
@@ -148,7 +150,7 @@ fn findings(id: &InstanceId, status: &HostStatus) -> Vec<Finding> {
         let fix = format!("`ip route replace local {range} dev lo`, with the `vipRange`");
         findings.push(Finding::new("IPv4 route", FindingLevel::Warning, text).with_fix(fix));
     }
-    if let Some(Unrouted { address, host_has_ipv6: true }) = status.unrouted {
+    if let Some(UnroutedV6 { address, host_has_ipv6: true }) = status.unrouted_v6 {
         let range = Ipv6Net::new(address, RANGE_BITS).expect("fewer than 128 bits").trunc();
         let text = format!(
             "IPv6 virtual IPs are not routed to the gateway of DNS proxy {id}, which therefore \
@@ -173,7 +175,7 @@ fn unrouted_v4(snapshot: &Snapshot) -> Option<Ipv4Addr> {
 
 /// Detects a host that has the IPv4 virtual IPs, and so runs the gateway, but lacks the IPv6 ones.
 /// On other hosts the routing cannot be checked.
-fn unrouted(snapshot: &Snapshot, routes: &Path) -> Option<Unrouted> {
+fn unrouted_v6(snapshot: &Snapshot, routes: &Path) -> Option<UnroutedV6> {
     let mut both = snapshot.services.values().filter_map(|service| {
         let v4 = service.virtual_ips.iter().find(|ip| ip.is_ipv4())?;
         let v6 = service.virtual_ips.iter().find_map(|ip| match ip {
@@ -189,13 +191,13 @@ fn unrouted(snapshot: &Snapshot, routes: &Path) -> Option<Unrouted> {
     check_route(v6, &own)
 }
 
-fn check_route(address: Ipv6Addr, own: &[Ipv6Net]) -> Option<Unrouted> {
+fn check_route(address: Ipv6Addr, own: &[Ipv6Net]) -> Option<UnroutedV6> {
     let is_of_network = |range: &Ipv6Net| {
         let address = range.addr();
         range.prefix_len() == 128 && !address.is_loopback() && !address.is_unicast_link_local()
     };
     let is_routed = own.iter().any(|range| range.contains(&address));
-    (!is_routed).then(|| Unrouted { address, host_has_ipv6: own.iter().any(is_of_network) })
+    (!is_routed).then(|| UnroutedV6 { address, host_has_ipv6: own.iter().any(is_of_network) })
 }
 
 /// The host's local IPv6 ranges. Binding a socket cannot test this: for IPv6, it fails for an
@@ -204,7 +206,7 @@ fn local_ranges(routes: &str) -> Vec<Ipv6Net> {
     let range = |line: &str| {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();
         let [destination, bits, _, _, _, _, _, _, flags, _] = fields[..] else { return None };
-        let is_own = u32::from_str_radix(flags, 16).ok()? & LOCAL != 0;
+        let is_own = u32::from_str_radix(flags, 16).ok()? & RTF_LOCAL != 0;
         let destination = u128::from_str_radix(destination, 16).ok()?;
         let range = Ipv6Net::new(destination.into(), u8::from_str_radix(bits, 16).ok()?).ok()?;
         is_own.then_some(range)

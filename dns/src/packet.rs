@@ -2,9 +2,9 @@
 //! patch, without decoding record data.
 
 /// Bytes of a message's header.
-pub(crate) const HEADER: usize = 12;
+pub(crate) const HEADER_LEN: usize = 12;
 /// Bytes of a question's type and class.
-pub(crate) const QUESTION_FIXED: usize = 4;
+pub(crate) const QTYPE_QCLASS_LEN: usize = 4;
 
 /// Response codes (RFC 1035, 4.1.1; RFC 6891, 9).
 pub(crate) mod code {
@@ -38,7 +38,7 @@ pub(crate) struct DnsHeader {
 
 /// The header, unless the message is too short to have one.
 pub(crate) fn header(packet: &[u8]) -> Option<DnsHeader> {
-    let fixed = packet.get(..HEADER)?;
+    let fixed = packet.get(..HEADER_LEN)?;
     let number = |at: usize| u16::from_be_bytes([fixed[at], fixed[at + 1]]);
     Some(DnsHeader {
         id: number(0),
@@ -74,7 +74,7 @@ impl WireQuestion<'_> {
 
 /// Reads the first question. It cannot be compressed, because no name precedes it.
 pub(crate) fn question(packet: &[u8]) -> Option<WireQuestion<'_>> {
-    let mut at = HEADER;
+    let mut at = HEADER_LEN;
     loop {
         let length = usize::from(*packet.get(at)?);
         at += 1;
@@ -86,14 +86,14 @@ pub(crate) fn question(packet: &[u8]) -> Option<WireQuestion<'_>> {
         }
         at += length;
         // 255 octets with the root label (RFC 1035, 2.3.4).
-        if at - HEADER > 254 {
+        if at - HEADER_LEN > 254 {
             return None;
         }
     }
-    let end = at + QUESTION_FIXED;
+    let end = at + QTYPE_QCLASS_LEN;
     let fixed = packet.get(at..end)?;
     Some(WireQuestion {
-        name: &packet[HEADER..at],
+        name: &packet[HEADER_LEN..at],
         kind: u16::from_be_bytes([fixed[0], fixed[1]]),
         class: u16::from_be_bytes([fixed[2], fixed[3]]),
         end,
@@ -110,7 +110,7 @@ pub(crate) struct Edns {
 }
 
 /// Parses the common case in which a single OPT record follows `at`; `None` for anything else.
-pub(crate) fn only_edns(packet: &[u8], at: usize) -> Option<Edns> {
+pub(crate) fn parse_sole_opt(packet: &[u8], at: usize) -> Option<Edns> {
     let record = packet.get(at..)?;
     let [0, 0, 41, payload_high, payload_low, _, version, flags, _, high, low] =
         *record.first_chunk::<OPT_BYTES>()?
@@ -130,7 +130,7 @@ pub(crate) fn only_edns(packet: &[u8], at: usize) -> Option<Edns> {
 }
 
 /// A name in presentation format (RFC 1035, 5.1) with a trailing dot; empty for the root.
-pub(crate) fn text(name: &[u8]) -> String {
+pub(crate) fn name_to_string(name: &[u8]) -> String {
     let mut text = String::with_capacity(name.len());
     let mut rest = name;
     while let [length, more @ ..] = rest
@@ -166,7 +166,7 @@ impl Layout {
 }
 
 /// Walks a message with one question; `None` if it is malformed or incomplete.
-pub(crate) fn layout(packet: &[u8]) -> Option<Layout> {
+pub(crate) fn parse_layout(packet: &[u8]) -> Option<Layout> {
     let [questions, answers, authorities, additionals] = header(packet)?.counts;
     if questions != 1 {
         return None;

@@ -13,7 +13,7 @@ pub(crate) struct RefusalLog {
 
 impl RefusalLog {
     pub(crate) fn log(&self, source: IpAddr) {
-        if self.is_due(Instant::now()) {
+        if self.try_acquire(Instant::now()) {
             tracing::warn!(
                 %source,
                 "a client was refused; if it is a workload, add its range to `clients` in the \
@@ -22,7 +22,7 @@ impl RefusalLog {
         }
     }
 
-    fn is_due(&self, now: Instant) -> bool {
+    fn try_acquire(&self, now: Instant) -> bool {
         // If another thread holds the lock, leave the logging to it.
         let Ok(mut logged_at) = self.logged_at.try_lock() else { return false };
         let is_due =

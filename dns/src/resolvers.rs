@@ -40,17 +40,18 @@ impl ResolverDiscovery {
 
     /// The resolvers in the first file that lists one other than this proxy. They are persisted for
     /// a later start at which no file does.
-    pub(crate) fn find(&self) -> Vec<SocketAddr> {
-        let read = |path: &PathBuf| read(&std::fs::read_to_string(path).unwrap_or_default());
-        let others = |path: &PathBuf| others(read(path), &self.own);
+    pub(crate) fn discover_and_persist(&self) -> Vec<SocketAddr> {
+        let read =
+            |path: &PathBuf| parse_resolv_conf(&std::fs::read_to_string(path).unwrap_or_default());
+        let others = |path: &PathBuf| without_self(read(path), &self.own);
         let cached = others(&self.cache_file);
         let Some(found) = self.files.iter().map(others).find(|found| !found.is_empty()) else {
             // Like the C library, fall back to localhost.
             let local = SocketAddr::from((Ipv4Addr::LOCALHOST, PORT));
-            return if cached.is_empty() { self::others([local], &self.own) } else { cached };
+            return if cached.is_empty() { self::without_self([local], &self.own) } else { cached };
         };
         if found != cached
-            && let Err(error) = std::fs::write(&self.cache_file, write(&found))
+            && let Err(error) = std::fs::write(&self.cache_file, format_resolv_conf(&found))
         {
             let path = self.cache_file.display();
             tracing::debug!(%path, %error, "the machine's resolvers could not be saved");
@@ -61,7 +62,7 @@ impl ResolverDiscovery {
 
 /// Parses `nameserver` lines as glibc and musl do: the keyword starts the line, the address ends at
 /// whitespace, and a link-local address may name its interface.
-fn read(text: &str) -> Vec<SocketAddr> {
+fn parse_resolv_conf(text: &str) -> Vec<SocketAddr> {
     let address = |line: &str| {
         let rest = line.strip_prefix("nameserver")?;
         let word = rest.strip_prefix([' ', '\t'])?.split_whitespace().next()?;
@@ -71,14 +72,16 @@ fn read(text: &str) -> Vec<SocketAddr> {
             IpAddr::V4(Ipv4Addr::UNSPECIFIED) => (Ipv4Addr::LOCALHOST, PORT).into(),
             IpAddr::V6(Ipv6Addr::UNSPECIFIED) => (Ipv6Addr::LOCALHOST, PORT).into(),
             IpAddr::V4(address) => (address, PORT).into(),
-            IpAddr::V6(address) => SocketAddrV6::new(address, PORT, 0, scope(interface)).into(),
+            IpAddr::V6(address) => {
+                SocketAddrV6::new(address, PORT, 0, interface_index(interface)).into()
+            }
         })
     };
     text.lines().filter_map(address).collect()
 }
 
 /// The kernel's index of an interface; 0 if there is none.
-fn scope(interface: &str) -> u32 {
+fn interface_index(interface: &str) -> u32 {
     if let Ok(number) = interface.parse() {
         return number;
     }
@@ -89,7 +92,7 @@ fn scope(interface: &str) -> u32 {
     text.and_then(|text| text.trim().parse().ok()).unwrap_or(0)
 }
 
-fn write(resolvers: &[SocketAddr]) -> String {
+fn format_resolv_conf(resolvers: &[SocketAddr]) -> String {
     let mut text = String::from("# The machine's resolvers, kept by the DNS proxy.\n");
     for resolver in resolvers {
         let scope = match resolver {
@@ -104,7 +107,7 @@ fn write(resolvers: &[SocketAddr]) -> String {
 }
 
 /// The resolvers other than this proxy, up to the maximum number of upstreams.
-pub(crate) fn others(
+pub(crate) fn without_self(
     resolvers: impl IntoIterator<Item = SocketAddr>,
     own: &[SocketAddr],
 ) -> Vec<SocketAddr> {

@@ -56,7 +56,7 @@ pub(crate) enum DnsTransport {
 }
 
 impl DnsTransport {
-    fn limit(self, query: &DnsQuery) -> usize {
+    fn response_limit(self, query: &DnsQuery) -> usize {
         match self {
             DnsTransport::Udp => query.udp_limit(),
             DnsTransport::Tcp => TCP_BYTES_MAX,
@@ -99,7 +99,7 @@ impl DnsServer {
             DnsTransport::Udp => self.metrics.udp_queries.inc(),
             DnsTransport::Tcp => self.metrics.tcp_queries.inc(),
         };
-        let read = convert::read(bytes);
+        let read = convert::parse_query(bytes);
         if !self.is_allowed(source) {
             return self.refuse(read, source);
         }
@@ -110,26 +110,26 @@ impl DnsServer {
                 return refusal.reply.map_or(QueryAction::Ignore, QueryAction::Reply);
             }
         };
-        let limit = transport.limit(&query);
-        match answers.find(&self.zone, &query) {
+        let limit = transport.response_limit(&query);
+        match answers.get_or_resolve(&self.zone, &query) {
             ZoneLookup::InZone(answer) => {
                 self.metrics.zone_answers.inc();
                 return QueryAction::Reply(answer.reply(&query, limit, rand::random()));
             }
             ZoneLookup::NotReady => {
                 self.metrics.count_refused("no-snapshot");
-                return QueryAction::Reply(query.failure());
+                return QueryAction::Reply(query.servfail_response());
             }
             ZoneLookup::OutOfZone => {}
         }
         if !query.header.recursion_desired {
             self.metrics.count_refused("no-recursion");
-            return QueryAction::Reply(query.refused());
+            return QueryAction::Reply(query.refused_response());
         }
         match self.forwarder.cached(&query) {
             Some(answer) => {
                 self.metrics.cached_answers.inc();
-                QueryAction::Reply(query.forwarded(&answer, limit))
+                QueryAction::Reply(query.relay_response(&answer, limit))
             }
             None => QueryAction::Forward(query),
         }
@@ -141,7 +141,7 @@ impl DnsServer {
         self.metrics.count_refused("client");
         self.refusal_log.log(source);
         let reply = match read {
-            Ok(query) => Some(query.refused()),
+            Ok(query) => Some(query.refused_response()),
             // Never respond to a response: that could loop, or reflect to a spoofed address.
             Err(refusal) => refusal.reply,
         };
@@ -152,12 +152,12 @@ impl DnsServer {
         match self.forwarder.resolve(query, source.to_canonical()).await {
             Ok(answer) => {
                 self.metrics.count_answer("upstream");
-                query.forwarded(&answer, limit)
+                query.relay_response(&answer, limit)
             }
             Err(failure) => {
                 self.metrics.count_refused(failure.reason());
                 tracing::debug!(%failure, "a query was not answered");
-                query.failure()
+                query.servfail_response()
             }
         }
     }

@@ -123,5 +123,6 @@ pub(crate) fn server(upstreams: &[SocketAddr]) -> Arc<DnsServer> {
 
 /// Whether the last record of a message is an OPT record without options.
 pub(crate) fn ends_with_opt(bytes: &[u8]) -> bool {
-    crate::packet::only_edns(bytes, bytes.len().saturating_sub(crate::packet::OPT_BYTES)).is_some()
+    crate::packet::parse_sole_opt(bytes, bytes.len().saturating_sub(crate::packet::OPT_BYTES))
+        .is_some()
 }

@@ -2,13 +2,13 @@
 //! gateway, a fallback or a mirror.
 //!
 //! ```text
-//!   outbound:  choose ─> inject fault ─┬─> admit ─> CallProtocol::to_endpoint ─┬─> done
-//!                ^                     └─────────> PeerProtocol::to_peer ──────┤
-//!                └────────────────────── core::retry <─────────────────────────┘
+//!   outbound:  choose ─> inject fault ─┬─> admit ─> CallProtocol::proxy_to_endpoint ─┬─> done
+//!                ^                     └─────────> PeerProtocol::proxy_to_peer ──────┤
+//!                └────────────────────── core::retry <───────────────────────────────┘
 //!
-//!   inbound:   admit ─> choose an endpoint ─> CallProtocol::to_endpoint ─┬─> done
-//!                              ^                                         │
-//!                              └──────────── core::retry <───────────────┘
+//!   inbound:   admit ─> choose an endpoint ─> CallProtocol::proxy_to_endpoint ─┬─> done
+//!                              ^                                               │
+//!                              └──────────── core::retry <─────────────────────┘
 //! ```
 //!
 //! Each protocol implements how to reach an endpoint and a peer, and reports a [`CallAbort`] to its
@@ -40,14 +40,14 @@ pub(crate) trait CallProtocol {
     type Done;
 
     /// Connects to the endpoint and proxies the call until it ends.
-    async fn to_endpoint(
+    async fn proxy_to_endpoint(
         &mut self,
         attempt: &EndpointAttempt<'_>,
     ) -> Result<Self::Done, AttemptError>;
 
     /// Runs while the call is delayed. Resolves if the call cannot wait any longer, usually because
     /// the caller disconnected.
-    async fn hold(&mut self, _reason: HoldReason) -> CallAbort {
+    async fn aborted_while_held(&mut self, _reason: HoldReason) -> CallAbort {
         std::future::pending().await
     }
 }

@@ -197,7 +197,7 @@ impl Config {
             return Err(Error::NoCollector("`accessLog: otlp`"));
         }
         self.http.check()?;
-        self.introducer()?;
+        self.bootstrap_source()?;
         self.id()?;
         Ok(())
     }
@@ -212,18 +212,18 @@ impl Config {
         self.workers.unwrap_or_else(cores).min(limits::WORKERS_MAX)
     }
 
-    pub(crate) fn introducer(&self) -> Result<BootstrapSource, NoAgent> {
+    pub(crate) fn bootstrap_source(&self) -> Result<BootstrapSource, NoAgent> {
         BootstrapSource::from_config(self.agent_socket.as_ref(), self.agent.as_ref())
     }
 
     /// The tunnel address reported to the agent. With `None`, the agent determines it.
-    pub(crate) fn advertised(&self) -> Option<SocketAddr> {
+    pub(crate) fn advertise_address(&self) -> Option<SocketAddr> {
         let address = self.tunnel.advertise.unwrap_or(self.tunnel.listen);
         (!address.ip().is_unspecified()).then_some(address)
     }
 
     pub(crate) fn memory_budget(&self) -> MemoryBudget {
-        self.memory_budget_bytes.map_or_else(MemoryBudget::of_container, MemoryBudget::new)
+        self.memory_budget_bytes.map_or_else(MemoryBudget::from_cgroup, MemoryBudget::new)
     }
 
     pub(crate) fn tunnel_options(&self, metrics: &Metrics) -> TunnelOptions {

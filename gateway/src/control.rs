@@ -74,7 +74,7 @@ pub struct Gateway {
     threads: WorkerThreads,
     telemetry: Telemetry,
     tasks: JoinSet<&'static str>,
-    bridges: ControlPlaneNodes,
+    control_plane: ControlPlaneNodes,
 }
 
 impl fmt::Debug for Gateway {
@@ -89,7 +89,7 @@ impl Gateway {
         config.check()?;
         let identity_dir = IdentityDir::new(config.data_folder.join("identity"));
         let id = config.id()?.clone();
-        let introducer = config.introducer()?;
+        let introducer = config.bootstrap_source()?;
         let grace = config.certificate_grace;
         let enrolled =
             enroll::load_or_bootstrap(&identity_dir, &introducer, Role::Gateway, &id, grace)
@@ -106,7 +106,7 @@ impl Gateway {
         let metrics = Arc::new(Metrics { memory: config.memory_budget(), ..Metrics::default() });
         let (access_log, tracer, telemetry) = telemetry::start(&config, (&id, &cluster), &metrics)?;
         let mut tunnel = config.tunnel_options(&metrics);
-        tunnel.quic.secret = quic::ResetSecret::load(&config.data_folder);
+        tunnel.quic.secret = quic::ResetSecret::load_or_create(&config.data_folder);
         let setup = WorkerOptions {
             group: WorkerGroup::default(),
             gateway: id.clone(),
@@ -132,13 +132,13 @@ impl Gateway {
             bootstrap: introducer,
             table: subscribe::restore_table(&config.data_folder, &*control).await,
             data_dir: config.data_folder.clone(),
-            advertise: config.advertised(),
+            advertise: config.advertise_address(),
             advertise_tcp: config.tunnel.advertise_tcp,
-            snapshot: control.snapshot_state.clone(),
-            agent: control.agent_connected.clone(),
+            snapshot_status: control.snapshot_state.clone(),
+            agent_connected: control.agent_connected.clone(),
         };
         let bridges = component.start(&control, &mut tasks);
-        control.start(&mut tasks, admin);
+        control.spawn_tasks(&mut tasks, admin);
         let Config { handover_time_max, drain_time_max, .. } = config;
         let admin = admin_address;
         Ok(Self {
@@ -149,7 +149,7 @@ impl Gateway {
             threads,
             telemetry,
             tasks,
-            bridges,
+            control_plane: bridges,
         })
     }
 
@@ -161,12 +161,12 @@ impl Gateway {
     pub async fn run_until(mut self, stop: CancellationToken) -> anyhow::Result<()> {
         let stopped = async {
             stop.cancelled().await;
-            self.control.hand_over(self.handover_time_max).await;
+            self.control.wait_for_handover(self.handover_time_max).await;
         };
         let failed = tokio::select! {
             () = stopped => None,
             Some(ended) = self.tasks.join_next() => Some(ended),
-            () = self.control.workers.ended() => Some(Ok("a worker")),
+            () = self.control.workers.any_exited() => Some(Ok("a worker")),
         };
         tracing::info!("gateway is draining");
         let within = self.drain_time_max;
@@ -175,7 +175,7 @@ impl Gateway {
         self.threads.join().await;
         self.tasks.shutdown().await;
         if failed.is_none() {
-            self.bridges.leave().await;
+            self.control_plane.notify_shutdown().await;
         }
         self.telemetry.finish().await;
         tracing::info!("gateway has stopped");
@@ -201,7 +201,7 @@ struct GatewayControl {
     /// Trust anchors of other clusters, from the current snapshot.
     anchors: watch::Sender<Vec<(TrustDomain, Vec<u8>)>>,
     /// CAs replaced by rotation. Existing connections that they authenticated may stay open.
-    rotated: watch::Sender<TrustBundle>,
+    rotated_cas: watch::Sender<TrustBundle>,
     /// During shutdown: whether the platform still routes connections to this gateway.
     routing: watch::Sender<Routing>,
     is_stopping: watch::Sender<bool>,
@@ -277,7 +277,7 @@ impl GatewayControl {
             agent_connected: watch::Sender::default(),
             has_table: watch::Sender::default(),
             anchors: watch::Sender::default(),
-            rotated: watch::Sender::default(),
+            rotated_cas: watch::Sender::default(),
             routing: watch::Sender::default(),
             is_stopping: watch::Sender::default(),
             traffic: Outbox::new(limits::TRAFFIC_REPORTS_WAITING_MAX),
@@ -287,7 +287,7 @@ impl GatewayControl {
     }
 
     /// Spawns the gateway-specific background tasks. None of them returns in normal operation.
-    fn start(self: &Arc<Self>, tasks: &mut JoinSet<&'static str>, admin: TcpListener) {
+    fn spawn_tasks(self: &Arc<Self>, tasks: &mut JoinSet<&'static str>, admin: TcpListener) {
         let control = Arc::clone(self);
         tasks.spawn(async move {
             if let Err(error) = admin::serve(admin, control).await {
@@ -305,7 +305,7 @@ impl GatewayControl {
         );
     }
 
-    async fn hand_over(&self, time_max: Duration) {
+    async fn wait_for_handover(&self, time_max: Duration) {
         self.is_stopping.send_replace(true);
         if time_max.is_zero() {
             return;
@@ -324,13 +324,13 @@ impl GatewayControl {
         let mut merged = TrustBundle::default();
         for domain in [&bridge_trust_domain(), &self.local_domain] {
             for anchor in current.anchors(domain) {
-                insert(&mut merged, domain, anchor.der());
+                insert_anchor(&mut merged, domain, anchor.der());
             }
         }
         for (domain, der) in self.anchors.borrow().iter() {
-            insert(&mut merged, domain, der);
+            insert_anchor(&mut merged, domain, der);
         }
-        self.rotated.send_modify(|rotated| *rotated = rotated.with_rotated(&merged));
+        self.rotated_cas.send_modify(|rotated| *rotated = rotated.with_rotated(&merged));
         let changed = fingerprints(&current) != fingerprints(&merged);
         if changed {
             self.identity.set_bundle(merged);
@@ -340,7 +340,8 @@ impl GatewayControl {
 
     /// Collects the workers' traffic statistics every two seconds.
     async fn report_traffic(self: Arc<Self>) {
-        let mut ticks = interval_at(Instant::now() + limits::TRAFFIC_STEP, limits::TRAFFIC_STEP);
+        let mut ticks =
+            interval_at(Instant::now() + limits::TRAFFIC_INTERVAL, limits::TRAFFIC_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
@@ -361,12 +362,12 @@ impl GatewayControl {
             self.merge_anchors();
             let renewed = self.identity.svid();
             let notified = if Arc::ptr_eq(&renewed, &certificate) {
-                let rotated = Arc::new(self.rotated.borrow().clone());
+                let rotated = Arc::new(self.rotated_cas.borrow().clone());
                 self.workers
-                    .broadcast(|| WorkerCommand::Recheck { rotated: Arc::clone(&rotated) })
+                    .broadcast(|| WorkerCommand::RecheckTrust { rotated: Arc::clone(&rotated) })
                     .await
             } else {
-                self.workers.broadcast(|| WorkerCommand::Renew).await
+                self.workers.broadcast(|| WorkerCommand::RenewConnections).await
             };
             certificate = renewed;
             if notified.is_err() {
@@ -376,7 +377,7 @@ impl GatewayControl {
     }
 }
 
-fn insert(bundle: &mut TrustBundle, domain: &TrustDomain, der: &[u8]) {
+fn insert_anchor(bundle: &mut TrustBundle, domain: &TrustDomain, der: &[u8]) {
     if let Err(error) = bundle.insert(domain, der) {
         tracing::warn!(%domain, error = %Chain(&error), "a trust anchor in the snapshot is \
              invalid");
@@ -422,7 +423,7 @@ impl Admin for GatewayControl {
         if *self.is_stopping.borrow() {
             pending.push("nothing: this gateway is stopping".into());
         }
-        if self.workers.has_ended() {
+        if self.workers.has_any_exited() {
             pending.push("a worker, whose thread has ended".into());
         }
         pending

@@ -15,14 +15,14 @@ use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
 /// Messages read per system call.
-const MESSAGES: usize = 8;
+const BATCH_MESSAGES: usize = 8;
 /// The largest UDP payload over IPv4.
-const MESSAGE_BYTES: usize = 65_507;
+const PAYLOAD_BYTES_MAX: usize = 65_507;
 
 /// Batch buffers and offload state, shared by the UDP sockets of one worker.
 pub(crate) struct UdpBatcher {
     state: UdpSocketState,
-    recv_buffers: RefCell<[Box<[u8]>; MESSAGES]>,
+    recv_buffers: RefCell<[Box<[u8]>; BATCH_MESSAGES]>,
     send_buffer: RefCell<Vec<u8>>,
 }
 
@@ -55,7 +55,7 @@ impl UdpBatcher {
         context: &mut Context<'_>,
         mut on_datagram: impl FnMut(UdpPeer, Bytes),
     ) -> Poll<io::Result<()>> {
-        let mut meta = [RecvMeta::default(); MESSAGES];
+        let mut meta = [RecvMeta::default(); BATCH_MESSAGES];
         let mut buffers = self.recv_buffers.borrow_mut();
         let count = loop {
             ready!(socket.poll_recv_ready(context))?;
@@ -64,7 +64,7 @@ impl UdpBatcher {
             let receive = || {
                 count = self.state.recv(UdpSockRef::from(socket), &mut slices, &mut meta)?;
                 // A partial batch means that the socket is drained.
-                if count < MESSAGES { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
+                if count < BATCH_MESSAGES { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
             };
             match socket.try_io(Interest::READABLE, receive) {
                 Err(error) if error.kind() != io::ErrorKind::WouldBlock => {
@@ -89,7 +89,7 @@ impl UdpBatcher {
     /// datagram.
     fn gso_batch_len(&self, datagrams: &[Bytes]) -> usize {
         let length = datagrams.first().map_or(0, Bytes::len);
-        let Some(fitting) = MESSAGE_BYTES.checked_div(length) else { return 1 };
+        let Some(fitting) = PAYLOAD_BYTES_MAX.checked_div(length) else { return 1 };
         // The kernel fragments a long datagram that is sent alone, but rejects a batch of them.
         if length > limits::UDP_GSO_BYTES_MAX {
             return 1;

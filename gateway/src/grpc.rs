@@ -15,7 +15,7 @@ pub(crate) const UNAVAILABLE: u16 = 14;
 
 /// Maps an HTTP status to a gRPC status as gRPC clients do, except that timeouts become
 /// `DEADLINE_EXCEEDED`.
-pub(crate) fn status_of(http: u16) -> u16 {
+pub(crate) fn status_from_http(http: u16) -> u16 {
     match http {
         200 => OK,
         400 => INTERNAL,
@@ -30,7 +30,7 @@ pub(crate) fn status_of(http: u16) -> u16 {
 
 /// The status that a gRPC client reports for a stream that was reset with this HTTP/2 error code
 /// (gRPC's PROTOCOL-HTTP2, "Errors").
-pub(crate) fn status_of_reset(code: u32) -> u16 {
+pub(crate) fn status_from_reset(code: u32) -> u16 {
     const REFUSED_STREAM: u32 = 0x7;
     const CANCEL: u32 = 0x8;
     const ENHANCE_YOUR_CALM: u32 = 0xb;
@@ -50,7 +50,7 @@ pub(crate) fn is_native(content_type: &[u8]) -> bool {
 }
 
 /// The canonical name of a status; `UNKNOWN` for an undefined number.
-pub(crate) fn name(status: u16) -> &'static str {
+pub(crate) fn status_name(status: u16) -> &'static str {
     const NAMES: [&str; 17] = [
         "OK",
         "CANCELLED",

@@ -54,7 +54,7 @@ mod transport;
 mod upstream;
 
 /// How many bytes are needed to tell HTTP from other protocols.
-pub(crate) const FIRST_BYTES: usize = 32;
+pub(crate) const SNIFF_BYTES: usize = 32;
 
 /// Whether a connection's first bytes look like a request line: a method, a space and a target.
 pub(crate) fn may_be_request(first: &[u8]) -> bool {
@@ -121,7 +121,7 @@ impl HttpContext {
     pub(crate) async fn reap_idle(&self) {
         tokio::select! {
             () = self.sweep() => {}
-            () = self.shared.flows.draining() => {}
+            () = self.shared.flows.drain_started() => {}
         }
         // Connections to peers only close when they have no streams left.
         self.streams.close_all();

@@ -92,7 +92,7 @@ pub(crate) struct HostAddress(Rc<Cell<Option<IpAddr>>>);
 impl HostAddress {
     /// Returns the address that identifies the sender. When a local process dials a virtual IP, the
     /// kernel uses that IP as the source too, unless the route specifies another one.
-    pub(crate) fn source(&self, source: IpAddr, dialled: IpAddr) -> IpAddr {
+    pub(crate) fn caller_ip(&self, source: IpAddr, dialled: IpAddr) -> IpAddr {
         self.0.get().filter(|_| dialled == source).unwrap_or(source)
     }
 }
@@ -190,7 +190,7 @@ impl IngressListeners {
     }
 
     /// Opens the listeners of services that have become available again.
-    pub(crate) fn reopen(&mut self, shared: &WorkerState, worker: usize) {
+    pub(crate) fn reopen_recovered(&mut self, shared: &WorkerState, worker: usize) {
         if self.unserved.iter().any(|(address, target)| is_served(shared, *address, target)) {
             self.reconcile(shared, worker);
         }
@@ -225,7 +225,7 @@ impl IngressListener {
         match listen_address.transport {
             Transport::Tcp => {
                 let socket = Rc::new(listen(listen_address.address)?);
-                let accepting = accept(handlers.clone(), Rc::clone(&socket), target.clone());
+                let accepting = accept_loop(handlers.clone(), Rc::clone(&socket), target.clone());
                 let task = tokio::task::spawn_local(accepting).abort_handle();
                 Ok(Self { target, socket: Some(socket), task })
             }
@@ -255,7 +255,8 @@ impl IngressListener {
 impl ListenerHandlers {
     fn accept(&self, stream: TcpStream, source: SocketAddr, target: &ListenerTarget) {
         let ListenerTarget { address, service, port } = target.clone();
-        let source = SocketAddr::new(self.host_address.source(source.ip(), address), source.port());
+        let source =
+            SocketAddr::new(self.host_address.caller_ip(source.ip(), address), source.port());
         (self.on_accept)(Downstream { stream, source, service, port });
     }
 }
@@ -322,7 +323,7 @@ fn is_served(
     let health = shared.health.state.borrow();
     at.transport == Transport::Udp
         || shared.tables.with(|Tables { snapshot, local, .. }| {
-            choose::is_served(snapshot, local, &health, (service, *port), Instant::now())
+            choose::should_accept(snapshot, local, &health, (service, *port), Instant::now())
         })
 }
 
@@ -356,7 +357,7 @@ fn bind(socket: &Socket, address: SocketAddr) -> io::Result<()> {
     socket.bind(&address.into())
 }
 
-async fn accept(handlers: ListenerHandlers, socket: Rc<TcpListener>, target: ListenerTarget) {
+async fn accept_loop(handlers: ListenerHandlers, socket: Rc<TcpListener>, target: ListenerTarget) {
     loop {
         match socket.accept().await {
             Ok((stream, source)) => handlers.accept(stream, source, &target),

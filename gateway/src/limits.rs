@@ -103,7 +103,7 @@ pub(crate) const HTTP2_HEADER_COUNT_MAX: u32 = 1_024;
 /// fan-out has hundreds; a rapid reset attack has hundreds of thousands.
 pub(crate) const HTTP2_RESETS_PER_SECOND_MAX: u32 = 5_000;
 /// Frames that are in flight for a stream which the gateway reset are ignored for this long.
-pub(crate) const HTTP2_RESET_MEMORY: Duration = Duration::from_secs(10);
+pub(crate) const HTTP2_RESET_STREAM_TTL: Duration = Duration::from_secs(10);
 /// Streams on which a client may cause a protocol error before its connection is closed.
 pub(crate) const HTTP2_STREAM_ERRORS_MAX: usize = 16_384;
 /// Empty DATA frames that a client may send in a row. Every other frame earns it one more.
@@ -266,7 +266,7 @@ pub(crate) const TLS_V1_CONNECTION_RENEWAL_BYTES: usize = 4 * 1024 * 1024;
 /// Interval between timed pings, which measure the RTT past a TCP proxy.
 pub(crate) const TLS_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Unread chunks of a stream are merged up to this size, so tiny ones do not waste memory.
-pub(crate) const TLS_JOINED_BYTES_MAX: usize = 4 * 1024;
+pub(crate) const TLS_MERGED_BYTES_MAX: usize = 4 * 1024;
 /// Bytes of one stream that wait to be sent: a few reads of its source.
 pub(crate) const TLS_STREAM_QUEUE_BYTES_MAX: usize = 256 * 1024;
 /// Queued bytes of all streams. Above it, each stream may queue only the minimum, one TLS record,
@@ -326,7 +326,7 @@ pub(crate) const CONGESTION_CONTESTED_PROBE_INTERVAL: Duration = Duration::from_
 /// Losses within this time count as one queue overflow.
 pub(crate) const CONGESTION_CUT_INTERVAL: Duration = Duration::from_secs(1);
 /// After this long without an overflow, the window grows faster than Cubic's.
-pub(crate) const CONGESTION_CALM: Duration = Duration::from_secs(4);
+pub(crate) const CONGESTION_CALM_TIME: Duration = Duration::from_secs(4);
 /// Send records awaiting acknowledgement: more than any window has packets.
 pub(crate) const CONGESTION_SEND_RECORDS_MAX: usize = 65_536;
 

@@ -43,7 +43,7 @@ impl MemoryBudget {
     }
 
     /// The default budget for the memory limit of this process's cgroup.
-    pub(crate) fn of_container() -> Self {
+    pub(crate) fn from_cgroup() -> Self {
         Self::new(default_budget(cgroup::memory_limit()))
     }
 

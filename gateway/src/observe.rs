@@ -33,12 +33,12 @@ pub(crate) struct ByteCounts {
 /// When the current attempt's request was sent, and when its response began.
 #[derive(Debug, Default)]
 pub(crate) struct AttemptTiming {
-    sent: Cell<Option<std::time::Instant>>,
+    sent_at: Cell<Option<std::time::Instant>>,
     response: Cell<Option<(u16, std::time::Instant)>>,
     /// Since when the gateway has been waiting for more of a body with a declared length.
-    stalled: Cell<Option<std::time::Instant>>,
+    stalled_since: Cell<Option<std::time::Instant>>,
     /// Body bytes relayed so far, for a response that does not complete.
-    relayed: Cell<u64>,
+    relayed_bytes: Cell<u64>,
     /// Counts the request as pending until its response starts. Only set at the source gateway.
     pending: RefCell<Option<PendingRequestGuard>>,
 }
@@ -50,9 +50,9 @@ impl AttemptTiming {
     }
 
     /// From the end of the request until the response began, or until now.
-    pub(crate) fn waited(&self, now: std::time::Instant) -> Option<std::time::Duration> {
+    pub(crate) fn response_wait(&self, now: std::time::Instant) -> Option<std::time::Duration> {
         let end = self.response().map_or(now, |(_, began)| began);
-        Some(end.saturating_duration_since(self.sent.get()?))
+        Some(end.saturating_duration_since(self.sent_at.get()?))
     }
 
     /// Forgets a response that is not forwarded to the caller.
@@ -62,7 +62,7 @@ impl AttemptTiming {
 
     /// Starts the wait at `since`, for a request that the gateway delayed and never sent.
     pub(crate) fn set_waiting_since(&self, since: std::time::Instant) {
-        self.sent.set(Some(since));
+        self.sent_at.set(Some(since));
     }
 }
 
@@ -78,46 +78,46 @@ impl Observer<'_> {
     /// The whole request has been sent.
     pub(crate) fn on_request_sent(&self) {
         let now = std::time::Instant::now();
-        self.timing.sent.set(Some(now));
-        self.limit_sample.inspect(|sample| sample.sent(now));
-        self.endpoint_load.inspect(|load| load.sent(now));
+        self.timing.sent_at.set(Some(now));
+        self.limit_sample.inspect(|sample| sample.record_sent(now));
+        self.endpoint_load.inspect(|load| load.record_sent(now));
     }
 
     pub(crate) fn on_response(&self, status: u16) {
         let now = std::time::Instant::now();
         self.timing.response.set(Some((status, now)));
         self.timing.pending.take();
-        self.endpoint_load.inspect(|load| load.responded(now));
+        self.endpoint_load.inspect(|load| load.record_response(now));
         match self.limit_sample {
-            Some(sample) if status >= 500 => sample.failed(now),
-            Some(sample) => sample.responded(now),
+            Some(sample) if status >= 500 => sample.record_failure(now),
+            Some(sample) => sample.record_response(now),
             None => {}
         }
     }
 
     pub(crate) fn on_body_relayed(&self, total: u64) {
-        self.timing.relayed.set(total);
+        self.timing.relayed_bytes.set(total);
     }
 
     pub(crate) fn on_body_wait(&self) {
-        self.timing.stalled.set(Some(std::time::Instant::now()));
+        self.timing.stalled_since.set(Some(std::time::Instant::now()));
     }
 
     pub(crate) fn on_body_data(&self) {
-        self.timing.stalled.set(None);
+        self.timing.stalled_since.set(None);
     }
 
     /// The attempt has ended. `outcome` is `None` if it says nothing about the endpoint's health.
     pub(crate) fn on_end(&self, outcome: Option<Outcome>, now: std::time::Instant) {
         match (self.limit_sample, outcome) {
-            (Some(sample), Some(Outcome::Served)) => sample.responded(now),
-            (Some(sample), _) => sample.failed(now),
+            (Some(sample), Some(Outcome::Served)) => sample.record_response(now),
+            (Some(sample), _) => sample.record_failure(now),
             (None, _) => {}
         }
         if let (Some(load), Some(outcome)) =
-            (self.endpoint_load, outcome.and_then(health::EndpointOutcome::of))
+            (self.endpoint_load, outcome.and_then(health::EndpointOutcome::from_call))
         {
-            load.end(outcome, now);
+            load.record_outcome(outcome, now);
         }
     }
 }
@@ -247,7 +247,7 @@ impl FlowInfo {
         self.endpoint_load = None;
         self.target = Some(FlowTarget::Peer(peer.clone()));
         self.timing = AttemptTiming::default();
-        self.with_trace(|trace| trace.begin_attempt(trace::of_peer(peer)));
+        self.with_trace(|trace| trace.begin_attempt(trace::peer_attributes(peer)));
     }
 
     /// `port` is the backend's.
@@ -262,7 +262,9 @@ impl FlowInfo {
         self.target = Some(FlowTarget::Endpoint(cluster.clone(), endpoint));
         // The destination gateway has no attempt spans; its request span covers the endpoint.
         if self.side == Side::Near {
-            self.with_trace(|trace| trace.begin_attempt(trace::of_endpoint(cluster, endpoint)));
+            self.with_trace(|trace| {
+                trace.begin_attempt(trace::endpoint_attributes(cluster, endpoint))
+            });
         }
         self.timing = AttemptTiming::default();
         if self.transport == Transport::Tcp {
@@ -285,30 +287,30 @@ impl FlowInfo {
     }
 
     /// Records a failure. Only the first is kept, because later ones are its consequences.
-    pub(crate) fn fail(&mut self, code: Code, reason: &'static str) {
+    pub(crate) fn record_failure(&mut self, code: Code, reason: &'static str) {
         self.failure.get_or_insert((code, reason));
     }
 
     /// Records that the caller disconnected before the request ended.
-    pub(crate) fn abandon(&mut self) {
+    pub(crate) fn mark_abandoned(&mut self) {
         self.is_abandoned = self.failure.is_none();
-        self.fail(Code::RequestMalformed, "client_gone");
+        self.record_failure(Code::RequestMalformed, "client_gone");
     }
 
     /// Ends a TCP or UDP flow and records it.
     pub(crate) fn end(self, shared: &WorkerState) {
-        self.record(None, shared);
+        self.emit_telemetry(None, shared);
     }
 
     /// Ends an HTTP request and records it.
     pub(crate) fn end_http(mut self, mut http: HttpRecord<'_>, shared: &WorkerState) {
         // An interrupted response still has a status and a byte count.
         http.status = http.status.or(self.timing.response().map(|(status, _)| status));
-        self.bytes.to_client = self.bytes.to_client.max(self.timing.relayed.get());
-        self.record(Some(http), shared);
+        self.bytes.to_client = self.bytes.to_client.max(self.timing.relayed_bytes.get());
+        self.emit_telemetry(Some(http), shared);
     }
 
-    fn record(mut self, http: Option<HttpRecord<'_>>, shared: &WorkerState) {
+    fn emit_telemetry(mut self, http: Option<HttpRecord<'_>>, shared: &WorkerState) {
         let trace = self.trace.take().map(|trace| trace.into_inner());
         let outcome = self.outcome(http.as_ref());
         if self.is_abandoned && matches!(outcome, Outcome::Failed(_)) {
@@ -316,8 +318,8 @@ impl FlowInfo {
         }
         let side = self.side;
         let WorkerState { metrics, telemetry, .. } = shared;
-        let counted =
-            (side == Side::Near).then(|| self.count(outcome, http.as_ref(), &telemetry.traffic));
+        let counted = (side == Side::Near)
+            .then(|| self.count_traffic(outcome, http.as_ref(), &telemetry.traffic));
         let common = &telemetry.counters[side as usize];
         common.bytes_to_service.inc_by(self.bytes.from_client);
         common.bytes_to_caller.inc_by(self.bytes.to_client);
@@ -379,7 +381,7 @@ impl FlowInfo {
     }
 
     /// The traffic counter for this flow's caller, service and current target.
-    pub(crate) fn counter(&self, traffic: &TrafficCounters) -> Rc<TrafficCounter> {
+    pub(crate) fn traffic_counter(&self, traffic: &TrafficCounters) -> Rc<TrafficCounter> {
         let cluster = match &self.target {
             Some(FlowTarget::Peer(peer)) => Some(&peer.cluster),
             Some(FlowTarget::Endpoint(cluster, _)) => Some(cluster),
@@ -394,8 +396,8 @@ impl FlowInfo {
     }
 
     /// Counts the request as pending on its current target until a response starts.
-    pub(crate) fn await_response(&self, traffic: &TrafficCounters) {
-        self.timing.pending.replace(Some(PendingRequestGuard::new(self.counter(traffic))));
+    pub(crate) fn mark_pending(&self, traffic: &TrafficCounters) {
+        self.timing.pending.replace(Some(PendingRequestGuard::new(self.traffic_counter(traffic))));
     }
 
     /// How the call ended for its caller.
@@ -405,10 +407,11 @@ impl FlowInfo {
             return Outcome::Served;
         }
         if self.is_abandoned {
-            let waited = || self.timing.waited(std::time::Instant::now()).unwrap_or_default();
+            let waited =
+                || self.timing.response_wait(std::time::Instant::now()).unwrap_or_default();
             return match self.timing.response() {
                 Some((status, _)) => {
-                    let stalled = self.timing.stalled.get().map(|since| since.elapsed());
+                    let stalled = self.timing.stalled_since.get().map(|since| since.elapsed());
                     Outcome::from_abandoned_response(status, stalled.unwrap_or_default())
                 }
                 None => Outcome::from_abandoned(waited()),
@@ -423,17 +426,17 @@ impl FlowInfo {
 
     /// Updates the traffic counters. Only the source gateway does, so that a call is not counted
     /// twice.
-    fn count(
+    fn count_traffic(
         &self,
         outcome: Outcome,
         http: Option<&HttpRecord<'_>>,
         traffic: &TrafficCounters,
     ) -> Rc<TrafficCounter> {
-        let counter = self.counter(traffic);
+        let counter = self.traffic_counter(traffic);
         if let Some(http) = http {
             let is_rejected = |status| outcome::is_client_error(status, http.grpc_status);
             if outcome == Outcome::Served && http.status.is_some_and(is_rejected) {
-                counter.client_error();
+                counter.record_client_error();
             }
             counter.record_request(outcome, self.latency());
             counter.add_bytes(self.bytes.from_client, self.bytes.to_client);

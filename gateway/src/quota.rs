@@ -16,7 +16,7 @@ use crate::outbox::Outbox;
 #[derive(Debug)]
 pub(crate) struct LocalQuotas {
     cluster: ClusterName,
-    holder: Mutex<QuotaClient>,
+    client: Mutex<QuotaClient>,
     /// The demand to report to the control plane. Only the latest value matters.
     pub(crate) demands: Outbox<Demands>,
 }
@@ -25,37 +25,37 @@ impl LocalQuotas {
     pub(crate) fn new(cluster: ClusterName) -> Self {
         Self {
             cluster,
-            holder: Mutex::new(QuotaClient::new(Instant::now())),
+            client: Mutex::new(QuotaClient::new(Instant::now())),
             demands: Outbox::new(1),
         }
     }
 
     /// Applies the rate limits of a snapshot. Call it before any worker uses the snapshot.
     pub(crate) fn apply_snapshot(&self, snapshot: &Snapshot, runtime: &Runtime) {
-        self.holder.lock().handle_snapshot(snapshot, runtime, &self.cluster, Instant::now());
+        self.client.lock().handle_snapshot(snapshot, runtime, &self.cluster, Instant::now());
     }
 
     pub(crate) fn apply_shares(&self, shares: &QuotaShares) {
-        self.holder.lock().handle_shares(shares, Instant::now());
+        self.client.lock().handle_shares(shares, Instant::now());
     }
 
     /// Periodically measures demand and checks how old the shares are. Never returns.
     pub(crate) async fn run(&self) {
-        let mut ticks = interval(limits::QUOTA_STEP);
+        let mut ticks = interval(limits::QUOTA_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let mut holder = self.holder.lock();
-            if !holder.is_idle() {
-                self.demands.put(holder.tick(Instant::now()));
+            let mut client = self.client.lock();
+            if !client.is_idle() {
+                self.demands.put(client.tick(Instant::now()));
             }
         }
     }
 
     /// The current shares, for debugging.
     pub(crate) fn to_json(&self) -> serde_json::Value {
-        let holder = self.holder.lock();
-        let shares = holder.shares().map(|(quota, share)| {
+        let client = self.client.lock();
+        let shares = client.shares().map(|(quota, share)| {
             let percent = f64::from(share) * 100.0 / f64::from(rialto_types::quota::WHOLE);
             let limit = format!("{} limits[{}]", quota.service, quota.place);
             serde_json::json!({ "limit": limit, "percent": percent })

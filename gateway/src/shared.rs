@@ -32,7 +32,7 @@ pub(crate) struct WorkerState {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) telemetry: FlowTelemetry,
     pub(crate) scratch: ScratchBuffer,
-    pub(crate) batches: UdpBatcher,
+    pub(crate) udp_batcher: UdpBatcher,
 }
 
 /// The worker's buffers for what it records about each flow.

@@ -15,13 +15,13 @@ pub(crate) use send::{poll_send, poll_send_slices};
 pub(crate) use stats::{AckTimer, TcpStats};
 
 /// Sets `TCP_NODELAY`, a low limit on unsent bytes, and keepalive.
-pub(crate) fn prepare(stream: &TcpStream) {
+pub(crate) fn configure(stream: &TcpStream) {
     if let Err(error) = set_options(&SockRef::from(stream)) {
         tracing::debug!(%error, "socket option not set");
     }
 }
 
-/// Sets the options of [`prepare`]. Connections accepted from a listener inherit them.
+/// Sets the options of [`configure`]. Connections accepted from a listener inherit them.
 pub(crate) fn set_options(socket: &Socket) -> io::Result<()> {
     let keepalive = TcpKeepalive::new()
         .with_time(limits::TCP_KEEPALIVE)
@@ -32,7 +32,7 @@ pub(crate) fn set_options(socket: &Socket) -> io::Result<()> {
 }
 
 /// Makes the socket send RST instead of FIN when it is dropped.
-pub(crate) fn reset(stream: &TcpStream) {
+pub(crate) fn reset_on_drop(stream: &TcpStream) {
     if let Err(error) = SockRef::from(stream).set_linger(Some(Duration::ZERO)) {
         tracing::debug!(%error, "socket option not set");
     }

@@ -18,7 +18,7 @@ use crate::call::AttemptError;
 use crate::call::outbound::revoked_by_peer;
 use crate::observe::FlowInfo;
 use crate::shared::WorkerState;
-use crate::socket::prepare;
+use crate::socket::configure;
 
 mod copy;
 pub(crate) mod detection;
@@ -29,19 +29,19 @@ mod server_name;
 /// The result of relaying a connection that an endpoint accepted.
 type RelayResult = Result<(), copy::TcpRelayError>;
 
-fn record(flow: &mut FlowInfo, relayed: RelayResult) {
+fn record_relay_result(flow: &mut FlowInfo, relayed: RelayResult) {
     let Err(broken) = relayed else { return };
     tracing::debug!(error = %Chain(&broken), "flow ended with an error");
     match &broken {
         copy::TcpRelayError::Tunnel(error) if error.is_revocation() => {
             let rejection = revoked_by_peer();
-            flow.fail(rejection.code, rejection.reason);
+            flow.record_failure(rejection.code, rejection.reason);
         }
-        copy::TcpRelayError::Client(_) => flow.abandon(),
+        copy::TcpRelayError::Client(_) => flow.mark_abandoned(),
         copy::TcpRelayError::Endpoint(_)
         | copy::TcpRelayError::Tunnel(_)
         | copy::TcpRelayError::Idle => {
-            flow.fail(Code::UpstreamFailed, broken.label());
+            flow.record_failure(Code::UpstreamFailed, broken.label());
         }
     }
 }
@@ -51,7 +51,7 @@ async fn connect(shared: &WorkerState, endpoint: SocketAddr) -> Result<TcpStream
     let connecting = TcpStream::connect(endpoint);
     match timeout(limits::ENDPOINT_CONNECT_TIME_MAX, connecting).await {
         Ok(Ok(stream)) => {
-            prepare(&stream);
+            configure(&stream);
             shared.health.observe_endpoint(Transport::Tcp, endpoint, EndpointOutcome::Success);
             Ok(stream)
         }

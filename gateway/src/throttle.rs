@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use rialto_core::authorize::Call;
-use rialto_core::rate::bytes::{self as limit, ByteGrant, DatagramLimiter, Towards};
+use rialto_core::rate::bytes::{self as limit, ByteGrant, DatagramDirection, DatagramLimiter};
 
 use crate::shared::WorkerState;
 
@@ -17,7 +17,7 @@ pub(crate) struct Throttle<'a> {
 
 impl Throttle<'_> {
     pub(crate) fn is_limited(&self) -> bool {
-        self.shared.tables.with(|tables| limit::are_limited(tables.view(), &self.call))
+        self.shared.tables.with(|tables| limit::is_limited(tables.view(), &self.call))
     }
 
     /// Reserves bandwidth for up to `ready` bytes.
@@ -38,11 +38,11 @@ impl Throttle<'_> {
     }
 
     /// Drops the datagrams that exceed the limit.
-    pub(crate) fn police(
+    pub(crate) fn drop_over_limit(
         &self,
         flow: &DatagramLimiter,
         datagrams: &mut Vec<Bytes>,
-        towards: Towards,
+        towards: DatagramDirection,
     ) {
         if !self.is_limited() {
             return;

@@ -20,7 +20,7 @@ use crate::limits;
 
 mod attributes;
 
-pub(crate) use attributes::{of_endpoint, of_peer};
+pub(crate) use attributes::{endpoint_attributes, peer_attributes};
 
 /// One worker's span buffer and sampling rate.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Tracer {
     /// Ends a request's trace. Returns the trace id if any span is exported.
     pub(crate) fn end(&self, trace: RequestTrace, record: &AccessRecord<'_>) -> Option<u128> {
         let mut spans = self.spans.borrow_mut();
-        let id = trace.context.trace;
+        let id = trace.context.trace_id;
         let before = spans.len();
         trace.end(record, &mut spans);
         let is_exported = spans.len() > before;
@@ -72,7 +72,7 @@ impl Drop for Tracer {
 pub(crate) struct RequestTrace {
     context: TraceContext,
     /// The caller's `tracestate`, which is also forwarded unchanged.
-    state: String,
+    tracestate: String,
     span: u64,
     began: Instant,
     began_unix_ns: u64,
@@ -109,11 +109,12 @@ impl RequestTrace {
             states.extend(name.eq_ignore_ascii_case(b"tracestate").then_some(*value));
         });
         let context = TraceContext::extract(headers, tracer.sampling, new_trace_id);
-        let state = String::from_utf8(states.join(&b',')).ok().filter(|_| context.parent.is_some());
+        let state =
+            String::from_utf8(states.join(&b',')).ok().filter(|_| context.parent_span_id.is_some());
         Self {
             context,
-            state: state.unwrap_or_default(),
-            span: new_id(),
+            tracestate: state.unwrap_or_default(),
+            span: new_span_id(),
             began: Instant::now(),
             began_unix_ns: u64::try_from(since.as_nanos()).unwrap_or(u64::MAX),
             rpc_method: None,
@@ -124,7 +125,7 @@ impl RequestTrace {
     }
 
     /// Records the request's host and gRPC method as span attributes.
-    pub(crate) fn describe(&mut self, host: Option<&[u8]>, rpc: Option<&str>) {
+    pub(crate) fn set_host_and_rpc(&mut self, host: Option<&[u8]>, rpc: Option<&str>) {
         self.host = host.map(|host| String::from_utf8_lossy(host).into_owned());
         self.rpc_method = rpc.map(str::to_owned);
     }
@@ -134,20 +135,20 @@ impl RequestTrace {
         self.head.clear();
         for line in head.split_inclusive(|byte| *byte == b'\n') {
             let name = line.split(|byte| *byte == b':').next().unwrap_or_default();
-            if line != b"\r\n" && !self.context.replaces(name) {
+            if line != b"\r\n" && !self.context.replaces_header(name) {
                 self.head.extend_from_slice(line);
             }
         }
     }
 
     /// Returns the head with the trace headers for the next hop.
-    pub(crate) fn head(&self) -> Bytes {
+    pub(crate) fn next_hop_head(&self) -> Bytes {
         let (span, parent) = match self.attempts.last() {
             Some(attempt) => (attempt.span, Some(self.span)),
-            None => (self.span, self.context.parent),
+            None => (self.span, self.context.parent_span_id),
         };
         let mut headers = String::new();
-        self.context.write(span, parent, &mut headers);
+        self.context.inject(span, parent, &mut headers);
         [&self.head[..], headers.as_bytes(), b"\r\n"].concat().into()
     }
 
@@ -164,7 +165,7 @@ impl RequestTrace {
 
     /// `attributes` describe the attempt's target.
     pub(crate) fn begin_attempt(&mut self, attributes: Attributes) {
-        let span = new_id();
+        let span = new_span_id();
         let began = Instant::now();
         let ended = None;
         let status = None;
@@ -173,7 +174,7 @@ impl RequestTrace {
     }
 
     /// Records why the current attempt's target was chosen.
-    pub(crate) fn explain(&mut self, reasons: String) {
+    pub(crate) fn record_decision(&mut self, reasons: String) {
         if let Some(attempt) = self.attempts.last_mut() {
             attempt.attributes.push(("rialto.decision", reasons.into()));
         }
@@ -189,7 +190,7 @@ impl RequestTrace {
 
     /// Appends the spans if the request is sampled, failed, or had a failed attempt.
     fn end(mut self, record: &AccessRecord<'_>, spans: &mut Vec<OtlpSpan>) {
-        let error = attributes::failure(record);
+        let error = attributes::span_error(record);
         let is_wanted = self.context.is_sampled
             || error.is_some()
             || record.code.is_some()
@@ -205,16 +206,16 @@ impl RequestTrace {
             reason = failure;
         }
         spans.push(OtlpSpan {
-            trace: self.context.trace,
+            trace: self.context.trace_id,
             id: self.span,
-            parent: self.context.parent,
+            parent: self.context.parent_span_id,
             flags: self.context.flags(),
-            state: self.state.clone(),
-            name: attributes::name(record, self.rpc_method.as_deref()),
+            state: self.tracestate.clone(),
+            name: attributes::span_name(record, self.rpc_method.as_deref()),
             kind: OtlpSpanKind::Server,
             start_unix_ns: self.began_unix_ns,
             end_unix_ns: self.unix_ns(Instant::now()),
-            attributes: attributes::of_request(
+            attributes: attributes::for_request(
                 record,
                 self.host.as_deref(),
                 self.rpc_method.as_deref(),
@@ -233,7 +234,7 @@ impl RequestTrace {
         let AttemptSpan { span, began, ended, mut attributes, status, failure } = attempt;
         let host = self.host.as_deref();
         let rpc = self.rpc_method.as_deref();
-        attributes.extend(attributes::of_attempt(record, (host, rpc), status));
+        attributes.extend(attributes::for_attempt(record, (host, rpc), status));
         if index > 0 {
             let count = u32::try_from(index).unwrap_or(u32::MAX);
             attributes.push(("http.request.resend_count", count.into()));
@@ -249,12 +250,12 @@ impl RequestTrace {
             attributes.push(("error.type", failure.as_str().into()));
         }
         OtlpSpan {
-            trace: self.context.trace,
+            trace: self.context.trace_id,
             id: span,
             parent: Some(self.span),
             flags: self.context.flags(),
-            state: self.state.clone(),
-            name: attributes::name(record, rpc),
+            state: self.tracestate.clone(),
+            name: attributes::span_name(record, rpc),
             kind: OtlpSpanKind::Client,
             start_unix_ns: self.unix_ns(began),
             end_unix_ns: self.unix_ns(ended.unwrap_or_else(Instant::now)),
@@ -269,7 +270,7 @@ impl RequestTrace {
     }
 }
 
-fn new_id() -> u64 {
+fn new_span_id() -> u64 {
     rand::random::<u64>().max(1)
 }
 

@@ -43,12 +43,12 @@ pub(crate) struct TrafficCounters {
     /// Caches the last lookup, because consecutive requests usually have the same key.
     latest: RefCell<Option<Rc<TrafficCounter>>>,
     count: Cell<usize>,
-    other: Rc<TrafficCounter>,
+    overflow: Rc<TrafficCounter>,
     /// When counting started. The wall clock time identifies the series; `began` is the monotonic
     /// time.
     epoch: u64,
     began: Instant,
-    reported: Cell<Instant>,
+    last_report_at: Cell<Instant>,
     /// Packets sent and lost on each connection until the last report.
     packets: RefCell<BTreeMap<ConnectionId, (u64, u64)>>,
 }
@@ -63,7 +63,7 @@ pub(crate) struct TrafficKeyRef<'a> {
 }
 
 /// How a call can end: served, failed or refused.
-const RESULTS: usize = 3;
+const OUTCOME_KINDS: usize = 3;
 
 /// A traced request that serves as a metric exemplar.
 #[derive(Debug, Clone, Copy)]
@@ -78,7 +78,7 @@ struct CounterDelta {
     counts: TrafficCounts,
     latency_sum: Duration,
     /// The latest exemplar for each result.
-    exemplars: [Option<TraceExemplar>; RESULTS],
+    exemplars: [Option<TraceExemplar>; OUTCOME_KINDS],
 }
 
 /// The counters for one traffic key.
@@ -95,7 +95,7 @@ pub(crate) struct TrafficCounter {
     bytes_to_client: Cell<u64>,
     latency: [Cell<u64>; BUCKETS],
     latency_sum: Cell<Duration>,
-    exemplars: [Cell<Option<TraceExemplar>>; RESULTS],
+    exemplars: [Cell<Option<TraceExemplar>>; OUTCOME_KINDS],
 }
 
 impl TrafficCounters {
@@ -106,10 +106,10 @@ impl TrafficCounters {
             counters: RefCell::default(),
             latest: RefCell::default(),
             count: Cell::new(0),
-            other: Rc::new(TrafficCounter::new(None)),
+            overflow: Rc::new(TrafficCounter::new(None)),
             epoch: identity::now().unix_ms,
             began,
-            reported: Cell::new(began),
+            last_report_at: Cell::new(began),
             packets: RefCell::default(),
         }
     }
@@ -121,12 +121,12 @@ impl TrafficCounters {
         {
             return Rc::clone(latest);
         }
-        let counter = self.find(lookup);
+        let counter = self.find_or_insert(lookup);
         self.latest.replace(Some(Rc::clone(&counter)));
         counter
     }
 
-    fn find(&self, lookup: &TrafficKeyRef<'_>) -> Rc<TrafficCounter> {
+    fn find_or_insert(&self, lookup: &TrafficKeyRef<'_>) -> Rc<TrafficCounter> {
         let hash = self.hasher.hash_one(lookup);
         let mut counters = self.counters.borrow_mut();
         let same_hash = counters.get(&hash).map(Vec::as_slice).unwrap_or_default();
@@ -134,7 +134,7 @@ impl TrafficCounters {
             return Rc::clone(counter);
         }
         if self.count.get() >= limits::TRAFFIC_ENTRIES_MAX {
-            return Rc::clone(&self.other);
+            return Rc::clone(&self.overflow);
         }
         self.count.set(self.count.get() + 1);
         let counter = Rc::new(TrafficCounter::new(Some(lookup.to_key())));
@@ -143,7 +143,7 @@ impl TrafficCounters {
     }
 
     /// Builds the report for the interval since the last one, and adds it to `totals`.
-    pub(crate) fn report(
+    pub(crate) fn take_report(
         &self,
         connections: &[ConnectionReport],
         totals: &Totals,
@@ -152,22 +152,22 @@ impl TrafficCounters {
         let since = |from: Instant| millis(now.saturating_duration_since(from));
         // Subtract the rounded end times, so that rounding leaves no gap between two reports.
         let end_ms = since(self.began);
-        let span_ms = end_ms.saturating_sub(millis(self.reported.get() - self.began)).max(1);
-        self.reported.set(now);
+        let span_ms = end_ms.saturating_sub(millis(self.last_report_at.get() - self.began)).max(1);
+        self.last_report_at.set(now);
         let mut report = TrafficReport {
             epoch: self.epoch,
             end_ms,
             span_ms,
-            links: self.links(connections),
+            links: self.take_link_reports(connections),
             ..TrafficReport::default()
         };
-        totals.set_links(&report.links);
+        totals.set_transports(&report.links);
         // Drop unused counters, unless a flow still references them.
         self.latest.take();
         let mut counters = self.counters.borrow_mut();
         counters.retain(|_, same_hash| {
             same_hash.retain(|counter| {
-                let delta = counter.take(now);
+                let delta = counter.take_delta(now);
                 let Some(key) = counter.key.as_ref().filter(|_| !delta.counts.is_empty()) else {
                     // Unused for a whole interval: keep it only if a flow references it.
                     return Rc::strong_count(counter) > 1;
@@ -179,13 +179,13 @@ impl TrafficCounters {
             !same_hash.is_empty()
         });
         self.count.set(counters.values().map(Vec::len).sum());
-        let delta = self.other.take(now);
+        let delta = self.overflow.take_delta(now);
         totals.add(None, &delta);
         report.other = delta.counts;
         report
     }
 
-    fn links(&self, connections: &[ConnectionReport]) -> Vec<LinkReport> {
+    fn take_link_reports(&self, connections: &[ConnectionReport]) -> Vec<LinkReport> {
         let mut links: BTreeMap<&PeerId, LinkReport> = BTreeMap::new();
         let mut packets = BTreeMap::new();
         let mut before = self.packets.borrow_mut();
@@ -258,7 +258,7 @@ impl TrafficCounter {
     }
 
     /// Counts a 4xx response from the service.
-    pub(crate) fn client_error(&self) {
+    pub(crate) fn record_client_error(&self) {
         add(&self.client_errors, 1);
     }
 
@@ -291,7 +291,7 @@ impl TrafficCounter {
     }
 
     /// Returns the counts and resets them to zero.
-    fn take(&self, now: Instant) -> CounterDelta {
+    fn take_delta(&self, now: Instant) -> CounterDelta {
         let counts = TrafficCounts {
             requests: self.requests.take(),
             errors: self.errors.take(),
@@ -301,7 +301,7 @@ impl TrafficCounter {
             bytes_to_client: self.bytes_to_client.take(),
             latency: Histogram::from_counts(self.latency.each_ref().map(Cell::take)),
             client_errors: self.client_errors.take(),
-            unanswered: self.pending.ages(now),
+            unanswered: self.pending.end_interval(now),
         };
         let exemplars = self.exemplars.each_ref().map(Cell::take);
         CounterDelta { counts, latency_sum: self.latency_sum.take(), exemplars }

@@ -31,12 +31,12 @@ use relay::RelayEnd;
 use state::UdpFlowState;
 
 /// Whether the attempt's endpoint still belongs to the service. A flow may last for days.
-fn is_current(shared: &WorkerState, attempt: &EndpointAttempt<'_>) -> bool {
+fn is_endpoint_current(shared: &WorkerState, attempt: &EndpointAttempt<'_>) -> bool {
     let backend = attempt.flow.as_call().operation.backend;
     let port = (Transport::Udp, attempt.port);
     shared.tables.with(|tables| {
         tables.is_same(attempt.tables)
-            || choose::is_endpoint(&tables.local, backend, port, attempt.address)
+            || choose::is_live_endpoint(&tables.local, backend, port, attempt.address)
     })
 }
 

@@ -60,7 +60,7 @@ struct TrackedFlow {
     last_active: Cell<Instant>,
     expires: Cell<Instant>,
     is_evicted: Cell<bool>,
-    task: RefCell<Option<Waker>>,
+    waker: RefCell<Option<Waker>>,
 }
 
 /// Counts a flow towards the limits until it is evicted or dropped.
@@ -115,7 +115,7 @@ impl UdpFlows {
             last_active: Cell::new(now),
             expires: Cell::new(now + limits::UDP_UNANSWERED_IDLE),
             is_evicted: Cell::new(false),
-            task: RefCell::new(None),
+            waker: RefCell::new(None),
         });
         let table = if client.is_some() { &self.outbound } else { &self.inbound };
         table.borrow_mut().insert(id, Rc::clone(&flow));
@@ -144,7 +144,7 @@ impl UdpFlows {
             flow.is_evicted.set(true);
             self.closing.set(self.closing.get() + 1);
             self.evictions.inc();
-            flow.task.take().into_iter().for_each(Waker::wake);
+            flow.waker.take().into_iter().for_each(Waker::wake);
         }
         let is_due = self.warned_at.get().is_none_or(|at| now >= at + limits::UDP_WARNING_INTERVAL);
         if is_due && !candidates.is_empty() {
@@ -187,7 +187,7 @@ impl FlowSlot {
     pub(crate) fn update(&self, last_active: Instant, expires: Instant, task: &Waker) {
         self.flow.last_active.set(last_active);
         self.flow.expires.set(expires);
-        let mut known = self.flow.task.borrow_mut();
+        let mut known = self.flow.waker.borrow_mut();
         if !known.as_ref().is_some_and(|known| known.will_wake(task)) {
             *known = Some(task.clone());
         }

@@ -89,7 +89,7 @@ impl Worker {
             let authenticate: Box<Authenticate> = Box::new(move |certificates| {
                 weak.upgrade().ok_or(IdentityError::NotRunning)?.identify(certificates)
             });
-            let on_event = Box::new(callback(worker, Self::handle_pool));
+            let on_event = Box::new(callback(worker, Self::handle_pool_event));
             let shared = Rc::new(WorkerState {
                 tables: TableStore::new(Tables::empty(options.cluster)),
                 health: HealthTracker::new(Box::new(callback(worker, Self::handle_notice))),
@@ -99,7 +99,7 @@ impl Worker {
                 scratch: ScratchBuffer::new(metrics.memory.clone()),
                 metrics,
                 telemetry,
-                batches,
+                udp_batcher: batches,
             });
             let on_accept = Rc::new(callback(worker, Self::serve_client));
             let for_udp = Rc::clone(&shared);
@@ -155,7 +155,7 @@ impl Worker {
         }
     }
 
-    fn handle_pool(self: &Rc<Self>, event: PoolEvent) {
+    fn handle_pool_event(self: &Rc<Self>, event: PoolEvent) {
         let shared = &self.shared;
         let count = |event, reason| {
             shared.metrics.peer_events.get_or_create(&PeerEvent { event, reason }).inc();
@@ -165,14 +165,14 @@ impl Worker {
                 count("up", if dialled { "dialled" } else { "accepted" });
                 let reads = format.number();
                 tracing::debug!(%peer, %connection, dialled, reads, "a peer's connection is up");
-                let path = self.path(&peer);
-                shared.health.observe(HealthEvent::PeerConnected { peer: as_ref(&peer), path });
+                let path = self.peer_path_stats(&peer);
+                shared.health.observe(HealthEvent::PeerConnected { peer: peer_ref(&peer), path });
             }
             PoolEvent::Down { peer, connection, reason } => {
                 count("down", reason.label());
                 tracing::debug!(%peer, %connection, %reason, "connection to peer gateway ended");
                 if !shared.pool.is_connected(&peer) {
-                    shared.health.observe(HealthEvent::PeerLost { peer: as_ref(&peer) });
+                    shared.health.observe(HealthEvent::PeerLost { peer: peer_ref(&peer) });
                 }
             }
             PoolEvent::DialFailed { peer, reason } => {
@@ -203,7 +203,7 @@ impl Worker {
                     .observe(HealthEvent::DeadPorts { cluster: &peer.cluster, ports: &ports });
             }
             PoolEvent::Draining { peer } => {
-                shared.health.observe(HealthEvent::PeerDraining { peer: as_ref(&peer) });
+                shared.health.observe(HealthEvent::PeerDraining { peer: peer_ref(&peer) });
             }
         }
         shared.health.dispatch_notices();
@@ -220,7 +220,7 @@ impl Worker {
         count < limits::REFUSAL_WARNINGS_MAX
     }
 
-    fn path(&self, peer: &PeerId) -> PathStats {
+    fn peer_path_stats(&self, peer: &PeerId) -> PathStats {
         let connections = self.shared.pool.connections();
         let of_peer = connections.iter().filter(|report| report.peer == *peer);
         let stats = of_peer.min_by_key(|report| report.idle_time).map(|report| report.stats);
@@ -269,7 +269,7 @@ fn path_stats(stats: &ConnectionStats) -> PathStats {
     PathStats { rtt: stats.round_trip, pto: stats.probe_timeout }
 }
 
-fn as_ref(peer: &PeerId) -> PeerRef<'_> {
+fn peer_ref(peer: &PeerId) -> PeerRef<'_> {
     PeerRef { cluster: &peer.cluster, gateway: &peer.gateway }
 }
 

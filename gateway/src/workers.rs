@@ -101,7 +101,7 @@ impl Workers {
 
     /// The merged traffic of all workers since the last report.
     pub(crate) async fn report_traffic(&self) -> Result<TrafficReport, Stopping> {
-        let reports = self.request_all(|reply| WorkerCommand::Traffic { reply }).await?;
+        let reports = self.request_all(|reply| WorkerCommand::ReportTraffic { reply }).await?;
         Ok(traffic::merge(reports))
     }
 
@@ -122,12 +122,12 @@ impl Workers {
     }
 
     /// Resolves when any worker's thread has exited.
-    pub(crate) async fn ended(&self) {
+    pub(crate) async fn any_exited(&self) {
         let closed = self.commands.iter().map(|commands| Box::pin(commands.closed()));
         futures::future::select_all(closed).await;
     }
 
-    pub(crate) fn has_ended(&self) -> bool {
+    pub(crate) fn has_any_exited(&self) -> bool {
         self.commands.iter().any(mpsc::Sender::is_closed)
     }
 

@@ -16,7 +16,7 @@ fn one_trace_spans_two_clusters_and_failures_are_always_sampled() -> anyhow::Res
     let runtime = Runtime::new()?;
     let collector = runtime.block_on(TestCollector::start())?;
     let running = RunningDemo::start(&["--traces", &collector.address.to_string()])?;
-    let printed = || runtime.block_on(collector.records(0));
+    let printed = || runtime.block_on(collector.wait_for_records(0));
     // `vms` has no local productpage.
     let call =
         |context: &str| running.curl("vms", &["-f", "-H", context, &url("productpage", "/")]);

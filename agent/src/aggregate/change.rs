@@ -6,7 +6,11 @@ use crate::aggregate::VersionedReport;
 
 /// Returns the delta from `base`, which the control plane has, to `next`. Without a base, the delta
 /// contains everything.
-pub fn change(epoch: u64, base: Option<&VersionedReport>, next: &VersionedReport) -> ReportChange {
+pub fn report_delta(
+    epoch: u64,
+    base: Option<&VersionedReport>,
+    next: &VersionedReport,
+) -> ReportChange {
     let report = &next.report;
     let differs = |(name, service): &(_, &_)| {
         base.is_none_or(|base| base.report.services.get(*name) != Some(*service))
@@ -27,12 +31,15 @@ pub fn change(epoch: u64, base: Option<&VersionedReport>, next: &VersionedReport
         gateways: report.gateways.clone(),
         services: services.collect(),
         removed: removed.collect(),
-        virtual_ips: virtual_ips(base, report),
+        virtual_ips: changed_virtual_ips(base, report),
     }
 }
 
 /// Returns the changed virtual IPs, or all of them if there is no base or the base had none.
-fn virtual_ips(base: Option<&VersionedReport>, report: &ClusterReport) -> Option<VirtualIps> {
+fn changed_virtual_ips(
+    base: Option<&VersionedReport>,
+    report: &ClusterReport,
+) -> Option<VirtualIps> {
     let all = report.virtual_ips.as_ref()?;
     let Some(before) = base.and_then(|base| base.report.virtual_ips.as_ref()) else {
         return Some(all.clone());

@@ -7,7 +7,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use rialto_types::local::EndpointHealth;
 
-use super::change::change;
+use super::change::report_delta;
 use super::*;
 use crate::provider::static_file::document;
 use crate::provider::{RegistryEndpoint as Listed, RegistryPort};
@@ -104,16 +104,18 @@ fn run(
         ["report"] => lines(&fold.report().map(|numbered| numbered.report.as_ref())),
         ["change"] => {
             let next = fold.report().expect("a report");
-            lines(&change(7, acked.as_ref(), next))
+            lines(&report_delta(7, acked.as_ref(), next))
         }
         ["summaries"] => lines(&fold.summaries()),
-        ["checks"] => fold.checks().iter().fold(String::new(), |mut text, (target, check)| {
-            let probe = &check.probe;
-            let port = check.port;
-            writeln!(text, "{} {} {probe:?} port {port}", target.service, target.address)
-                .expect("a string grows");
-            text
-        }),
+        ["checks"] => {
+            fold.check_targets().iter().fold(String::new(), |mut text, (target, check)| {
+                let probe = &check.probe;
+                let port = check.port;
+                writeln!(text, "{} {} {probe:?} port {port}", target.service, target.address)
+                    .expect("a string grows");
+                text
+            })
+        }
         other => panic!("no such command: {other:?}"),
     }
 }

@@ -16,7 +16,7 @@ struct OrcaLoadReport {
 }
 
 /// Parses the header value and ignores what it does not recognize.
-pub(super) fn usage(value: &[u8]) -> EndpointUsage {
+pub(super) fn parse_usage(value: &[u8]) -> EndpointUsage {
     let Ok(text) = std::str::from_utf8(value) else { return EndpointUsage::default() };
     let (form, payload) = text.trim().split_once(' ').unwrap_or_default();
     let load = match form {

@@ -30,13 +30,13 @@ pub(super) async fn run(probe: &ProbeKind, address: SocketAddr) -> Result<Endpoi
     let not_connected = |error| Error::Connect(address, error);
     match probe {
         ProbeKind::Tcp => {
-            is_open(address).await.map_err(not_connected)?;
+            probe_tcp(address).await.map_err(not_connected)?;
             Ok(EndpointUsage::default())
         }
         ProbeKind::Grpc { service } => Ok(grpc::check(address, service).await?),
         ProbeKind::Http { path } => {
             let stream = TcpStream::connect(address).await.map_err(not_connected)?;
-            match get(stream, address, path).await {
+            match probe_http(stream, address, path).await {
                 Some((200..400, usage)) => Ok(usage),
                 Some((status, _)) => Err(Error::Status { path: path.clone(), address, status }),
                 None => Err(Error::NoResponse { path: path.clone(), address }),
@@ -48,7 +48,7 @@ pub(super) async fn run(probe: &ProbeKind, address: SocketAddr) -> Result<Endpoi
 /// Checks that the port is open without involving the application: the connection is reset before
 /// the handshake's final ACK is sent. Some applications treat clients that connect and send nothing
 /// as attackers; MySQL blocks an address after a hundred such connections.
-async fn is_open(address: SocketAddr) -> io::Result<()> {
+async fn probe_tcp(address: SocketAddr) -> io::Result<()> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     SockRef::from(&socket).set_tcp_quickack(false)?;
     let stream = socket.connect(address).await?;
@@ -57,7 +57,11 @@ async fn is_open(address: SocketAddr) -> io::Result<()> {
 
 /// Returns the status of `GET path` and the reported load. Drops the connection without reading the
 /// body.
-async fn get(stream: TcpStream, address: SocketAddr, path: &str) -> Option<(u16, EndpointUsage)> {
+async fn probe_http(
+    stream: TcpStream,
+    address: SocketAddr,
+    path: &str,
+) -> Option<(u16, EndpointUsage)> {
     let request = http::Request::get(path)
         .header(http::header::HOST, address.to_string())
         .header(http::header::USER_AGENT, "rialto-check")
@@ -77,6 +81,6 @@ async fn get(stream: TcpStream, address: SocketAddr, path: &str) -> Option<(u16,
         _ = &mut connection => response.await,
     };
     let response = response.ok()?;
-    let usage = response.headers().get(load::HEADER).map(|orca| load::usage(orca.as_bytes()));
+    let usage = response.headers().get(load::HEADER).map(|orca| load::parse_usage(orca.as_bytes()));
     Some((response.status().as_u16(), usage.unwrap_or_default()))
 }

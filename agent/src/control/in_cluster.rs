@@ -16,7 +16,7 @@ use rialto_wire::subscribe;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::join::join;
+use super::join::load_or_join;
 use crate::config::{AgentMode, Config, KubernetesConfig};
 use crate::kubernetes::api::KubeClient;
 use crate::kubernetes::diagnose::ClusterDiagnostics;
@@ -48,7 +48,7 @@ impl InCluster {
         let namespace = config.namespace.clone();
         Ok(Self {
             config: config.clone(),
-            holder: config.holder()?,
+            holder: config.lease_holder()?,
             exports: watch::Sender::default(),
             import_status: watch::Sender::default(),
             identity_secret: IdentitySecret::new(api.clone(), &namespace, &config.identity_secret),
@@ -61,13 +61,13 @@ impl InCluster {
         })
     }
 
-    pub(super) fn home(&self) -> AgentContext {
+    pub(super) fn agent_context(&self) -> AgentContext {
         let namespace = self.config.namespace.clone();
         AgentContext { namespace, pod: self.holder.clone(), mode: self.config.mode }
     }
 
     /// Starts Lease renewal and identity backup. If either task exits, the agent stops.
-    pub(super) fn start(
+    pub(super) fn start_leader_tasks(
         &self,
         tasks: &mut JoinSet<&'static str>,
         election: Election,
@@ -75,7 +75,7 @@ impl InCluster {
         identity: &Identity,
     ) {
         tasks.spawn(async move {
-            let why = election.hold().await;
+            let why = election.keep_renewed().await;
             tracing::error!(why, "this agent must stop");
             "the Lease"
         });
@@ -84,7 +84,7 @@ impl InCluster {
     }
 
     /// Hands the identity and the Lease over to the next agent.
-    pub(super) async fn leave(&self, config: &Config) {
+    pub(super) async fn hand_over(&self, config: &Config) {
         let dir = IdentityDir::new(config.data_folder.join("identity"));
         let leaving = async {
             // An upgrade may just have replaced the Secret with an empty one.
@@ -181,12 +181,12 @@ pub(super) async fn acquire_identity(
     kube: Option<&InCluster>,
     standby: impl Fn(),
 ) -> anyhow::Result<(Enrolled, Option<Election>)> {
-    let Some(kube) = kube else { return Ok((join(config, dir).await?, None)) };
+    let Some(kube) = kube else { return Ok((load_or_join(config, dir).await?, None)) };
     let secret = &kube.identity_secret;
     let mut election = kube.election();
     election.acquire(standby).await?;
     secret.restore(dir).await?;
-    let enrolled = join(config, dir).await?;
+    let enrolled = load_or_join(config, dir).await?;
     secret.store(dir).await.context("cannot store the identity in its Secret")?;
     Ok((enrolled, Some(election)))
 }

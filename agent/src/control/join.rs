@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use rialto_core::join::{DisconnectedAgent, TokenAction, rejoin};
+use rialto_core::join::{DisconnectedAgent, TokenAction, rejoin_action};
 use rialto_types::cluster::{JoinRole, bridge_trust_domain};
 use rialto_types::error::Chain;
 use rialto_types::id::Role;
@@ -19,7 +19,7 @@ use crate::config::Config;
 use crate::{limits, link};
 
 /// Returns the persisted identity if it is usable, or else redeems the join token.
-pub(super) async fn join(config: &Config, dir: &IdentityDir) -> anyhow::Result<Enrolled> {
+pub(super) async fn load_or_join(config: &Config, dir: &IdentityDir) -> anyhow::Result<Enrolled> {
     let stored = dir.load().context("the identity cannot be loaded")?;
     let is_ours = |stored: &Enrolled| {
         stored
@@ -86,10 +86,10 @@ impl Rejoin {
             let agent = DisconnectedAgent {
                 id: &self.identity.id(),
                 has_failed: state.problem.is_some(),
-                joined_by: &self.dir.joined_by(),
-                tried: tried.as_ref(),
+                joined_by: &self.dir.join_token_name(),
+                last_tried: tried.as_ref(),
             };
-            let redeemed = match rejoin(&agent, &token) {
+            let redeemed = match rejoin_action(&agent, &token) {
                 TokenAction::Ignore => continue,
                 TokenAction::Reject => Err(anyhow::Error::msg(self.foreign_token_message())),
                 TokenAction::Redeem => self.redeem(&token).await,

@@ -19,7 +19,7 @@ use rialto_wire::grpc::control_server::{self, ControlServer};
 use rialto_wire::grpc::join_server::{self, JoinServer};
 use rialto_wire::grpc::{
     AgentMessage, AgentReply, Anchor, BridgeMessage, Heartbeat, RedeemRequest, ReportPosition,
-    SubscriberMessage, problem_status,
+    SubscriberMessage, problem_to_status,
 };
 use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle, token};
 use rialto_wire::subscribe::{self, ConfigHandler, HandlerError, TableConfig};
@@ -85,7 +85,7 @@ impl join_server::Join for StubControlPlane {
         let mut redeemed = self.shared.redeemed.lock().expect("no panic");
         *redeemed += 1;
         if *redeemed > 1 {
-            return Err(problem_status(&Problem::new(Code::TokenUsed, "it was used")));
+            return Err(problem_to_status(&Problem::new(Code::TokenUsed, "it was used")));
         }
         let request = request.into_inner();
         let id = Self::id(Role::Agent, &request.id);

@@ -30,7 +30,7 @@ pub(super) fn collect(errors: &[String], failing: &BTreeMap<CheckTarget, String>
 }
 
 /// Reports skipped objects, which do not affect any others.
-pub(super) fn skipped(objects: &[String]) -> Option<Finding> {
+pub(super) fn skipped_objects(objects: &[String]) -> Option<Finding> {
     let text = || format!("left out: {}", join_truncated(objects));
     let fix = "correct or delete them; all other objects are in service";
     let finding = || Finding::new("objects", FindingLevel::Warning, text()).with_fix(fix);

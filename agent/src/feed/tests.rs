@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use rialto_types::cluster::trust_domain;
 use rialto_types::local::{EndpointHealth, LocalEndpoint};
-use rialto_wire::grpc::status_problem;
+use rialto_wire::grpc::status_to_problem;
 use rialto_wire::transport;
 
 use super::*;
@@ -16,10 +16,10 @@ fn feed() -> (Feed, mpsc::Receiver<FeedEvent>) {
     let feed = Feed {
         domain: trust_domain(&cluster),
         cluster,
-        user: USER,
+        allowed_uid: USER,
         reviewer: None,
         address: "127.0.0.1:1".into(),
-        bridge: Arc::new(|| transport::connect_local("/nowhere/at/all".into())),
+        channel: Arc::new(|| transport::connect_local("/nowhere/at/all".into())),
         control_plane: Arc::new(Default::default),
         routing: watch::channel(BTreeMap::new()).1,
         table: watch::channel(None).1,
@@ -39,7 +39,7 @@ async fn first(user: Option<u32>, role: &str, id: &str) -> Problem {
         request.extensions_mut().insert(PeerUser { uid });
     }
     let refused = feed().0.first(request).await.expect_err("no bridge, no certificate");
-    status_problem(&refused)
+    status_to_problem(&refused)
 }
 
 #[tokio::test]
@@ -76,7 +76,7 @@ async fn only_components_of_this_cluster_can_renew() {
         let id = peer.map(|peer| peer.parse().expect("an id"));
         request.extensions_mut().insert(PeerIdentity(id));
         let refused = feed().0.renew(request).await.expect_err("no bridge, no certificate");
-        assert_eq!(status_problem(&refused).code, code, "{peer:?}");
+        assert_eq!(status_to_problem(&refused).code, code, "{peer:?}");
     }
 }
 
@@ -102,12 +102,18 @@ fn table(revision: u64, endpoints: u8) -> Arc<LocalTable> {
 #[test]
 fn a_component_gets_the_full_table_once_and_then_deltas() {
     let mut reported = SentState { accepts_deltas: true, ..SentState::default() };
-    let Some(ToPart::Table(whole)) = reported.next(table(1, 1)) else { panic!("no whole table") };
+    let Some(ToPart::Table(whole)) = reported.next_update(table(1, 1)) else {
+        panic!("no whole table")
+    };
     let held = whole.to_table().expect("as written");
-    let Some(ToPart::Change(change)) = reported.next(table(4, 2)) else { panic!("no change") };
+    let Some(ToPart::Change(change)) = reported.next_update(table(4, 2)) else {
+        panic!("no change")
+    };
     assert_eq!(change.apply(&held).expect("of this table"), *table(4, 2));
     // A lost delta must be detected, not guessed.
-    let Some(ToPart::Change(change)) = reported.next(table(5, 3)) else { panic!("no change") };
+    let Some(ToPart::Change(change)) = reported.next_update(table(5, 3)) else {
+        panic!("no change")
+    };
     let refused = change.apply(&held).expect_err("a change was left out");
     assert!(refused.to_string().contains("(1, 1)"), "{refused}");
 }
@@ -116,7 +122,7 @@ fn a_component_gets_the_full_table_once_and_then_deltas() {
 fn a_component_of_an_earlier_release_gets_full_tables() {
     let mut reported = SentState::default();
     for revision in 1..3 {
-        let Some(ToPart::Table(whole)) = reported.next(table(revision, 1)) else {
+        let Some(ToPart::Table(whole)) = reported.next_update(table(revision, 1)) else {
             panic!("no whole table")
         };
         assert_eq!(whole.to_table().expect("as written"), *table(revision, 1));

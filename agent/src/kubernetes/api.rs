@@ -161,7 +161,7 @@ impl KubeClient {
     pub fn new(server: &ApiServerConfig) -> Result<Self, Error> {
         let address = match &server.address {
             Some(address) => address.clone(),
-            None => address_of_pod().ok_or(Error::NoAddress)?,
+            None => address_from_env().ok_or(Error::NoAddress)?,
         };
         let url = format!("https://{address}").parse().map_err(|_| Error::NoAddress)?;
         let config = Config::new(url);
@@ -169,7 +169,7 @@ impl KubeClient {
             .layer(config.base_uri_layer())
             .layer(RetryLayer::new(retry_policy()))
             .map_err(BoxError::from)
-            .service(connection(tls_config(&server.ca_file)?));
+            .service(http2_client(tls_config(&server.ca_file)?));
         let client = Client::new(service, config.default_namespace);
         Ok(Self { client, address: address.into(), token_file: Arc::from(&*server.token_file) })
     }
@@ -191,7 +191,7 @@ impl KubeClient {
 
     /// Gets one page of the list at `query`, which ends in `?` or `&`. Lowers `limit` until the
     /// page fits the size limit. `next` is empty for the first page.
-    pub async fn page<T: DeserializeOwned>(
+    pub async fn list_page<T: DeserializeOwned>(
         &self,
         query: &str,
         limit: &mut usize,
@@ -214,12 +214,12 @@ impl KubeClient {
         path: &str,
     ) -> Result<BoxStream<'static, Result<ObjectEvent<T>, Error>>, Error> {
         let within = limits::KUBERNETES_REQUEST_TIMEOUT;
-        let request = self.request(Method::GET, path, None).await?;
+        let request = self.build_request(Method::GET, path, None).await?;
         let events = self.client.request_events::<T>(request);
         let timed_out = |_| Error::Timeout { path: path.to_owned(), within };
         let events = timeout(within, events).await.map_err(timed_out)?;
         let path = path.split('?').next().unwrap_or_default().to_owned();
-        let events = events.map_err(|error| self.error(&path, error))?;
+        let events = events.map_err(|error| self.convert_error(&path, error))?;
         let api = self.clone();
         let change = move |event: kube::Result<WatchEvent<T>>| match event {
             Ok(WatchEvent::Added(object) | WatchEvent::Modified(object)) => {
@@ -229,8 +229,10 @@ impl KubeClient {
             Ok(WatchEvent::Bookmark(mark)) => {
                 Ok(ObjectEvent::Bookmark(mark.metadata.resource_version))
             }
-            Ok(WatchEvent::Error(status)) => Err(api.error(&path, kube::Error::Api(status))),
-            Err(error) => Err(api.error(&path, error)),
+            Ok(WatchEvent::Error(status)) => {
+                Err(api.convert_error(&path, kube::Error::Api(status)))
+            }
+            Err(error) => Err(api.convert_error(&path, error)),
         };
         Ok(events.map(change).boxed())
     }
@@ -243,12 +245,14 @@ impl KubeClient {
     ) -> Result<T, Error> {
         let within = limits::KUBERNETES_REQUEST_TIMEOUT;
         let whole = async {
-            let request = self.request(method, path, payload).await?.map(kube::client::Body::from);
-            let response = self.client.send(request).await.map_err(|it| self.error(path, it))?;
+            let request =
+                self.build_request(method, path, payload).await?.map(kube::client::Body::from);
+            let response =
+                self.client.send(request).await.map_err(|it| self.convert_error(path, it))?;
             if !response.status().is_success() {
                 return Err(status_error(response, path).await);
             }
-            read(response, path).await
+            read_body(response, path).await
         };
         let timed_out = || Error::Timeout { path: path.to_owned(), within };
         let bytes = timeout(within, whole).await.unwrap_or_else(|_| Err(timed_out()))?;
@@ -256,7 +260,7 @@ impl KubeClient {
             .map_err(|source| Error::Unreadable { path: path.to_owned(), source })
     }
 
-    async fn request(
+    async fn build_request(
         &self,
         method: Method,
         path: &str,
@@ -287,7 +291,7 @@ impl KubeClient {
         Ok(request.body(body).expect("a path of ours is a URI"))
     }
 
-    fn error(&self, path: &str, error: kube::Error) -> Error {
+    fn convert_error(&self, path: &str, error: kube::Error) -> Error {
         let path = path.split('?').next().unwrap_or_default().to_owned();
         #[expect(clippy::wildcard_enum_match_arm, reason = "all others say that nobody answered")]
         match error {
@@ -310,7 +314,7 @@ impl KubeClient {
     }
 }
 
-fn address_of_pod() -> Option<String> {
+fn address_from_env() -> Option<String> {
     let host = std::env::var("KUBERNETES_SERVICE_HOST").ok()?;
     let port = std::env::var("KUBERNETES_SERVICE_PORT").ok()?;
     let host = if host.contains(':') { format!("[{host}]") } else { host };
@@ -325,7 +329,7 @@ fn retry_policy() -> RetryPolicy {
     policy.expect("the least is less than the most")
 }
 
-fn connection(
+fn http2_client(
     tls: ClientConfig,
 ) -> legacy::Client<HttpsConnector<HttpConnector>, kube::client::Body> {
     let mut connector = HttpConnector::new();
@@ -374,7 +378,7 @@ where
     stream::iter(steps).buffer_unordered(limits::KUBERNETES_CONCURRENCY)
 }
 
-async fn read(response: Response<kube::client::Body>, path: &str) -> Result<Bytes, Error> {
+async fn read_body(response: Response<kube::client::Body>, path: &str) -> Result<Bytes, Error> {
     let limited = Limited::new(response.into_body(), limits::KUBERNETES_RESPONSE_BYTES_MAX);
     let collected = limited.collect().await;
     let failed = |error: BoxError| match error.is::<LengthLimitError>() {
@@ -388,7 +392,7 @@ async fn status_error(response: Response<kube::client::Body>, path: &str) -> Err
     let status = response.status().as_u16();
     let retry_after = response.headers().get(header::RETRY_AFTER);
     let retry_after = retry_after.and_then(|value| value.to_str().ok()?.parse().ok());
-    let bytes = read(response, path).await.unwrap_or_default();
+    let bytes = read_body(response, path).await.unwrap_or_default();
     let parsed = serde_json::from_slice::<ErrorStatus>(&bytes).ok().map(|status| status.message);
     let text = || String::from_utf8_lossy(&bytes).trim().to_owned();
     let message = parsed.filter(|message| !message.is_empty()).unwrap_or_else(text);

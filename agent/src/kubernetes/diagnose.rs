@@ -59,19 +59,20 @@ impl ClusterDiagnostics {
         loop {
             let facts = self.collect_facts().await;
             let found = evaluate::evaluate(&facts);
-            match self.emit_events(event::changed(&reported, &found)).await {
-                Ok(()) => reported = event::baseline(reported, &found),
+            match self.emit_events(event::changed_findings(&reported, &found)).await {
+                Ok(()) => reported = event::next_baseline(reported, &found),
                 Err(error) => {
                     let error = Chain(&error);
                     tracing::debug!(%error, "cannot write an Event; retrying");
                 }
             }
             send_if_changed(&self.findings, found);
-            let names_fail =
-                facts.names.is_some_and(|it| !matches!(it, Ok(ForwardingStatus::Forwarded)));
+            let names_fail = facts
+                .dns_forwarding
+                .is_some_and(|it| !matches!(it, Ok(ForwardingStatus::Forwarded)));
             tokio::select! {
                 () = tokio::time::sleep(limits::DIAGNOSE_INTERVAL) => {}
-                () = names_resolve(), if names_fail => {}
+                () = wait_for_dns(), if names_fail => {}
                 changed = self.unaddressed.changed() => if changed.is_err() { return },
                 // In mode `Observe` there is no import controller.
                 Ok(()) = self.imports.changed() => {}
@@ -90,8 +91,8 @@ impl ClusterDiagnostics {
 
     async fn collect_facts(&mut self) -> ClusterFacts {
         let result = async {
-            let rules = rules(&self.api, &self.namespace).await?;
-            Ok((rules, exports(&self.api).await?))
+            let rules = fetch_rbac_rules(&self.api, &self.namespace).await?;
+            Ok((rules, fetch_mcs_versions(&self.api).await?))
         };
         let result = result.await.map_err(|error: Error| Unchecked::new(error));
         let controls = self.mode == AgentMode::Control;
@@ -106,7 +107,7 @@ impl ClusterDiagnostics {
             None => None,
         };
         let imports = self.imports.borrow_and_update().clone();
-        let unreached = unreached(&imports.pods).await;
+        let unreached = probe_remote_pods(&imports.sample_pods).await;
         let (rules, exports) = match result {
             Ok((rules, exports)) => (Ok(rules), Ok(exports)),
             Err(why) => (Err(why.clone()), Err(why)),
@@ -116,8 +117,8 @@ impl ClusterDiagnostics {
             secret: self.secret.clone(),
             lease: self.lease.clone(),
             rules,
-            exports,
-            names,
+            mcs_versions: exports,
+            dns_forwarding: names,
             sources: seen,
             unaddressed: self.unaddressed.borrow_and_update().clone(),
             imports: controls.then_some(imports),
@@ -126,7 +127,7 @@ impl ClusterDiagnostics {
     }
 }
 
-async fn names_resolve() {
+async fn wait_for_dns() {
     loop {
         tokio::time::sleep(limits::DIAGNOSE_DNS_RETRY).await;
         if let Ok(ForwardingStatus::Forwarded) = names::query(Path::new(names::RESOLVER_FILE)).await
@@ -146,7 +147,9 @@ pub(crate) struct SourceAddresses {
 
 /// Returns the clusters whose pods are unreachable from this one. A refused connection counts as
 /// reachable.
-async fn unreached(pods: &BTreeMap<ClusterName, SocketAddr>) -> Vec<(ClusterName, SocketAddr)> {
+async fn probe_remote_pods(
+    pods: &BTreeMap<ClusterName, SocketAddr>,
+) -> Vec<(ClusterName, SocketAddr)> {
     let probes = pods.iter().map(async |(cluster, address)| {
         let within = limits::POD_PROBE_TIMEOUT;
         let result = tokio::time::timeout(within, TcpStream::connect(address)).await;
@@ -161,7 +164,7 @@ async fn unreached(pods: &BTreeMap<ClusterName, SocketAddr>) -> Vec<(ClusterName
 }
 
 /// Returns the RBAC rules of the agent's service account.
-async fn rules(api: &KubeClient, namespace: &str) -> Result<Vec<RbacRule>, Error> {
+async fn fetch_rbac_rules(api: &KubeClient, namespace: &str) -> Result<Vec<RbacRule>, Error> {
     #[derive(Deserialize)]
     struct Review {
         status: RulesReviewStatus,
@@ -182,7 +185,7 @@ async fn rules(api: &KubeClient, namespace: &str) -> Result<Vec<RbacRule>, Error
 }
 
 /// Returns the MCS API versions that the cluster serves; empty if the CRDs are missing.
-async fn exports(api: &KubeClient) -> Result<Vec<String>, Error> {
+async fn fetch_mcs_versions(api: &KubeClient) -> Result<Vec<String>, Error> {
     #[derive(Deserialize)]
     struct ApiGroup {
         versions: Vec<ApiGroupVersion>,

@@ -36,7 +36,7 @@ use super::object::ObjectList;
 use super::owner::OwnerRef;
 
 /// The label of the Services that the agent manages.
-pub const IMPORT: &str = "rialto.dev/import";
+pub const IMPORT_LABEL: &str = "rialto.dev/import";
 
 /// The desired or current state of a managed Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -146,7 +146,7 @@ fn manifest(
         "metadata": {
             "name": name,
             "namespace": namespace,
-            "labels": {IMPORT: "", "app.kubernetes.io/managed-by": MANAGER},
+            "labels": {IMPORT_LABEL: "", "app.kubernetes.io/managed-by": MANAGER},
             "annotations": {"rialto.dev/service": derived.service.to_string()},
             "ownerReferences": owner.references(),
         },
@@ -192,7 +192,7 @@ struct LiveServicePort {
 
 impl LiveService {
     /// Returns `None` if the object is not in the form that the agent writes and must be rewritten.
-    fn derived(&self, owner: &OwnerRef) -> Option<DerivedService> {
+    fn to_derived(&self, owner: &OwnerRef) -> Option<DerivedService> {
         if self.metadata.owner_references[0]["uid"] != owner.uid.as_str() {
             return None;
         }
@@ -276,11 +276,11 @@ impl ServiceController {
         desired: &BTreeMap<String, DerivedService>,
         known: &VirtualIps,
     ) -> Result<(), Error> {
-        let owner = self.owner().await?;
+        let owner = self.fetch_owner().await?;
         let base = format!("/api/v1/namespaces/{}/services", self.namespace);
-        let path = format!("{base}?labelSelector={IMPORT}");
+        let path = format!("{base}?labelSelector={IMPORT_LABEL}");
         let live = self.api.get::<ObjectList<LiveService>>(&path).await?.items.unwrap_or_default();
-        let current = live.iter().map(|it| (it.metadata.name.clone(), it.derived(&owner)));
+        let current = live.iter().map(|it| (it.metadata.name.clone(), it.to_derived(&owner)));
         // One failing Service does not block the others.
         let mut failed = None;
         let mut again = Vec::new();
@@ -351,7 +351,7 @@ impl ServiceController {
             match self.api.send::<Value>(Method::PATCH, &path, BodyKind::Apply, &object).await {
                 Err(error) if error.is_invalid() && left > 0 => {
                     tracing::debug!(%error, name, "its old address is not free yet");
-                    tokio::time::sleep(limits::KUBERNETES_ADDRESS_PAUSE).await;
+                    tokio::time::sleep(limits::KUBERNETES_ADDRESS_DELAY).await;
                 }
                 applied => return applied.map(drop),
             }
@@ -359,7 +359,7 @@ impl ServiceController {
     }
 
     /// Prefers the release's ClusterRole, because operators routinely delete Leases.
-    async fn owner(&self) -> Result<OwnerRef, Error> {
+    async fn fetch_owner(&self) -> Result<OwnerRef, Error> {
         match &self.cluster_role {
             Some(name) => OwnerRef::cluster_role(&self.api, name).await,
             None => OwnerRef::lease(&self.api, &self.namespace, &self.lease).await,

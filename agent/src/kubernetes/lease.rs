@@ -84,7 +84,7 @@ pub struct Election {
     list_path: String,
     path: String,
     name: String,
-    watch: LeaseObserver,
+    observer: LeaseObserver,
 }
 
 impl Election {
@@ -93,7 +93,7 @@ impl Election {
         let all = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases");
         let path = format!("{all}/{name}");
         let name = name.to_owned();
-        Self { api, list_path: all, path, name, watch: LeaseObserver { holder, seen: None } }
+        Self { api, list_path: all, path, name, observer: LeaseObserver { holder, seen: None } }
     }
 
     /// Waits until the Lease is ours. Calls `standby` if another agent holds it.
@@ -101,7 +101,7 @@ impl Election {
         let mut is_logged = false;
         loop {
             let mut pause = limits::KUBERNETES_LEASE_POLL;
-            match self.attempt().await {
+            match self.acquire_or_renew().await {
                 Ok(true) => return Ok(()),
                 Ok(false) => {
                     if !std::mem::replace(&mut is_logged, true) {
@@ -126,7 +126,7 @@ impl Election {
     /// expire.
     pub async fn release(&self) -> Result<(), Error> {
         let mut lease: Lease = self.api.get(&self.path).await?;
-        if lease.spec.holder_identity.as_ref() != Some(&self.watch.holder) {
+        if lease.spec.holder_identity.as_ref() != Some(&self.observer.holder) {
             return Ok(());
         }
         lease.spec.holder_identity = Some(String::new());
@@ -135,10 +135,10 @@ impl Election {
 
     /// Renews the Lease until it is lost, then returns the reason. The caller must stop acting as
     /// the holder.
-    pub async fn hold(mut self) -> String {
+    pub async fn keep_renewed(mut self) -> String {
         loop {
             tokio::time::sleep(limits::KUBERNETES_LEASE_RENEW).await;
-            match self.attempt().await {
+            match self.acquire_or_renew().await {
                 Ok(true) => {}
                 Ok(false) => return "another agent took the Lease".into(),
                 // While the API server is down, no other agent can take the Lease, and the state in
@@ -148,13 +148,13 @@ impl Election {
         }
     }
 
-    async fn attempt(&mut self) -> Result<bool, Error> {
+    async fn acquire_or_renew(&mut self) -> Result<bool, Error> {
         let lease: Lease = match self.api.get(&self.path).await {
             // Operators delete a Lease to force a new election.
             Err(error) if error.is_not_found() => self.create().await?,
             lease => lease?,
         };
-        match self.watch.handle_read(&lease, Instant::now()) {
+        match self.observer.handle_read(&lease, Instant::now()) {
             LeaseAction::Wait => Ok(false),
             LeaseAction::Take => self.take(lease).await,
         }
@@ -171,7 +171,7 @@ impl Election {
     }
 
     async fn take(&self, mut lease: Lease) -> Result<bool, Error> {
-        lease.spec.holder_identity = Some(self.watch.holder.clone());
+        lease.spec.holder_identity = Some(self.observer.holder.clone());
         lease.spec.lease_duration_seconds = Some(limits::KUBERNETES_LEASE.as_secs());
         lease.spec.renew_time = Some(micro_time(now()));
         // A conflict does not imply another holder: a label may have changed.

@@ -61,13 +61,13 @@ pub enum ExportValidity {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ImportHealth {
     /// Why the controller writes no imports, if it does not.
-    pub stopped: Option<String>,
+    pub stop_reason: Option<String>,
     /// The API server's error for a rejected import.
     pub refused: Option<String>,
     /// Services with unsupported ports, and those ports.
     pub unsupported: Vec<String>,
     /// One sample pod of each other cluster whose pods are dialled directly.
-    pub pods: BTreeMap<ClusterName, SocketAddr>,
+    pub sample_pods: BTreeMap<ClusterName, SocketAddr>,
 }
 
 /// Reconciles the MCS API objects.
@@ -104,7 +104,7 @@ impl McsController {
                 match Reconciler::new(&self.api, owner, &wanted, &exports, &kind).run().await {
                     Ok(outcome) => {
                         report_outcome(&self.api, &outcome, &mut reported).await;
-                        self.publish_health(&wanted, outcome.stopped());
+                        self.publish_health(&wanted, outcome.stop_reason());
                         backoff.reset();
                         written = Some((wanted, Instant::now()));
                     }
@@ -138,14 +138,17 @@ impl McsController {
 
     fn publish_health(&self, desired: &Desired, stopped: Option<String>) {
         let unsupported = desired.unsupported.clone();
-        let pods = desired.pods.clone();
-        send_if_changed(&self.health, ImportHealth { stopped, refused: None, unsupported, pods });
+        let pods = desired.sample_pods.clone();
+        send_if_changed(
+            &self.health,
+            ImportHealth { stop_reason: stopped, refused: None, unsupported, sample_pods: pods },
+        );
     }
 }
 
 impl ReconcileOutcome {
     /// Why nothing was written.
-    fn stopped(&self) -> Option<String> {
+    fn stop_reason(&self) -> Option<String> {
         match self {
             ReconcileOutcome::Written => None,
             ReconcileOutcome::NoCrd => Some("the cluster has no ServiceImport CRD".to_owned()),

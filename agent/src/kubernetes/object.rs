@@ -340,6 +340,6 @@ pub struct PodAddress {
 }
 
 /// Kubernetes' Time has no fraction of a second.
-pub(super) fn seconds(time: Timestamp) -> String {
+pub(super) fn format_time(time: Timestamp) -> String {
     format!("{}Z", time.to_string().split(['.', 'Z']).next().unwrap_or_default())
 }

@@ -18,18 +18,20 @@ const WANTS_TCP: &str = "rialto.dev/tunnel-tcp";
 /// Runs until dropped.
 pub(crate) async fn run(api: KubeClient, namespace: String) {
     loop {
-        if let Err(error) = add(&api, &namespace).await {
+        if let Err(error) = add_tcp_ports(&api, &namespace).await {
             tracing::warn!(error = %Chain(&error), "a gateway's Service may lack its TCP port");
         }
         tokio::time::sleep(limits::DIAGNOSE_INTERVAL).await;
     }
 }
 
-async fn add(api: &KubeClient, namespace: &str) -> Result<(), Error> {
+async fn add_tcp_ports(api: &KubeClient, namespace: &str) -> Result<(), Error> {
     let base = format!("/api/v1/namespaces/{namespace}/services");
     let list: ObjectList<Value> = api.get(&format!("{base}?labelSelector={WANTS_TCP}")).await?;
     for service in list.items.unwrap_or_default() {
-        let Some((name, patch)) = service["metadata"]["name"].as_str().zip(patch(&service)) else {
+        let Some((name, patch)) =
+            service["metadata"]["name"].as_str().zip(tcp_port_patch(&service))
+        else {
             continue;
         };
         let path = format!("{base}/{name}");
@@ -40,7 +42,7 @@ async fn add(api: &KubeClient, namespace: &str) -> Result<(), Error> {
 }
 
 /// `None` if the Service has more than its UDP port.
-fn patch(service: &Value) -> Option<Value> {
+fn tcp_port_patch(service: &Value) -> Option<Value> {
     let [udp] = &service["spec"]["ports"].as_array()?[..] else { return None };
     let tcp = json!({
         "name": "tunnel-tcp", "protocol": "TCP", "port": udp["port"], "targetPort": "tunnel-tcp",

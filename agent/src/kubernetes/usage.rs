@@ -134,7 +134,7 @@ impl MetricsPoller {
         let path = format!("/apis/metrics.k8s.io/v1beta1/{query}");
         let measured: ObjectList<PodMetrics> = self.api.get(&path).await?;
         let pods: ObjectList<PodResources> = self.api.get(&format!("/api/v1/{query}")).await?;
-        Ok(usage(&pods.items.unwrap_or_default(), &measured.items.unwrap_or_default()))
+        Ok(mean_usage(&pods.items.unwrap_or_default(), &measured.items.unwrap_or_default()))
     }
 }
 
@@ -148,19 +148,19 @@ fn services_to_poll(snapshot: &Snapshot) -> Vec<ServiceName> {
 }
 
 /// Returns the mean usage of the pods that have metrics.
-fn usage(pods: &[PodResources], measured: &[PodMetrics]) -> Option<EndpointUsage> {
+fn mean_usage(pods: &[PodResources], measured: &[PodMetrics]) -> Option<EndpointUsage> {
     let by_name: BTreeMap<&str, &PodResources> =
         pods.iter().map(|pod| (&*pod.metadata.name, pod)).collect();
     let each: Vec<EndpointUsage> = measured
         .iter()
-        .filter_map(|measured| Some(usage_of(by_name.get(&*measured.metadata.name)?, measured)))
+        .filter_map(|measured| Some(pod_usage(by_name.get(&*measured.metadata.name)?, measured)))
         .collect();
     EndpointUsage::mean(&each)
 }
 
 /// Returns usage relative to each container's limit, or else its request. Skips containers with
 /// neither.
-fn usage_of(pod: &PodResources, measured: &PodMetrics) -> EndpointUsage {
+fn pod_usage(pod: &PodResources, measured: &PodMetrics) -> EndpointUsage {
     let percent = |part: fn(&CpuAndMemory) -> Option<Quantity>| {
         let mut used = 0.0;
         let mut allowed = 0.0;

@@ -7,7 +7,7 @@ use rialto_types::format::Format;
 use rialto_types::report::ReportChange;
 
 use crate::aggregate::VersionedReport;
-use crate::aggregate::change::change;
+use crate::aggregate::change::report_delta;
 
 /// Tracks which report the control plane has.
 #[derive(Debug)]
@@ -126,7 +126,7 @@ impl Uplink {
             return UplinkAction::Nothing;
         }
         self.in_flight = Some((report.clone(), now));
-        let change = change(self.epoch, self.committed.as_ref(), report);
+        let change = report_delta(self.epoch, self.committed.as_ref(), report);
         UplinkAction::Send(change.for_reader(self.format))
     }
 }

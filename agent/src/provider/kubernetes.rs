@@ -38,14 +38,14 @@ use store::{CacheEffect, CacheUpdate, ObjectCache};
 /// Watches a cluster and caches its objects.
 #[derive(Debug)]
 pub struct KubernetesProvider {
-    home: AgentContext,
+    context: AgentContext,
     store: ObjectCache,
     /// Publishes the cluster's exports to the controller that writes their status.
     exports: Sender<Arc<Exports>>,
     updates: mpsc::Receiver<CacheUpdate>,
     hosts: Sender<BTreeSet<Box<str>>>,
     /// When to publish the pending changes.
-    due: Option<Instant>,
+    publish_at: Option<Instant>,
     /// A registry was published while some kind is unreadable, so the errors must be published
     /// again.
     errors_pending: bool,
@@ -66,12 +66,12 @@ impl KubernetesProvider {
         watchers.spawn(hosts::resolve(wanted, sender));
         let store = ObjectCache::default();
         Self {
-            home,
+            context: home,
             store,
             exports,
             updates,
             hosts,
-            due: None,
+            publish_at: None,
             errors_pending: false,
             _watchers: watchers,
         }
@@ -94,20 +94,22 @@ impl Provider for KubernetesProvider {
                             // The first change sets the deadline, so that a steady stream of
                             // changes is published too.
                             let at = Instant::now() + limits::KUBERNETES_DEBOUNCE;
-                            self.due = Some(self.due.map_or(at, |due| due.min(at)));
+                            self.publish_at = Some(self.publish_at.map_or(at, |due| due.min(at)));
                         }
                     }
                 }
-                () = sleep_until(self.due.unwrap_or_else(Instant::now)), if self.due.is_some() => {
-                    self.due = None;
-                    if let Some(exports) = self.store.exports() {
+                () = sleep_until(self.publish_at.unwrap_or_else(Instant::now)),
+                    if self.publish_at.is_some() =>
+                {
+                    self.publish_at = None;
+                    if let Some(exports) = self.store.take_changed_exports() {
                         send_if_changed(&self.exports, Arc::new(exports));
                     }
-                    if let Some(hosts) = self.store.hosts_to_resolve(&self.home.namespace) {
+                    if let Some(hosts) = self.store.take_changed_hosts(&self.context.namespace) {
                         send_if_changed(&self.hosts, hosts);
                     }
-                    let registry = self.store.registry(&self.home, Instant::now());
-                    self.due = self.store.due();
+                    let registry = self.store.build_registry(&self.context, Instant::now());
+                    self.publish_at = self.store.node_grace_deadline();
                     match registry {
                         // Not every kind was listed yet.
                         None => {}

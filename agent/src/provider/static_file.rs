@@ -51,7 +51,7 @@ impl StaticFile {
         let event = match stamp(path) {
             Err(error) => {
                 state.stamp = None;
-                RegistryEvent::Failed(vec![unreadable(path, &error)])
+                RegistryEvent::Failed(vec![read_error(path, &error)])
             }
             Ok(stamp) if state.stamp.as_ref() == Some(&stamp) && !state.is_recent => {
                 return (state, None);
@@ -96,7 +96,7 @@ impl Provider for StaticFile {
 
 pub fn read(path: &Path) -> RegistryEvent {
     match read_bounded(path) {
-        Err(error) => RegistryEvent::Failed(vec![unreadable(path, &error)]),
+        Err(error) => RegistryEvent::Failed(vec![read_error(path, &error)]),
         Ok(text) => match document::parse(&path.display().to_string(), &text) {
             Ok(registry) => RegistryEvent::Replaced(registry),
             Err(errors) => RegistryEvent::Failed(errors),
@@ -133,7 +133,7 @@ fn too_large() -> io::Error {
     io::Error::new(io::ErrorKind::FileTooLarge, format!("it is larger than {limit} bytes"))
 }
 
-fn unreadable(path: &Path, error: &io::Error) -> RegistryError {
+fn read_error(path: &Path, error: &io::Error) -> RegistryError {
     let known = [
         (io::ErrorKind::NotFound, "the file does not exist; create it, or correct the path"),
         (

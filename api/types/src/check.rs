@@ -61,11 +61,11 @@ impl CheckOutcome {
         Self { subject: Some(subject.into()), ..self }
     }
 
-    pub fn code(self, code: Code) -> Self {
+    pub fn with_code(self, code: Code) -> Self {
         Self { code: Some(code), ..self }
     }
 
-    pub fn fix(self, fix: impl Into<String>) -> Self {
+    pub fn with_fix(self, fix: impl Into<String>) -> Self {
         Self { fix: Some(fix.into()), ..self }
     }
 }

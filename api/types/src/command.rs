@@ -18,7 +18,7 @@ pub fn shift(
 ) -> String {
     let weights: String =
         weights.iter().map(|(name, weight)| format!(" {name}={weight}")).collect();
-    let header = header.map(|it| quoted(&format!("{}: {}", it.name, it.value)));
+    let header = header.map(|it| shell_quote(&format!("{}: {}", it.name, it.value)));
     let header = header.map(|header| format!(" --header {header}")).unwrap_or_default();
     format!("rialto shift {parent}{weights}{header}{}", reason_flag(reason))
 }
@@ -36,7 +36,7 @@ pub fn start_fault(service: &ServiceName, request: &FaultRequest, reason: Option
         reset.then(|| " --reset".into()),
         loss.then(|| " --loss".into()),
     ];
-    let from = from.iter().map(|caller| format!(" --from {}", quoted(caller.as_str())));
+    let from = from.iter().map(|caller| format!(" --from {}", shell_quote(caller.as_str())));
     let options: String = what.into_iter().flatten().chain(from).collect();
     let time = duration::format(*time);
     format!(
@@ -74,10 +74,10 @@ pub fn describe(key: &Key) -> String {
 pub const CHECK: &str = "rialto check";
 
 fn reason_flag(reason: Option<&str>) -> String {
-    reason.map(|reason| format!(" --reason {}", quoted(reason))).unwrap_or_default()
+    reason.map(|reason| format!(" --reason {}", shell_quote(reason))).unwrap_or_default()
 }
 
 /// Quotes any text as one POSIX shell word.
-fn quoted(text: &str) -> String {
+fn shell_quote(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }

@@ -36,7 +36,7 @@ pub fn parse(text: &str) -> Result<Duration, InvalidDuration> {
     let invalid = || InvalidDuration(text.into());
     let mut rest = text;
     let mut whole_ms = 0_u64;
-    while let Some((part_ms, after)) = part(rest) {
+    while let Some((part_ms, after)) = parse_part(rest) {
         // A longer duration would not parse again after formatting.
         whole_ms = whole_ms.checked_add(part_ms).ok_or_else(invalid)?;
         rest = after;
@@ -46,7 +46,7 @@ pub fn parse(text: &str) -> Result<Duration, InvalidDuration> {
 }
 
 /// Parses one number and unit. Returns the milliseconds and the remaining text.
-fn part(text: &str) -> Option<(u64, &str)> {
+fn parse_part(text: &str) -> Option<(u64, &str)> {
     let (number, rest) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
     let (unit, rest) = rest.split_at(rest.bytes().take_while(u8::is_ascii_lowercase).count());
     let factor = match unit {

@@ -116,7 +116,7 @@ impl Code {
     }
 
     /// Whether components that read only the first format know the code.
-    pub(crate) fn is_of_first_format(self) -> bool {
+    pub(crate) fn is_in_first_format(self) -> bool {
         matches!(
             self.number(),
             1001..=1011 | 2001..=2014 | 4001..=4005 | 5001..=5005 | 6001..=6016

@@ -73,15 +73,15 @@ pub const OUTLIER_CONNECTION_FAILURES_DEFAULT: u32 = 2;
 /// The highest consecutive-failure threshold of a policy; longer runs never occur by chance.
 pub const OUTLIER_FAILURES_MAX: u32 = 1_000;
 /// The longest idle timeout of a policy; anything longer is effectively no timeout.
-pub const IDLE_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
+pub const IDLE_TIMEOUT_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 /// Calls in one outlier detection sample; with fewer, chance would eject healthy endpoints.
 pub const EJECTION_SAMPLE_DEFAULT: u32 = 50;
 /// Requests that may queue for one service in a gateway; each occupies a flow.
 pub const PENDING_MAX: u32 = 10_000;
 /// The default queue timeout: long enough for a burst, not for an overload.
-pub const PENDING_TIME_DEFAULT: Duration = Duration::from_secs(1);
+pub const PENDING_TIMEOUT_DEFAULT: Duration = Duration::from_secs(1);
 /// The longest queue timeout: longer than most clients wait.
-pub const PENDING_TIME_MAX: Duration = Duration::from_secs(60);
+pub const PENDING_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 /// Percentage of requests that may be retried after they may have been delivered. Keeps retries
 /// from multiplying the load on a failing service.
 pub const RETRY_PERCENT_DEFAULT: u32 = 20;
@@ -90,9 +90,9 @@ pub const RETRY_BURST_DEFAULT: u32 = 50;
 /// The largest retry burst of a policy; more would limit nothing.
 pub const RETRY_BURST_MAX: u32 = 100_000;
 /// The first ejection; each further one is twice as long.
-pub const EJECTION_DEFAULT: Duration = Duration::from_secs(5);
+pub const EJECTION_TIME_DEFAULT: Duration = Duration::from_secs(5);
 /// The longest ejection (Envoy's `max_ejection_time`).
-pub const EJECTION_MAX: Duration = Duration::from_secs(300);
+pub const EJECTION_TIME_MAX: Duration = Duration::from_secs(300);
 /// Percentage of a service's endpoints in one cluster that may be ejected at once, so that a common
 /// failure does not concentrate the load on a few.
 pub const EJECTED_PERCENT_DEFAULT: u32 = 50;
@@ -104,7 +104,7 @@ pub const RAMP_MAX: Duration = Duration::from_secs(15 * 60);
 /// Rate limits of one policy; every matching one is evaluated for each request.
 pub const RATE_LIMITS_MAX: usize = 16;
 /// The longest rate limit period; with longer ones a gateway restart would forget too much.
-pub const RATE_TIME_MAX: Duration = Duration::from_secs(3600);
+pub const RATE_PERIOD_MAX: Duration = Duration::from_secs(3600);
 /// The default floor of the adaptive concurrency limit; less would reject a healthy service's
 /// random bursts.
 pub const ADAPTIVE_MIN_DEFAULT: NonZeroU32 = NonZeroU32::new(8).expect("not 0");
@@ -150,7 +150,7 @@ pub const CLOCK_SKEW_MAX: Duration = Duration::from_secs(300);
 /// machine has.
 pub const CLOCK_SKEW_WARNING: Duration = Duration::from_secs(30);
 /// Bytes of a file of cached addresses: control plane nodes, or the gateways last seen.
-pub const CONTACTS_FILE_BYTES_MAX: u64 = 64 * 1024;
+pub const ADDRESS_FILE_BYTES_MAX: u64 = 64 * 1024;
 
 // REST
 
@@ -229,15 +229,15 @@ pub const HTTP_HEAD_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How often a gateway reports statistics, and the step of a time series. Short enough to show a
 /// change at once, long enough to stay near a thousand reports a second.
-pub const TRAFFIC_STEP: Duration = Duration::from_secs(2);
+pub const TRAFFIC_INTERVAL: Duration = Duration::from_secs(2);
 /// The default window of rates: long enough for the p95 of a slow service, yet still current.
 pub const TRAFFIC_WINDOW_DEFAULT: Duration = Duration::from_secs(30);
 /// The longest window of rates: everything that is retained.
 pub const TRAFFIC_WINDOW_MAX: Duration = Duration::from_secs(300);
 /// How far back Prometheus is queried: a month.
-pub const TRAFFIC_PAST_MAX: Duration = Duration::from_secs(31 * 24 * 3600);
+pub const TRAFFIC_HISTORY_MAX: Duration = Duration::from_secs(31 * 24 * 3600);
 /// A gateway that has not reported for this long is unreachable: a lease, as for any component.
-pub const TRAFFIC_SILENCE: Duration = LEASE;
+pub const TRAFFIC_STALE_AFTER: Duration = LEASE;
 /// The longest reporting interval. A worker that stalls for longer starts over, leaving a gap.
 pub const TRAFFIC_SPAN_MAX: Duration = Duration::from_secs(60);
 /// Distinct (caller, service, backend, destination) entries in one report, at 300 bytes of JSON
@@ -250,7 +250,7 @@ pub const TRAFFIC_LINKS_MAX: usize = 1_024;
 
 /// How often gateways report demand and receive their shares. Shares follow a change in demand
 /// within two seconds, at two small messages per interval.
-pub const QUOTA_STEP: Duration = Duration::from_millis(500);
+pub const QUOTA_INTERVAL: Duration = Duration::from_millis(500);
 
 // rollouts
 

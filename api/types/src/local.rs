@@ -92,11 +92,11 @@ impl LocalChange {
     /// The table as it is after the change.
     pub fn apply(self, before: &LocalTable, revision: u64) -> LocalTable {
         let mut after = LocalTable { revision, ..before.clone() };
-        merge(&mut after.services, self.services);
+        apply_delta(&mut after.services, self.services);
         if !self.callers.is_empty() {
-            merge(Arc::make_mut(&mut after.callers), self.callers);
+            apply_delta(Arc::make_mut(&mut after.callers), self.callers);
         }
-        merge(&mut after.usage, self.usage);
+        apply_delta(&mut after.usage, self.usage);
         after
     }
 }
@@ -121,7 +121,7 @@ fn differences<K: Ord + Clone, V: PartialEq + Clone>(
     differences
 }
 
-fn merge<K: Ord, V>(map: &mut BTreeMap<K, V>, change: BTreeMap<K, Option<V>>) {
+fn apply_delta<K: Ord, V>(map: &mut BTreeMap<K, V>, change: BTreeMap<K, Option<V>>) {
     for (key, value) in change {
         match value {
             Some(value) => map.insert(key, value),

@@ -101,7 +101,7 @@ impl<K: Ord, V> Map<K, V> {
     }
 
     /// The differences from `before`, in key order.
-    pub fn since<'a>(&'a self, before: &'a Self) -> Vec<Difference<'a, K, V>>
+    pub fn diff_since<'a>(&'a self, before: &'a Self) -> Vec<Difference<'a, K, V>>
     where
         V: PartialEq,
     {
@@ -237,28 +237,28 @@ fn push<K, V>(leaves: &mut Vec<Leaf<K, V>>, item: Item<K, V>) {
 /// A cursor over the items of a map.
 struct MapCursor<'a, K, V> {
     leaves: &'a [Leaf<K, V>],
-    place: usize,
+    index: usize,
 }
 
 impl<'a, K, V> MapCursor<'a, K, V> {
     fn new(leaves: &'a [Leaf<K, V>]) -> Self {
-        Self { leaves, place: 0 }
+        Self { leaves, index: 0 }
     }
 
     fn item(&self) -> Option<&'a Item<K, V>> {
-        self.leaves.first()?.get(self.place)
+        self.leaves.first()?.get(self.index)
     }
 
     fn step(&mut self) {
-        self.place += 1;
-        if self.leaves.first().is_some_and(|leaf| self.place == leaf.len()) {
+        self.index += 1;
+        if self.leaves.first().is_some_and(|leaf| self.index == leaf.len()) {
             self.skip_leaf();
         }
     }
 
     fn skip_leaf(&mut self) {
         self.leaves = &self.leaves[1..];
-        self.place = 0;
+        self.index = 0;
     }
 
     /// Whether both are at the beginning of a leaf that they share.
@@ -267,7 +267,7 @@ impl<'a, K, V> MapCursor<'a, K, V> {
             (Some(one), Some(other)) => Arc::ptr_eq(one, other),
             (None, _) | (_, None) => false,
         };
-        are_same && self.place == 0 && other.place == 0
+        are_same && self.index == 0 && other.index == 0
     }
 }
 

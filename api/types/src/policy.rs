@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::format::Format;
 use crate::id::{ClusterName, Namespace, ResourceName, SpiffeId};
 use crate::limits;
-use crate::route::{RefGroup, RefKind, check_method, is_normal_path};
+use crate::route::{RefGroup, RefKind, check_method, is_normalized_path};
 use crate::spec::{Reference, References, ResourceSpec};
 use crate::validate::{FieldError, check_count, check_list, check_number, invalid, is_token};
 
@@ -198,7 +198,7 @@ impl ResourceSpec for WorkspaceSpec {
     }
 
     fn references(&self, found: &mut References<'_>) {
-        found.list("spec.namespaces", &self.namespaces, Reference::Namespace);
+        found.add_all("spec.namespaces", &self.namespaces, Reference::Namespace);
     }
 }
 
@@ -220,7 +220,7 @@ impl ResourceSpec for FailoverPolicySpec {
 
     fn references(&self, found: &mut References<'_>) {
         add_targets(found, &self.target_refs);
-        found.list("spec.order", &self.order, Reference::Cluster);
+        found.add_all("spec.order", &self.order, Reference::Cluster);
     }
 }
 
@@ -254,16 +254,16 @@ impl ResourceSpec for AccessPolicySpec {
 
 fn add_targets(found: &mut References<'_>, targets: &[TargetRef]) {
     for (at, target) in targets.iter().enumerate() {
-        found.service(format!("spec.targetRefs[{at}]"), None, &target.name);
+        found.add_service(format!("spec.targetRefs[{at}]"), None, &target.name);
     }
 }
 
 fn add_sources(found: &mut References<'_>, sources: &[(String, &AccessSource)]) {
     for (field, source) in sources {
-        found.list(&format!("{field}.clusters"), &source.clusters, Reference::Cluster);
+        found.add_all(&format!("{field}.clusters"), &source.clusters, Reference::Cluster);
     }
     for (field, source) in sources {
-        found.list(&format!("{field}.workspaces"), &source.workspaces, Reference::Workspace);
+        found.add_all(&format!("{field}.workspaces"), &source.workspaces, Reference::Workspace);
     }
 }
 
@@ -281,7 +281,7 @@ fn sources<'a, T>(
 
 impl AccessOperation {
     /// Whether it matches every call, including non-HTTP ones.
-    pub fn is_any(&self) -> bool {
+    pub fn matches_all(&self) -> bool {
         self.methods.is_empty() && self.paths.is_empty()
     }
 
@@ -299,7 +299,7 @@ impl AccessOperation {
 /// A path, or a prefix of whole segments that ends with `/*`.
 fn check_path(field: &str, path: &str) -> Result<(), FieldError> {
     let plain = path.strip_suffix("/*").unwrap_or(path);
-    if path.starts_with('/') && is_normal_path(plain) && !plain.contains('*') {
+    if path.starts_with('/') && is_normalized_path(plain) && !plain.contains('*') {
         return Ok(());
     }
     invalid(field, format!("`{path}` is not a path: expected `/a/b` or `/a/*`"))
@@ -312,6 +312,6 @@ fn check_selection(field: &str, from: &[AccessSource], paths: &[String]) -> Resu
     check_list(&format!("{field}.paths"), paths, max, |path, field| check_path(field, path))
 }
 
-fn is_header(name: &str) -> bool {
+fn is_header_name(name: &str) -> bool {
     name.len() <= limits::SESSION_NAME_BYTES_MAX && is_token(name)
 }

@@ -46,11 +46,11 @@ impl ClusterReport {
 
     /// The oldest format that can represent this report.
     pub fn format(&self) -> Format {
-        format(&self.gateways, self.services.values().map(Arc::as_ref))
+        required_format(&self.gateways, self.services.values().map(Arc::as_ref))
     }
 }
 
-fn format<'a>(
+fn required_format<'a>(
     gateways: &[GatewayAddress],
     services: impl Iterator<Item = &'a ReportedService>,
 ) -> Format {
@@ -137,7 +137,7 @@ pub struct ReportChange {
 impl ReportChange {
     /// The oldest format that can represent this delta.
     pub fn format(&self) -> Format {
-        format(&self.gateways, self.services.values())
+        required_format(&self.gateways, self.services.values())
     }
 
     /// Converts the delta for older control plane nodes. What is omitted is sent once they upgrade.

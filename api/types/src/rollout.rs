@@ -95,7 +95,7 @@ impl Quantile {
     }
 
     /// The share of requests that are faster.
-    pub fn share(self) -> f64 {
+    pub fn fraction(self) -> f64 {
         match self {
             Self::P50 => 0.50,
             Self::P95 => 0.95,
@@ -123,7 +123,7 @@ impl FromStr for Guard {
         let metric = metric.trim();
         let limit = limit.trim();
         if metric == "errors" {
-            let below_ppm = limit.strip_suffix('%').and_then(ppm).ok_or_else(invalid)?;
+            let below_ppm = limit.strip_suffix('%').and_then(parse_ppm).ok_or_else(invalid)?;
             return Ok(Self::Errors { below_ppm });
         }
         let quantile = Quantile::ALL.into_iter().find(|it| it.as_str() == metric);
@@ -134,7 +134,7 @@ impl FromStr for Guard {
 }
 
 /// Parses a percentage above 0 and up to 100, with at most four decimals, into parts per million.
-fn ppm(percent: &str) -> Option<u32> {
+fn parse_ppm(percent: &str) -> Option<u32> {
     let (whole, fraction) = percent.split_once('.').unwrap_or((percent, ""));
     let is_number = |digits: &str| digits.bytes().all(|byte| byte.is_ascii_digit());
     if whole.is_empty() || fraction.len() > 4 || !is_number(whole) || !is_number(fraction) {

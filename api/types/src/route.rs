@@ -153,7 +153,7 @@ pub enum PathMatchKind {
 }
 
 /// The name of the rule that a shift makes for callers who send a header.
-pub const BY_HEADER: &str = "by-header";
+pub const HEADER_SHIFT_RULE: &str = "by-header";
 
 /// A header or query parameter, and which value it must have.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -238,7 +238,7 @@ impl BackendRef {
     }
 
     /// The backend's name in a shift: its cluster if it has one, otherwise its service.
-    pub fn share_name(&self) -> ResourceName {
+    pub fn shift_name(&self) -> ResourceName {
         let cluster = self.cluster.as_ref().and_then(|cluster| cluster.as_str().parse().ok());
         cluster.unwrap_or_else(|| self.name.clone())
     }
@@ -269,20 +269,24 @@ fn add_references<'a>(
     rules: impl Iterator<Item = (&'a [BackendRef], &'a [HttpFilter])> + Clone,
 ) {
     for (at, parent) in parents.iter().enumerate() {
-        found.service(format!("spec.parentRefs[{at}]"), parent.namespace.as_ref(), &parent.name);
+        found.add_service(
+            format!("spec.parentRefs[{at}]"),
+            parent.namespace.as_ref(),
+            &parent.name,
+        );
     }
     let backends = rules.clone().enumerate().flat_map(|(rule, (backends, _))| {
         let field = move |at| format!("spec.rules[{rule}].backendRefs[{at}]");
         backends.iter().enumerate().map(move |(at, backend)| (field(at), backend))
     });
     for (field, backend) in backends.clone() {
-        found.service(field, backend.namespace.as_ref(), &backend.name);
+        found.add_service(field, backend.namespace.as_ref(), &backend.name);
     }
     for (rule, (_, filters)) in rules.enumerate() {
         for (at, filter) in filters.iter().enumerate() {
             let Some(RequestMirror { backend_ref, .. }) = &filter.request_mirror else { continue };
             let field = format!("spec.rules[{rule}].filters[{at}].requestMirror.backendRef");
-            found.service(field, backend_ref.namespace.as_ref(), &backend_ref.name);
+            found.add_service(field, backend_ref.namespace.as_ref(), &backend_ref.name);
         }
     }
     for (field, backend) in backends {
@@ -406,7 +410,7 @@ impl PathMatch {
         if !self.value.starts_with('/') {
             return invalid(field, format!("`{}` must start with `/`", self.value));
         }
-        if !is_normal_path(&self.value) {
+        if !is_normalized_path(&self.value) {
             let reason = "must not contain `//`, `.` or `..` segments, `%2F`, `?` or `#`";
             return invalid(field, reason);
         }
@@ -423,7 +427,7 @@ pub(crate) fn check_method(field: &str, method: &str) -> Result<(), FieldError> 
 }
 
 /// Whether a path is unambiguous: no empty or dot segment, and no encoded slash.
-pub fn is_normal_path(path: &str) -> bool {
+pub fn is_normalized_path(path: &str) -> bool {
     let bytes = path.as_bytes();
     let encoded = |w: &[u8]| {
         w[0] == b'%' && matches!(&w[1..], b"2F" | b"2f" | b"5C" | b"5c" | b"2E" | b"2e" | b"00")

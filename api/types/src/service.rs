@@ -200,7 +200,7 @@ impl ResourceSpec for ServiceExportSpec {
     }
 
     fn references(&self, found: &mut References<'_>) {
-        found.list("spec.clusters", &self.clusters, Reference::Cluster);
+        found.add_all("spec.clusters", &self.clusters, Reference::Cluster);
     }
 }
 

@@ -116,7 +116,7 @@ pub struct ServiceEntry {
 impl ServiceEntry {
     /// Whether gateways proxy an exported port. Agents of earlier releases report UDP ports only in
     /// their exports.
-    pub fn proxies(&self, port: &ImportPort) -> bool {
+    pub fn proxies_port(&self, port: &ImportPort) -> bool {
         match port.protocol {
             PortProtocol::Tcp => true,
             PortProtocol::Udp => self.udp_ports.iter().any(|carried| carried.port == port.port),
@@ -189,12 +189,12 @@ impl HeadlessEndpoint {
     }
 
     /// Where a service port is reached on this endpoint.
-    pub fn target(&self, port: u16) -> u16 {
+    pub fn target_port(&self, port: u16) -> u16 {
         self.ports.get(&port).copied().unwrap_or(port)
     }
 
     /// Where a UDP service port is reached on this endpoint.
-    pub fn udp_target(&self, port: u16) -> u16 {
+    pub fn udp_target_port(&self, port: u16) -> u16 {
         self.udp_ports.get(&port).copied().unwrap_or(port)
     }
 }
@@ -258,7 +258,7 @@ impl SnapshotEntry {
         match self {
             SnapshotEntry::Cluster(entry) => format!("cluster/{}", entry.name),
             SnapshotEntry::Names(_) => "names".into(),
-            SnapshotEntry::Service(entry) => Self::name_of(&entry.name),
+            SnapshotEntry::Service(entry) => Self::service_entry_name(&entry.name),
             SnapshotEntry::Route(entry) => format!("route/{}", entry.service),
             SnapshotEntry::Access(entry) => format!("access/{}", entry.service),
             SnapshotEntry::Import(entry) => format!("import/{}", entry.service),
@@ -335,7 +335,7 @@ impl SnapshotEntry {
     }
 
     /// The name of a service's own entry.
-    pub fn name_of(service: &ServiceName) -> String {
+    pub fn service_entry_name(service: &ServiceName) -> String {
         format!("service/{service}")
     }
 }
@@ -386,7 +386,8 @@ impl Snapshot {
             }
             SnapshotEntry::Route(mut entry) => {
                 for rule in &mut entry.rules {
-                    rule.patterns = rule.condition.as_ref().map(Patterns::of).unwrap_or_default();
+                    rule.patterns =
+                        rule.condition.as_ref().map(Patterns::compile).unwrap_or_default();
                 }
                 self.routes.insert(entry.service.clone(), entry);
             }

@@ -43,15 +43,21 @@ impl References<'_> {
         self.fields.push((field.into(), reference));
     }
 
-    /// Adds each name of a list, as in `found.list("spec.order", &self.order, Reference::Cluster)`.
-    pub fn list<T: Clone>(&mut self, field: &str, names: &[T], reference: fn(T) -> Reference) {
+    /// Adds each name of a list, as in `found.add_all("spec.order", &self.order,
+    /// Reference::Cluster)`.
+    pub fn add_all<T: Clone>(&mut self, field: &str, names: &[T], reference: fn(T) -> Reference) {
         for (at, name) in names.iter().enumerate() {
             self.add(format!("{field}[{at}]"), reference(name.clone()));
         }
     }
 
     /// Adds a service, which is in the object's own namespace unless another is given.
-    pub fn service(&mut self, field: String, namespace: Option<&Namespace>, name: &ResourceName) {
+    pub fn add_service(
+        &mut self,
+        field: String,
+        namespace: Option<&Namespace>,
+        name: &ResourceName,
+    ) {
         if let Some(namespace) = namespace.or(self.namespace) {
             let service = ServiceName::new(namespace.clone(), name.clone());
             self.add(field, Reference::Service(service));

@@ -201,7 +201,7 @@ impl TrafficReport {
         if reader == Format::FIRST {
             let entries = self.entries.iter_mut().map(|entry| &mut entry.counts);
             for counts in entries.chain([&mut self.other]) {
-                counts.refused_by.retain(|code, _| code.is_of_first_format());
+                counts.refused_by.retain(|code, _| code.is_in_first_format());
             }
         }
         self
@@ -260,7 +260,7 @@ pub struct Series {
 
 impl Series {
     /// Keeps only the most recent `over` of the series.
-    pub fn last(mut self, over: Duration) -> Self {
+    pub fn keep_last(mut self, over: Duration) -> Self {
         let steps = over.as_millis().div_ceil(u128::from(self.step_ms.max(1)));
         let steps = usize::try_from(steps).unwrap_or(usize::MAX);
         for points in [&mut self.requests_per_second, &mut self.errors_per_second, &mut self.p95_ms]
@@ -311,14 +311,14 @@ pub struct TrafficQuery {
 
 impl TrafficQuery {
     /// The validated window for rates.
-    pub fn over(&self) -> Result<Duration, Problem> {
+    pub fn window(&self) -> Result<Duration, Problem> {
         check_window(self.over.unwrap_or(limits::TRAFFIC_WINDOW_DEFAULT))
     }
 }
 
 /// Checks that a window is within the retained statistics.
 pub fn check_window(over: Duration) -> Result<Duration, Problem> {
-    let bounds = limits::TRAFFIC_STEP..=limits::TRAFFIC_WINDOW_MAX;
+    let bounds = limits::TRAFFIC_INTERVAL..=limits::TRAFFIC_WINDOW_MAX;
     if bounds.contains(&over) {
         return Ok(over);
     }

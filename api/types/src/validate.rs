@@ -62,7 +62,11 @@ pub(crate) fn check_duration(field: &str, time: Duration, max: Duration) -> Resu
 }
 
 /// Checks that a duration, which may be zero, is at most `max`.
-pub(crate) fn check_at_most(field: &str, time: Duration, max: Duration) -> Result<(), FieldError> {
+pub(crate) fn check_max_duration(
+    field: &str,
+    time: Duration,
+    max: Duration,
+) -> Result<(), FieldError> {
     if time <= max {
         return Ok(());
     }

@@ -25,7 +25,7 @@ impl Validity {
     }
 
     /// A certificate from the future was issued while a clock was wrong, and is renewed at once.
-    pub fn is_due(self, now: Timestamp) -> bool {
+    pub fn needs_renewal(self, now: Timestamp) -> bool {
         now < self.not_before || now >= self.renew_at()
     }
 
@@ -40,7 +40,7 @@ impl Validity {
 
     /// The time at which to verify a peer's certificate: the nearest valid one if that is within
     /// `grace`. A control plane outage makes certificates too old, and a wrong clock too new.
-    pub fn verified_at(self, now: Timestamp, grace: Duration) -> Timestamp {
+    pub fn verification_time(self, now: Timestamp, grace: Duration) -> Timestamp {
         let nearest = now.max(self.not_before).min(self.not_after);
         if now.age(nearest).max(nearest.age(now)) <= grace { nearest } else { now }
     }

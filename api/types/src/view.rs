@@ -65,7 +65,7 @@ pub struct LevelCounts {
 }
 
 impl LevelCounts {
-    pub fn of(levels: impl IntoIterator<Item = Level>) -> Self {
+    pub fn from_levels(levels: impl IntoIterator<Item = Level>) -> Self {
         let mut proportions = Self::default();
         for level in levels {
             proportions.add(level);

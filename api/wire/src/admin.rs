@@ -36,7 +36,7 @@ pub trait Admin: Send + Sync + 'static {
     }
 
     /// Only control plane nodes that serve the REST API over TLS have one.
-    fn proof(&self, _nonce: &str) -> Option<AnchorProof> {
+    fn anchor_proof(&self, _nonce: &str) -> Option<AnchorProof> {
         None
     }
 
@@ -65,11 +65,11 @@ impl<A> StartupAdmin<A> {
     }
 
     /// Set `only_peers` if the component needs nothing but another instance of itself.
-    pub fn wait_for_peer(&self, what: &str, only_peers: bool) {
+    pub fn set_waiting(&self, what: &str, only_peers: bool) {
         self.waiting.send_replace((what.into(), only_peers));
     }
 
-    pub fn run(&self, admin: Arc<A>) {
+    pub fn set_running(&self, admin: Arc<A>) {
         self.running.get_or_init(|| admin);
     }
 }
@@ -87,8 +87,8 @@ impl<A: Admin> Admin for StartupAdmin<A> {
         }
     }
 
-    fn proof(&self, nonce: &str) -> Option<AnchorProof> {
-        self.running.get()?.proof(nonce)
+    fn anchor_proof(&self, nonce: &str) -> Option<AnchorProof> {
+        self.running.get()?.anchor_proof(nonce)
     }
 
     fn identity(&self) -> Option<Identity> {
@@ -161,13 +161,13 @@ async fn anchors<A: Admin>(
     RawQuery(query): RawQuery,
 ) -> Result<Json<AnchorProof>, StatusCode> {
     let nonce = query.as_deref().and_then(|query| query.strip_prefix("nonce="));
-    admin.proof(nonce.unwrap_or_default()).map(Json).ok_or(StatusCode::NOT_FOUND)
+    admin.anchor_proof(nonce.unwrap_or_default()).map(Json).ok_or(StatusCode::NOT_FOUND)
 }
 
 async fn ready<A: Admin>(State(admin): State<Arc<A>>, RawQuery(query): RawQuery) -> Response {
     let ignores_peers = query.as_deref() == Some("peers=optional");
     let pending = if ignores_peers { admin.pending_without_peers() } else { admin.pending() };
-    let warning = admin.identity().and_then(|identity| identity.warning(identity::now()));
+    let warning = admin.identity().and_then(|identity| identity.renewal_warning(identity::now()));
     if pending.is_empty() {
         let warning = warning.map(|it| format!("warning: {}: {}\n", it.about, it.text));
         return format!("ok\n{}", warning.unwrap_or_default()).into_response();

@@ -148,7 +148,7 @@ impl RestClient {
         self.write(Method::POST, "/api/v1/jointokens", Some(request), &options).await
     }
 
-    pub async fn drain(
+    pub async fn set_drained(
         &self,
         cluster: &ClusterName,
         drained: bool,
@@ -256,7 +256,7 @@ impl RestClient {
     }
 
     /// Returns whether a downgrade is still possible, and the format that each node reads.
-    pub async fn upgrade(&self) -> ClientResult<Upgrade> {
+    pub async fn upgrade_status(&self) -> ClientResult<Upgrade> {
         self.read("/api/v1/upgrade", &[]).await
     }
 
@@ -274,7 +274,7 @@ impl RestClient {
         self.read("/api/v1/check", &[]).await
     }
 
-    pub async fn rotate(
+    pub async fn rotate_ca(
         &self,
         request: &RotationRequest,
         options: &WriteOptions,
@@ -287,8 +287,8 @@ impl RestClient {
     }
 
     /// Over TLS, trusts the control plane's CAs in `bundle` from now on.
-    pub fn trust(&mut self, bundle: &TrustBundle) {
-        self.server.trust(bundle);
+    pub fn update_pinned_cas(&mut self, bundle: &TrustBundle) {
+        self.server.update_pinned_cas(bundle);
     }
 
     pub async fn status(&self) -> ClientResult<FederationStatus> {
@@ -365,7 +365,7 @@ impl RestClient {
         let request = Request::builder()
             .method(method)
             .uri(target)
-            .header("host", self.server.host())
+            .header("host", self.server.authority())
             .header("authorization", format!("Bearer {}", self.token));
         let request = match precondition {
             Precondition::None => request,
@@ -385,7 +385,7 @@ impl RestClient {
     }
 
     async fn call<T: DeserializeOwned>(&self, request: Request<Bytes>) -> ClientResult<T> {
-        self.json(self.send(request).await?).await
+        self.read_json(self.send(request).await?).await
     }
 
     /// Returns the response if its status is a success.
@@ -396,10 +396,13 @@ impl RestClient {
         if response.status().is_success() {
             return Ok(response);
         }
-        Err(Error::Refused(self.json(response).await?))
+        Err(Error::Refused(self.read_json(response).await?))
     }
 
-    async fn json<T: DeserializeOwned>(&self, response: Response<Incoming>) -> ClientResult<T> {
+    async fn read_json<T: DeserializeOwned>(
+        &self,
+        response: Response<Incoming>,
+    ) -> ClientResult<T> {
         let status = response.status();
         let body = self.with_timeout(response.into_body().collect()).await?;
         let value = body.ok().and_then(|body| serde_json::from_slice(&body.to_bytes()).ok());

@@ -68,7 +68,7 @@ impl ControlPlaneNodes {
 
     /// Notifies the control plane of a graceful shutdown. If the message is lost or reaches an
     /// older release, the component shows as unreachable for a while.
-    pub async fn leave(&self) {
+    pub async fn notify_shutdown(&self) {
         let mut client = ControlClient::new(self.channel());
         let told = timeout(limits::LEAVE_TIMEOUT, client.leave(LeaveRequest {})).await;
         if !matches!(told, Ok(Ok(_))) {

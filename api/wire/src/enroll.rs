@@ -27,8 +27,8 @@ use crate::grpc::join_client::JoinClient;
 use crate::grpc::local_client::LocalClient;
 use crate::grpc::local_join_client::LocalJoinClient;
 use crate::grpc::{
-    Credentials, FirstRequest, IssueRequest, MemberSecrets, RedeemRequest, problem_status,
-    status_problem,
+    Credentials, FirstRequest, IssueRequest, MemberSecrets, RedeemRequest, problem_to_status,
+    status_to_problem,
 };
 use crate::identity::{
     self, ExpectedPeer, Fingerprint, KeyRequest, Svid, TrustBundle, bundle, file, key, svid,
@@ -43,7 +43,7 @@ pub use renewal::{install, keep_renewed};
 /// Why an identity could not be obtained or stored.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("the certificate request was refused{}", advice(.0))]
+    #[error("the certificate request was refused{}", hint_suffix(.0))]
     Refused(#[source] Box<Problem>),
     #[error("cannot generate a key")]
     Key(#[source] key::Error),
@@ -70,7 +70,7 @@ pub enum Error {
 }
 
 /// Returns the problem's hint, which its `Display` omits.
-fn advice(problem: &Problem) -> String {
+fn hint_suffix(problem: &Problem) -> String {
     problem.hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default()
 }
 
@@ -139,7 +139,7 @@ impl BootstrapSource {
     }
 
     /// Read at each attempt: the platform replaces the token long before it expires.
-    fn token(&self) -> Result<String, Problem> {
+    fn read_token(&self) -> Result<String, Problem> {
         let Self::Service(service) = self else { return Ok(String::new()) };
         let path = &service.token_file;
         let text = std::fs::read_to_string(path).map_err(|error| {
@@ -189,7 +189,7 @@ impl IdentityDir {
         };
         let bundle = TrustBundle::load(&self.file("anchors.pem")).map_err(Error::Anchor)?;
         let path = self.file("contacts.json");
-        let bytes = file::read_private(&path, limits::CONTACTS_FILE_BYTES_MAX);
+        let bytes = file::read_private(&path, limits::ADDRESS_FILE_BYTES_MAX);
         let contacts = serde_json::from_slice(&bytes.map_err(Error::Dir)?);
         let contacts = contacts.map_err(|_| Error::Damaged(path))?;
         Ok(Some(Enrolled { svid, bundle, contacts }))
@@ -216,8 +216,8 @@ impl IdentityDir {
     }
 
     /// The name of the join token that issued this identity; empty if unknown.
-    pub fn joined_by(&self) -> String {
-        let bytes = file::read_private(&self.file(JOINED_BY), limits::CONTACTS_FILE_BYTES_MAX);
+    pub fn join_token_name(&self) -> String {
+        let bytes = file::read_private(&self.file(JOINED_BY), limits::ADDRESS_FILE_BYTES_MAX);
         String::from_utf8(bytes.unwrap_or_default()).unwrap_or_default()
     }
 
@@ -238,7 +238,7 @@ impl IdentityDir {
                 Err(error) => return Err(Error::Dir(error)),
             };
         }
-        let joined_by = Some(self.joined_by()).filter(|name| !name.is_empty());
+        let joined_by = Some(self.join_token_name()).filter(|name| !name.is_empty());
         contents.extend(joined_by.map(|name| (JOINED_BY.to_owned(), name.into_bytes())));
         Ok(Some(contents))
     }
@@ -302,7 +302,7 @@ pub async fn redeem(
         bridges: token.bridges.clone(),
         agent: None,
     };
-    let enrolled = enroll(request, credentials, contacts)?;
+    let enrolled = build_enrolled(request, credentials, contacts)?;
     let is_ours = enrolled.svid.id().trust_domain() == domain
         && enrolled.svid.id().as_component().is_some_and(|(role, _)| role == token.role.role());
     if !is_ours {
@@ -333,7 +333,7 @@ pub async fn bootstrap(
             let channel = source.channel().map_err(|it| Status::internal(it.to_string()))?;
             let mut client = LocalJoinClient::new(channel);
             message.service_account_token =
-                source.token().map_err(|problem| problem_status(&problem))?;
+                source.read_token().map_err(|problem| problem_to_status(&problem))?;
             client.first(message).await
         }
     })
@@ -346,7 +346,7 @@ pub async fn bootstrap(
         bridges: Vec::new(),
         agent: Some(local.agent.clone()).filter(|agent| !agent.is_empty()),
     };
-    let enrolled = enroll(request, local.credentials.unwrap_or_default(), contacts)?;
+    let enrolled = build_enrolled(request, local.credentials.unwrap_or_default(), contacts)?;
     if *enrolled.svid.id() != expected {
         return Err(Error::WrongIdentity(enrolled.svid.id().to_string()));
     }
@@ -377,11 +377,11 @@ pub async fn load_or_bootstrap(
 pub async fn renew_at_agent(channel: Channel, csr: Vec<u8>) -> Result<Credentials, Problem> {
     let request = IssueRequest { certificate_request: csr.into(), ..IssueRequest::default() };
     let renewed = LocalClient::new(channel).renew(request).await;
-    renewed.map(tonic::Response::into_inner).map_err(|status| status_problem(&status))
+    renewed.map(tonic::Response::into_inner).map_err(|status| status_to_problem(&status))
 }
 
 /// Combines a key with the credentials issued for it.
-fn enroll(
+fn build_enrolled(
     request: KeyRequest,
     credentials: Credentials,
     mut contacts: PeerAddresses,
@@ -410,7 +410,7 @@ where
     loop {
         let problem = match call().await {
             Ok(response) => return Ok(response.into_inner()),
-            Err(status) => status_problem(&status),
+            Err(status) => status_to_problem(&status),
         };
         if !problem.code.is_retryable() {
             return Err(Error::Refused(Box::new(problem)));

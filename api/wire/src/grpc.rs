@@ -10,7 +10,7 @@
 
 mod convert;
 
-pub use convert::{MessageError, delta_entry, problem_status, status_problem};
+pub use convert::{MessageError, delta_entry, problem_to_status, status_to_problem};
 
 tonic::include_proto!("rialto.v1");
 

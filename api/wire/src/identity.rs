@@ -117,14 +117,14 @@ struct IdentityInner {
     svid: ArcSwap<Svid>,
     bundle: ArcSwap<TrustBundle>,
     /// In milliseconds.
-    grace: AtomicU64,
+    grace_ms: AtomicU64,
     changes: watch::Sender<()>,
     refusals: Mutex<BTreeMap<&'static str, u64>>,
     disk_errors: DiskErrors,
     /// The [`trust_digest`] that the control plane last asked for; empty if it asked for none.
     expected_trust: watch::Sender<String>,
     /// Why the last certificate that was offered was not used.
-    rejected: Mutex<Option<String>>,
+    renewal_rejection: Mutex<Option<String>>,
 }
 
 /// Identifies the CA that signs a component's certificate, and the CAs that the component trusts
@@ -142,12 +142,12 @@ impl Identity {
         let shared = IdentityInner {
             svid: ArcSwap::from_pointee(svid),
             bundle: ArcSwap::from_pointee(bundle),
-            grace: AtomicU64::new(0),
+            grace_ms: AtomicU64::new(0),
             changes: watch::Sender::new(()),
             refusals: Mutex::default(),
             disk_errors: DiskErrors::default(),
             expected_trust: watch::Sender::default(),
-            rejected: Mutex::default(),
+            renewal_rejection: Mutex::default(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -156,12 +156,12 @@ impl Identity {
     #[must_use]
     pub fn with_grace(self, grace: Duration) -> Self {
         let grace = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
-        self.shared.grace.store(grace, Ordering::Relaxed);
+        self.shared.grace_ms.store(grace, Ordering::Relaxed);
         self
     }
 
     pub fn grace(&self) -> Duration {
-        Duration::from_millis(self.shared.grace.load(Ordering::Relaxed))
+        Duration::from_millis(self.shared.grace_ms.load(Ordering::Relaxed))
     }
 
     /// Returns the peer's identity if its chain is trusted at `now` and matches `expected`.
@@ -171,19 +171,19 @@ impl Identity {
         expected: &ExpectedPeer,
         now: Timestamp,
     ) -> Result<SpiffeId, peer::Error> {
-        let at = peer::validity(chain).map_or(now, |it| it.verified_at(now, self.grace()));
+        let at = peer::validity(chain).map_or(now, |it| it.verification_time(now, self.grace()));
         peer::verify(chain, &self.bundle(), expected, at)
     }
 
     /// See [`trust_digest`].
-    pub fn trust(&self) -> String {
+    pub fn trust_digest(&self) -> String {
         let svid = self.svid();
         let signer = svid.chain().get(1).map_or(&[][..], |der| der.as_ref());
         trust_digest(signer, &svid.id().trust_domain(), &self.bundle())
     }
 
     /// Starts a renewal if the control plane has other CAs than this identity.
-    pub fn expect_trust(&self, digest: &str) {
+    pub fn set_expected_trust(&self, digest: &str) {
         let replace =
             |current: &mut String| std::mem::replace(current, digest.to_owned()) != digest;
         self.shared.expected_trust.send_if_modified(replace);
@@ -193,23 +193,24 @@ impl Identity {
         self.shared.expected_trust.subscribe()
     }
 
-    pub(crate) fn set_rejected(&self, reason: Option<String>) {
-        *self.shared.rejected.lock().unwrap_or_else(PoisonError::into_inner) = reason;
+    pub(crate) fn set_renewal_rejection(&self, reason: Option<String>) {
+        *self.shared.renewal_rejection.lock().unwrap_or_else(PoisonError::into_inner) = reason;
     }
 
     /// What is wrong with this component's certificate or disk.
     pub fn findings(&self, now: Timestamp) -> Vec<Finding> {
-        self.warning(now).into_iter().chain(self.disk_errors().finding()).collect()
+        self.renewal_warning(now).into_iter().chain(self.disk_errors().finding()).collect()
     }
 
     /// Warns if renewal is overdue, from two thirds of the certificate's lifetime on, or if the
     /// last new certificate was rejected.
-    pub fn warning(&self, now: Timestamp) -> Option<Finding> {
+    pub fn renewal_warning(&self, now: Timestamp) -> Option<Finding> {
         let svid = self.svid();
         let due = svid.renew_at();
         let end = svid.not_after();
         if now < due.plus(due.age(end) / 3) {
-            let rejected = self.shared.rejected.lock().unwrap_or_else(PoisonError::into_inner);
+            let rejected =
+                self.shared.renewal_rejection.lock().unwrap_or_else(PoisonError::into_inner);
             let text = format!("`{}` keeps its certificate: {}", svid.id(), rejected.as_ref()?);
             let fix = "synchronise the clocks of this machine and of the control plane";
             return Some(Finding::new("certificate", FindingLevel::Warning, text).with_fix(fix));
@@ -251,7 +252,7 @@ impl Identity {
     }
 
     /// Presents `svid` in every handshake from here on; open connections keep the one they have.
-    pub fn rotate(&self, svid: Svid) {
+    pub fn set_svid(&self, svid: Svid) {
         self.shared.svid.store(Arc::new(svid));
         self.shared.changes.send_replace(());
     }

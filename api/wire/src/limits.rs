@@ -32,12 +32,12 @@ pub(crate) const SNAPSHOT_JOURNAL_BYTES_MIN: usize = 64 * 1024;
 /// holds a connection no longer than one with slow headers.
 pub(crate) const REST_BODY_TIMEOUT: Duration = Duration::from_secs(15);
 /// The size of the buffer that peeks at a connection's first bytes. Later reads bypass it.
-pub(crate) const REST_FIRST_BYTES: usize = 512;
+pub(crate) const REST_PEEK_BYTES: usize = 512;
 /// How long a closing listener waits for TCP handshakes in progress: one round trip within a site.
 /// A client that arrives in this window is refused a second later than usual.
-pub(crate) const REST_LAST_HANDSHAKES: Duration = Duration::from_millis(5);
+pub(crate) const REST_HANDSHAKE_GRACE: Duration = Duration::from_millis(5);
 /// How long a connection without a request may still send one after shutdown begins.
-pub(crate) const REST_LAST_REQUEST: Duration = Duration::from_millis(500);
+pub(crate) const REST_REQUEST_GRACE: Duration = Duration::from_millis(500);
 /// Attempts to write a Cluster that keeps changing while its drain state is read.
 pub(crate) const REST_WRITE_ATTEMPTS_MAX: u32 = 4;
 /// Entries of the history, by default.
@@ -93,7 +93,7 @@ pub(crate) const ANONYMOUS_CONNECTIONS_MAX: usize = 1024;
 pub(crate) const ANONYMOUS_CONNECTION_TIME_MAX: Duration = Duration::from_secs(60);
 /// The minimum time between renewals. A component whose clock is ahead of the control plane's gets
 /// certificates that are already due, and would otherwise renew in a tight loop.
-pub(crate) const RENEWAL_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 // agent in Kubernetes
 

@@ -17,7 +17,7 @@ pub struct LogFile {
 impl LogFile {
     /// Opens the file for appending.
     pub fn open(path: PathBuf) -> io::Result<Self> {
-        let file = append(&path)?;
+        let file = open_append(&path)?;
         Ok(Self { path, file, may_be_torn: true })
     }
 
@@ -29,7 +29,7 @@ impl LogFile {
     }
 }
 
-fn append(path: &PathBuf) -> io::Result<File> {
+fn open_append(path: &PathBuf) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).open(path)
 }
 
@@ -51,7 +51,7 @@ impl Write for LogFile {
     fn write_all(&mut self, lines: &[u8]) -> io::Result<()> {
         // If no new file can be created, keep writing to the old one.
         if !self.is_in_place()
-            && let Ok(file) = append(&self.path)
+            && let Ok(file) = open_append(&self.path)
         {
             (self.file, self.may_be_torn) = (file, true);
         }

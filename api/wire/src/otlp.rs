@@ -82,7 +82,7 @@ impl ExportMetrics {
 #[derive(Debug)]
 pub struct Exporter {
     sender: OtlpSender,
-    end: CancellationToken,
+    shutdown: CancellationToken,
     task: JoinHandle<()>,
 }
 
@@ -99,7 +99,7 @@ impl Exporter {
         let delivery = deliver::ExportTask::new(collector, transport, source, exported.clone());
         let end = CancellationToken::new();
         let task = tokio::spawn(delivery.run(received, end.clone()));
-        Ok(Self { sender: OtlpSender { queue, exported }, end, task })
+        Ok(Self { sender: OtlpSender { queue, exported }, shutdown: end, task })
     }
 
     pub fn sender(&self) -> OtlpSender {
@@ -107,8 +107,8 @@ impl Exporter {
     }
 
     /// Flushes the remaining records, with a short timeout.
-    pub async fn finish(self) {
-        let Self { end, mut task, .. } = self;
+    pub async fn flush_and_stop(self) {
+        let Self { shutdown: end, mut task, .. } = self;
         end.cancel();
         if timeout(limits::OTLP_FLUSH_TIMEOUT, &mut task).await.is_err() {
             tracing::warn!("the collector is down or slow; the last traces and logs are lost");

@@ -109,7 +109,7 @@ async fn authenticate(
     mut request: Request,
     next: Next,
 ) -> Response {
-    match caller(&*sessions, &request) {
+    match identify_caller(&*sessions, &request) {
         Ok(caller) => {
             if let Some(connection) = request.extensions().get::<serve::Authenticated>() {
                 connection.set();
@@ -126,7 +126,7 @@ async fn authenticate(
 }
 
 /// Authenticates by bearer token if there is one, or else by session.
-fn caller(sessions: &dyn SessionApi, request: &Request) -> Result<Principal, Problem> {
+fn identify_caller(sessions: &dyn SessionApi, request: &Request) -> Result<Principal, Problem> {
     let headers = request.headers();
     if let Some(header) = headers.get(AUTHORIZATION) {
         let token = header.to_str().ok().and_then(|header| header.strip_prefix("Bearer "));
@@ -134,7 +134,7 @@ fn caller(sessions: &dyn SessionApi, request: &Request) -> Result<Principal, Pro
         let actor = actor.ok_or_else(unauthenticated)?;
         return Ok(Principal { actor, auth: AuthMethod::Token });
     }
-    let session = session::cookie(headers).and_then(|sealed| sessions.session(sealed));
+    let session = session::cookie(headers).and_then(|sealed| sessions.decode_session(sealed));
     let session = session.ok_or_else(unauthenticated)?;
     if !request.method().is_safe() {
         session::check_origin(&session, headers, request.uri())?;

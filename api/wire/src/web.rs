@@ -80,7 +80,7 @@ fn read_anchors(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
 }
 
 /// Parses lines of `NAME: VALUE` and skips all others, such as comments.
-pub(crate) fn headers(text: &str) -> HeaderMap {
+pub(crate) fn parse_headers(text: &str) -> HeaderMap {
     let fields = text.lines().filter_map(|line| line.split_once(':'));
     let fields = fields.filter_map(|(name, value)| {
         let name = HeaderName::from_bytes(name.trim().as_bytes()).ok()?;
@@ -198,7 +198,7 @@ impl ExternalServer {
         if let Some(file) = &self.headers_file {
             let text = tokio::fs::read_to_string(file).await;
             let text = text.map_err(|error| FetchError::Headers(file.clone(), error))?;
-            *request.headers_mut() = headers(&text);
+            *request.headers_mut() = parse_headers(&text);
         }
         for (name, value) in extra_headers {
             request.headers_mut().insert(*name, HeaderValue::from_static(value));

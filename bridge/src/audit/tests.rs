@@ -77,7 +77,7 @@ async fn a_collector_receives_audit_events_as_log_records() {
     change(&mut machine, 1, "a third for the quorum");
     audit.catch_up(&store).await;
     audit.finish().await;
-    let reported = receiver.records(1).await;
+    let reported = receiver.wait_for_records(1).await;
     assert_eq!(reported[0].kind, "rialto.change");
     assert_eq!(reported[0].get("user.id"), Some("token:anna"));
     assert_eq!(reported[0].get("service.name"), Some("rialto-bridge"));

@@ -11,7 +11,7 @@ use rialto_wire::identity::file;
 use super::seal::{Error, SealKey};
 use crate::mutex::lock;
 
-const CURRENT: &str = "seal.key";
+const CURRENT_KEY_FILE: &str = "seal.key";
 
 #[derive(Debug)]
 pub struct KeyRing {
@@ -30,9 +30,11 @@ impl From<SealKey> for KeyRing {
 impl KeyRing {
     /// Loads the keys from a data directory. Returns `None` before the first start.
     pub(crate) fn load(directory: &Path) -> Result<Option<Self>, Error> {
-        let Some(current) = SealKey::load(&directory.join(CURRENT))? else { return Ok(None) };
+        let Some(current) = SealKey::load(&directory.join(CURRENT_KEY_FILE))? else {
+            return Ok(None);
+        };
         let mut keys = vec![current];
-        for path in next_files(directory) {
+        for path in pending_key_files(directory) {
             keys.extend(SealKey::load(&path)?);
         }
         Ok(Some(Self { directory: Some(directory.to_owned()), keys: Mutex::new(keys) }))
@@ -40,7 +42,7 @@ impl KeyRing {
 
     /// Stores the first key of a data directory.
     pub(crate) fn create(directory: &Path, key: SealKey) -> Result<Self, Error> {
-        key.store(&directory.join(CURRENT))?;
+        key.store(&directory.join(CURRENT_KEY_FILE))?;
         Ok(Self { directory: Some(directory.to_owned()), ..key.into() })
     }
 
@@ -54,7 +56,7 @@ impl KeyRing {
         lock(&self.keys)[0].clone()
     }
 
-    pub(crate) fn add(&self, key: SealKey) -> Result<(), Error> {
+    pub(crate) fn add_pending(&self, key: SealKey) -> Result<(), Error> {
         let mut keys = lock(&self.keys);
         if let Some(directory) = &self.directory {
             key.store(&directory.join(format!("seal.{}.key", key.id())))?;
@@ -70,18 +72,20 @@ impl KeyRing {
             return Ok(());
         };
         if let Some(directory) = &self.directory {
-            file::write_private(&directory.join(CURRENT), next.as_bytes()).map_err(Error::File)?;
+            file::write_private(&directory.join(CURRENT_KEY_FILE), next.as_bytes())
+                .map_err(Error::File)?;
             // A file that cannot be deleted is loaded again, and the next rotation deletes it.
-            next_files(directory).iter().for_each(|path| drop(std::fs::remove_file(path)));
+            pending_key_files(directory).iter().for_each(|path| drop(std::fs::remove_file(path)));
         }
         *keys = vec![next];
         Ok(())
     }
 }
 
-fn next_files(directory: &Path) -> Vec<PathBuf> {
-    let is_next =
-        |name: &str| name != CURRENT && name.starts_with("seal.") && name.ends_with(".key");
+fn pending_key_files(directory: &Path) -> Vec<PathBuf> {
+    let is_next = |name: &str| {
+        name != CURRENT_KEY_FILE && name.starts_with("seal.") && name.ends_with(".key")
+    };
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     let next = entries.filter(|entry| entry.file_name().to_str().is_some_and(is_next));
     next.map(|entry| entry.path()).collect()

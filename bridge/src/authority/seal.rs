@@ -90,7 +90,7 @@ impl SealKey {
         Ok(sealed)
     }
 
-    pub(crate) fn open(&self, sealed: &[u8], context: &str) -> Result<Vec<u8>, Error> {
+    pub(crate) fn unseal(&self, sealed: &[u8], context: &str) -> Result<Vec<u8>, Error> {
         let (&version, rest) = sealed.split_first().ok_or(Error::Sealed)?;
         if version != VERSION {
             return Err(Error::Version { found: version });

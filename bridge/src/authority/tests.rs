@@ -29,7 +29,7 @@ fn noon() -> Timestamp {
 fn a_certificate_is_trusted_under_its_trust_anchor_for_its_lifetime() {
     let authority = authority();
     let issuer = authority.create_issuer(&east(), None, noon()).expect("an issuer");
-    let svid = authority.certify_self(&agent(), &issuer, noon()).expect("an SVID");
+    let svid = authority.issue_own_svid(&agent(), &issuer, noon()).expect("an SVID");
     let mut bundle = TrustBundle::default();
     let anchor = STANDARD.decode(&issuer.certificate).expect("base64");
     bundle.insert(&east(), &anchor).expect("an anchor");
@@ -46,7 +46,7 @@ fn every_certificate_has_a_unique_serial_number() {
     let authority = authority();
     let issuer = authority.create_issuer(&east(), None, noon()).expect("an issuer");
     let csr = KeyRequest::new().expect("a key");
-    let sign = || authority.certify(csr.csr(), &agent(), &issuer, noon()).expect("signed");
+    let sign = || authority.sign_csr(csr.csr(), &agent(), &issuer, noon()).expect("signed");
     assert_ne!(sign()[0], sign()[0]);
 }
 
@@ -56,7 +56,7 @@ fn error_codes_distinguish_client_errors_from_server_errors() {
     let issuer = authority.create_issuer(&east(), None, noon()).expect("an issuer");
     let request = KeyRequest::new().expect("a key");
     let code = |csr: &[u8], now| {
-        authority.certify(csr, &agent(), &issuer, now).expect_err("refused").code()
+        authority.sign_csr(csr, &agent(), &issuer, now).expect_err("refused").code()
     };
     let mut broken = request.csr().to_vec();
     *broken.last_mut().expect("not empty") ^= 1;
@@ -70,7 +70,7 @@ fn a_ca_never_signs_for_another_trust_domain() {
     let authority = authority();
     let of_west = authority.create_issuer(&west(), None, noon()).expect("an issuer");
     let request = KeyRequest::new().expect("a key");
-    let error = authority.certify(request.csr(), &agent(), &of_west, noon()).expect_err("west's");
+    let error = authority.sign_csr(request.csr(), &agent(), &of_west, noon()).expect_err("west's");
     assert!(matches!(error, Error::Open { source: seal::Error::Sealed, .. }), "{error:?}");
 
     let opened = authority.unseal_issuer(&west(), &of_west).expect("opened");
@@ -82,7 +82,7 @@ fn a_ca_never_signs_for_another_trust_domain() {
 fn a_sealed_key_decrypts_only_if_intact() {
     let key = SealKey::from_bytes([7; 32]);
     let sealed = key.seal(b"the key of an issuer", east().as_str()).expect("sealed");
-    assert_eq!(key.open(&sealed, east().as_str()).expect("opened"), b"the key of an issuer");
+    assert_eq!(key.unseal(&sealed, east().as_str()).expect("opened"), b"the key of an issuer");
     assert_ne!(
         sealed,
         key.seal(b"the key of an issuer", east().as_str()).expect("sealed"),
@@ -94,13 +94,13 @@ fn a_sealed_key_decrypts_only_if_intact() {
         for bit in 0..8 {
             let mut flipped = sealed.clone();
             flipped[at] ^= 1 << bit;
-            assert!(key.open(&flipped, east().as_str()).is_err(), "bit {bit} of byte {at}");
+            assert!(key.unseal(&flipped, east().as_str()).is_err(), "bit {bit} of byte {at}");
         }
-        assert!(key.open(&sealed[..at], east().as_str()).is_err(), "cut at {at}");
+        assert!(key.unseal(&sealed[..at], east().as_str()).is_err(), "cut at {at}");
     }
-    assert!(matches!(key.open(&sealed, west().as_str()), Err(seal::Error::Sealed)));
+    assert!(matches!(key.unseal(&sealed, west().as_str()), Err(seal::Error::Sealed)));
     let other = SealKey::from_bytes([8; 32]);
-    assert!(matches!(other.open(&sealed, east().as_str()), Err(seal::Error::Sealed)));
+    assert!(matches!(other.unseal(&sealed, east().as_str()), Err(seal::Error::Sealed)));
 }
 
 #[test]

@@ -20,7 +20,7 @@ fn certificate_lifetime_has_a_minimum_and_a_maximum() {
 #[test]
 fn a_node_on_a_wildcard_address_advertises_a_specific_one() {
     let advertised = |settings: serde_json::Value| {
-        serde_json::from_value::<Config>(settings).expect("settings").advertised()
+        serde_json::from_value::<Config>(settings).expect("settings").advertised_address()
     };
     for listen in ["0.0.0.0:7600", "[::]:7600"] {
         let address = advertised(serde_json::json!({ "data": "/d", "listen": listen }));

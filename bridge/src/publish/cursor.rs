@@ -14,7 +14,7 @@ use crate::limits;
 /// The known state of one subscriber.
 #[derive(Debug, Default)]
 pub struct DeltaCursor {
-    reader: Format,
+    reader_format: Format,
     revision: Revision,
     baseline: DeltaBaseline,
     /// Names removed at revisions that the subscriber has not acknowledged yet.
@@ -40,7 +40,12 @@ impl DeltaCursor {
     /// Starts from the entries that the subscriber reports having.
     pub fn new(reader: Format, revision: Revision, have: Vec<EntryName>) -> Self {
         let hashes = have.into_iter().map(|entry| (entry.name, entry.hash)).collect();
-        Self { reader, revision, baseline: DeltaBaseline::Reported(hashes), ..Self::default() }
+        Self {
+            reader_format: reader,
+            revision,
+            baseline: DeltaBaseline::Reported(hashes),
+            ..Self::default()
+        }
     }
 
     /// Returns the parts of the delta that brings the subscriber to `published`, or none if it is
@@ -50,7 +55,7 @@ impl DeltaCursor {
         if self.sent_revision == Some(revision) || revision < self.revision {
             return Vec::new();
         }
-        let (missing, removed) = self.baseline.diff(&published.entries, self.reader);
+        let (missing, removed) = self.baseline.diff(&published.entries, self.reader_format);
         self.baseline = DeltaBaseline::Sent(published.entries.clone());
         self.sent_revision = Some(revision);
         self.revision = revision;
@@ -102,7 +107,7 @@ impl DeltaBaseline {
             Self::Sent(sent) => {
                 let mut missing = Vec::new();
                 let mut gone = Vec::new();
-                for difference in published.since(sent) {
+                for difference in published.diff_since(sent) {
                     let read = |forms: &'_ Arc<EncodedEntry>| forms.for_reader(reader).cloned();
                     match (difference.before.and_then(read), difference.after.and_then(read)) {
                         (Some(before), Some(after)) if before.hash == after.hash => {}

@@ -21,7 +21,7 @@ fn published(index: u64, entries: Vec<snapshot::SnapshotEntry>) -> PublishedSnap
         |entry: snapshot::SnapshotEntry| (entry.name().into(), Arc::new(EncodedEntry::new(&entry)));
     PublishedSnapshot {
         revision: Revision::new(1, index),
-        common: Arc::default(),
+        compilation: Arc::default(),
         entries: entries.into_iter().map(named).collect(),
     }
 }

@@ -40,7 +40,7 @@ pub trait Disk: Send {
 pub struct RaftDir {
     path: PathBuf,
     /// The segment being written; opened once, not per commit.
-    open: Option<(String, File)>,
+    open_file: Option<(String, File)>,
     _lock: File,
 }
 
@@ -74,24 +74,24 @@ impl RaftDir {
             Err(TryLockError::Error(source)) => return Err(prepare(source)),
         }
         // Temporary files left by a crash were never acknowledged.
-        for name in names(path).map_err(prepare)? {
+        for name in list_file_names(path).map_err(prepare)? {
             if name.ends_with(TEMP_SUFFIX) {
                 fs::remove_file(path.join(name)).map_err(prepare)?;
             }
         }
-        Ok(RaftDir { path: path.to_owned(), open: None, _lock: lock })
+        Ok(RaftDir { path: path.to_owned(), open_file: None, _lock: lock })
     }
 
     fn sync_dir(&self) -> io::Result<()> {
         File::open(&self.path)?.sync_all()
     }
 
-    fn file(&mut self, name: &str) -> io::Result<&File> {
-        if self.open.as_ref().is_none_or(|(opened, _)| opened != name) {
+    fn open_for_write(&mut self, name: &str) -> io::Result<&File> {
+        if self.open_file.as_ref().is_none_or(|(opened, _)| opened != name) {
             let file = OpenOptions::new().write(true).open(self.path.join(name))?;
-            self.open = Some((name.to_owned(), file));
+            self.open_file = Some((name.to_owned(), file));
         }
-        let Some((_, file)) = &self.open else {
+        let Some((_, file)) = &self.open_file else {
             return Err(io::Error::from(io::ErrorKind::NotFound));
         };
         Ok(file)
@@ -100,7 +100,7 @@ impl RaftDir {
 
 impl Disk for RaftDir {
     fn list(&self) -> io::Result<Vec<String>> {
-        Ok(names(&self.path)?.into_iter().filter(|name| name != LOCK_NAME).collect())
+        Ok(list_file_names(&self.path)?.into_iter().filter(|name| name != LOCK_NAME).collect())
     }
 
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {
@@ -123,16 +123,16 @@ impl Disk for RaftDir {
     }
 
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.file(name)?.write_all_at(bytes, offset)
+        self.open_for_write(name)?.write_all_at(bytes, offset)
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
-        self.file(name)?.sync_data()
+        self.open_for_write(name)?.sync_data()
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
-        if self.open.as_ref().is_some_and(|(opened, _)| opened == name) {
-            self.open = None;
+        if self.open_file.as_ref().is_some_and(|(opened, _)| opened == name) {
+            self.open_file = None;
         }
         fs::remove_file(self.path.join(name))?;
         self.sync_dir()
@@ -143,7 +143,7 @@ impl Disk for RaftDir {
     }
 }
 
-pub(super) fn names(path: &Path) -> io::Result<Vec<String>> {
+pub(super) fn list_file_names(path: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(path)? {
         names.push(entry?.file_name().to_string_lossy().into_owned());

@@ -50,18 +50,18 @@ pub(super) struct Recovered {
     /// Contiguous, starting at the entry after `snapshot_mark.base`.
     pub(super) entries: Vec<Entry>,
     /// The file and offset at which a torn write was truncated.
-    pub(super) torn: Option<(PathBuf, u64)>,
+    pub(super) torn_write: Option<(PathBuf, u64)>,
 }
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Sizes {
-    pub(super) segment: usize,
-    pub(super) frame: usize,
+    pub(super) segment_bytes: usize,
+    pub(super) frame_bytes: usize,
 }
 
 impl Default for Sizes {
     fn default() -> Sizes {
-        Sizes { segment: RAFT_LOG_SEGMENT_BYTES, frame: RAFT_LOG_FRAME_BYTES_MAX }
+        Sizes { segment_bytes: RAFT_LOG_SEGMENT_BYTES, frame_bytes: RAFT_LOG_FRAME_BYTES_MAX }
     }
 }
 
@@ -145,7 +145,7 @@ impl Wal {
             },
         };
         log.rewrite_tail(disk)?;
-        log.checkpoint.owner.boot += 1;
+        log.checkpoint.owner.boot_count += 1;
         recovered.owner = log.checkpoint.owner;
         // A node that cannot write should fail at startup, not at its first vote.
         log.write(disk, log.checkpoint.records())?;
@@ -174,7 +174,10 @@ impl Wal {
             segments: Vec::new(),
             position: 0,
             sequence: 1,
-            checkpoint: Checkpoint { owner: LogOwner { member, boot: 1 }, ..Checkpoint::default() },
+            checkpoint: Checkpoint {
+                owner: LogOwner { member, boot_count: 1 },
+                ..Checkpoint::default()
+            },
         };
         log.checkpoint.snapshot_mark = initial.snapshot_mark;
         log.checkpoint.membership = initial.membership;
@@ -218,7 +221,7 @@ impl Wal {
     }
 
     /// The commit index on disk.
-    pub(super) fn commit(&self) -> u64 {
+    pub(super) fn commit_index(&self) -> u64 {
         self.checkpoint.hard_state.commit
     }
 
@@ -242,7 +245,7 @@ impl Wal {
             } else {
                 written.push(record);
             }
-            if payload.len() >= self.sizes.frame {
+            if payload.len() >= self.sizes.frame_bytes {
                 self.write_frame(disk, &payload, last_index)?;
                 payload.clear();
                 self.checkpoint.update(&mut written);
@@ -261,13 +264,13 @@ impl Wal {
         payload: &[u8],
         last_index: u64,
     ) -> Result<(), Error> {
-        if self.position + frame::size(payload.len()) > self.sizes.segment {
+        if self.position + frame::size(payload.len()) > self.sizes.segment_bytes {
             let number = self.segments.last().map_or(1, |segment| segment.number + 1);
             self.start_segment(disk, number)?;
         }
         let frame = frame::encode(self.sequence, payload);
         assert!(
-            self.position + frame.len() <= self.sizes.segment,
+            self.position + frame.len() <= self.sizes.segment_bytes,
             "a frame of {} bytes cannot fit in a segment; commands are bounded below that",
             frame.len()
         );
@@ -285,8 +288,8 @@ impl Wal {
     fn start_segment(&mut self, disk: &mut dyn Disk, number: u64) -> Result<(), Error> {
         let segment = segment::Segment { number, last_index: 0 };
         let name = segment.name();
-        let size = self.sizes.segment as u64;
-        let header = segment::header(number, self.sequence, size);
+        let size = self.sizes.segment_bytes as u64;
+        let header = segment::encode_header(number, self.sequence, size);
         disk.create(&name, &header, size)
             .map_err(|source| io_error(disk, "make", &name, source))?;
         self.segments.push(segment);

@@ -16,17 +16,19 @@ impl Drain for ToTracing {
     fn log(&self, record: &Record<'_>, values: &OwnedKVList) -> Result<(), Never> {
         match record.level() {
             Level::Critical | Level::Error => {
-                tracing::error!(detail = text(record, values), "raft")
+                tracing::error!(detail = format_record(record, values), "raft")
             }
-            Level::Warning => tracing::warn!(detail = text(record, values), "raft"),
-            Level::Info => tracing::debug!(detail = text(record, values), "raft"),
-            Level::Debug | Level::Trace => tracing::trace!(detail = text(record, values), "raft"),
+            Level::Warning => tracing::warn!(detail = format_record(record, values), "raft"),
+            Level::Info => tracing::debug!(detail = format_record(record, values), "raft"),
+            Level::Debug | Level::Trace => {
+                tracing::trace!(detail = format_record(record, values), "raft")
+            }
         }
         Ok(())
     }
 }
 
-fn text(record: &Record<'_>, values: &OwnedKVList) -> String {
+fn format_record(record: &Record<'_>, values: &OwnedKVList) -> String {
     let mut line = LineSerializer(record.msg().to_string());
     // Writing to a string cannot fail, and a value that cannot be printed is left out.
     let _ = record.kv().serialize(record, &mut line);

@@ -92,7 +92,7 @@ pub(super) struct Replica {
     snapshot_interval: u64,
     bytes_since_snapshot: usize,
     /// A received snapshot whose message raft is about to process.
-    received: Option<PendingSnapshot>,
+    pending_snapshot: Option<PendingSnapshot>,
 }
 
 struct PendingSnapshot {
@@ -102,7 +102,7 @@ struct PendingSnapshot {
 
 /// The position of every federation's initial snapshot. A new member therefore always starts from a
 /// snapshot, which distinguishes it from a member that lost its data.
-const FIRST: LogPosition = LogPosition { index: 1, term: 1 };
+const INITIAL_POSITION: LogPosition = LogPosition { index: 1, term: 1 };
 
 impl Replica {
     pub(super) fn open(
@@ -122,7 +122,7 @@ impl Replica {
                 expected: id,
             });
         }
-        if let Some((path, offset)) = &recovered.torn {
+        if let Some((path, offset)) = &recovered.torn_write {
             tracing::warn!(path = %path.display(), offset, "truncated a torn write");
         }
         let info = restore_snapshot(disk.as_mut(), machine.as_mut(), &recovered)?;
@@ -141,7 +141,7 @@ impl Replica {
         Ok(Replica {
             id,
             node,
-            requests: PendingRequests::new(id, log.owner().boot),
+            requests: PendingRequests::new(id, log.owner().boot_count),
             log,
             disk,
             machine,
@@ -149,11 +149,11 @@ impl Replica {
             applied,
             snapshot_interval: options.snapshot_interval_entries,
             bytes_since_snapshot: 0,
-            received: None,
+            pending_snapshot: None,
         })
     }
 
-    pub(super) fn connect(&mut self, peers: Box<dyn Peers>) {
+    pub(super) fn set_peers(&mut self, peers: Box<dyn Peers>) {
         self.peers = peers;
     }
 
@@ -163,7 +163,7 @@ impl Replica {
         // Raft does not need a durable commit index, but it lets a node that restarts without a
         // quorum serve what it knows.
         let hard_state = self.node.hard_state();
-        if hard_state.commit > self.log.commit() {
+        if hard_state.commit > self.log.commit_index() {
             let batch = LogBatch { hard_state: Some(hard_state), ..LogBatch::default() };
             self.log.append(self.disk.as_mut(), batch)?;
         }
@@ -173,8 +173,8 @@ impl Replica {
     pub(super) fn handle(&mut self, event: RaftEvent) -> Result<(), FatalError> {
         match event {
             RaftEvent::Propose { command, reply } => self.propose(command, reply),
-            RaftEvent::Read { reply } => self.requests.read(reply),
-            RaftEvent::Change { change, reply } => self.change_members(&change, reply),
+            RaftEvent::Read { reply } => self.requests.queue_read(reply),
+            RaftEvent::ChangeMembership { change, reply } => self.change_members(&change, reply),
             RaftEvent::Removed => return Err(FatalError::Removed(self.id)),
             RaftEvent::Message { from, message } => {
                 if let Err(error) = self.node.step(from, &message, None) {
@@ -196,16 +196,16 @@ impl Replica {
     /// output.
     pub(super) fn process_ready(&mut self) -> Result<(), FatalError> {
         if let Some(id) = self.requests.start_read_batch() {
-            self.node.read(id);
+            self.node.read_index(id);
         }
         let applied_before = self.applied;
-        while let Some(mut output) = self.node.take_output() {
+        while let Some(mut output) = self.node.take_ready() {
             let mut dropped = self.send(std::mem::take(&mut output.messages));
             for (id, index) in std::mem::take(&mut output.reads) {
-                self.requests.confirmed(id, index);
+                self.requests.confirm_reads(id, index);
             }
             self.persist(&output)?;
-            let allowed = self.node.persisted(output);
+            let allowed = self.node.on_persisted(output);
             dropped.extend(self.send(allowed.messages));
             self.apply(allowed.committed)?;
             for member in dropped {
@@ -223,7 +223,8 @@ impl Replica {
     }
 
     pub(super) fn status(&self) -> RaftStatus {
-        let ConfState { voters, learners, voters_outgoing, .. } = &self.node.members().conf_state;
+        let ConfState { voters, learners, voters_outgoing, .. } =
+            &self.node.membership().conf_state;
         let mut members: Vec<MemberProgress> = voters
             .iter()
             .chain(voters_outgoing.iter().filter(|id| !voters.contains(id)))
@@ -231,7 +232,7 @@ impl Replica {
             .chain(learners.iter().map(|id| (id, false)))
             .filter_map(|(id, voter)| {
                 let member = MemberId::new(*id)?;
-                Some(MemberProgress { member, voter, matched: self.node.matched(member) })
+                Some(MemberProgress { member, voter, matched: self.node.match_index(member) })
             })
             .collect();
         members.sort_by_key(|member| member.member);
@@ -240,9 +241,9 @@ impl Replica {
             role: self.node.role(),
             term: self.node.term(),
             leader: self.node.leader(),
-            commit: self.node.commit(),
+            commit: self.node.commit_index(),
             applied: self.applied,
-            snapshot: self.node.storage().snapshot_info().position.index,
+            snapshot_index: self.node.storage().snapshot_info().position.index,
             members,
         }
     }
@@ -255,7 +256,7 @@ impl Replica {
         let id = self.requests.next_id();
         let reply = ProposalReply::Command(reply);
         match self.node.propose(id, command) {
-            Ok(index) => self.requests.proposed(index, self.node.term(), id, reply),
+            Ok(index) => self.requests.track_proposal(index, self.node.term(), id, reply),
             Err(error) => reply.fail(error),
         }
     }
@@ -270,7 +271,7 @@ impl Replica {
             Ok(index) => {
                 let term = self.node.term();
                 let reply = ProposalReply::Membership(reply);
-                return self.requests.proposed(index, term, id, reply);
+                return self.requests.track_proposal(index, term, id, reply);
             }
             Err(error) => error,
         };
@@ -290,16 +291,16 @@ impl Replica {
         // Process pending output first, so that the next output belongs to this snapshot.
         self.process_ready()?;
         let position = snapshot.position;
-        self.received = Some(PendingSnapshot { snapshot, file });
+        self.pending_snapshot = Some(PendingSnapshot { snapshot, file });
         let stepped = self.node.step(from, &message, Some(position));
         if let Err(error) = stepped {
-            self.received = None;
+            self.pending_snapshot = None;
             let _ = reply.send(Err(SnapshotError::Refused));
             return handle_step_error(from, error);
         }
         self.process_ready()?;
         // raft ignores what is older than its own log.
-        self.received = None;
+        self.pending_snapshot = None;
         let _ = reply.send(Ok(()));
         Ok(())
     }
@@ -328,7 +329,8 @@ impl Replica {
         let Some(info) = &output.snapshot else {
             return Ok(self.log.append(self.disk.as_mut(), batch)?);
         };
-        let arrived = self.received.take().expect("a snapshot message is stepped with its file");
+        let arrived =
+            self.pending_snapshot.take().expect("a snapshot message is stepped with its file");
         let position = info.position;
         snapshot::save(self.disk.as_mut(), position, &arrived.file)?;
         batch.snapshot_mark = Some(SnapshotMark { snapshot: position, base: position });
@@ -342,7 +344,7 @@ impl Replica {
             .map_err(|source| FatalError::Restore { index: position.index, source })?;
         self.applied = position.index;
         self.bytes_since_snapshot = 0;
-        self.requests.replaced(position.index);
+        self.requests.fail_proposals_up_to(position.index);
         tracing::info!(index = position.index, "restored a snapshot from the leader");
         Ok(())
     }
@@ -378,9 +380,9 @@ impl Replica {
                 }
             };
             self.applied = index;
-            self.requests.applied(index, id, outcome, leader);
+            self.requests.complete_proposal(index, id, outcome, leader);
         }
-        self.node.applied(self.applied);
+        self.node.advance_apply(self.applied);
         Ok(())
     }
 
@@ -398,8 +400,9 @@ impl Replica {
         if position.index <= info.position.index {
             return Ok(());
         }
-        let base = storage.base_before(self.applied, RAFT_TRAILING_ENTRIES, RAFT_TRAILING_BYTES);
-        let conf_state = self.node.members().conf_state.clone();
+        let base =
+            storage.compaction_point(self.applied, RAFT_TRAILING_ENTRIES, RAFT_TRAILING_BYTES);
+        let conf_state = self.node.membership().conf_state.clone();
         let snapshot = RaftSnapshot { position, conf_state, state: self.machine.snapshot() };
         snapshot::save(self.disk.as_mut(), position, &snapshot.encode())?;
         let batch = LogBatch {
@@ -427,17 +430,19 @@ fn init_storage(
 ) -> Result<(Wal, Recovered), RaftStartError> {
     // A crash during bootstrap can leave the initial snapshot without a log.
     let leftover = snapshot::list(disk)?;
-    if leftover.iter().any(|position| *position != FIRST) {
+    if leftover.iter().any(|position| *position != INITIAL_POSITION) {
         return Err(RaftStartError::LogLost);
     }
     let member = options.member;
     let initial = match options.start {
         StartMode::Resume => return Err(RaftStartError::DataLost(member)),
         StartMode::Join => InitialState::default(),
-        StartMode::Bootstrap => bootstrap::initial_state(disk, member, FIRST, machine.snapshot())?,
+        StartMode::Bootstrap => {
+            bootstrap::initial_state(disk, member, INITIAL_POSITION, machine.snapshot())?
+        }
     };
     let recovered = Recovered {
-        owner: log::LogOwner { member: member.get(), boot: 1 },
+        owner: log::LogOwner { member: member.get(), boot_count: 1 },
         snapshot_mark: initial.snapshot_mark,
         membership: initial.membership.clone(),
         hard_state: initial.hard_state.clone(),

@@ -2,8 +2,8 @@
 //! `ReadyBatch` at a time.
 //!
 //! ```text
-//! step, tick, propose, read --> [ RaftNode ] --> take_output --> flush --> persisted --> apply -->
-//! applied
+//! step, tick, propose, read_index --> [ RaftNode ] --> take_ready --> flush
+//!                                     advance_apply <-- apply <-- on_persisted
 //! ```
 //!
 //! This is the only file that calls `RawNode`. It validates any input that would make raft panic.
@@ -25,11 +25,11 @@ use super::logger::logger;
 use super::storage::{DurableState, SnapshotInfo};
 use super::{Error, MemberId, MembershipChange, MembershipError, RaftOptions, RaftRole};
 
-/// Unique across members and restarts, because `boot` increases each time the log is opened.
+/// Unique across members and restarts, because `boot_count` increases each time the log is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct RequestId {
     pub(super) member: u64,
-    pub(super) boot: u64,
+    pub(super) boot_count: u64,
     pub(super) counter: u64,
 }
 
@@ -41,7 +41,7 @@ pub(super) struct OutgoingRaftMessage {
     pub(super) snapshot: Option<LogPosition>,
 }
 
-/// Messages to send immediately, and data to persist before calling `persisted`.
+/// Messages to send immediately, and data to persist before calling `on_persisted`.
 #[derive(Debug)]
 pub(super) struct ReadyBatch {
     pub(super) messages: Vec<OutgoingRaftMessage>,
@@ -79,15 +79,15 @@ pub(super) enum StepError {
     #[error("the message cannot be read")]
     Unreadable,
     #[error("the message claims sender {stated} but came from member {from}")]
-    Sender { stated: u64, from: MemberId },
+    WrongSender { stated: u64, from: MemberId },
     #[error("the message is for member {to}, not for member {member}; check the peer's addresses")]
-    Receiver { to: u64, member: MemberId },
+    WrongReceiver { to: u64, member: MemberId },
     #[error("peers must not send this kind of message")]
-    Kind,
+    ForbiddenType,
     #[error("a member without any data does not vote")]
-    Blank,
+    Uninitialized,
     #[error("member {0} is not a member here")]
-    Unknown(MemberId),
+    UnknownMember(MemberId),
     /// The message is valid, but this member must stop.
     #[error(
         "the other members know that member {member} had data up to entry {known}, but its \
@@ -100,7 +100,7 @@ pub(super) enum StepError {
 pub(super) struct RaftNode {
     raw: RawNode<DurableState>,
     member: MemberId,
-    members: Membership,
+    membership: Membership,
     ready: Option<Ready>,
 }
 
@@ -137,13 +137,13 @@ impl RaftNode {
         if alone {
             raw.campaign()?;
         }
-        Ok(RaftNode { raw, member: options.member, members, ready: None })
+        Ok(RaftNode { raw, member: options.member, membership: members, ready: None })
     }
 
     pub(super) fn tick(&mut self) {
         self.raw.tick();
         // raft 0.7 leaves a joint membership by itself only if the leader that entered it stays.
-        let joint = !self.members.conf_state.voters_outgoing.is_empty();
+        let joint = !self.membership.conf_state.voters_outgoing.is_empty();
         if joint && self.is_leader() && !self.raw.raft.has_pending_conf() {
             // This fails only during a leadership transfer; the next tick retries.
             let _ = self.raw.propose_conf_change(Vec::new(), ConfChangeV2::default());
@@ -158,8 +158,8 @@ impl RaftNode {
         has_snapshot: Option<LogPosition>,
     ) -> Result<(), StepError> {
         let message = Message::parse_from_bytes(message).map_err(|_| StepError::Unreadable)?;
-        self.check(from, &message, has_snapshot)?;
-        self.raw.step(message).map_err(|_| StepError::Unknown(from))
+        self.validate_message(from, &message, has_snapshot)?;
+        self.raw.step(message).map_err(|_| StepError::UnknownMember(from))
     }
 
     /// Returns the index that the command will have if it is committed under this leader.
@@ -180,7 +180,9 @@ impl RaftNode {
             return Err(self.not_leader().into());
         }
         // raft would silently replace the proposal with an empty entry.
-        if self.raw.raft.has_pending_conf() || !self.members.conf_state.voters_outgoing.is_empty() {
+        if self.raw.raft.has_pending_conf()
+            || !self.membership.conf_state.voters_outgoing.is_empty()
+        {
             return Err(MembershipError::ChangePending);
         }
         let mut proposal = ConfChangeV2::default();
@@ -188,18 +190,20 @@ impl RaftNode {
         proposal.set_transition(ConfChangeTransition::Auto);
         match change {
             MembershipChange::AddLearner(member) => {
-                if is_member(&self.members.conf_state, *member) {
+                if is_member(&self.membership.conf_state, *member) {
                     return Err(MembershipError::AlreadyMember(*member));
                 }
-                proposal.mut_changes().push(single(*member, ConfChangeType::AddLearnerNode));
+                proposal.mut_changes().push(conf_change(*member, ConfChangeType::AddLearnerNode));
             }
             MembershipChange::Promote(members) => {
                 for member in members {
                     self.check_promotable(*member)?;
-                    proposal.mut_changes().push(single(*member, ConfChangeType::AddNode));
+                    proposal.mut_changes().push(conf_change(*member, ConfChangeType::AddNode));
                 }
             }
-            MembershipChange::Remove(member) if !is_member(&self.members.conf_state, *member) => {
+            MembershipChange::Remove(member)
+                if !is_member(&self.membership.conf_state, *member) =>
+            {
                 return Err(MembershipError::NotMember(*member));
             }
             // Transfer leadership first. The caller retries the change at the new leader.
@@ -208,7 +212,7 @@ impl RaftNode {
                 return Err(self.not_leader().into());
             }
             MembershipChange::Remove(member) => {
-                proposal.mut_changes().push(single(*member, ConfChangeType::RemoveNode));
+                proposal.mut_changes().push(conf_change(*member, ConfChangeType::RemoveNode));
             }
         }
         self.raw.propose_conf_change(id.to_bytes(), proposal).map_err(|_| Error::Overloaded)?;
@@ -222,9 +226,9 @@ impl RaftNode {
 
     /// Transfers leadership to the most up-to-date other voter, if there is one.
     pub(super) fn transfer_leadership(&mut self) {
-        let voters = self.members.conf_state.voters.iter().filter_map(|id| MemberId::new(*id));
+        let voters = self.membership.conf_state.voters.iter().filter_map(|id| MemberId::new(*id));
         let others = voters.filter(|voter| *voter != self.member);
-        let next = others.max_by_key(|voter| self.matched(*voter));
+        let next = others.max_by_key(|voter| self.match_index(*voter));
         if let (true, Some(next)) = (self.is_leader(), next) {
             self.raw.transfer_leader(next.get());
         }
@@ -232,7 +236,7 @@ impl RaftNode {
 
     /// Requests a read index. It arrives in `ReadyBatch::reads`, or never, so the caller must
     /// retry.
-    pub(super) fn read(&mut self, id: RequestId) {
+    pub(super) fn read_index(&mut self, id: RequestId) {
         self.raw.read_index(id.to_bytes());
     }
 
@@ -245,13 +249,13 @@ impl RaftNode {
         self.raw.report_snapshot(member.get(), status);
     }
 
-    /// Returns `None` if there is nothing to do. Otherwise the next call must be `persisted`.
-    pub(super) fn take_output(&mut self) -> Option<ReadyBatch> {
+    /// Returns `None` if there is nothing to do. Otherwise the next call must be `on_persisted`.
+    pub(super) fn take_ready(&mut self) -> Option<ReadyBatch> {
         if self.ready.is_some() || !self.raw.has_ready() {
             return None;
         }
         let mut ready = self.raw.ready();
-        let messages = outgoing(ready.take_messages());
+        let messages = encode_messages(ready.take_messages());
         let reads = ready
             .take_read_states()
             .into_iter()
@@ -272,14 +276,14 @@ impl RaftNode {
     }
 
     /// Reports that the last `ReadyBatch` is durable.
-    pub(super) fn persisted(&mut self, output: ReadyBatch) -> AfterFlush {
+    pub(super) fn on_persisted(&mut self, output: ReadyBatch) -> AfterFlush {
         let mut ready = self.ready.take().expect("an output is persisted once");
         if let Some(snapshot) = output.snapshot {
-            self.members = Membership {
+            self.membership = Membership {
                 index: snapshot.position.index,
                 conf_state: snapshot.conf_state.clone(),
             };
-            self.raw.mut_store().install(snapshot);
+            self.raw.mut_store().install_snapshot(snapshot);
         }
         self.raw.mut_store().append(output.entries);
         let mut messages = ready.take_persisted_messages();
@@ -288,7 +292,7 @@ impl RaftNode {
         messages.extend(light.take_messages());
         committed.extend(light.take_committed_entries());
         AfterFlush {
-            messages: outgoing(messages),
+            messages: encode_messages(messages),
             committed: committed.into_iter().map(committed_entry).collect(),
         }
     }
@@ -300,13 +304,13 @@ impl RaftNode {
         index: u64,
         change: &ConfChangeV2,
     ) -> Option<Membership> {
-        if index <= self.members.index {
+        if index <= self.membership.index {
             return None;
         }
         match self.raw.apply_conf_change(change) {
             Ok(conf_state) => {
-                self.members = Membership { index, conf_state };
-                Some(self.members.clone())
+                self.membership = Membership { index, conf_state };
+                Some(self.membership.clone())
             }
             // Every member rejects it, because each validates it against the same membership.
             Err(error) => {
@@ -316,7 +320,7 @@ impl RaftNode {
         }
     }
 
-    pub(super) fn applied(&mut self, index: u64) {
+    pub(super) fn advance_apply(&mut self, index: u64) {
         self.raw.advance_apply_to(index);
     }
 
@@ -329,14 +333,14 @@ impl RaftNode {
         self.raw.store()
     }
 
-    pub(super) fn members(&self) -> &Membership {
-        &self.members
+    pub(super) fn membership(&self) -> &Membership {
+        &self.membership
     }
 
     /// Returns the hard state, with the commit index capped at the end of the durable log.
     pub(super) fn hard_state(&self) -> HardState {
         let mut hard_state = self.raw.raft.hard_state();
-        hard_state.commit = hard_state.commit.min(self.raw.store().last().index);
+        hard_state.commit = hard_state.commit.min(self.raw.store().last_position().index);
         hard_state
     }
 
@@ -352,7 +356,7 @@ impl RaftNode {
         self.raw.raft.term
     }
 
-    pub(super) fn commit(&self) -> u64 {
+    pub(super) fn commit_index(&self) -> u64 {
         self.raw.raft.raft_log.committed
     }
 
@@ -366,7 +370,7 @@ impl RaftNode {
     }
 
     /// The last index that the leader knows to be durable at `member`.
-    pub(super) fn matched(&self, member: MemberId) -> Option<u64> {
+    pub(super) fn match_index(&self, member: MemberId) -> Option<u64> {
         if !self.is_leader() {
             return None;
         }
@@ -375,30 +379,30 @@ impl RaftNode {
 
     /// Whether the membership is known and excludes this member.
     pub(super) fn is_removed(&self) -> bool {
-        !self.is_blank() && !is_member(&self.members.conf_state, self.member)
+        !self.is_uninitialized() && !is_member(&self.membership.conf_state, self.member)
     }
 
-    fn is_blank(&self) -> bool {
-        self.members.conf_state.voters.is_empty()
+    fn is_uninitialized(&self) -> bool {
+        self.membership.conf_state.voters.is_empty()
     }
 
-    fn check(
+    fn validate_message(
         &self,
         from: MemberId,
         message: &Message,
         has_snapshot: Option<LogPosition>,
     ) -> Result<(), StepError> {
         if message.from != from.get() {
-            return Err(StepError::Sender { stated: message.from, from });
+            return Err(StepError::WrongSender { stated: message.from, from });
         }
         if message.to != self.member.get() {
-            return Err(StepError::Receiver { to: message.to, member: self.member });
+            return Err(StepError::WrongReceiver { to: message.to, member: self.member });
         }
         let current = message.term >= self.raw.raft.term;
         match message.get_msg_type() {
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
                 // A member whose disk was emptied may have voted in this term before.
-                if self.is_blank() { Err(StepError::Blank) } else { Ok(()) }
+                if self.is_uninitialized() { Err(StepError::Uninitialized) } else { Ok(()) }
             }
             MessageType::MsgHeartbeat => {
                 // The leader's commit index covers only what this member acknowledged, so a higher
@@ -434,7 +438,7 @@ impl RaftNode {
             | MessageType::MsgBeat
             | MessageType::MsgUnreachable
             | MessageType::MsgSnapStatus
-            | MessageType::MsgCheckQuorum => Err(StepError::Kind),
+            | MessageType::MsgCheckQuorum => Err(StepError::ForbiddenType),
         }
     }
 
@@ -446,11 +450,11 @@ impl RaftNode {
         let metadata = message.get_snapshot().get_metadata();
         let position = LogPosition { index: metadata.index, term: metadata.term };
         if position.index == 0 || has_snapshot != Some(position) {
-            return Err(StepError::Kind);
+            return Err(StepError::ForbiddenType);
         }
         // Members join as learners, so a voter without data is one that lost it.
         let conf_state = metadata.get_conf_state();
-        if self.is_blank() && conf_state.voters.contains(&self.member.get()) {
+        if self.is_uninitialized() && conf_state.voters.contains(&self.member.get()) {
             return Err(StepError::DataLost {
                 member: self.member,
                 known: position.index,
@@ -461,13 +465,13 @@ impl RaftNode {
     }
 
     fn check_promotable(&self, member: MemberId) -> Result<(), MembershipError> {
-        if !self.members.conf_state.learners.contains(&member.get()) {
+        if !self.membership.conf_state.learners.contains(&member.get()) {
             return Err(MembershipError::NotLearner(member));
         }
         let Some(progress) = self.raw.raft.prs().get(member.get()) else {
             return Err(MembershipError::NotLearner(member));
         };
-        let behind = self.commit().saturating_sub(progress.matched);
+        let behind = self.commit_index().saturating_sub(progress.matched);
         if behind > RAFT_PROMOTE_LAG_MAX || progress.matched == 0 {
             return Err(MembershipError::Behind { member, entries: behind });
         }
@@ -489,20 +493,23 @@ impl std::fmt::Debug for RaftNode {
 
 impl RequestId {
     fn to_bytes(self) -> Vec<u8> {
-        [self.member, self.boot, self.counter].iter().flat_map(|part| part.to_le_bytes()).collect()
+        [self.member, self.boot_count, self.counter]
+            .iter()
+            .flat_map(|part| part.to_le_bytes())
+            .collect()
     }
 
     fn from_bytes(bytes: &[u8]) -> Option<RequestId> {
         let ([member, boot, counter], []) = bytes.as_chunks::<8>() else { return None };
         Some(RequestId {
             member: u64::from_le_bytes(*member),
-            boot: u64::from_le_bytes(*boot),
+            boot_count: u64::from_le_bytes(*boot),
             counter: u64::from_le_bytes(*counter),
         })
     }
 }
 
-fn outgoing(messages: Vec<Message>) -> Vec<OutgoingRaftMessage> {
+fn encode_messages(messages: Vec<Message>) -> Vec<OutgoingRaftMessage> {
     let convert = |message: Message| {
         let to = MemberId::new(message.to)?;
         let snapshot = (message.get_msg_type() == MessageType::MsgSnapshot).then(|| {
@@ -530,7 +537,7 @@ pub(super) fn committed_entry(mut entry: Entry) -> Committed {
     Committed { index: entry.index, id, kind }
 }
 
-fn single(member: MemberId, kind: ConfChangeType) -> ConfChangeSingle {
+fn conf_change(member: MemberId, kind: ConfChangeType) -> ConfChangeSingle {
     let mut single = ConfChangeSingle { node_id: member.get(), ..ConfChangeSingle::default() };
     single.set_change_type(kind);
     single

@@ -76,7 +76,7 @@ struct ReadOnlyDisk(PathBuf);
 
 impl Disk for ReadOnlyDisk {
     fn list(&self) -> io::Result<Vec<String>> {
-        disk::names(&self.0)
+        disk::list_file_names(&self.0)
     }
 
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {

@@ -30,7 +30,7 @@ pub(super) type ReadReply = oneshot::Sender<Result<u64, Error>>;
 
 #[derive(Debug)]
 pub(super) struct PendingRequests {
-    last: RequestId,
+    last_id: RequestId,
     /// Keyed by the index that a proposal has if it is committed.
     proposals: BTreeMap<u64, PendingProposal>,
     reads: Reads,
@@ -62,18 +62,24 @@ struct ReadBatch {
 impl PendingRequests {
     pub(super) fn new(member: MemberId, boot: u64) -> PendingRequests {
         PendingRequests {
-            last: RequestId { member: member.get(), boot, counter: 0 },
+            last_id: RequestId { member: member.get(), boot_count: boot, counter: 0 },
             proposals: BTreeMap::new(),
             reads: Reads::default(),
         }
     }
 
     pub(super) fn next_id(&mut self) -> RequestId {
-        self.last.counter += 1;
-        self.last
+        self.last_id.counter += 1;
+        self.last_id
     }
 
-    pub(super) fn proposed(&mut self, index: u64, term: u64, id: RequestId, reply: ProposalReply) {
+    pub(super) fn track_proposal(
+        &mut self,
+        index: u64,
+        term: u64,
+        id: RequestId,
+        reply: ProposalReply,
+    ) {
         let replaced = self.proposals.insert(index, PendingProposal { term, id, reply });
         if let Some(replaced) = replaced {
             replaced.reply.fail(Error::NotLeader { leader: None });
@@ -82,7 +88,7 @@ impl PendingRequests {
 
     /// Completes the proposal that waits for `index`, or fails it if another entry was applied
     /// there.
-    pub(super) fn applied(
+    pub(super) fn complete_proposal(
         &mut self,
         index: u64,
         id: Option<RequestId>,
@@ -108,14 +114,14 @@ impl PendingRequests {
     }
 
     /// Fails all proposals up to `index`. A snapshot replaced them, so their outcome is unknown.
-    pub(super) fn replaced(&mut self, index: u64) {
+    pub(super) fn fail_proposals_up_to(&mut self, index: u64) {
         let later = self.proposals.split_off(&(index + 1));
         for proposal in std::mem::replace(&mut self.proposals, later).into_values() {
             proposal.reply.fail(Error::Timeout);
         }
     }
 
-    pub(super) fn read(&mut self, reply: ReadReply) {
+    pub(super) fn queue_read(&mut self, reply: ReadReply) {
         self.reads.queued.push(reply);
     }
 
@@ -130,7 +136,7 @@ impl PendingRequests {
         Some(id)
     }
 
-    pub(super) fn confirmed(&mut self, id: RequestId, index: u64) {
+    pub(super) fn confirm_reads(&mut self, id: RequestId, index: u64) {
         if let Some(batch) = self.reads.in_flight.remove(&id) {
             self.reads.confirmed.entry(index).or_default().extend(batch.replies);
         }

@@ -21,9 +21,9 @@ use super::log::LogPosition;
 mod tests;
 
 const MAGIC: [u8; 8] = *b"RIALTOS1";
-const HEADER: usize = 36;
+const HEADER_BYTES: usize = 36;
 const CRC: usize = 4;
-const BLOCK: usize = 64 * 1024;
+const BLOCK_BYTES: usize = 64 * 1024;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct RaftSnapshot {
@@ -66,13 +66,14 @@ impl RaftSnapshot {
         let mut body = (conf_state.len() as u32).to_le_bytes().to_vec();
         body.extend(conf_state);
         body.extend(&self.state);
-        let mut file = Vec::with_capacity(HEADER + body.len() + body.len() / BLOCK * CRC + CRC);
+        let mut file =
+            Vec::with_capacity(HEADER_BYTES + body.len() + body.len() / BLOCK_BYTES * CRC + CRC);
         file.extend(MAGIC);
         for field in [self.position.index, self.position.term, body.len() as u64] {
             file.extend(field.to_le_bytes());
         }
         file.extend(crc32fast::hash(&file).to_le_bytes());
-        for block in body.chunks(BLOCK) {
+        for block in body.chunks(BLOCK_BYTES) {
             file.extend(block);
             file.extend(crc32fast::hash(block).to_le_bytes());
         }
@@ -81,7 +82,8 @@ impl RaftSnapshot {
 
     pub(super) fn decode(file: &[u8]) -> Result<RaftSnapshot, Corruption> {
         let damage = |offset: usize, what| Corruption { offset: offset as u64, what };
-        let header = file.first_chunk::<HEADER>().ok_or(damage(0, "the header is cut short"))?;
+        let header =
+            file.first_chunk::<HEADER_BYTES>().ok_or(damage(0, "the header is cut short"))?;
         let field = |at: usize| {
             header[at..].first_chunk().map_or(0, |bytes: &[u8; 8]| u64::from_le_bytes(*bytes))
         };
@@ -89,7 +91,7 @@ impl RaftSnapshot {
             return Err(damage(0, "the header is wrong"));
         }
         let body_length = field(24) as usize;
-        let length = HEADER + body_length + body_length.div_ceil(BLOCK) * CRC;
+        let length = HEADER_BYTES + body_length + body_length.div_ceil(BLOCK_BYTES) * CRC;
         if file.len() != length {
             return Err(damage(
                 file.len().min(length),
@@ -97,8 +99,8 @@ impl RaftSnapshot {
             ));
         }
         let mut body = Vec::with_capacity(body_length);
-        let mut offset = HEADER;
-        for block in file[HEADER..].chunks(BLOCK + CRC) {
+        let mut offset = HEADER_BYTES;
+        for block in file[HEADER_BYTES..].chunks(BLOCK_BYTES + CRC) {
             let (content, crc) = block.split_at(block.len() - CRC);
             if crc != crc32fast::hash(content).to_le_bytes() {
                 return Err(damage(offset, "the checksum of a block is wrong"));
@@ -106,7 +108,7 @@ impl RaftSnapshot {
             body.extend(content);
             offset += block.len();
         }
-        let unreadable = damage(HEADER, "the membership cannot be read");
+        let unreadable = damage(HEADER_BYTES, "the membership cannot be read");
         let Some(conf_length) = body.first_chunk::<4>().map(|bytes| u32::from_le_bytes(*bytes))
         else {
             return Err(unreadable);
@@ -126,14 +128,14 @@ impl RaftSnapshot {
 
 /// Durable on return.
 pub(super) fn save(disk: &mut dyn Disk, position: LogPosition, file: &[u8]) -> Result<(), Error> {
-    let name = name(position);
+    let name = file_name(position);
     disk.create(&name, file, file.len() as u64)
         .map_err(|source| io_error(disk, "write", &name, source))
 }
 
 pub(super) fn load(disk: &dyn Disk, position: LogPosition) -> Result<RaftSnapshot, Error> {
     let path = file_path(disk, position);
-    let file = match disk.read(&name(position)) {
+    let file = match disk.read(&file_name(position)) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             return Err(Error::Missing { path });
@@ -159,7 +161,7 @@ pub(super) fn remove_old(disk: &mut dyn Disk, newest: LogPosition) -> Result<(),
     let superseded = found.iter().filter(|position| position.index <= newest.index).rev();
     let unreferenced = found.iter().filter(|position| position.index > newest.index);
     for position in superseded.skip(RAFT_SNAPSHOTS_KEPT).chain(unreferenced) {
-        let name = name(*position);
+        let name = file_name(*position);
         disk.remove(&name).map_err(|source| io_error(disk, "remove", &name, source))?;
     }
     Ok(())
@@ -174,14 +176,14 @@ pub(super) fn list(disk: &dyn Disk) -> Result<Vec<LogPosition>, Error> {
 }
 
 pub(super) fn file_path(disk: &dyn Disk, position: LogPosition) -> PathBuf {
-    disk.path(&name(position))
+    disk.path(&file_name(position))
 }
 
 fn io_error(disk: &dyn Disk, action: &'static str, name: &str, source: io::Error) -> Error {
     Error::Io { action, path: disk.path(name), source }
 }
 
-fn name(position: LogPosition) -> String {
+fn file_name(position: LogPosition) -> String {
     format!("snapshot-{:016}-{:08}.bin", position.index, position.term)
 }
 

@@ -56,16 +56,16 @@ impl DurableState {
         let Some(first) = entries.first().map(|entry| entry.index) else { return };
         let next = self.base.index + 1;
         assert!(
-            next <= first && first <= self.last().index + 1,
+            next <= first && first <= self.last_position().index + 1,
             "entry {first} does not follow entries {next} to {}",
-            self.last().index
+            self.last_position().index
         );
         self.entries.truncate((first - next) as usize);
         self.entries.extend(entries);
     }
 
     /// Replaces the log up to the snapshot. Later entries are kept unless they conflict with it.
-    pub(super) fn install(&mut self, snapshot: SnapshotInfo) {
+    pub(super) fn install_snapshot(&mut self, snapshot: SnapshotInfo) {
         self.compact(snapshot.position);
         self.base = snapshot.position;
         self.snapshot = snapshot;
@@ -86,7 +86,7 @@ impl DurableState {
         self.snapshot_wanted.get()
     }
 
-    pub(super) fn last(&self) -> LogPosition {
+    pub(super) fn last_position(&self) -> LogPosition {
         self.entries
             .last()
             .map_or(self.base, |entry| LogPosition { index: entry.index, term: entry.term })
@@ -103,7 +103,7 @@ impl DurableState {
 
     /// Returns the compaction point that keeps at most `entries` and `bytes` up to `index`. It is
     /// never before the current base.
-    pub(super) fn base_before(&self, index: u64, entries: usize, bytes: usize) -> LogPosition {
+    pub(super) fn compaction_point(&self, index: u64, entries: usize, bytes: usize) -> LogPosition {
         let end = (index.saturating_sub(self.base.index) as usize).min(self.entries.len());
         let mut left = bytes;
         let fits = |entry: &&Entry| {
@@ -158,7 +158,7 @@ impl Storage for DurableState {
     }
 
     fn last_index(&self) -> raft::Result<u64> {
-        Ok(self.last().index)
+        Ok(self.last_position().index)
     }
 
     /// Returns only metadata. The file is sent to the peer on a separate stream.

@@ -24,7 +24,7 @@ fn learners_join_by_snapshot_and_are_promoted_through_a_joint_membership() {
     let cluster = Cluster::of_three();
     for member in [1, 2, 3] {
         assert_eq!(cluster.voters(member), [1, 2, 3], "as member {member} sees it");
-        assert!(cluster.status(member).snapshot >= 1);
+        assert!(cluster.status(member).snapshot_index >= 1);
     }
     assert_eq!(cluster.status(2).role, RaftRole::Follower);
 }
@@ -48,7 +48,7 @@ fn acknowledged_writes_reach_every_member() {
 #[test]
 fn a_batch_of_proposals_shares_one_flush() {
     let mut cluster = Cluster::of_three();
-    let before = cluster.disks[&1].syncs();
+    let before = cluster.disks[&1].sync_count();
     let mut answers = Vec::new();
     for number in 0..50 {
         let (reply, answer) = tokio::sync::oneshot::channel();
@@ -58,7 +58,7 @@ fn a_batch_of_proposals_shares_one_flush() {
     cluster.settle(1);
     cluster.deliver();
     assert!(answers.iter_mut().all(|answer| answer.try_recv().is_ok_and(|end| end.is_ok())));
-    assert_eq!(cluster.disks[&1].syncs() - before, 1);
+    assert_eq!(cluster.disks[&1].sync_count() - before, 1);
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn a_member_that_is_too_far_behind_gets_a_snapshot() {
     cluster.start(3, StartMode::Resume).expect("its own disk");
     cluster.tick(20);
     assert_eq!(cluster.words(3), cluster.words(1));
-    assert!(cluster.status(3).snapshot > 2_000);
+    assert!(cluster.status(3).snapshot_index > 2_000);
     // It also restarts from the snapshot that it received.
     cluster.kill(3);
     cluster.start(3, StartMode::Resume).expect("its own disk");
@@ -242,7 +242,10 @@ fn the_next_leader_completes_an_interrupted_joint_membership() {
     let (reply, _answer) = tokio::sync::oneshot::channel();
     cluster.event(
         1,
-        RaftEvent::Change { change: MembershipChange::Promote(vec![id(4), id(5)]), reply },
+        RaftEvent::ChangeMembership {
+            change: MembershipChange::Promote(vec![id(4), id(5)]),
+            reply,
+        },
     );
     cluster.settle(1);
     cluster.deliver();

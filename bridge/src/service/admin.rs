@@ -45,7 +45,7 @@ impl AdminApi for AdminService {
         request: JoinTokenRequest,
         context: WriteContext,
     ) -> ApiResult<JoinTokenIssued> {
-        self.node.catch_up().await?;
+        self.node.read_barrier().await?;
         let bridges = match self.node.shared_address.clone().filter(|_| request.cluster.is_some()) {
             Some(address) => vec![address],
             None => members::advertised_addresses(&self.node.members.all())?,
@@ -93,8 +93,8 @@ impl AdminApi for AdminService {
         name: InstanceId,
         context: WriteContext,
     ) -> ApiResult<MemberRemoved> {
-        self.node.catch_up().await?;
-        let gathered = self.node.gather().await;
+        self.node.read_barrier().await?;
+        let gathered = self.node.gather_liveness().await;
         let known = self.node.members.all();
         members::check_removal(&liveness::member_statuses(&known, &gathered.members), &name)?;
         let member = known.into_iter().find(|known| known.name == name);
@@ -108,12 +108,12 @@ impl AdminApi for AdminService {
             .with_subject(format!("member {name}"))
             .with_hint("send it to another node with `--server`"));
         }
-        let mut staying = self.node.members.formats().await;
+        let mut staying = self.node.members.fetch_formats().await;
         staying.retain(|member| member.id != name);
         let action = Action::RemoveMember { name: name.clone() };
-        let repair = upgrade::repair(&action, self.node.store.format(), &staying)?;
+        let repair = upgrade::plan_repair(&action, self.node.store.format(), &staying)?;
         if !context.dry_run {
-            match self.node.forward.change(MembershipChange::Remove(member)).await {
+            match self.node.forwarder.change_membership(MembershipChange::Remove(member)).await {
                 Ok(_) | Err(MembershipError::NotMember(_)) => {}
                 Err(error) => return Err(error.into()),
             }
@@ -136,14 +136,14 @@ impl AdminApi for AdminService {
         }
         let action = Action::ReplaceToken { admin_token_hash };
         let current = self.node.upgrade_status().await?;
-        let repair = upgrade::repair(&action, current.stored, &current.members)?;
+        let repair = upgrade::plan_repair(&action, current.stored, &current.members)?;
         if !context.dry_run {
             self.commit_repair(action, &repair, context).await?;
         }
         Ok(TokenReplaced { revision: self.node.store.read().revision(), warnings: repair.warnings })
     }
 
-    async fn upgrade(&self) -> ApiResult<Upgrade> {
+    async fn upgrade_status(&self) -> ApiResult<Upgrade> {
         self.node.upgrade_status().await
     }
 
@@ -163,7 +163,7 @@ impl AdminApi for AdminService {
     }
 
     async fn backup(&self, actor: String) -> ApiResult<Backup> {
-        self.node.catch_up().await?;
+        self.node.read_barrier().await?;
         tracing::info!(actor, "a backup is taken; it holds the key that unseals all CAs");
         let state = self.node.store.copy();
         let authority = self.node.authority.clone();
@@ -179,7 +179,7 @@ impl AdminService {
     async fn wait_for_all_nodes(&self, revision: Revision) -> Vec<String> {
         let began = Instant::now();
         loop {
-            let gathered = self.node.gather().await;
+            let gathered = self.node.gather_liveness().await;
             let mut late = self.node.member_statuses(&gathered);
             late.retain(|member| member.applied < Some(revision.index));
             if late.is_empty() || began.elapsed() >= limits::UPGRADE_STORED_TIMEOUT {
@@ -196,7 +196,7 @@ impl AdminService {
         repair: &Repair,
         context: WriteContext,
     ) -> ApiResult<()> {
-        for action in repair.first.clone().into_iter().chain([action]) {
+        for action in repair.prerequisite.clone().into_iter().chain([action]) {
             self.node
                 .commit_unchecked(context.actor.clone(), context.reason.clone(), action)
                 .await?;

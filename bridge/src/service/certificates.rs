@@ -11,11 +11,14 @@ use tonic::Request;
 
 use crate::authority;
 use crate::node::Node;
-use crate::problem::no_authority;
+use crate::problem::missing_ca;
 use crate::trust::domain_of;
 
 /// Issues a certificate to the caller, or at an agent's request to a component of its cluster.
-pub(super) fn issue(node: &Node, request: Request<IssueRequest>) -> ApiResult<Credentials> {
+pub(super) fn issue_certificate(
+    node: &Node,
+    request: Request<IssueRequest>,
+) -> ApiResult<Credentials> {
     let Some(PeerIdentity(Some(caller))) = request.extensions().get().cloned() else {
         return Err(Problem::new(Code::IdentityRefused, "the caller presented no certificate"));
     };
@@ -27,7 +30,7 @@ pub(super) fn issue(node: &Node, request: Request<IssueRequest>) -> ApiResult<Cr
             format!("`{id}` is not a Rialto component"),
         ));
     }
-    certify(node, &id, &request.certificate_request)
+    issue_credentials(node, &id, &request.certificate_request)
 }
 
 fn delegated_id(caller: &SpiffeId, request: &IssueRequest) -> ApiResult<SpiffeId> {
@@ -39,25 +42,25 @@ fn delegated_id(caller: &SpiffeId, request: &IssueRequest) -> ApiResult<SpiffeId
             "only an agent may request certificates for others, and `{caller}` is not an agent"
         )));
     };
-    let role: Role = request.role.parse().map_err(|error| malformed(&error))?;
+    let role: Role = request.role.parse().map_err(|error| malformed_token(&error))?;
     if !matches!(role, Role::Gateway | Role::Dns) {
         return Err(refuse(format!("an agent may not ask for a certificate of a {role}")));
     }
-    let instance: InstanceId = request.id.parse().map_err(|error| malformed(&error))?;
+    let instance: InstanceId = request.id.parse().map_err(|error| malformed_token(&error))?;
     Ok(SpiffeId::component(&trust_domain(&cluster), role, &instance))
 }
 
-pub(crate) fn certify(node: &Node, id: &SpiffeId, csr: &[u8]) -> ApiResult<Credentials> {
+pub(crate) fn issue_credentials(node: &Node, id: &SpiffeId, csr: &[u8]) -> ApiResult<Credentials> {
     let cluster = cluster_of(id);
-    let issuer = node.store.read().authority(cluster.as_ref()).map(|ca| ca.issuer.clone());
-    let issuer = issuer.ok_or_else(|| no_authority(cluster.as_ref()))?;
-    let chain = node.authority.certify(csr, id, &issuer, now());
+    let issuer = node.store.read().cas(cluster.as_ref()).map(|ca| ca.issuer.clone());
+    let issuer = issuer.ok_or_else(|| missing_ca(cluster.as_ref()))?;
+    let chain = node.authority.sign_csr(csr, id, &issuer, now());
     let chain = chain.map_err(|error| Problem::from(error).with_subject(id))?;
     Ok(Credentials {
         spiffe_id: id.to_string(),
         chain: chain.into_iter().map(Into::into).collect(),
-        anchors: anchors(node, cluster.as_ref())?,
-        bridges: node.addresses(),
+        anchors: trust_anchors_for(node, cluster.as_ref())?,
+        bridges: node.advertised_addresses(),
         member: None,
     })
 }
@@ -65,10 +68,10 @@ pub(crate) fn certify(node: &Node, id: &SpiffeId, csr: &[u8]) -> ApiResult<Crede
 /// Returns the trust anchors for a component: those of the control plane and of its own
 /// cluster. Gateways get the other clusters' anchors from their snapshot. Control plane nodes
 /// get all of them.
-fn anchors(node: &Node, cluster: Option<&ClusterName>) -> ApiResult<Vec<Anchor>> {
+fn trust_anchors_for(node: &Node, cluster: Option<&ClusterName>) -> ApiResult<Vec<Anchor>> {
     let state = node.store.read();
     let mut anchors = Vec::new();
-    for (of, authority) in state.authorities() {
+    for (of, authority) in state.all_cas() {
         if cluster.is_none() || of.is_none() || of == cluster {
             let domain = domain_of(of);
             for issuer in authority.trusted() {
@@ -89,7 +92,7 @@ pub(super) fn authenticate_component(
         let roles: Vec<&str> = roles.iter().map(|role| role.as_str()).collect();
         let problem = Problem::new(Code::IdentityRefused, text)
             .with_expected(format!("a certificate of: {}", roles.join(", ")));
-        rialto_wire::grpc::problem_status(&problem)
+        rialto_wire::grpc::problem_to_status(&problem)
     };
     let Some(PeerIdentity(Some(id))) = extensions.get::<PeerIdentity>() else {
         return Err(refuse("the caller presented no certificate".into()));
@@ -108,6 +111,6 @@ fn cluster_of(id: &SpiffeId) -> Option<ClusterName> {
     (trust_domain(&cluster) == domain).then_some(cluster)
 }
 
-pub(super) fn malformed(error: &rialto_types::id::Error) -> Problem {
+pub(super) fn malformed_token(error: &rialto_types::id::Error) -> Problem {
     Problem::new(Code::TokenMalformed, error.to_string())
 }

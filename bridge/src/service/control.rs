@@ -23,7 +23,7 @@ use rialto_wire::grpc::subscriber_message::Message as FromSubscriber;
 use rialto_wire::grpc::{
     AgentMessage, AgentReply, BridgeMessage, Credentials, ExplainAnswer, ExplainQuestion,
     Heartbeat, IssueRequest, LeaveReply, LeaveRequest, ReportPosition, SubscriberMessage,
-    problem_status,
+    problem_to_status,
 };
 use rialto_wire::heartbeat::{HeartbeatTick, HeartbeatTimer};
 use rialto_wire::identity;
@@ -31,8 +31,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::certificates::{authenticate_component, issue};
-use super::join::vacancy;
+use super::certificates::{authenticate_component, issue_certificate};
+use super::join::await_agent_vacancy;
 use super::restored::reconcile_after_restore;
 use crate::mutex::lock;
 use crate::node::Node;
@@ -53,19 +53,19 @@ pub(super) struct Subscribers {
     pub(super) quotas: NodeQuotas,
     pub(super) traffic: Arc<TrafficStore>,
     /// The gateways that can serve `explain` requests.
-    open: Mutex<BTreeMap<(ClusterName, InstanceId), mpsc::Sender<ExplainCall>>>,
+    explain_queues: Mutex<BTreeMap<(ClusterName, InstanceId), mpsc::Sender<ExplainCall>>>,
 }
 
 impl Subscribers {
     pub(super) fn new(publisher: Publisher, traffic: Arc<TrafficStore>) -> Self {
-        Self { publisher, quotas: NodeQuotas::default(), traffic, open: Mutex::default() }
+        Self { publisher, quotas: NodeQuotas::default(), traffic, explain_queues: Mutex::default() }
     }
 
-    fn open(&self, key: &SubscriberKey) -> mpsc::Receiver<ExplainCall> {
+    fn open_explain_queue(&self, key: &SubscriberKey) -> mpsc::Receiver<ExplainCall> {
         let (sender, receiver) = mpsc::channel(limits::EXPLAIN_QUEUE_MAX);
         if key.role == Role::Gateway {
             let name = (key.cluster.clone(), key.id.clone());
-            lock(&self.open).insert(name, sender);
+            lock(&self.explain_queues).insert(name, sender);
         }
         receiver
     }
@@ -78,7 +78,7 @@ impl Subscribers {
         request: Bytes,
     ) -> Option<ExplainAnswer> {
         let candidates: Vec<mpsc::Sender<ExplainCall>> = {
-            let mut open = lock(&self.open);
+            let mut open = lock(&self.explain_queues);
             open.retain(|_, sender| !sender.is_closed());
             let is_match = |(of, id): &(ClusterName, InstanceId)| {
                 of == cluster && gateway.is_none_or(|gateway| gateway == id)
@@ -126,7 +126,7 @@ impl Control for ControlService {
             id,
             epoch: 0,
             replies,
-            reads: Format::FIRST,
+            agent_format: Format::FIRST,
             sent_format: Format::FIRST,
         };
         // The task ends with its stream, because dropping the receiver closes `replies`.
@@ -155,8 +155,8 @@ impl Control for ControlService {
     }
 
     async fn issue(&self, request: Request<IssueRequest>) -> Result<Response<Credentials>, Status> {
-        let issued = issue(&self.node, request);
-        issued.map(Response::new).map_err(|problem| problem_status(&problem))
+        let issued = issue_certificate(&self.node, request);
+        issued.map(Response::new).map_err(|problem| problem_to_status(&problem))
     }
 
     async fn leave(&self, request: Request<LeaveRequest>) -> Result<Response<LeaveReply>, Status> {
@@ -174,7 +174,7 @@ struct AgentSession {
     cluster: ClusterName,
     id: InstanceId,
     replies: mpsc::Sender<Result<AgentReply, Status>>,
-    reads: Format,
+    agent_format: Format,
     /// The storage format that the agent was last sent.
     sent_format: Format,
     /// The highest epoch that the agent was sent or has reported.
@@ -189,18 +189,18 @@ impl AgentSession {
         let Ok(Ok(Some(AgentMessage { message: Some(FromAgent::Hello(hello)) }))) = first else {
             return Err(Problem::new(Code::Unparsable, "the first message must be a hello"));
         };
-        self.reads = hello.format.into();
+        self.agent_format = hello.format.into();
         if let Some(cluster) = self.node.store.read().cluster(&self.cluster) {
-            join::check_current(&cluster, &hello.joined_by, self.reads)?;
+            join::check_not_replaced(&cluster, &hello.joined_by, self.agent_format)?;
         }
         // A copy of a data directory has the same certificate, and another epoch.
         let Some(stored) = self.stored_position().filter(|stored| stored.epoch != hello.epoch)
         else {
             return Ok(());
         };
-        join::check_can_report(&self.cluster, hello.epoch, stored.epoch, self.reads)?;
+        join::check_can_report(&self.cluster, hello.epoch, stored.epoch, self.agent_format)?;
         let vacancy = tokio::select! {
-            found = vacancy(&self.node, &self.cluster, false) => found,
+            found = await_agent_vacancy(&self.node, &self.cluster, false) => found,
             () = self.replies.closed() => Vacancy::Undecided,
         };
         if vacancy == Vacancy::Occupied {
@@ -212,14 +212,14 @@ impl AgentSession {
 
     /// The position of the cluster's last report.
     fn stored_position(&self) -> Option<Revision> {
-        self.node.store.read().cluster(&self.cluster).and_then(|cluster| cluster.position)
+        self.node.store.read().cluster(&self.cluster).and_then(|cluster| cluster.report_revision)
     }
 
     async fn run(mut self, mut incoming: Streaming<AgentMessage>) {
         if let Err(problem) = self.handshake(&mut incoming).await {
             tracing::warn!(cluster = %self.cluster, %problem, "an agent was refused");
             // The stream ends either way.
-            let _ = self.replies.send(Err(problem_status(&problem))).await;
+            let _ = self.replies.send(Err(problem_to_status(&problem))).await;
             return;
         }
         if self.send_position().await.is_err() {
@@ -231,9 +231,9 @@ impl AgentSession {
         loop {
             let message = tokio::select! {
                 message = incoming.message() => message,
-                () = self.node.shutdown.close.cancelled() => break,
+                () = self.node.shutdown.grpc.cancelled() => break,
                 due = beat.next() => {
-                    if due == HeartbeatTick::TimedOut || self.beat().await.is_err() {
+                    if due == HeartbeatTick::TimedOut || self.on_heartbeat_tick().await.is_err() {
                         break;
                     }
                     continue;
@@ -254,16 +254,16 @@ impl AgentSession {
         tracing::info!(cluster = %self.cluster, "agent disconnected");
     }
 
-    async fn beat(&mut self) -> Result<(), StreamEnded> {
+    async fn on_heartbeat_tick(&mut self) -> Result<(), StreamEnded> {
         // Another process has reported for the cluster. A new session sends everything again.
         if self.stored_position().is_some_and(|stored| stored.epoch > self.epoch) {
             return Err(StreamEnded);
         }
         // After an upgrade is finished, the agent may report data that could not be stored before.
-        if self.sent_format < self.reads.min(self.node.store.format()) {
+        if self.sent_format < self.agent_format.min(self.node.store.format()) {
             self.send_position().await?;
         }
-        self.reply(ToAgent::Heartbeat(heartbeat(&self.node, &self.cluster))).await
+        self.reply(ToAgent::Heartbeat(build_heartbeat(&self.node, &self.cluster))).await
     }
 
     async fn send_position(&mut self) -> Result<(), StreamEnded> {
@@ -280,7 +280,7 @@ impl AgentSession {
         self.replies.send(Ok(AgentReply { message: Some(message) })).await.map_err(|_| StreamEnded)
     }
 
-    async fn refuse(&self, problem: &Problem) -> Result<(), StreamEnded> {
+    async fn send_refusal(&self, problem: &Problem) -> Result<(), StreamEnded> {
         let problem = serde_json::to_vec(problem).expect("text keys only").into();
         self.reply(ToAgent::Refused(problem)).await
     }
@@ -288,16 +288,16 @@ impl AgentSession {
     async fn handle(&mut self, message: FromAgent, stream: StreamId) -> Result<(), StreamEnded> {
         match message {
             FromAgent::Hello(_) => Ok(()),
-            FromAgent::Report(document) => self.report(&document).await,
+            FromAgent::Report(document) => self.commit_report(&document).await,
             FromAgent::Health(document) => {
                 match serde_json::from_slice::<Vec<HealthSummary>>(&document) {
                     Ok(health) => {
                         let mut liveness = self.node.liveness.lock();
-                        liveness.agent_health(&self.cluster, stream, health, Instant::now());
+                        liveness.set_agent_health(&self.cluster, stream, health, Instant::now());
                         Ok(())
                     }
                     Err(error) => {
-                        self.refuse(&Problem::new(Code::Unparsable, error.to_string())).await
+                        self.send_refusal(&Problem::new(Code::Unparsable, error.to_string())).await
                     }
                 }
             }
@@ -306,26 +306,28 @@ impl AgentSession {
                     let clock = identity::now();
                     let now = Instant::now();
                     let mut liveness = self.node.liveness.lock();
-                    liveness.agent_diagnostics(&self.cluster, stream, diagnosis, clock, now);
+                    liveness.set_agent_diagnostics(&self.cluster, stream, diagnosis, clock, now);
                     Ok(())
                 }
-                Err(error) => self.refuse(&Problem::new(Code::Unparsable, error.to_string())).await,
+                Err(error) => {
+                    self.send_refusal(&Problem::new(Code::Unparsable, error.to_string())).await
+                }
             },
             FromAgent::Heartbeat(Heartbeat { trust, .. }) => {
                 let cluster = self.cluster.clone();
                 let id = self.id.clone();
                 let key = SubscriberKey { cluster, role: Role::Agent, id };
-                self.node.liveness.lock().heartbeat(key, &trust, false, Instant::now());
+                self.node.liveness.lock().record_heartbeat(key, &trust, false, Instant::now());
                 Ok(())
             }
         }
     }
 
-    async fn report(&mut self, document: &[u8]) -> Result<(), StreamEnded> {
+    async fn commit_report(&mut self, document: &[u8]) -> Result<(), StreamEnded> {
         let change: ReportChange = match serde_json::from_slice(document) {
             Ok(change) => change,
             Err(error) => {
-                return self.refuse(&Problem::new(Code::Unparsable, error.to_string())).await;
+                return self.send_refusal(&Problem::new(Code::Unparsable, error.to_string())).await;
             }
         };
         if change.cluster != self.cluster {
@@ -333,7 +335,7 @@ impl AgentSession {
                 "the agent of `{}` reported for `{}`; it may report for its own cluster only",
                 self.cluster, change.cluster
             );
-            return self.refuse(&Problem::new(Code::IdentityRefused, text)).await;
+            return self.send_refusal(&Problem::new(Code::IdentityRefused, text)).await;
         }
         self.epoch = self.epoch.max(change.epoch);
         let revision = change.revision;
@@ -344,7 +346,7 @@ impl AgentSession {
                 self.reply(ToAgent::NeedFull(Heartbeat::default())).await
             }
             Ok(_) => self.reply(ToAgent::Committed(revision)).await,
-            Err(problem) => self.refuse(&problem).await,
+            Err(problem) => self.send_refusal(&problem).await,
         }
     }
 }
@@ -365,7 +367,7 @@ impl Subscription {
         let Ok(Ok(Some(SubscriberMessage { message: Some(FromSubscriber::Hello(hello)) }))) = first
         else {
             let problem = Problem::new(Code::Unparsable, "the first message must be a hello");
-            let _ = self.replies.send(Err(problem_status(&problem))).await;
+            let _ = self.replies.send(Err(problem_to_status(&problem))).await;
             return;
         };
         // Start at the subscriber's revision: it would reject an older snapshot from a lagging
@@ -375,7 +377,7 @@ impl Subscription {
         let stream = self.node.liveness.lock().subscriber_opened(self.key.clone(), Instant::now());
         let version = hello.version;
         let format = hello.format.into();
-        self.node.liveness.lock().subscriber_version(&self.key, stream, version, format);
+        self.node.liveness.lock().set_subscriber_version(&self.key, stream, version, format);
         let SubscriberKey { cluster, role, id } = &self.key;
         tracing::info!(%cluster, %role, %id, "subscriber connected");
         if let Some(reason) = self.epoch_conflict(current) {
@@ -411,9 +413,9 @@ impl Subscription {
         let mut is_ready = false;
         let mut published = self.subscribers.publisher.subscribe(&self.key.cluster);
         published.mark_changed();
-        let gateway = self.gateway();
-        let mut shares = self.subscribers.quotas.watch();
-        let mut explains = self.subscribers.open(&self.key);
+        let gateway = self.gateway_key();
+        let mut shares = self.subscribers.quotas.watch_shares();
+        let mut explains = self.subscribers.open_explain_queue(&self.key);
         let mut pending: BTreeMap<u64, oneshot::Sender<ExplainAnswer>> = BTreeMap::new();
         let mut explain_id = 0;
         let mut beat = HeartbeatTimer::default();
@@ -456,12 +458,13 @@ impl Subscription {
                         self.send(ToSubscriber::Shares(shares.clone()))?;
                     }
                 }
-                () = self.node.shutdown.close.cancelled() => return Err(StreamEnded),
+                () = self.node.shutdown.grpc.cancelled() => return Err(StreamEnded),
                 due = beat.next() => {
                     if due == HeartbeatTick::TimedOut {
                         return Err(StreamEnded);
                     }
-                    self.send(ToSubscriber::Heartbeat(heartbeat(&self.node, &self.key.cluster)))?;
+                    let heartbeat = build_heartbeat(&self.node, &self.key.cluster);
+                    self.send(ToSubscriber::Heartbeat(heartbeat))?;
                 }
             }
         }
@@ -502,19 +505,19 @@ impl Subscription {
             }
             FromSubscriber::Traffic(document) => self.record_traffic(&document),
             FromSubscriber::Demands(demands) => {
-                if let Some(gateway) = self.gateway() {
+                if let Some(gateway) = self.gateway_key() {
                     self.subscribers.quotas.record_demands(gateway, demands, Instant::now());
                 }
             }
             FromSubscriber::Heartbeat(Heartbeat { trust, agent_lost, .. }) => {
                 let mut liveness = self.node.liveness.lock();
-                liveness.heartbeat(self.key.clone(), &trust, agent_lost, Instant::now());
+                liveness.record_heartbeat(self.key.clone(), &trust, agent_lost, Instant::now());
             }
             FromSubscriber::Hello(_) => {}
         }
     }
 
-    fn gateway(&self) -> Option<GatewayKey> {
+    fn gateway_key(&self) -> Option<GatewayKey> {
         let SubscriberKey { cluster, role, id } = &self.key;
         let gateway = || GatewayKey { cluster: cluster.clone(), id: id.clone() };
         (*role == Role::Gateway).then(gateway)
@@ -524,7 +527,7 @@ impl Subscription {
     /// stream.
     fn record_traffic(&self, document: &[u8]) {
         let SubscriberKey { cluster, id, .. } = &self.key;
-        let Some(gateway) = self.gateway() else {
+        let Some(gateway) = self.gateway_key() else {
             tracing::debug!(%cluster, role = %self.key.role, %id, "ignored a traffic report from \
                  a component that is not a gateway");
             return;
@@ -532,7 +535,7 @@ impl Subscription {
         let pushed = self.subscribers.traffic.push(gateway, document, Instant::now());
         self.node
             .metrics
-            .traffic_reported(pushed.as_ref().map_or_else(PushError::label, |()| "kept"));
+            .record_traffic_report(pushed.as_ref().map_or_else(PushError::label, |()| "kept"));
         if let Err(refused) = pushed {
             let error: &dyn std::error::Error = &refused;
             tracing::debug!(%cluster, %id, error, "dropped a traffic report");
@@ -541,12 +544,12 @@ impl Subscription {
 }
 
 /// Builds a heartbeat for a component of this cluster.
-fn heartbeat(node: &Node, cluster: &ClusterName) -> Heartbeat {
+fn build_heartbeat(node: &Node, cluster: &ClusterName) -> Heartbeat {
     Heartbeat {
-        bridges: node.addresses(),
+        bridges: node.advertised_addresses(),
         takes_traffic: true,
         format: Format::CURRENT.into(),
-        trust: trust::expected(&node.members.identity().bundle(), Some(cluster)),
+        trust: trust::expected_digest(&node.members.identity().bundle(), Some(cluster)),
         ..Heartbeat::default()
     }
 }

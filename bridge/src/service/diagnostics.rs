@@ -47,7 +47,7 @@ pub(super) struct DiagnosticsService {
 impl StatusApi for DiagnosticsService {
     /// Works without a leader, which is when the status is needed most.
     async fn status(&self) -> FederationStatus {
-        let gathered = self.node.gather().await;
+        let gathered = self.node.gather_liveness().await;
         self.federation_status(&self.node.store.copy(), &gathered)
     }
 
@@ -56,15 +56,15 @@ impl StatusApi for DiagnosticsService {
         let upgrade = self.node.upgrade_status().await.ok();
         let state = self.node.store.copy();
         let (gathered, window, failing) = tokio::join!(
-            self.node.gather(),
-            self.subscribers.traffic.merged(&self.node.store),
+            self.node.gather_liveness(),
+            self.subscribers.traffic.fetch_window(&self.node.store),
             self.views.failing_services()
         );
         let status = self.federation_status(&state, &gathered);
         let now = now();
         let query = TrafficQuery::default();
         let group_size = self.config.group.as_ref().map(|group| group.peers.len() + 1);
-        let over = query.over()?;
+        let over = query.window()?;
         let items = run_blocking(move || {
             let seen = CheckInput {
                 status,
@@ -74,7 +74,7 @@ impl StatusApi for DiagnosticsService {
                 upgrade,
                 traffic: Some(window.query(&query, over)),
                 failing_services: failing,
-                internal: InternalStatus { group_size, ..internal(&state, gathered) },
+                internal: InternalStatus { group_size, ..internal_status(&state, gathered) },
             };
             seen.check(env!("CARGO_PKG_VERSION"), now)
         });
@@ -83,7 +83,7 @@ impl StatusApi for DiagnosticsService {
 
     async fn convergence(&self, revision: Option<Revision>) -> Convergence {
         let revision = revision.unwrap_or_else(|| self.node.store.read().revision());
-        let gathered = self.node.gather().await;
+        let gathered = self.node.gather_liveness().await;
         let state = self.node.store.read();
         status::convergence(&state, &gathered.merged, revision, gathered.warnings)
     }
@@ -116,19 +116,19 @@ impl StatusApi for DiagnosticsService {
 
     async fn traffic(&self, query: TrafficQuery) -> ApiResult<TrafficSummary> {
         // Like the status, this works without a leader.
-        let over = query.over()?;
-        let window = self.subscribers.traffic.merged(&self.node.store).await;
+        let over = query.window()?;
+        let window = self.subscribers.traffic.fetch_window(&self.node.store).await;
         Ok(run_blocking(move || window.query(&query, over)).await)
     }
 
     async fn traffic_history(&self, query: TrafficHistoryQuery) -> ApiResult<TrafficHistory> {
-        prometheus::history(self.config.prometheus.as_ref(), &query).await
+        prometheus::query_history(self.config.prometheus.as_ref(), &query).await
     }
 }
 
 impl DiagnosticsService {
     /// Runs the checks periodically until dropped.
-    pub(super) async fn watch_checks(&self) {
+    pub(super) async fn run_periodic_checks(&self) {
         let mut pause = limits::CHECK_INTERVAL;
         loop {
             tokio::time::sleep(pause).await;
@@ -164,7 +164,7 @@ impl DiagnosticsService {
         }
         let gateway = gateway.map(ToString::to_string).unwrap_or_default();
         let relay = ExplainRelay { cluster: cluster.to_string(), gateway, request: bytes };
-        self.node.members.explain(relay).await
+        self.node.members.relay_explain(relay).await
     }
 
     fn federation_status(&self, state: &State, gathered: &LivenessReports) -> FederationStatus {
@@ -173,12 +173,12 @@ impl DiagnosticsService {
     }
 }
 
-fn internal(state: &State, gathered: LivenessReports) -> InternalStatus {
+fn internal_status(state: &State, gathered: LivenessReports) -> InternalStatus {
     let nodes = gathered
         .members
         .into_iter()
         .filter_map(|report| Some((state.member(report.raft_id)?.name.clone(), report.own)));
-    let authorities = state.authorities().filter_map(|(cluster, ca)| {
+    let authorities = state.all_cas().filter_map(|(cluster, ca)| {
         let certificate = authority::trust_anchor(&trust::domain_of(cluster), ca.issuer).ok()?;
         let anchor = TrustAnchor::parse(&certificate).ok()?;
         Some(CaStatus {

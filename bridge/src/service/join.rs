@@ -12,16 +12,18 @@ use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, ResourceName, SpiffeId};
 use rialto_wire::grpc::join_server::Join;
-use rialto_wire::grpc::{Credentials, MemberAddress, MemberSecrets, RedeemRequest, problem_status};
+use rialto_wire::grpc::{
+    Credentials, MemberAddress, MemberSecrets, RedeemRequest, problem_to_status,
+};
 use rialto_wire::identity::now;
 use rialto_wire::rest::ApiResult;
 use tonic::{Request, Response, Status};
 
-use super::certificates::{certify, malformed};
+use super::certificates::{issue_credentials, malformed_token};
 use crate::authority::TokenSecret;
 use crate::limits;
 use crate::node::Node;
-use crate::problem::unexpected;
+use crate::problem::unexpected_outcome;
 use crate::raft::{MemberId, MembershipChange};
 use crate::store::CommandOutcome;
 use crate::trust::domain_of;
@@ -38,22 +40,23 @@ impl Join for JoinService {
         request: Request<RedeemRequest>,
     ) -> Result<Response<Credentials>, Status> {
         let redeemed = self.redeem_token(request.into_inner()).await;
-        redeemed.map(Response::new).map_err(|problem| problem_status(&problem))
+        redeemed.map(Response::new).map_err(|problem| problem_to_status(&problem))
     }
 }
 
 impl JoinService {
     async fn redeem_token(&self, request: RedeemRequest) -> ApiResult<Credentials> {
-        let name: ResourceName = request.token_name.parse().map_err(|error| malformed(&error))?;
-        let instance: InstanceId = request.id.parse().map_err(|error| malformed(&error))?;
+        let name: ResourceName =
+            request.token_name.parse().map_err(|error| malformed_token(&error))?;
+        let instance: InstanceId = request.id.parse().map_err(|error| malformed_token(&error))?;
         let secret_hash = TokenSecret::hash_of(&request.secret);
-        self.node.catch_up().await?;
+        self.node.read_barrier().await?;
         // Check before proposing, so that unauthenticated clients cannot fill the log.
-        let checked = self.node.store.read().check_token(&name, &secret_hash, now()).cloned();
+        let checked = self.node.store.read().check_join_token(&name, &secret_hash, now()).cloned();
         let spec = checked?;
         let redeem = RedeemToken { name, secret_hash, instance: instance.clone() };
         if let Some(cluster) = &spec.cluster {
-            self.check_vacant(cluster, &redeem).await?;
+            self.reject_duplicate_agent(cluster, &redeem).await?;
         }
         if spec.role == JoinRole::Member {
             self.check_new_member(&instance, &request.address)?;
@@ -61,16 +64,16 @@ impl JoinService {
         let domain = domain_of(spec.cluster.as_ref());
         let id = SpiffeId::component(&domain, spec.role.role(), &instance);
         // Sign before the token is consumed, so that a bad request does not waste it.
-        let mut credentials = certify(&self.node, &id, &request.certificate_request)?;
+        let mut credentials = issue_credentials(&self.node, &id, &request.certificate_request)?;
         let token =
             Some(redeem.name.clone()).filter(|_| Format::from(request.format) >= Format::EIGHTH);
         let actor = format!("token:{}", redeem.name);
         let outcome = self.node.commit(actor, None, Action::RedeemToken(redeem)).await?;
         let CommandOutcome::Redeemed(JoinTokenSpec { role, .. }) = outcome else {
-            return Err(unexpected(&outcome));
+            return Err(unexpected_outcome(&outcome));
         };
         if let Some(cluster) = &spec.cluster {
-            self.admit_agent(cluster, token).await?;
+            self.fence_previous_agent(cluster, token).await?;
         }
         if role == JoinRole::Member {
             credentials.member = Some(self.add_member(instance, request.address).await?);
@@ -81,8 +84,12 @@ impl JoinService {
 
     /// Rejects a second agent, whose first report would replace everything the first agent
     /// reported.
-    async fn check_vacant(&self, cluster: &ClusterName, redeem: &RedeemToken) -> ApiResult<()> {
-        match vacancy(&self.node, cluster, true).await {
+    async fn reject_duplicate_agent(
+        &self,
+        cluster: &ClusterName,
+        redeem: &RedeemToken,
+    ) -> ApiResult<()> {
+        match await_agent_vacancy(&self.node, cluster, true).await {
             Vacancy::Vacant => return Ok(()),
             Vacancy::Occupied => {}
             Vacancy::Undecided => {
@@ -102,7 +109,7 @@ impl JoinService {
     }
 
     /// Locks out the cluster's previous agent, whose certificate stays valid.
-    async fn admit_agent(
+    async fn fence_previous_agent(
         &self,
         cluster: &ClusterName,
         token: Option<ResourceName>,
@@ -146,7 +153,7 @@ impl JoinService {
         let raft_id = self.reserve_raft_id(name, address).await?;
         let id = MemberId::new(raft_id)
             .ok_or_else(|| Problem::new(Code::Internal, "a member id of zero"))?;
-        self.node.forward.change(MembershipChange::AddLearner(id)).await?;
+        self.node.forwarder.change_membership(MembershipChange::AddLearner(id)).await?;
         let members = self.node.members.all().into_iter().map(|known| MemberAddress {
             member_id: known.raft_id,
             address: known.address,
@@ -154,8 +161,8 @@ impl JoinService {
         });
         // Catch up, so as not to hand out a key that was replaced before this node was added. A
         // learner does not count towards the quorum of this read.
-        self.node.catch_up().await?;
-        let seal_key = self.node.authority.keys().get(self.node.store.read().seal());
+        self.node.read_barrier().await?;
+        let seal_key = self.node.authority.keys().get(self.node.store.read().sealing_key_id());
         let seal_key = seal_key.map_err(|error| Problem::new(Code::Internal, error.to_string()))?;
         Ok(MemberSecrets {
             member_id: raft_id,
@@ -167,13 +174,17 @@ impl JoinService {
 
 /// Waits, with a timeout, until it is known whether the cluster's agent is alive. With
 /// `needs_all_nodes`, also waits for an agent that may be connected to an unreachable node.
-pub(super) async fn vacancy(node: &Node, cluster: &ClusterName, needs_all_nodes: bool) -> Vacancy {
+pub(super) async fn await_agent_vacancy(
+    node: &Node,
+    cluster: &ClusterName,
+    needs_all_nodes: bool,
+) -> Vacancy {
     let began = Instant::now();
     loop {
-        let (at, gathered) = node.members.gather_shared(|| node.own_report()).await;
+        let (at, gathered) = node.members.liveness_coalesced(|| node.local_liveness()).await;
         let waited = at.saturating_duration_since(began);
         let is_unsettled = needs_all_nodes && !gathered.warnings.is_empty();
-        let vacancy = join::vacancy(&gathered.merged.agent(cluster), waited, is_unsettled);
+        let vacancy = join::vacancy(&gathered.merged.agent_contact(cluster), waited, is_unsettled);
         if vacancy != Vacancy::Undecided || waited > 2 * limits::LEASE {
             return vacancy;
         }

@@ -11,7 +11,7 @@ use rialto_wire::grpc::members_server::Members;
 use rialto_wire::grpc::{
     AddSealKeyReply, AddSealKeyRequest, DismissReply, DismissRequest, ExplainAnswer, ExplainRelay,
     ObservedReply, ObservedRequest, QuotaReply, QuotaRequest, TrafficReply, TrafficRequest,
-    problem_status,
+    problem_to_status,
 };
 use rialto_wire::transport::PeerIdentity;
 use tonic::{Request, Response, Status};
@@ -27,7 +27,7 @@ pub(super) struct MembersService {
     pub(super) subscribers: Arc<Subscribers>,
 }
 
-fn check_member<T>(request: &Request<T>) -> Result<(), Status> {
+fn authenticate_member<T>(request: &Request<T>) -> Result<(), Status> {
     let is_member = match request.extensions().get::<PeerIdentity>() {
         Some(PeerIdentity(Some(id))) => {
             id.trust_domain() == bridge_trust_domain()
@@ -39,7 +39,7 @@ fn check_member<T>(request: &Request<T>) -> Result<(), Status> {
         return Ok(());
     }
     let text = "only control plane nodes may call this service";
-    Err(problem_status(&Problem::new(Code::IdentityRefused, text)))
+    Err(problem_to_status(&Problem::new(Code::IdentityRefused, text)))
 }
 
 #[tonic::async_trait]
@@ -48,8 +48,8 @@ impl Members for MembersService {
         &self,
         request: Request<ObservedRequest>,
     ) -> Result<Response<ObservedReply>, Status> {
-        check_member(&request)?;
-        let report = self.node.own_report();
+        authenticate_member(&request)?;
+        let report = self.node.local_liveness();
         let observed = serde_json::to_vec(&report).expect("text keys only").into();
         Ok(Response::new(ObservedReply { observed, format: Format::CURRENT.into() }))
     }
@@ -58,7 +58,7 @@ impl Members for MembersService {
         &self,
         request: Request<ExplainRelay>,
     ) -> Result<Response<ExplainAnswer>, Status> {
-        check_member(&request)?;
+        authenticate_member(&request)?;
         let relay = request.into_inner();
         let cluster = relay
             .cluster
@@ -75,15 +75,15 @@ impl Members for MembersService {
         &self,
         request: Request<TrafficRequest>,
     ) -> Result<Response<TrafficReply>, Status> {
-        check_member(&request)?;
-        Ok(Response::new(self.subscribers.traffic.since(request.get_ref(), Instant::now())))
+        authenticate_member(&request)?;
+        Ok(Response::new(self.subscribers.traffic.next_page(request.get_ref(), Instant::now())))
     }
 
     async fn dismiss(
         &self,
         request: Request<DismissRequest>,
     ) -> Result<Response<DismissReply>, Status> {
-        check_member(&request)?;
+        authenticate_member(&request)?;
         let DismissRequest { member_id, epoch } = request.into_inner();
         let is_target = self.node.raft.status().borrow().member.get() == member_id;
         if !is_target || epoch <= self.node.store.read().revision().epoch {
@@ -97,15 +97,15 @@ impl Members for MembersService {
         &self,
         request: Request<AddSealKeyRequest>,
     ) -> Result<Response<AddSealKeyReply>, Status> {
-        check_member(&request)?;
+        authenticate_member(&request)?;
         let key = request.into_inner().key[..].try_into();
         let key = key.map_err(|_| Status::invalid_argument("a sealing key has 32 bytes"))?;
         let added = add_seal_key(&self.node, SealKey::from_bytes(key)).await;
-        added.map(|()| Response::new(AddSealKeyReply {})).map_err(|it| problem_status(&it))
+        added.map(|()| Response::new(AddSealKeyReply {})).map_err(|it| problem_to_status(&it))
     }
 
     async fn quota(&self, request: Request<QuotaRequest>) -> Result<Response<QuotaReply>, Status> {
-        check_member(&request)?;
+        authenticate_member(&request)?;
         let term = self.node.raft.status().borrow().term;
         let reply =
             self.subscribers.quotas.handle_request(request.into_inner(), term, Instant::now());

@@ -23,7 +23,7 @@ use super::status::{self, StatusBuilder};
 use super::watch;
 use super::write::write;
 use crate::node::Node;
-use crate::problem::unexpected;
+use crate::problem::unexpected_outcome;
 use crate::store::CommandOutcome;
 
 #[derive(Debug)]
@@ -34,11 +34,11 @@ pub(super) struct ResourceService {
 #[async_trait]
 impl ResourceApi for ResourceService {
     async fn get(&self, key: Key) -> ApiResult<Document> {
-        self.node.catch_up().await?;
-        let found = problems::document(&self.node.store.copy(), &key);
+        self.node.read_barrier().await?;
+        let found = problems::with_problems(&self.node.store.copy(), &key);
         let mut document = found.ok_or_else(|| not_found(&key))?;
         if status::has_live_status(key.kind) {
-            let gathered = self.node.gather().await;
+            let gathered = self.node.gather_liveness().await;
             StatusBuilder(&self.node.store).add_status(&mut document, &gathered);
         }
         Ok(document)
@@ -50,7 +50,7 @@ impl ResourceApi for ResourceService {
         namespace: Option<Namespace>,
         page: PageRequest,
     ) -> ApiResult<DocumentList> {
-        self.node.catch_up().await?;
+        self.node.read_barrier().await?;
         let after =
             page.continue_token.as_deref().map(|text| decode_continue(text, kind)).transpose()?;
         let (mut items, remaining, revision, last) = {
@@ -63,12 +63,12 @@ impl ResourceApi for ResourceService {
             let remaining = keys.len().saturating_sub(page.limit);
             keys.truncate(page.limit);
             let items: Vec<Document> =
-                keys.iter().filter_map(|key| problems::document(&state, key)).collect();
+                keys.iter().filter_map(|key| problems::with_problems(&state, key)).collect();
             (items, remaining, state.revision(), keys.pop())
         };
         let mut warnings = Vec::new();
         if status::has_live_status(kind) {
-            let gathered = self.node.gather().await;
+            let gathered = self.node.gather_liveness().await;
             for document in &mut items {
                 StatusBuilder(&self.node.store).add_status(document, &gathered);
             }
@@ -95,8 +95,11 @@ impl ResourceApi for ResourceService {
             let state = self.node.store.copy();
             if state.cluster(&name).is_none() {
                 let domain = trust_domain(&name);
-                fresh_issuer =
-                    Some(self.node.authority.create_issuer(&domain, state.seal(), now())?);
+                fresh_issuer = Some(self.node.authority.create_issuer(
+                    &domain,
+                    state.sealing_key_id(),
+                    now(),
+                )?);
             }
         }
         let put = Put { resource, precondition, fresh_issuer };
@@ -118,10 +121,10 @@ impl ResourceApi for ResourceService {
         namespace: Option<Namespace>,
         since: Option<Revision>,
     ) -> ApiResult<BoxStream<'static, WatchEvent>> {
-        self.node.catch_up().await?;
+        self.node.read_barrier().await?;
         let permit = self.node.metrics.acquire_watch()?;
         let events = watch::events(self.node.clone(), kind, namespace, since);
-        let events = events.take_until(self.node.shutdown.stop.clone().cancelled_owned());
+        let events = events.take_until(self.node.shutdown.rest.clone().cancelled_owned());
         Ok(events
             .map(move |event| {
                 let _permit = &permit;
@@ -131,7 +134,7 @@ impl ResourceApi for ResourceService {
     }
 
     async fn history(&self, count: usize) -> ApiResult<History> {
-        self.node.catch_up().await?;
+        self.node.read_barrier().await?;
         Ok(self.node.store.read().history(count))
     }
 
@@ -139,10 +142,10 @@ impl ResourceApi for ResourceService {
         let WriteContext { actor, reason, dry_run } = context;
         let action = Action::Revert { to };
         let (revision, changes) = if dry_run {
-            self.node.catch_up().await?;
+            self.node.read_barrier().await?;
             let command =
                 Command { now: now(), actor: actor.clone(), reason: reason.clone(), action };
-            let (_, applied) = self.node.store.copy().preview(command);
+            let (_, applied) = self.node.store.copy().dry_run(command);
             let changes = match applied.outcome? {
                 Success::Reverted(changes) => changes,
                 Success::Written(_) | Success::Redeemed(_) | Success::Accepted => Vec::new(),
@@ -151,7 +154,7 @@ impl ResourceApi for ResourceService {
         } else {
             let outcome = self.node.commit(actor.clone(), reason.clone(), action).await?;
             let CommandOutcome::Reverted { revision, changes } = outcome else {
-                return Err(unexpected(&outcome));
+                return Err(unexpected_outcome(&outcome));
             };
             (revision, changes)
         };
@@ -160,8 +163,8 @@ impl ResourceApi for ResourceService {
     }
 
     async fn undo(&self, revision: Revision, context: WriteContext) -> ApiResult<HistoryEntry> {
-        self.node.catch_up().await?;
-        let action = self.node.store.read().undo(revision)?;
+        self.node.read_barrier().await?;
+        let action = self.node.store.read().plan_undo(revision)?;
         let summary = format!("undo {revision}");
         let reason = context.reason.clone().unwrap_or_else(|| summary.clone());
         let context = WriteContext { reason: Some(reason), ..context };

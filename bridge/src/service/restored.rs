@@ -21,10 +21,12 @@ pub(super) async fn reconcile_after_restore(
         return;
     }
     let catching_up = async {
-        while node.store.read().has_lost(current) && !adopt(node, cluster, addresses).await {
+        while node.store.read().has_lost_revision(current)
+            && !adopt_addresses(node, cluster, addresses).await
+        {
             sleep(limits::VACANCY_POLL_INTERVAL).await;
         }
-        while !are_agents_back(node).await {
+        while !agents_reconnected(node).await {
             sleep(limits::HEARTBEAT_INTERVAL).await;
         }
         // An agent reports as soon as it is connected.
@@ -36,12 +38,12 @@ pub(super) async fn reconcile_after_restore(
 }
 
 /// Adopts the subscriber's addresses. Returns `false` if the call should be retried.
-async fn adopt(node: &Node, cluster: &ClusterName, addresses: &[u8]) -> bool {
+async fn adopt_addresses(node: &Node, cluster: &ClusterName, addresses: &[u8]) -> bool {
     // Subscribers of earlier releases send none.
     let Ok(addresses) = serde_json::from_slice(addresses) else { return true };
     // Clients already use the addresses that another subscriber of the cluster got after the
     // restore.
-    let gathered = node.gather().await;
+    let gathered = node.gather_liveness().await;
     let epoch = node.store.read().revision().epoch;
     let mut acked =
         gathered.merged.subscribers_of(cluster).filter_map(|subscriber| subscriber.acked);
@@ -53,16 +55,17 @@ async fn adopt(node: &Node, cluster: &ClusterName, addresses: &[u8]) -> bool {
     let state = node.store.copy();
     let command =
         Command { now: now(), actor: actor.clone(), reason: None, action: action.clone() };
-    if state.preview(command).1.revision == state.revision() {
+    if state.dry_run(command).1.revision == state.revision() {
         return true;
     }
     !node.commit(actor, None, action).await.is_err_and(|problem| problem.code.is_retryable())
 }
 
 /// Ignores clusters that are drained or never had an agent.
-async fn are_agents_back(node: &Node) -> bool {
-    let gathered = node.gather_cached().await;
+async fn agents_reconnected(node: &Node) -> bool {
+    let gathered = node.liveness_cached().await;
     let state = node.store.read();
-    let mut awaited = state.clusters().filter(|it| it.position.is_some() && !it.spec.drained);
-    awaited.all(|view| gathered.merged.agent(view.name).state == ContactState::Connected)
+    let mut awaited =
+        state.clusters().filter(|it| it.report_revision.is_some() && !it.spec.drained);
+    awaited.all(|view| gathered.merged.agent_contact(view.name).state == ContactState::Connected)
 }

@@ -27,7 +27,7 @@ use crate::traffic::TrafficStore;
 pub(super) struct RolloutService {
     node: Arc<Node>,
     traffic: Arc<TrafficStore>,
-    /// This node's traffic statistics for each open rollout.
+    /// This node's traffic statistics for each active rollout.
     monitors: Mutex<BTreeMap<ServiceName, RolloutMonitor>>,
 }
 
@@ -40,24 +40,24 @@ impl RolloutService {
     /// leader. Followers measure too, so that a new leader has data older than the five-minute
     /// traffic window.
     pub(super) async fn run(&self) {
-        let mut ticks = tokio::time::interval(limits::TRAFFIC_STEP);
+        let mut ticks = tokio::time::interval(limits::TRAFFIC_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            let open = self.open_rollouts();
+            let open = self.active_rollouts();
             lock(&self.monitors).retain(|service, _| open.iter().any(|(open, _)| open == service));
             if open.is_empty() {
                 continue;
             }
             if !self.node.is_leader() {
-                let window = self.traffic.merged(&self.node.store).await;
+                let window = self.traffic.fetch_window(&self.node.store).await;
                 for (service, rollout) in &open {
-                    self.observe(service, rollout, &window);
+                    self.update_monitor(service, rollout, &window);
                 }
                 continue;
             }
             // A new leader may not have applied its predecessor's commands yet.
-            match self.node.catch_up().await {
+            match self.node.read_barrier().await {
                 Ok(()) => self.advance_rollouts().await,
                 Err(problem) => tracing::debug!(%problem, "rollouts wait for a quorum"),
             }
@@ -65,7 +65,7 @@ impl RolloutService {
     }
 
     /// Updates and returns the rollout's statistics, and the time at which to evaluate them.
-    fn observe(
+    fn update_monitor(
         &self,
         service: &ServiceName,
         rollout: &RolloutRecord,
@@ -73,22 +73,23 @@ impl RolloutService {
     ) -> (CanaryMetrics, Timestamp) {
         let mut monitors = lock(&self.monitors);
         let monitor = monitors.entry(service.clone()).or_default();
-        let now = monitor.clock(rollout, now(), Instant::now());
+        let now = monitor.evaluation_time(rollout, now(), Instant::now());
         (monitor.observe(service, rollout, window, now), now)
     }
 
-    fn open_rollouts(&self) -> Vec<(ServiceName, RolloutRecord)> {
+    fn active_rollouts(&self) -> Vec<(ServiceName, RolloutRecord)> {
         let state = self.node.store.read();
         let open = state.rollouts().filter(|(_, rollout)| rollout.phase.is_active());
         open.map(|(service, rollout)| (service.clone(), rollout.clone())).collect()
     }
 
     async fn advance_rollouts(&self) {
-        let window = self.traffic.merged(&self.node.store).await;
-        for (service, rollout) in self.open_rollouts() {
+        let window = self.traffic.fetch_window(&self.node.store).await;
+        for (service, rollout) in self.active_rollouts() {
             let by_hand = self.node.store.read().manual_change(&service);
-            let (stats, now) = self.observe(&service, &rollout, &window);
-            let NextAction::Propose(order) = rollout::next(&rollout, by_hand, &stats, now) else {
+            let (stats, now) = self.update_monitor(&service, &rollout, &window);
+            let NextAction::Propose(order) = rollout::next_action(&rollout, by_hand, &stats, now)
+            else {
                 continue;
             };
             // Another node may be the leader by now.
@@ -122,12 +123,12 @@ impl RolloutApi for RolloutService {
         request: RolloutRequest,
         context: WriteContext,
     ) -> ApiResult<WriteResponse> {
-        self.node.catch_up().await?;
+        self.node.read_barrier().await?;
         let RolloutRequest { to, plan, deadline, force, .. } = request;
         let proposal = {
             let state = self.node.store.read();
             let weights = [(to.clone(), 1)].into();
-            let to = if state.names_clusters(&parent, &weights) {
+            let to = if state.is_cluster_split(&parent, &weights) {
                 BackendRef::in_cluster(&parent, &to, 1)
             } else {
                 if !force {
@@ -140,28 +141,28 @@ impl RolloutApi for RolloutService {
         write_proposal(&self.node, proposal, context).await
     }
 
-    async fn steer(
+    async fn control(
         &self,
         parent: ServiceName,
         steer: RolloutControl,
         context: WriteContext,
     ) -> ApiResult<WriteResponse> {
-        self.node.catch_up().await?;
-        let action = self.node.store.read().steer(&parent, steer)?;
+        self.node.read_barrier().await?;
+        let action = self.node.store.read().control_action(&parent, steer)?;
         write(&self.node, action, context).await
     }
 
     async fn list(&self) -> ApiResult<Rollouts> {
-        self.node.catch_up().await?;
-        let window = if self.open_rollouts().is_empty() {
+        self.node.read_barrier().await?;
+        let window = if self.active_rollouts().is_empty() {
             None
         } else {
-            Some(self.traffic.merged(&self.node.store).await)
+            Some(self.traffic.fetch_window(&self.node.store).await)
         };
         let state = self.node.store.copy();
         let items = state.rollouts().map(|(service, stored)| {
             let window = window.as_ref().filter(|_| stored.phase.is_active());
-            let stats = window.map(|window| self.observe(service, stored, window));
+            let stats = window.map(|window| self.update_monitor(service, stored, window));
             let (stats, now) = stats.unwrap_or_else(|| (CanaryMetrics::default(), now()));
             rollout::status(&state, service, stored, &stats, now)
         });

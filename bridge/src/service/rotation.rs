@@ -27,7 +27,7 @@ use rustls::pki_types::pem::PemObject as _;
 use super::write::write;
 use crate::authority::{SealKey, random_bytes};
 use crate::node::Node;
-use crate::problem::no_authority;
+use crate::problem::missing_ca;
 use crate::trust::{self as trusted, domain_of};
 
 #[derive(Debug)]
@@ -37,16 +37,16 @@ pub(super) struct RotationService {
 
 #[async_trait]
 impl RotationApi for RotationService {
-    async fn rotate(
+    async fn rotate_ca(
         &self,
         request: RotationRequest,
         context: WriteContext,
     ) -> ApiResult<RotationStatus> {
         let cluster = request.cluster.as_ref();
-        self.node.catch_up().await?;
+        self.node.read_barrier().await?;
         let state = self.node.store.copy();
         let status = self.rotation_status(&state, cluster).await?;
-        let Some(order) = self.rotation_order(&state, &request, &status)? else {
+        let Some(order) = self.next_action(&state, &request, &status)? else {
             return Ok(status);
         };
         let action = Action::Rotate { cluster: cluster.cloned(), order };
@@ -54,17 +54,17 @@ impl RotationApi for RotationService {
             return write(&self.node, action, context).await.map(|_| status);
         }
         self.node.commit(context.actor, context.reason, action).await?;
-        self.node.catch_up().await?;
+        self.node.read_barrier().await?;
         self.rotation_status(&self.node.store.copy(), cluster).await
     }
 
     /// Every node stores the new key first; then one command seals all CA keys with it.
     async fn replace_seal_key(&self, context: WriteContext) -> ApiResult<SealKeyReplaced> {
-        self.node.catch_up().await?;
+        self.node.read_barrier().await?;
         let state = self.node.store.copy();
         let key = SealKey::from_bytes(random_bytes()?);
         let members = state.members().map(|member| member.raft_id).collect();
-        let reseal = Reseal { seal: key.id(), members, keys: self.resealed(&state, &key)? };
+        let reseal = Reseal { seal: key.id(), members, keys: self.reseal_ca_keys(&state, &key)? };
         let keys = u32::try_from(reseal.keys.len()).unwrap_or(u32::MAX);
         let action = Action::Reseal(reseal);
         upgrade::check_write(&action, self.node.store.format())?;
@@ -78,14 +78,14 @@ impl RotationApi for RotationService {
             }
             add_seal_key(&self.node, key).await?;
             self.node.commit(context.actor, context.reason, action).await?;
-            self.node.catch_up().await?;
+            self.node.read_barrier().await?;
         }
         Ok(SealKeyReplaced { revision: self.node.store.read().revision(), keys })
     }
 }
 
 impl RotationService {
-    fn rotation_order(
+    fn next_action(
         &self,
         state: &State,
         request: &RotationRequest,
@@ -93,21 +93,22 @@ impl RotationService {
     ) -> ApiResult<Option<RotationAction>> {
         let cluster = request.cluster.as_ref();
         let domain = domain_of(cluster);
-        let rotation = authority(state, cluster)?.rotation;
+        let rotation = domain_cas(state, cluster)?.rotation;
         let requested = rotation.filter(|rotation| rotation.phase == RotationPhase::Requested);
         Ok(match request.step {
             RotationStep::Show => None,
             RotationStep::Start => {
-                let new = self.node.authority.create_issuer(&domain, state.seal(), now())?;
+                let new =
+                    self.node.authority.create_issuer(&domain, state.sealing_key_id(), now())?;
                 Some(RotationAction::Distribute(new))
             }
             RotationStep::Request if requested.is_some() => None,
             RotationStep::Request => {
-                let key = Issuer::new_key().map_err(|error| internal(&error))?;
+                let key = Issuer::new_key().map_err(|error| internal_error(&error))?;
                 Some(RotationAction::Request(self.node.authority.seal(
                     &domain,
                     &key,
-                    state.seal(),
+                    state.sealing_key_id(),
                 )?))
             }
             RotationStep::Import => {
@@ -118,7 +119,7 @@ impl RotationService {
                 })?;
                 let key = self.node.authority.unseal_key(&domain, &requested.other)?;
                 let pem = request.certificate.as_deref().unwrap_or_default();
-                let certificate = STANDARD.encode(signed_certificate(pem, &key, &domain)?);
+                let certificate = STANDARD.encode(verify_imported_ca(pem, &key, &domain)?);
                 Some(RotationAction::Distribute(trust::SealedCa {
                     certificate,
                     ..requested.other.clone()
@@ -129,7 +130,7 @@ impl RotationService {
                     rotation.filter(|it| it.phase == RotationPhase::Distributing)
                 {
                     let successor = crate::authority::trust_anchor(&domain, &rotation.other)?;
-                    check_valid(&successor).map_err(|refusal| {
+                    check_validity_period(&successor).map_err(|refusal| {
                         refusal.with_hint("check the clocks; `--abort` discards this CA")
                     })?;
                 }
@@ -146,8 +147,8 @@ impl RotationService {
         cluster: Option<&ClusterName>,
     ) -> ApiResult<RotationStatus> {
         let domain = domain_of(cluster);
-        let rotation = authority(state, cluster)?.rotation;
-        let bundle = trusted::bundle(state);
+        let rotation = domain_cas(state, cluster)?.rotation;
+        let bundle = trusted::trust_bundle(state);
         let unusable = || Problem::new(Code::Internal, "the CA in the state cannot be used");
         let signer = bundle.anchors(&domain).first().ok_or_else(unusable)?;
         let mut status = RotationStatus {
@@ -161,17 +162,17 @@ impl RotationService {
         let Some(rotation) = rotation else { return Ok(status) };
         if rotation.phase == RotationPhase::Requested {
             let key = self.node.authority.unseal_key(&domain, &rotation.other)?;
-            let request = Issuer::request(&domain, &key);
-            status.certificate_request = Some(request.map_err(|error| internal(&error))?);
+            let request = Issuer::ca_csr(&domain, &key);
+            status.certificate_request = Some(request.map_err(|error| internal_error(&error))?);
             return Ok(status);
         }
-        let gathered = self.node.gather().await;
-        let expected = |cluster: Option<&ClusterName>| trusted::expected(&bundle, cluster);
+        let gathered = self.node.gather_liveness().await;
+        let expected = |cluster: Option<&ClusterName>| trusted::expected_digest(&bundle, cluster);
         let observed = RotationProgress {
             state,
             liveness: &gathered.merged,
             reports: &gathered.members,
-            expected: &expected,
+            expected_ca_digest: &expected,
             can_sign: signer.is_valid(now()),
             now: now(),
         };
@@ -181,10 +182,10 @@ impl RotationService {
     }
 
     /// Maps each sealed CA key to the same key sealed with `key`.
-    fn resealed(&self, state: &State, key: &SealKey) -> ApiResult<BTreeMap<String, String>> {
+    fn reseal_ca_keys(&self, state: &State, key: &SealKey) -> ApiResult<BTreeMap<String, String>> {
         let next = crate::authority::CertAuthority::new(key.clone(), Duration::ZERO);
         let mut keys = BTreeMap::new();
-        for (cluster, authority) in state.authorities() {
+        for (cluster, authority) in state.all_cas() {
             let domain = domain_of(cluster);
             for issuer in authority.all() {
                 let opened = self.node.authority.unseal_key(&domain, issuer)?;
@@ -198,23 +199,23 @@ impl RotationService {
 
 pub(super) async fn add_seal_key(node: &Node, key: SealKey) -> ApiResult<()> {
     // Promoting a key deletes the others, so finish the previous rotation's promotion first.
-    node.catch_up().await?;
+    node.read_barrier().await?;
     let keys = node.authority.keys();
-    let promoted = keys.promote(node.store.read().seal());
-    promoted.and_then(|()| keys.add(key)).map_err(|error| internal(&error))
+    let promoted = keys.promote(node.store.read().sealing_key_id());
+    promoted.and_then(|()| keys.add_pending(key)).map_err(|error| internal_error(&error))
 }
 
-fn authority<'a>(state: &'a State, cluster: Option<&ClusterName>) -> ApiResult<DomainCas<'a>> {
-    state.authority(cluster).ok_or_else(|| no_authority(cluster))
+fn domain_cas<'a>(state: &'a State, cluster: Option<&ClusterName>) -> ApiResult<DomainCas<'a>> {
+    state.cas(cluster).ok_or_else(|| missing_ca(cluster))
 }
 
-fn internal(error: &dyn std::error::Error) -> Problem {
+fn internal_error(error: &dyn std::error::Error) -> Problem {
     Problem::new(Code::Internal, Chain(error).to_string())
 }
 
 /// Rejects a CA outside its validity period, which would block all renewals. A certificate that
 /// cannot be parsed is rejected elsewhere.
-fn check_valid(certificate: &[u8]) -> ApiResult<()> {
+fn check_validity_period(certificate: &[u8]) -> ApiResult<()> {
     let Some(ca) = TrustAnchor::parse(certificate).ok().filter(|ca| !ca.is_valid(now())) else {
         return Ok(());
     };
@@ -225,10 +226,11 @@ fn check_valid(certificate: &[u8]) -> ApiResult<()> {
 }
 
 /// The first certificate of `pem` (DER), if components would accept what it signs with `key`.
-fn signed_certificate(pem: &str, key: &[u8], domain: &TrustDomain) -> ApiResult<Vec<u8>> {
+fn verify_imported_ca(pem: &str, key: &[u8], domain: &TrustDomain) -> ApiResult<Vec<u8>> {
     if let Ok(der) = CertificateDer::from_pem_slice(pem.as_bytes()) {
         let hint = "have the request signed again, with other dates";
-        check_valid(&der).map_err(|refusal| refusal.with_field("certificate").with_hint(hint))?;
+        check_validity_period(&der)
+            .map_err(|refusal| refusal.with_field("certificate").with_hint(hint))?;
     }
     let tried = || -> anyhow::Result<Vec<u8>> {
         let der = CertificateDer::from_pem_slice(pem.as_bytes());

@@ -17,7 +17,7 @@ use rialto_types::object::{Category, Key, Kind, Resource};
 use rialto_wire::identity::now;
 use rialto_wire::rest::{ActionWrites, ApiResult, TrafficApi, WriteContext};
 
-use super::write::{preview, write, write_proposal};
+use super::write::{dry_run_write, write, write_proposal};
 use crate::node::Node;
 
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub(super) struct SteeringService {
 
 #[async_trait]
 impl TrafficApi for SteeringService {
-    async fn drain(
+    async fn set_drained(
         &self,
         cluster: ClusterName,
         drained: bool,
@@ -49,11 +49,11 @@ impl TrafficApi for SteeringService {
         request: ShiftRequest,
         context: WriteContext,
     ) -> ApiResult<WriteResponse> {
-        self.node.catch_up().await?;
+        self.node.read_barrier().await?;
         let ShiftRequest { weights, header, force, reason: _ } = request;
         let is_moving =
             self.node.store.read().rollout(&parent).is_some_and(|it| it.phase.is_active());
-        let names_clusters = self.node.store.read().names_clusters(&parent, &weights);
+        let names_clusters = self.node.store.read().is_cluster_split(&parent, &weights);
         if !names_clusters && !force {
             self.node.store.read().check_shift(&parent, &weights)?;
         }
@@ -78,10 +78,10 @@ impl TrafficApi for SteeringService {
         request: UnshiftRequest,
         context: WriteContext,
     ) -> ApiResult<ActionWrites> {
-        self.node.catch_up().await?;
+        self.node.read_barrier().await?;
         let state = self.node.store.copy();
-        let documents =
-            Kind::of(Category::Route).flat_map(|kind| state.list(kind, Some(&service.namespace)));
+        let documents = Kind::in_category(Category::Route)
+            .flat_map(|kind| state.list(kind, Some(&service.namespace)));
         let routes: Vec<Resource> = documents.filter_map(|it| it.into_resource().ok()).collect();
         let scope = if request.header { UnshiftScope::ByHeader } else { UnshiftScope::All };
         let unshift = shift::unshift(&service, scope, &routes);
@@ -111,17 +111,17 @@ impl TrafficApi for SteeringService {
         request: Option<FaultRequest>,
         context: WriteContext,
     ) -> ApiResult<ActionWrites> {
-        self.node.catch_up().await?;
+        self.node.read_barrier().await?;
         let mut state = self.node.store.copy();
         let read = state.revision();
         let actions = match request {
-            Some(request) => state.start_fault(&service, &request, now())?,
-            None => state.stop_faults(&service)?,
+            Some(request) => state.plan_fault_start(&service, &request, now())?,
+            None => state.plan_fault_stop(&service)?,
         };
         let mut written = Vec::new();
         for action in actions {
             written.push(match context.dry_run {
-                true => preview(&self.node, action, context.clone(), &mut state).await?,
+                true => dry_run_write(&self.node, action, context.clone(), &mut state).await?,
                 false => write(&self.node, action, context.clone()).await?,
             });
         }

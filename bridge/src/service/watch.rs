@@ -24,7 +24,7 @@ struct WatchCursor {
     kind: Kind,
     namespace: Option<Namespace>,
     /// `None` before the list was sent.
-    sent: Option<Revision>,
+    sent_revision: Option<Revision>,
 }
 
 /// Streams the events of one kind after `since`.
@@ -36,11 +36,11 @@ pub(super) fn events(
 ) -> BoxStream<'static, WatchEvent> {
     let mut revisions = node.store.watch();
     revisions.mark_changed();
-    let position = WatchCursor { node, revisions, kind, namespace, sent: since };
+    let position = WatchCursor { node, revisions, kind, namespace, sent_revision: since };
     let batches = futures::stream::unfold(position, async |mut position| {
         position.revisions.changed().await.ok()?;
         position.revisions.borrow_and_update();
-        let mut batch = position.next();
+        let mut batch = position.next_batch();
         position.add_status(&mut batch).await;
         Some((futures::stream::iter(batch), position))
     });
@@ -48,10 +48,10 @@ pub(super) fn events(
 }
 
 impl WatchCursor {
-    fn next(&mut self) -> Vec<WatchEvent> {
+    fn next_batch(&mut self) -> Vec<WatchEvent> {
         let state = self.node.store.read();
-        let sent = self.sent.replace(state.revision());
-        batch(&state, self.kind, self.namespace.as_ref(), sent)
+        let sent = self.sent_revision.replace(state.revision());
+        events_since(&state, self.kind, self.namespace.as_ref(), sent)
     }
 
     async fn add_status(&self, batch: &mut [WatchEvent]) {
@@ -59,7 +59,7 @@ impl WatchCursor {
         if !status::has_live_status(self.kind) || !has_put {
             return;
         }
-        let gathered = self.node.gather().await;
+        let gathered = self.node.gather_liveness().await;
         for event in batch {
             if let WatchEvent::Put(document) = event {
                 StatusBuilder(&self.node.store).add_status(document, &gathered);
@@ -70,7 +70,7 @@ impl WatchCursor {
 
 /// Returns the events after `sent`. Clients must resume from the bookmark at the end, because a
 /// batch is not ordered by revision.
-fn batch(
+fn events_since(
     state: &State,
     kind: Kind,
     namespace: Option<&Namespace>,
@@ -89,11 +89,12 @@ fn batch(
     let is_match = |key: &Key| {
         key.kind == kind && namespace.is_none_or(|of| key.namespace.as_ref() == Some(of))
     };
-    let events =
-        changed.into_iter().filter(is_match).map(|key| match problems::document(state, &key) {
+    let events = changed.into_iter().filter(is_match).map(|key| {
+        match problems::with_problems(state, &key) {
             Some(document) => WatchEvent::Put(Box::new(document)),
             None => WatchEvent::Delete(key),
-        });
+        }
+    });
     events.chain([bookmark]).collect()
 }
 
@@ -102,7 +103,8 @@ fn list(
     kind: Kind,
     namespace: Option<&Namespace>,
 ) -> impl Iterator<Item = WatchEvent> + use<> {
-    let documents = state.keys(kind, namespace).filter_map(|key| problems::document(state, &key));
+    let documents =
+        state.keys(kind, namespace).filter_map(|key| problems::with_problems(state, &key));
     let events: Vec<_> = documents.map(|it| WatchEvent::Put(Box::new(it))).collect();
     events.into_iter()
 }

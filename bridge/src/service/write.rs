@@ -12,7 +12,7 @@ use rialto_wire::identity::now;
 use rialto_wire::rest::{ApiResult, WriteContext};
 
 use crate::node::Node;
-use crate::problem::unexpected;
+use crate::problem::unexpected_outcome;
 use crate::store::CommandOutcome;
 
 pub(super) async fn write(
@@ -21,11 +21,13 @@ pub(super) async fn write(
     context: WriteContext,
 ) -> ApiResult<WriteResponse> {
     if context.dry_run {
-        node.catch_up().await?;
-        return preview(node, action, context, &mut node.store.copy()).await;
+        node.read_barrier().await?;
+        return dry_run_write(node, action, context, &mut node.store.copy()).await;
     }
     let outcome = node.commit(context.actor, context.reason, action).await?;
-    let CommandOutcome::Written(written) = outcome else { return Err(unexpected(&outcome)) };
+    let CommandOutcome::Written(written) = outcome else {
+        return Err(unexpected_outcome(&outcome));
+    };
     Ok(with_warnings(node, *written, &node.store.copy()).await)
 }
 
@@ -41,7 +43,7 @@ pub(super) async fn write_proposal(
 }
 
 /// Performs a dry run, and applies it to `copy`.
-pub(super) async fn preview(
+pub(super) async fn dry_run_write(
     node: &Node,
     action: Action,
     context: WriteContext,
@@ -49,9 +51,9 @@ pub(super) async fn preview(
 ) -> ApiResult<WriteResponse> {
     node.check_format(&action).await?;
     let command = Command { now: now(), actor: context.actor, reason: context.reason, action };
-    let (after, applied) = copy.preview(command);
+    let (after, applied) = copy.dry_run(command);
     *copy = after;
-    Ok(with_warnings(node, applied.into_written()?, copy).await)
+    Ok(with_warnings(node, applied.into_write_response()?, copy).await)
 }
 
 /// Adds warnings for settings that cannot take effect, and for gateways too old to apply the
@@ -61,8 +63,8 @@ async fn with_warnings(node: &Node, written: WriteResponse, state: &State) -> Wr
     let key = written.after.as_ref().and_then(Document::key);
     let format = key.and_then(|key| state.resource(&key)).map(Resource::format);
     if let Some(format) = format.filter(|format| *format > Format::FIRST) {
-        let gathered = node.gather_cached().await;
-        written.warnings.extend(liveness::outdated(&gathered.merged.subscribers, format));
+        let gathered = node.liveness_cached().await;
+        written.warnings.extend(liveness::outdated_warnings(&gathered.merged.subscribers, format));
     }
     written
 }
@@ -71,7 +73,7 @@ async fn with_warnings(node: &Node, written: WriteResponse, state: &State) -> Wr
 fn with_problems(written: WriteResponse, state: &State) -> WriteResponse {
     let key = written.after.as_ref().and_then(Document::key);
     let Some(resource) = key.as_ref().and_then(|key| state.resource(key)) else { return written };
-    let warnings = problems::of(state, resource).into_iter().map(|problem| {
+    let warnings = problems::find(state, resource).into_iter().map(|problem| {
         let Problem { detail, field, hint, .. } = problem;
         let field = field.map(|field| format!("`{field}`: ")).unwrap_or_default();
         let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();

@@ -18,7 +18,7 @@ struct FailureWindow {
 }
 
 impl FailureWindow {
-    fn ends(&self) -> Instant {
+    fn expires_at(&self) -> Instant {
         self.since + limits::SIGN_IN_WINDOW
     }
 }
@@ -27,15 +27,15 @@ impl SignInLimiter {
     /// Checks whether the address may try. The error is how long it must wait.
     pub(super) fn check(&self, from: IpAddr, now: Instant) -> Result<(), Duration> {
         let window = self.failures.get(&self.key_for(from));
-        let window = window.filter(|window| now < window.ends());
+        let window = window.filter(|window| now < window.expires_at());
         match window.filter(|window| window.count >= limits::SIGN_IN_FAILURES_MAX) {
-            Some(window) => Err(window.ends().saturating_duration_since(now)),
+            Some(window) => Err(window.expires_at().saturating_duration_since(now)),
             None => Ok(()),
         }
     }
 
-    pub(super) fn failed(&mut self, from: IpAddr, now: Instant) {
-        self.failures.retain(|_, window| now < window.ends());
+    pub(super) fn record_failure(&mut self, from: IpAddr, now: Instant) {
+        self.failures.retain(|_, window| now < window.expires_at());
         let key = self.key_for(from);
         let window = self.failures.entry(key).or_insert(FailureWindow { since: now, count: 0 });
         window.count += 1;

@@ -36,7 +36,7 @@ fn repeated_failures_are_throttled() {
     let start = Instant::now();
     for _ in 0..limits::SIGN_IN_FAILURES_MAX {
         assert_eq!(attempts.check(address(1), start), Ok(()));
-        attempts.failed(address(1), start);
+        attempts.record_failure(address(1), start);
     }
     assert_eq!(attempts.check(address(1), start), Err(limits::SIGN_IN_WINDOW));
     assert_eq!(attempts.check(address(2), start), Ok(()), "others need not wait");
@@ -48,33 +48,33 @@ fn memory_is_bounded_for_many_client_addresses() {
     let mut attempts = SignInLimiter::default();
     let start = Instant::now();
     for number in 0..u32::try_from(2 * limits::SIGN_IN_ADDRESSES_MAX).expect("small") {
-        attempts.failed(Ipv4Addr::from_bits(0x0a00_0000 + number).into(), start);
+        attempts.record_failure(Ipv4Addr::from_bits(0x0a00_0000 + number).into(), start);
     }
     assert_eq!(attempts.check(address(9), start), Err(limits::SIGN_IN_WINDOW));
     let late = start + limits::SIGN_IN_WINDOW;
-    attempts.failed(address(9), late);
+    attempts.record_failure(address(9), late);
     assert_eq!(attempts.check(address(9), late), Ok(()), "old failures are forgotten");
 }
 
 #[test]
 fn a_session_sealed_with_another_key_or_purpose_is_rejected() {
     let own = SealKey::from_bytes([7; 32]).derive("session a");
-    let sealed = own.seal(b"content", CONTEXT).expect("sealed");
-    assert_eq!(own.open(&sealed, CONTEXT).expect("its own"), b"content");
+    let sealed = own.seal(b"content", SESSION_AAD).expect("sealed");
+    assert_eq!(own.unseal(&sealed, SESSION_AAD).expect("its own"), b"content");
     let member = SealKey::from_bytes([7; 32]).derive("session a");
-    assert_eq!(member.open(&sealed, CONTEXT).expect("another member's"), b"content");
+    assert_eq!(member.unseal(&sealed, SESSION_AAD).expect("another member's"), b"content");
     let others = [
         SealKey::from_bytes([7; 32]),
         SealKey::from_bytes([7; 32]).derive("session b"),
         SealKey::from_bytes([8; 32]).derive("session a"),
     ];
     for other in others {
-        assert!(other.open(&sealed, CONTEXT).is_err());
+        assert!(other.unseal(&sealed, SESSION_AAD).is_err());
     }
-    assert!(own.open(&sealed, "east.rialto").is_err());
+    assert!(own.unseal(&sealed, "east.rialto").is_err());
     for at in 0..sealed.len() {
         let mut changed = sealed.clone();
         changed[at] ^= 1;
-        assert!(own.open(&changed, CONTEXT).is_err(), "byte {at}");
+        assert!(own.unseal(&changed, SESSION_AAD).is_err(), "byte {at}");
     }
 }

@@ -36,21 +36,21 @@ fn mirror() -> TrafficReplica {
 }
 
 fn requests(rings: &MetricsStore, now: Instant) -> Vec<u64> {
-    let reported = rings.since(0, usize::MAX, now).reports;
+    let reported = rings.reports_since(0, usize::MAX, now).reports;
     reported.iter().map(|reported| reported.report.entries[0].counts.requests).collect()
 }
 
 #[test]
 fn a_mirror_fetches_new_reports_and_resets_when_its_node_restarts() {
     let start = Instant::now();
-    let at = |number: u32| start + limits::TRAFFIC_STEP * number;
+    let at = |number: u32| start + limits::TRAFFIC_INTERVAL * number;
     let traffic = TrafficStore { epoch: 10, ..TrafficStore::new() };
     let mut mirror = mirror();
     for number in 1..=3 {
         let now = at(number);
         traffic.push(gateway(), &report(number.into()).to_json(), now).expect("in order");
         let request = TrafficRequest { epoch: mirror.epoch, position: mirror.position };
-        let reply = traffic.since(&request, now);
+        let reply = traffic.next_page(&request, now);
         assert_eq!(reply.intervals.len(), 1, "only what is new");
         mirror.apply(reply, now);
     }
@@ -63,7 +63,7 @@ fn a_mirror_fetches_new_reports_and_resets_when_its_node_restarts() {
         traffic.push(gateway(), &report(number).to_json(), at(4)).expect("in order");
     }
     let request = TrafficRequest { epoch: mirror.epoch, position: mirror.position };
-    mirror.apply(traffic.since(&request, at(4)), at(4));
+    mirror.apply(traffic.next_page(&request, at(4)), at(4));
     assert_eq!(requests(&mirror.rings, at(4)), [1, 2, 3, 4]);
 }
 
@@ -84,7 +84,7 @@ fn an_unreachable_node_is_reported() {
     let now = Instant::now();
     let member = MemberId::new(2).expect("not zero");
     lock(&traffic.replicas).insert(member, mirror());
-    let window = traffic.window(BTreeSet::new(), now);
+    let window = traffic.merge_window(BTreeSet::new(), now);
     let gaps: Vec<_> = window.gaps().iter().map(|gap| gap.text.as_str()).collect();
     assert_eq!(gaps, ["node b has not responded: metrics of its gateways are missing"]);
 }

@@ -16,7 +16,7 @@ use crate::limits;
 struct ViewStream {
     views: Arc<Views>,
     topics: Vec<TopicState>,
-    waiting: VecDeque<LiveEvent>,
+    pending_events: VecDeque<LiveEvent>,
     interval: Interval,
     _permit: OwnedSemaphorePermit,
 }
@@ -43,12 +43,12 @@ pub(super) fn stream(
     topics: Vec<Topic>,
 ) -> Result<BoxStream<'static, LiveEvent>, Problem> {
     let permit = views.node.metrics.acquire_watch()?;
-    let stop = views.node.shutdown.stop.clone().cancelled_owned();
+    let stop = views.node.shutdown.rest.clone().cancelled_owned();
     let mut interval = tokio::time::interval(limits::LIVE_INTERVAL);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let topics = topics.into_iter().map(|topic| TopicState { topic, sent: None }).collect();
     let waiting = VecDeque::new();
-    let stream = ViewStream { views, topics, waiting, interval, _permit: permit };
+    let stream = ViewStream { views, topics, pending_events: waiting, interval, _permit: permit };
     let events = futures::stream::unfold(stream, async |mut stream| {
         let event = stream.next().await;
         Some((event, stream))
@@ -59,7 +59,7 @@ pub(super) fn stream(
 impl ViewStream {
     async fn next(&mut self) -> LiveEvent {
         loop {
-            if let Some(event) = self.waiting.pop_front() {
+            if let Some(event) = self.pending_events.pop_front() {
                 return event;
             }
             self.interval.tick().await;
@@ -70,11 +70,11 @@ impl ViewStream {
                     Ok(view) => ViewDigest::View(view.fingerprint()),
                     Err(problem) => ViewDigest::Problem(Box::new(problem.clone())),
                 };
-                if state.is_due(&digest, now) {
+                if state.should_send(&digest, now) {
                     state.sent = Some(LastSent { digest, at: now });
                     let name = state.topic.name.clone();
                     let result = result.map_err(Box::new);
-                    self.waiting.push_back(LiveEvent { name, result });
+                    self.pending_events.push_back(LiveEvent { name, result });
                 }
             }
         }
@@ -83,9 +83,9 @@ impl ViewStream {
 
 impl TopicState {
     /// A change is sent immediately. An unchanged view is resent periodically, to refresh its ages.
-    fn is_due(&self, digest: &ViewDigest, now: Instant) -> bool {
+    fn should_send(&self, digest: &ViewDigest, now: Instant) -> bool {
         self.sent.as_ref().is_none_or(|sent| {
-            let is_old = now.saturating_duration_since(sent.at) >= limits::LIVE_REFRESH;
+            let is_old = now.saturating_duration_since(sent.at) >= limits::LIVE_RESEND_INTERVAL;
             sent.digest != *digest || is_old
         })
     }

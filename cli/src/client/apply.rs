@@ -61,7 +61,7 @@ impl ChangeOptions {
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let paths = [arguments.files, arguments.named].concat();
     let found = documents::read(&paths, arguments.namespace.as_ref())?;
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     let mut results = WriteBatch::default();
     for found in &found {
         let key = found.resource.key();
@@ -96,7 +96,7 @@ fn is_unauthenticated(failure: &CliError) -> bool {
 pub(crate) struct WriteBatch {
     written: Vec<WriteResponse>,
     failed: Vec<Exit>,
-    warned: usize,
+    warning_count: usize,
 }
 
 impl WriteBatch {
@@ -111,13 +111,13 @@ impl WriteBatch {
         print::warnings(warnings.iter().map(|warning| format!("{key}: {warning}")));
         match printer.format {
             OutputFormat::Table | OutputFormat::Wide => {
-                printer.data(&outcome(&key, &written, dry_run, printer.style)?)?;
+                printer.write(&render_outcome(&key, &written, dry_run, printer.style)?)?;
                 let verb = if dry_run { "would be" } else { "is" };
                 for other in &written.other_routes {
-                    printer.data(&format!("{other} {verb} written with it\n"))?;
+                    printer.write(&format!("{other} {verb} written with it\n"))?;
                 }
             }
-            OutputFormat::Name => printer.data(&format!("{key}\n"))?,
+            OutputFormat::Name => printer.write(&format!("{key}\n"))?,
             OutputFormat::Json | OutputFormat::Yaml => {}
         }
         self.written.push(written);
@@ -126,14 +126,14 @@ impl WriteBatch {
 
     /// The warnings that still fit the display limit. Many objects tend to repeat the same ones.
     fn warnings_to_show<'a>(&mut self, warnings: &'a [String]) -> &'a [String] {
-        let room = limits::WARNINGS_SHOWN_MAX.saturating_sub(self.warned);
-        self.warned += warnings.len();
+        let room = limits::WARNINGS_SHOWN_MAX.saturating_sub(self.warning_count);
+        self.warning_count += warnings.len();
         &warnings[..warnings.len().min(room)]
     }
 
     /// How many warnings were not shown.
-    fn hidden_warnings(&self) -> usize {
-        self.warned.saturating_sub(limits::WARNINGS_SHOWN_MAX)
+    fn hidden_warning_count(&self) -> usize {
+        self.warning_count.saturating_sub(limits::WARNINGS_SHOWN_MAX)
     }
 
     pub(crate) fn record_failure(&mut self, exit: Exit, text: &str) {
@@ -148,20 +148,20 @@ impl WriteBatch {
         change: &ChangeOptions,
         printer: &Printer,
     ) -> Result<Exit, CliError> {
-        let more = self.hidden_warnings();
+        let more = self.hidden_warning_count();
         if more > 0 {
             print::warnings([format!("{more} more like these; `--output json` has them all")]);
         }
         if change.dry_run && printer.is_table() {
-            printer.data(&self.summary())?;
+            printer.write(&self.summary())?;
         }
         let newest = self.written.iter().map(|written| written.revision).max();
         let newest = newest.filter(|_| !change.dry_run);
-        let waited = change.wait.until_served(client, newest, printer).await?;
+        let waited = change.wait.wait_if_requested(client, newest, printer).await?;
         if printer.is_structured() {
             let convergence = waited.as_ref().map(|waited| &waited.convergence);
             let value = serde_json::json!({ "written": self.written, "convergence": convergence });
-            printer.value(&value, |_| String::new())?;
+            printer.print(&value, |_| String::new())?;
         }
         let waited = waited.map_or(Ok(Exit::Done), |waited| waited.report(printer))?;
         Ok(match (self.failed.first(), self.written.is_empty()) {
@@ -185,7 +185,7 @@ impl WriteBatch {
 }
 
 /// Renders one object's outcome, or its diff in a dry run.
-fn outcome(
+fn render_outcome(
     key: &Key,
     written: &WriteResponse,
     dry_run: bool,

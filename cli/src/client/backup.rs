@@ -59,7 +59,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     });
     api.output
         .printer()
-        .value(&summary, |_| format!("{file} holds revision {revision}; keep it as a secret\n"))?;
+        .print(&summary, |_| format!("{file} holds revision {revision}; keep it as a secret\n"))?;
     if let Some(keep) = keep {
         prune(&place, &prefix, &path, keep).map_err(|error| {
             CliError::failed(format!("cannot delete old backups in `{}`: {error}", place.display()))

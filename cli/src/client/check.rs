@@ -32,9 +32,9 @@ enum FailOn {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     let checks = fetch_checks(&client).await?;
-    printer.value(&checks, |style| render(&checks, style))?;
+    printer.print(&checks, |style| render(&checks, style))?;
     let has = |level| checks.iter().any(|check| check.level == level);
     Ok(match arguments.fail_on {
         _ if has(CheckLevel::Failed) => Exit::Failed,
@@ -44,7 +44,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
 }
 
 /// The uncoloured output of `check`, for a support bundle.
-pub(super) async fn text(client: &RestClient) -> Result<String, CliError> {
+pub(super) async fn plain_report(client: &RestClient) -> Result<String, CliError> {
     Ok(render(&fetch_checks(client).await?, Style::default()))
 }
 
@@ -60,10 +60,10 @@ async fn fetch_checks(client: &RestClient) -> Result<Vec<CheckOutcome>, Error> {
 /// Runs the checks in the client, for an older control plane that has no check endpoint.
 async fn check_locally(client: &RestClient) -> Result<Vec<CheckOutcome>, Error> {
     let mut seen = CheckInput::new(client.status().await?);
-    match stored(client).await {
+    match fetch_objects(client).await {
         Ok(stored) => {
             seen.stored = Some(stored);
-            seen.upgrade = client.upgrade().await.ok();
+            seen.upgrade = client.upgrade_status().await.ok();
             seen.traffic = client.traffic(&traffic::TrafficQuery::default()).await.ok();
             seen.failing_services =
                 client.services_by_errors("").await.map(|it| it.items).unwrap_or_default();
@@ -74,13 +74,13 @@ async fn check_locally(client: &RestClient) -> Result<Vec<CheckOutcome>, Error> 
     Ok(seen.check(env!("CARGO_PKG_VERSION"), now()))
 }
 
-async fn stored(client: &RestClient) -> Result<StoredObjects, Error> {
+async fn fetch_objects(client: &RestClient) -> Result<StoredObjects, Error> {
     let mut stored = StoredObjects {
         clusters: client.list(Kind::Cluster, None).await?.items,
         services: client.list(Kind::Service, None).await?.items,
         rules: Vec::new(),
     };
-    for kind in Kind::with_problems() {
+    for kind in Kind::with_problem_status() {
         stored.rules.extend(client.list(kind, None).await?.items);
     }
     Ok(stored)

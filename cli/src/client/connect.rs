@@ -44,7 +44,7 @@ impl ConnectionOptions {
             (None, None) => None,
             (None, Some(address)) => {
                 let is_named = address.trim_end_matches('/').parse::<SocketAddr>().is_err();
-                let public = is_named.then(|| web::tls_config(None, HTTP).ok()).flatten();
+                let public = is_named.then(|| web::tls_config(None, ALPN_HTTP1).ok()).flatten();
                 let text =
                     format!("`{}` needs `--ca-file` to verify the control plane", self.server);
                 Some(public.ok_or_else(|| CliError::usage(text).with_hint(CA_FILE_HINT))?)
@@ -58,7 +58,7 @@ impl ConnectionOptions {
         &self,
         admin: web::BaseUrl,
     ) -> Result<RestClient, CliError> {
-        let bundle = proof::fetch(admin.clone(), &self.token()?).await.map_err(|error| {
+        let bundle = proof::fetch(admin.clone(), &self.read_token()?).await.map_err(|error| {
             let exit = match error {
                 proof::Error::Fetch(_) => Exit::Unreachable,
                 proof::Error::TokenMismatch => Exit::Refused,
@@ -70,11 +70,11 @@ impl ConnectionOptions {
 
     fn client_with(&self, tls: Option<Arc<rustls::ClientConfig>>) -> Result<RestClient, CliError> {
         let server = RestEndpoint::parse(&self.server, tls)?;
-        Ok(RestClient::new(server, self.token()?, self.timeout))
+        Ok(RestClient::new(server, self.read_token()?, self.timeout))
     }
 
     /// Without a file the token is empty; the control plane's error then says what to do.
-    pub(super) fn token(&self) -> Result<String, CliError> {
+    pub(super) fn read_token(&self) -> Result<String, CliError> {
         let Some(path) = &self.token_file else { return Ok(String::new()) };
         let text = read(path, "--token-file")?;
         let token = text.trim();
@@ -96,18 +96,19 @@ fn read(path: &Path, option: &str) -> Result<String, CliError> {
 /// machine's, identify it by the host name in the certificate of `restTls` or of an Ingress.
 fn tls_config(path: &Path) -> Result<Arc<rustls::ClientConfig>, CliError> {
     let bundle = TrustBundle::from_pem(read(path, "--ca-file")?.as_bytes());
-    let config = client::tls_config(&bundle).or_else(|| web::tls_config(Some(path), HTTP).ok());
+    let config =
+        client::tls_config(&bundle).or_else(|| web::tls_config(Some(path), ALPN_HTTP1).ok());
     config.ok_or_else(|| {
         CliError::usage(format!("`{}` holds no certificate", path.display()))
             .with_hint(CA_FILE_HINT)
     })
 }
 
-const HTTP: &[u8] = b"http/1.1";
+const ALPN_HTTP1: &[u8] = b"http/1.1";
 const CA_FILE_HINT: &str = "use `identity/anchors.pem` from the control plane's data directory";
 
 /// Options that most commands have, each with a value.
-const COMMON: [&str; 6] =
+const COMMON_OPTIONS: [&str; 6] =
     ["--server", "--token-file", "--ca-file", "--timeout", "--output", "--namespace"];
 const COMMON_SHORT: [&str; 2] = ["-o", "-n"];
 
@@ -120,7 +121,7 @@ pub(crate) fn reorder_common_options(
     let mut arguments = arguments.into_iter().peekable();
     let mut ordered: Vec<OsString> = arguments.next().into_iter().collect();
     let mut moved = Vec::new();
-    while let Some(has_value) = arguments.peek().and_then(|it| common(it)) {
+    while let Some(has_value) = arguments.peek().and_then(|it| common_option_has_value(it)) {
         moved.extend(arguments.next());
         moved.extend(arguments.next_if(|_| !has_value));
     }
@@ -134,7 +135,7 @@ pub(crate) fn reorder_common_options(
 }
 
 /// For a common option, whether the same argument includes its value; `None` for other words.
-fn common(word: &OsStr) -> Option<bool> {
+fn common_option_has_value(word: &OsStr) -> Option<bool> {
     let text = word.to_str()?;
     let (name, has_value) = match text.split_once('=') {
         Some((name, _)) => (name, true),
@@ -142,7 +143,7 @@ fn common(word: &OsStr) -> Option<bool> {
     };
     match COMMON_SHORT.iter().find(|short| name.starts_with(**short)) {
         Some(short) => Some(has_value || name.len() > short.len()),
-        None => COMMON.contains(&name).then_some(has_value),
+        None => COMMON_OPTIONS.contains(&name).then_some(has_value),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::limits;
-pub(crate) use rialto_core::check::text::{lag_reason, name};
+pub(crate) use rialto_core::check::text::{lag_reason, subscriber_name};
 use rialto_types::api::Convergence;
 use rialto_types::cluster::{ContactState, SubscriberStatus};
 use rialto_types::duration;
@@ -40,7 +40,7 @@ pub(crate) struct WaitResult {
 
 impl WaitOptions {
     /// Waits if that was asked for. No revision means that nothing changed.
-    pub(crate) async fn until_served(
+    pub(crate) async fn wait_if_requested(
         &self,
         client: &RestClient,
         revision: Option<Revision>,
@@ -55,7 +55,7 @@ impl WaitOptions {
             }
             if printer.stderr_is_terminal {
                 let Convergence { acked, total, .. } = convergence;
-                let took = print::age(began.elapsed());
+                let took = print::format_age(began.elapsed());
                 print::progress(&format!("live on {acked} of {total} after {took}"));
             }
             tokio::time::sleep(poll_interval(began.elapsed())).await;
@@ -93,18 +93,18 @@ pub(crate) async fn finish_change<T: Serialize>(
     text: String,
 ) -> Result<Exit, CliError> {
     if !printer.is_structured() {
-        printer.data(&text)?;
+        printer.write(&text)?;
     }
-    let waited = wait.until_served(client, revision, printer).await?;
+    let waited = wait.wait_if_requested(client, revision, printer).await?;
     if printer.is_structured() {
         let convergence = waited.as_ref().map(|waited| &waited.convergence);
-        printer.value(&ChangeOutput { answer, convergence }, |_| String::new())?;
+        printer.print(&ChangeOutput { answer, convergence }, |_| String::new())?;
     }
     waited.map_or(Ok(Exit::Done), |waited| waited.report(printer))
 }
 
 impl WaitResult {
-    pub(crate) fn exit(&self) -> Exit {
+    pub(crate) fn exit_code(&self) -> Exit {
         let Convergence { missing, warnings, .. } = &self.convergence;
         let waits_for = |missing: &SubscriberStatus| {
             missing.refused.is_none() && missing.contact.state == ContactState::Connected
@@ -120,15 +120,15 @@ impl WaitResult {
 
     pub(crate) fn report(&self, printer: &Printer) -> Result<Exit, CliError> {
         if printer.is_table() {
-            printer.data(&self.render(printer.style))?;
+            printer.write(&self.render(printer.style))?;
         }
-        Ok(self.exit())
+        Ok(self.exit_code())
     }
 
     fn render(&self, style: Style) -> String {
         let Convergence { revision, acked, total, missing, unreachable, warnings } =
             &self.convergence;
-        let took = print::age(self.took);
+        let took = print::format_age(self.took);
         let mut text = match (total, self.convergence.is_complete()) {
             (0, true) => format!("revision {revision}: no gateway or DNS proxy is connected\n"),
             (_, true) if !unreachable.is_empty() => {
@@ -140,14 +140,14 @@ impl WaitResult {
             _ => format!("revision {revision} is live on {acked} of {total} after {took}\n"),
         };
         for subscriber in &self.acked {
-            text.push_str(&format!("  {} {}\n", style.good("✓"), name(subscriber)));
+            text.push_str(&format!("  {} {}\n", style.good("✓"), subscriber_name(subscriber)));
         }
         for subscriber in missing.iter().chain(unreachable) {
             let mark = match subscriber.contact.state {
                 ContactState::Connected => style.bad("✕"),
                 ContactState::Silent | ContactState::Unknown => style.warning("?"),
             };
-            let name = name(subscriber);
+            let name = subscriber_name(subscriber);
             let why = lag_reason(subscriber);
             text.push_str(&format!("  {mark} {name}  {why}\n"));
         }

@@ -36,8 +36,8 @@ pub(crate) struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
-    let keys = keys(&arguments)?;
-    let (client, printer) = arguments.api.open()?;
+    let keys = keys_to_delete(&arguments)?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     let mut results = WriteBatch::default();
     for key in keys {
         match client.delete(&key, &arguments.options.write_options()).await {
@@ -59,11 +59,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
 }
 
 /// The keys to delete. For files, dependents come before what they refer to.
-fn keys(arguments: &Arguments) -> Result<Vec<Key>, CliError> {
+fn keys_to_delete(arguments: &Arguments) -> Result<Vec<Key>, CliError> {
     let Some(kind) = arguments.kind else {
         let found = documents::read(&arguments.files, arguments.namespace.as_ref())?;
         return Ok(found.iter().rev().map(|found| found.resource.key()).collect());
     };
     let namespace = arguments.namespace.as_ref();
-    arguments.names.iter().map(|name| target::key(kind, namespace, name)).collect()
+    arguments.names.iter().map(|name| target::parse_key(kind, namespace, name)).collect()
 }

@@ -17,7 +17,7 @@ use rialto_wire::identity::now;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::get::columns::{self, contact, endpoint_count};
+use super::get::columns::{self, endpoint_count, format_contact};
 use super::{ApiOptions, converge, rollout, target, top};
 use crate::failure::{CliError, Exit};
 use crate::print::{self, OutputFormat, Style, TextTable};
@@ -72,12 +72,13 @@ struct ObjectDetails {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
-    let key = target::key(arguments.kind, arguments.namespace.as_ref(), &arguments.name)?;
-    let (client, printer) = arguments.api.open()?;
+    let key = target::parse_key(arguments.kind, arguments.namespace.as_ref(), &arguments.name)?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     let object = client.get(&key).await?;
-    let related = if key.kind == Kind::Service { related(&client, &key).await? } else { vec![] };
+    let related =
+        if key.kind == Kind::Service { fetch_related(&client, &key).await? } else { vec![] };
     let changes = last_changes(&client, &key).await?;
-    let links = if key.kind == Kind::Cluster { links(&client, &key).await } else { vec![] };
+    let links = if key.kind == Kind::Cluster { fetch_links(&client, &key).await } else { vec![] };
     let failing =
         if key.kind == Kind::Service { health_findings(&client, &key).await? } else { [].into() };
     let rollout =
@@ -92,7 +93,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         OutputFormat::Name => format!("{}\n", target::name(&described.object)),
         OutputFormat::Json | OutputFormat::Yaml => String::new(),
     };
-    printer.value(&described, |_| text)?;
+    printer.print(&described, |_| text)?;
     Ok(Exit::Done)
 }
 
@@ -107,36 +108,36 @@ fn render(key: &Key, described: &ObjectDetails, style: Style) -> Result<String, 
         rollout,
         changes,
     } = described;
-    let mut text = overview(key, object, style)?;
+    let mut text = render_overview(key, object, style)?;
     match key.kind.category() {
         Category::Service => {
-            text.push_str(&service(object, style));
-            text.push_str(&failing(failing_in, style));
+            text.push_str(&render_service(object, style));
+            text.push_str(&render_failing(failing_in, style));
             text.extend(requests.iter().map(|requests| requests.render(style)));
             text.push_str(&capacity::render(capacity, style));
-            text.push_str(&routes_and_policies(related, style));
-            text.push_str(&in_force::defaults(related, style));
+            text.push_str(&render_related(related, style));
+            text.push_str(&in_force::render_defaults(related, style));
             if let Some(rollout) = rollout {
                 text.push_str(&rollout::render(rollout, style));
             }
         }
         Category::Cluster => {
-            text.push_str(&cluster(object, style));
+            text.push_str(&render_cluster(object, style));
             if !links.is_empty() {
                 let heading = style.heading("between gateways");
-                text.push_str(&format!("\n{heading}\n{}", top::links(links)));
+                text.push_str(&format!("\n{heading}\n{}", top::render_links(links)));
             }
         }
         Category::Export | Category::Route | Category::Policy => {
-            text.push_str(&problems(object, style))
+            text.push_str(&render_problems(object, style))
         }
         Category::Plain => {}
     }
-    text.push_str(&history(changes, style));
+    text.push_str(&render_history(changes, style));
     Ok(text)
 }
 
-fn overview(key: &Key, document: &Document, style: Style) -> Result<String, CliError> {
+fn render_overview(key: &Key, document: &Document, style: Style) -> Result<String, CliError> {
     let metadata = &document.metadata;
     let mut text = format!("{}\n", style.heading(&key.to_string()));
     let mut line = |name: &str, value: Option<String>| {
@@ -146,7 +147,7 @@ fn overview(key: &Key, document: &Document, style: Style) -> Result<String, CliE
     };
     line("owner", metadata.owner.as_ref().map(ToString::to_string));
     line("revision", metadata.resource_version.map(|version| version.to_string()));
-    line("age", metadata.created_at.map(|at| print::age(at.age(now()))));
+    line("age", metadata.created_at.map(|at| print::format_age(at.age(now()))));
     let pairs = |map: &BTreeMap<String, String>| {
         let pairs: Vec<String> =
             map.iter().map(|(name, value)| format!("{name}={value}")).collect();
@@ -163,11 +164,13 @@ fn overview(key: &Key, document: &Document, style: Style) -> Result<String, CliE
     Ok(text)
 }
 
-fn service(document: &Document, style: Style) -> String {
-    let Some(status) = columns::status::<ServiceStatus>(document) else { return String::new() };
+fn render_service(document: &Document, style: Style) -> String {
+    let Some(status) = columns::parse_status::<ServiceStatus>(document) else {
+        return String::new();
+    };
     let mut text = format!("  {:<10} {}\n", "name", status.dns_name);
     text.push_str(&format!("  {:<10} {}\n", "ports", columns::ports(&status.ports)));
-    text.extend(status.ports.iter().map(in_force::protocol));
+    text.extend(status.ports.iter().map(in_force::render_protocol));
     if status.client_affinity {
         let what = "ClientIP: each client address sticks to one endpoint";
         text.push_str(&format!("  {:<10} {what}\n", "affinity"));
@@ -180,9 +183,9 @@ fn service(document: &Document, style: Style) -> String {
         TextTable::new(&["CLUSTER", "EXPORTED", "BY", "ENDPOINTS", "SAID", "VIRTUAL IPS"]);
     for (name, in_cluster) in &status.clusters {
         let age = in_cluster.endpoints.iter().map(|port| port.age_ms).max();
-        let age = age.map(|ms| print::age(std::time::Duration::from_millis(ms)) + " ago");
+        let age = age.map(|ms| print::format_age(std::time::Duration::from_millis(ms)) + " ago");
         let addresses = status.virtual_ips.get(name).into_iter().flatten();
-        table.row(vec![
+        table.add_row(vec![
             name.to_string(),
             if in_cluster.exported { "yes" } else { "no" }.to_string(),
             in_cluster.exported_by.as_ref().map_or_else(String::new, ToString::to_string),
@@ -215,14 +218,14 @@ async fn health_findings(
     let about = key.to_string().to_ascii_lowercase();
     let clusters = client.list(Kind::Cluster, None).await?.items.into_iter();
     let findings = clusters.filter_map(|cluster| {
-        let examined = columns::status::<ClusterStatus>(&cluster)?.examined?;
+        let examined = columns::parse_status::<ClusterStatus>(&cluster)?.examined?;
         let found = examined.findings.into_iter().find(|found| found.about == about)?;
         Some((cluster.metadata.name, found.text))
     });
     Ok(findings.collect())
 }
 
-fn failing(failing: &BTreeMap<ResourceName, String>, style: Style) -> String {
+fn render_failing(failing: &BTreeMap<ResourceName, String>, style: Style) -> String {
     let line = |(cluster, why): (&ResourceName, &String)| {
         format!("  {} {cluster}: {why}\n", style.warning("!"))
     };
@@ -230,7 +233,7 @@ fn failing(failing: &BTreeMap<ResourceName, String>, style: Style) -> String {
 }
 
 /// Link statistics between this cluster's gateways and others; empty if unavailable.
-async fn links(client: &RestClient, key: &Key) -> Vec<LinkRates> {
+async fn fetch_links(client: &RestClient, key: &Key) -> Vec<LinkRates> {
     let Ok(traffic) = client.traffic(&TrafficQuery::default()).await else { return Vec::new() };
     let name = key.name.to_string();
     let is_of = |link: &LinkRates| [&link.from, &link.to].iter().any(|c| c.as_str() == name);
@@ -238,20 +241,20 @@ async fn links(client: &RestClient, key: &Key) -> Vec<LinkRates> {
 }
 
 /// Routes and policies that refer to the service.
-async fn related(client: &RestClient, key: &Key) -> Result<Vec<Document>, CliError> {
+async fn fetch_related(client: &RestClient, key: &Key) -> Result<Vec<Document>, CliError> {
     let mut related = Vec::new();
-    for kind in Kind::of(Category::Route).chain(Kind::of(Category::Policy)) {
+    for kind in Kind::in_category(Category::Route).chain(Kind::in_category(Category::Policy)) {
         let list = client.list(kind, key.namespace.as_ref()).await?;
         related.extend(list.items.into_iter().filter(|item| refers_to_service(&item.spec, key)));
     }
     Ok(related)
 }
 
-fn routes_and_policies(related: &[Document], style: Style) -> String {
+fn render_related(related: &[Document], style: Style) -> String {
     let lines = related.iter().map(|item| {
         let name = &item.metadata.name;
-        let problems = problems(item, style);
-        format!("  {} {name}\n{}{problems}", item.kind, traffic_policy(item))
+        let problems = render_problems(item, style);
+        format!("  {} {name}\n{}{problems}", item.kind, render_policy(item))
     });
     let mut text: String = lines.collect();
     if text.is_empty() {
@@ -261,7 +264,7 @@ fn routes_and_policies(related: &[Document], style: Style) -> String {
 }
 
 /// Renders a TrafficPolicy's spec, including defaults.
-fn traffic_policy(document: &Document) -> String {
+fn render_policy(document: &Document) -> String {
     if document.kind != Kind::TrafficPolicy.as_str() {
         return String::new();
     }
@@ -274,8 +277,8 @@ fn traffic_policy(document: &Document) -> String {
 }
 
 /// Renders what prevents a route, policy or export from taking effect.
-fn problems(document: &Document, style: Style) -> String {
-    let status = columns::status::<ObjectStatus>(document);
+fn render_problems(document: &Document, style: Style) -> String {
+    let status = columns::parse_status::<ObjectStatus>(document);
     let problems = status.into_iter().flat_map(|status| status.problems);
     let line = |problem: Problem| {
         let hint = problem.hint.map(|hint| format!("      fix: {hint}\n")).unwrap_or_default();
@@ -289,13 +292,15 @@ fn refers_to_service(spec: &Value, key: &Key) -> bool {
     refs.flatten().any(|reference| reference["name"] == key.name.as_str())
 }
 
-fn cluster(document: &Document, style: Style) -> String {
-    let Some(status) = columns::status::<ClusterStatus>(document) else { return String::new() };
+fn render_cluster(document: &Document, style: Style) -> String {
+    let Some(status) = columns::parse_status::<ClusterStatus>(document) else {
+        return String::new();
+    };
     let mut text = format!("\n{}\n", style.heading("state"));
     let mut line = |name: &str, value: String| {
         text.push_str(&format!("  {name:<12} {value}\n"));
     };
-    line("agent", contact(&status.agent));
+    line("agent", format_contact(&status.agent));
     line("trust domain", status.trust_domain.to_string());
     if let Some(fingerprint) = &status.anchor_fingerprint {
         line("anchor", fingerprint.clone());
@@ -309,15 +314,15 @@ fn cluster(document: &Document, style: Style) -> String {
         text.push_str("  none: no other cluster reaches its services; start `rialto gateway`\n");
     }
     if let Some(examined) = &status.examined {
-        text.push_str(&diagnostics(examined, style));
+        text.push_str(&render_diagnostics(examined, style));
     }
     text.push_str(&format!("\n{}\n", style.heading("snapshot subscribers")));
-    text.push_str(&subscribers(&status.subscribers));
+    text.push_str(&render_subscribers(&status.subscribers));
     text
 }
 
-fn diagnostics(examined: &AgentDiagnostics, style: Style) -> String {
-    let age = print::age(std::time::Duration::from_millis(examined.age_ms));
+fn render_diagnostics(examined: &AgentDiagnostics, style: Style) -> String {
+    let age = print::format_age(std::time::Duration::from_millis(examined.age_ms));
     let heading = style.heading("inside the cluster");
     let release = &examined.version;
     let mut text = format!("\n{heading}  reported by the agent, release {release}, {age} ago\n");
@@ -336,10 +341,10 @@ fn diagnostics(examined: &AgentDiagnostics, style: Style) -> String {
     text
 }
 
-fn subscribers(subscribers: &[SubscriberStatus]) -> String {
+fn render_subscribers(subscribers: &[SubscriberStatus]) -> String {
     let lines = subscribers.iter().map(|subscriber| {
-        let name = converge::name(subscriber);
-        let state = contact(&subscriber.contact);
+        let name = converge::subscriber_name(subscriber);
+        let state = format_contact(&subscriber.contact);
         format!("  {name}  {state}  {}\n", converge::lag_reason(subscriber))
     });
     lines.collect()
@@ -352,7 +357,7 @@ async fn last_changes(client: &RestClient, key: &Key) -> Result<Vec<HistoryEntry
     Ok(entries.take(limits::DESCRIBE_CHANGES_MAX).collect())
 }
 
-fn history(changes: &[HistoryEntry], style: Style) -> String {
+fn render_history(changes: &[HistoryEntry], style: Style) -> String {
     if changes.is_empty() {
         return String::new();
     }

@@ -22,7 +22,7 @@ use located::{InputError, LineColumn, Located};
 pub(crate) struct LoadedResource {
     pub(crate) resource: Resource,
     /// A Cluster that does not mention `drained`.
-    keeps_drain: bool,
+    omits_drained: bool,
     pub(crate) origin: SourceLocation,
 }
 
@@ -30,7 +30,7 @@ impl LoadedResource {
     /// The document to send to the API.
     pub(crate) fn document(&self) -> Document {
         let mut document = self.resource.to_document(None);
-        if let Some(spec) = document.spec.as_object_mut().filter(|_| self.keeps_drain) {
+        if let Some(spec) = document.spec.as_object_mut().filter(|_| self.omits_drained) {
             spec.remove("drained");
         }
         document
@@ -41,12 +41,12 @@ impl LoadedResource {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SourceLocation {
     pub(crate) file: String,
-    pub(crate) place: Option<LineColumn>,
+    pub(crate) position: Option<LineColumn>,
 }
 
 impl fmt::Display for SourceLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.place {
+        match self.position {
             Some(LineColumn { line, column }) => write!(f, "{}:{line}:{column}", self.file),
             None => f.write_str(&self.file),
         }
@@ -60,13 +60,13 @@ pub(crate) fn read(
 ) -> Result<Vec<LoadedResource>, CliError> {
     let mut errors = Vec::new();
     let mut found: Vec<LoadedResource> = Vec::new();
-    for path in files(paths)? {
+    for path in expand_paths(paths)? {
         match parse(&path.display().to_string(), &read_text(&path)?, namespace) {
             Ok(resources) => found.extend(resources),
             Err(more) => errors.extend(more),
         }
     }
-    errors.extend(duplicates(&found));
+    errors.extend(duplicate_errors(&found));
     if !errors.is_empty() {
         return Err(CliError::new(Exit::Failed, errors.join("\n")));
     }
@@ -81,7 +81,7 @@ pub(crate) fn read(
 }
 
 /// Expands directories to their YAML and JSON files, sorted by name; `-` is stdin.
-fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
+fn expand_paths(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
     let mut files = Vec::new();
     for path in paths {
         if !path.is_dir() {
@@ -129,8 +129,8 @@ fn parse(
     text: &str,
     namespace: Option<&Namespace>,
 ) -> Result<Vec<LoadedResource>, Vec<String>> {
-    resources(file, text, namespace).or_else(|errors| match text.contains(NO_BREAK_SPACE) {
-        true => resources(file, &with_plain_spaces(text), namespace),
+    parse_resources(file, text, namespace).or_else(|errors| match text.contains(NO_BREAK_SPACE) {
+        true => parse_resources(file, &with_plain_spaces(text), namespace),
         false => Err(errors),
     })
 }
@@ -153,23 +153,23 @@ fn with_plain_spaces(text: &str) -> String {
     plain
 }
 
-fn resources(
+fn parse_resources(
     file: &str,
     text: &str,
     namespace: Option<&Namespace>,
 ) -> Result<Vec<LoadedResource>, Vec<String>> {
-    let location = |place| SourceLocation { file: file.to_string(), place };
-    let describe = |error: InputError| format!("{}: {error}", location(error.place));
+    let location = |place| SourceLocation { file: file.to_string(), position: place };
+    let describe = |error: InputError| format!("{}: {error}", location(error.position));
     let trees = located::parse(text).map_err(|error| vec![describe(error)])?;
     let mut found = Vec::new();
     let mut errors = Vec::new();
     for tree in trees.iter().flat_map(Located::items) {
-        match resource(tree, namespace) {
+        match parse_resource(tree, namespace) {
             Ok(resource) => {
-                let origin = location(Some(tree.place));
+                let origin = location(Some(tree.position));
                 let keeps_drain = resource.spec.kind() == Kind::Cluster
                     && tree.to_json()["spec"].get("drained").is_none();
-                found.push(LoadedResource { resource, keeps_drain, origin });
+                found.push(LoadedResource { resource, omits_drained: keeps_drain, origin });
             }
             Err(error) => errors.push(describe(error)),
         }
@@ -190,11 +190,11 @@ const KUBERNETES_METADATA: [&str; 9] = [
     "uid",
 ];
 
-fn resource(tree: &Located, namespace: Option<&Namespace>) -> Result<Resource, InputError> {
+fn parse_resource(tree: &Located, namespace: Option<&Namespace>) -> Result<Resource, InputError> {
     let mut json = tree.to_json();
     if !json.is_object() {
         let wanted = "expected a resource, with `apiVersion`, `kind`, `metadata` and `spec`";
-        return Err(InputError::at(tree.place, wanted));
+        return Err(InputError::at(tree.position, wanted));
     }
     let kind = json["kind"].as_str().and_then(|kind| kind.parse::<Kind>().ok());
     if let Some(metadata) = json.get_mut("metadata").and_then(Value::as_object_mut) {
@@ -205,11 +205,11 @@ fn resource(tree: &Located, namespace: Option<&Namespace>) -> Result<Resource, I
     }
     let limits = json.pointer_mut("/spec/limits").and_then(Value::as_array_mut);
     for size in limits.into_iter().flatten().filter_map(|limit| limit.get_mut("bytes")) {
-        if let Some(bytes) = size.as_str().and_then(bytes) {
+        if let Some(bytes) = size.as_str().and_then(parse_size) {
             *size = bytes.into();
         }
     }
-    if let Some(field) = bare_section("spec", &json["spec"]) {
+    if let Some(field) = find_null_section("spec", &json["spec"]) {
         let reason = "has no value, which would leave it off; write `{}` for its defaults, or \
                       remove the field";
         return Err(InputError::at(tree.position_of(&field), format!("field `{field}`: {reason}")));
@@ -236,7 +236,7 @@ fn resource(tree: &Located, namespace: Option<&Namespace>) -> Result<Resource, I
 }
 
 /// A size with a unit, such as `10MB` or `512Ki`.
-fn bytes(text: &str) -> Option<u64> {
+fn parse_size(text: &str) -> Option<u64> {
     let (number, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
     let factor: u64 = match unit.trim_start().trim_end_matches('B') {
         "" => 1,
@@ -254,17 +254,17 @@ fn bytes(text: &str) -> Option<u64> {
 /// The path of a section that `{}` turns on and that has a key but no value, such as `adaptive:`.
 /// Its author may have meant the defaults. The REST API reads `null` as absent, as JSON clients
 /// expect, so only files are checked.
-fn bare_section(path: &str, value: &Value) -> Option<String> {
+fn find_null_section(path: &str, value: &Value) -> Option<String> {
     const SECTIONS: [&str; 3] = ["adaptive", "retry", "sessionPersistence"];
     match value {
         Value::Array(items) => {
             let mut items = items.iter().enumerate();
-            items.find_map(|(index, item)| bare_section(&format!("{path}[{index}]"), item))
+            items.find_map(|(index, item)| find_null_section(&format!("{path}[{index}]"), item))
         }
         Value::Object(fields) => fields.iter().find_map(|(name, value)| {
             let path = format!("{path}.{name}");
             let is_bare = value.is_null() && SECTIONS.contains(&name.as_str());
-            if is_bare { Some(path) } else { bare_section(&path, value) }
+            if is_bare { Some(path) } else { find_null_section(&path, value) }
         }),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
     }
@@ -282,7 +282,7 @@ fn unknown_field(error: &Error) -> Option<String> {
 fn error_message(error: Error) -> String {
     match error {
         Error::Field { subject, field, reason } if field == "." => format!("{subject}: {reason}"),
-        Error::UnknownKind(text) => match super::target::kind(&text) {
+        Error::UnknownKind(text) => match super::target::parse_kind(&text) {
             Err(reason) => format!("kind `{text}`: {reason}"),
             Ok(_) => Error::UnknownKind(text).to_string(),
         },
@@ -293,7 +293,7 @@ fn error_message(error: Error) -> String {
     }
 }
 
-fn duplicates(found: &[LoadedResource]) -> Vec<String> {
+fn duplicate_errors(found: &[LoadedResource]) -> Vec<String> {
     let mut first: BTreeMap<Key, &SourceLocation> = BTreeMap::new();
     let mut errors = Vec::new();
     for LoadedResource { resource, origin, .. } in found {

@@ -103,7 +103,7 @@ pub(super) fn header(text: &str) -> Result<(String, String), String> {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     let ExplainTarget { service, port, udp } = arguments.to;
     let request = ExplainRequest {
         from_cluster: arguments.from.cluster,
@@ -118,7 +118,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         gateway: arguments.gateway,
     };
     let explanation = client.explain(&request).await?;
-    printer.value(&explanation, |style| render(&explanation, style))?;
+    printer.print(&explanation, |style| render(&explanation, style))?;
     Ok(match verdict(&explanation) {
         ExplainVerdict::Arrives => Exit::Done,
         ExplainVerdict::Refused => Exit::Failed,

@@ -73,7 +73,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     }
     let request =
         (!stop).then_some(FaultRequest { time, percent, from, delay, abort, reset, loss });
-    let (client, printer) = api.open()?;
+    let (client, printer) = api.client_and_printer()?;
     let changed = client.set_fault(&service, request.as_ref(), &change.write_options()).await?;
     if changed.written.is_empty() {
         print::note(&format!("{service} has no injected faults; nothing was changed"));
@@ -88,7 +88,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     if printer.is_table() && !stop && !change.dry_run {
         let time = duration::format(time);
         let next = format!("next: it ends in {time}, or by `rialto fault {service} --stop`\n");
-        printer.data(&next)?;
+        printer.write(&next)?;
     }
     results.finish(&client, &change, &printer).await
 }

@@ -41,20 +41,21 @@ pub(crate) struct Arguments {
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let Arguments { kind, namespace, .. } = &arguments;
     let name = arguments.name.as_deref();
-    let key = name.map(|name| target::key(*kind, namespace.as_ref(), name)).transpose()?;
+    let key = name.map(|name| target::parse_key(*kind, namespace.as_ref(), name)).transpose()?;
     if namespace.is_some() && !kind.is_namespaced() {
         return Err(CliError::usage(format!("{} are not namespaced", kind.plural()))
             .with_hint("omit `--namespace`"));
     }
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     if arguments.watch {
         return watch::run(&client, *kind, namespace.clone(), key, &printer).await;
     }
     match key {
         Some(key) => {
             let document = client.get(&key).await?;
-            printer
-                .value(&document, |_| rows(*kind, std::slice::from_ref(&document), &printer).0)?;
+            printer.print(&document, |_| {
+                render_rows(*kind, std::slice::from_ref(&document), &printer).0
+            })?;
         }
         None => list(&client, *kind, namespace.as_ref(), &printer).await?,
     }
@@ -70,25 +71,25 @@ async fn list(
     let list = client.list(kind, namespace).await?;
     print::warnings(&list.warnings);
     match printer.format {
-        OutputFormat::Json => return printer.data(&print::json(&list)),
-        OutputFormat::Yaml => return printer.data(&documents(&list)?),
+        OutputFormat::Json => return printer.write(&print::json(&list)),
+        OutputFormat::Yaml => return printer.write(&to_yaml_stream(&list)?),
         OutputFormat::Table | OutputFormat::Wide | OutputFormat::Name => {}
     }
     if list.items.is_empty() {
-        print::note(&empty(kind, namespace));
+        print::note(&empty_message(kind, namespace));
         return Ok(());
     }
-    printer.data(&rows(kind, &list.items, printer).0)
+    printer.write(&render_rows(kind, &list.items, printer).0)
 }
 
 /// The items as YAML documents of one stream, so that `apply -f -` takes them.
-fn documents(list: &DocumentList) -> Result<String, CliError> {
+fn to_yaml_stream(list: &DocumentList) -> Result<String, CliError> {
     let texts: Result<Vec<_>, _> = list.items.iter().map(print::yaml).collect();
     Ok(texts?.join("---\n"))
 }
 
 /// The items as text, and the same without headings.
-fn rows(kind: Kind, items: &[Document], printer: &Printer) -> (String, String) {
+fn render_rows(kind: Kind, items: &[Document], printer: &Printer) -> (String, String) {
     if printer.format == OutputFormat::Name {
         let names: String = items.iter().map(|item| format!("{}\n", target::name(item))).collect();
         return (names.clone(), names);
@@ -98,13 +99,13 @@ fn rows(kind: Kind, items: &[Document], printer: &Printer) -> (String, String) {
     let mut table = TextTable::new(&headings);
     let now = now();
     for item in items {
-        table.row(columns.iter().map(|column| (column.cell)(item, now)).collect());
+        table.add_row(columns.iter().map(|column| (column.cell)(item, now)).collect());
     }
-    (table.render(), table.rows())
+    (table.render(), table.render_rows())
 }
 
 /// The message for an empty list, with a next step.
-pub(super) fn empty(kind: Kind, namespace: Option<&Namespace>) -> String {
+pub(super) fn empty_message(kind: Kind, namespace: Option<&Namespace>) -> String {
     let place = namespace.map(|n| format!(" in namespace {n}")).unwrap_or_default();
     let next = match kind.category() {
         Category::Cluster => {

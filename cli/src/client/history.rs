@@ -37,7 +37,7 @@ pub(crate) struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     if let Some(revision) = arguments.revision {
         let history =
             client.history(limits::HISTORY_ENTRIES_MAX + limits::AUDIT_ENTRIES_MAX).await?;
@@ -46,8 +46,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
             CliError::new(Exit::NotFound, format!("no change was made at revision {revision}"))
                 .with_hint(format!("the oldest retained revision is {}", history.oldest))
         })?;
-        let text = detailed(&entry, printer.style)?;
-        printer.value(&entry, |_| text)?;
+        let text = render_entry(&entry, printer.style)?;
+        printer.print(&entry, |_| text)?;
         return Ok(Exit::Done);
     }
     let history = if printer.is_table() && !arguments.all {
@@ -56,12 +56,12 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         client.history(arguments.limit).await?
     };
     let text = if arguments.diff {
-        let entries = history.items.iter().map(|entry| detailed(entry, printer.style));
+        let entries = history.items.iter().map(|entry| render_entry(entry, printer.style));
         entries.collect::<Result<Vec<_>, _>>()?.join("\n")
     } else {
         table(&history)
     };
-    printer.list(&history, history.items.iter().map(|entry| entry.revision), |_| text)?;
+    printer.print_list(&history, history.items.iter().map(|entry| entry.revision), |_| text)?;
     Ok(Exit::Done)
 }
 
@@ -80,7 +80,7 @@ async fn fetch_user_changes(client: &RestClient, limit: usize) -> Result<History
     if history.items.is_empty() {
         print::note("nobody has changed anything yet; `--all` shows what agents report");
     } else if omitted > 0 {
-        let reports = print::count(omitted, "report", "reports");
+        let reports = print::pluralize(omitted, "report", "reports");
         print::note(&format!(
             "{reports} by agents and control plane nodes hidden; `--all` shows them"
         ));
@@ -108,7 +108,7 @@ fn table(history: &History) -> String {
             Some(refused) => format!("refused: {refused} ({})", entry.summary),
             None => entry.summary.clone(),
         };
-        table.row(vec![
+        table.add_row(vec![
             entry.revision.to_string(),
             entry.time.to_string(),
             entry.actor.clone(),
@@ -119,7 +119,7 @@ fn table(history: &History) -> String {
     table.render()
 }
 
-fn detailed(entry: &HistoryEntry, style: Style) -> Result<String, CliError> {
+fn render_entry(entry: &HistoryEntry, style: Style) -> Result<String, CliError> {
     let HistoryEntry { revision, time, actor, summary, .. } = entry;
     let mut text = style.heading(&format!("revision {revision}  {time}  {actor}"));
     text.push_str(&format!("\n{summary}\n"));
@@ -129,12 +129,12 @@ fn detailed(entry: &HistoryEntry, style: Style) -> Result<String, CliError> {
     if let Some(refused) = &entry.refused {
         text.push_str(&style.bad(&format!("refused: {refused}\n")));
     }
-    text.push_str(&changes(entry, style)?);
+    text.push_str(&render_diffs(entry, style)?);
     Ok(text)
 }
 
 /// The diff of every object that changed.
-pub(super) fn changes(entry: &HistoryEntry, style: Style) -> Result<String, CliError> {
+pub(super) fn render_diffs(entry: &HistoryEntry, style: Style) -> Result<String, CliError> {
     let diffs = entry.changes.iter().map(|ObjectChange { key, before, after, .. }| {
         diff::unified(&key.to_string(), before.as_ref(), after.as_ref(), style)
     });

@@ -53,7 +53,7 @@ pub(crate) struct JoinTokenArguments {
 
 pub(super) async fn run(command: JoinSubcommand) -> Result<Exit, CliError> {
     match command {
-        JoinSubcommand::Token(arguments) => token(arguments).await,
+        JoinSubcommand::Token(arguments) => issue_token(arguments).await,
         JoinSubcommand::Kubernetes(arguments) => kubernetes::run(*arguments).await,
         JoinSubcommand::Machine(arguments) => {
             Ok(machine::join(&arguments).await.map(|()| Exit::Done)?)
@@ -70,16 +70,16 @@ fn check_ttl(ttl: Duration) -> Result<Duration, CliError> {
     Ok(ttl)
 }
 
-async fn token(arguments: JoinTokenArguments) -> Result<Exit, CliError> {
+async fn issue_token(arguments: JoinTokenArguments) -> Result<Exit, CliError> {
     let ttl = check_ttl(arguments.issue.ttl.unwrap_or(limits::JOIN_TOKEN_TTL_DEFAULT))?;
     let role = if arguments.member { JoinRole::Member } else { JoinRole::Agent };
     let cluster = arguments.cluster.clone();
     let request = JoinTokenRequest { role, cluster, ttl, platform: Platform::Machine };
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     let issued = client.create_token(&request, arguments.issue.reason.clone()).await?;
-    print::note(&explanation(&request, &issued, printer.stdout_is_terminal));
+    print::note(&describe_token(&request, &issued, printer.stdout_is_terminal));
     warn_of_loopback(&issued);
-    printer.value(&issued, |_| format!("{}\n", issued.token))?;
+    printer.print(&issued, |_| format!("{}\n", issued.token))?;
     Ok(Exit::Done)
 }
 
@@ -103,7 +103,11 @@ fn loopback_warning(bridges: &[String]) -> Option<String> {
 
 /// Describes the token. The join command contains the secret, so it is printed only if the token
 /// goes to a terminal too.
-fn explanation(request: &JoinTokenRequest, issued: &JoinTokenIssued, is_terminal: bool) -> String {
+fn describe_token(
+    request: &JoinTokenRequest,
+    issued: &JoinTokenIssued,
+    is_terminal: bool,
+) -> String {
     let who = match &request.cluster {
         Some(cluster) => format!("the {} of cluster {cluster}", request.role),
         None => "a control plane node".to_string(),

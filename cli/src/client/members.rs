@@ -51,15 +51,15 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
 }
 
 async fn list(api: &ApiOptions) -> Result<Exit, CliError> {
-    let (client, printer) = api.open()?;
+    let (client, printer) = api.client_and_printer()?;
     let status = client.status().await?;
     let names = status.members.iter().map(|member| &member.id);
-    printer.list(&status.members, names, |_| status::members(&status.members))?;
+    printer.print_list(&status.members, names, |_| status::render_members(&status.members))?;
     Ok(Exit::Done)
 }
 
 async fn remove(removal: Remove) -> Result<Exit, CliError> {
-    let (client, printer) = removal.api.open()?;
+    let (client, printer) = removal.api.client_and_printer()?;
     let Remove { name, dry_run, reason, consent, .. } = removal;
     if !dry_run {
         let trial = WriteOptions { dry_run: true, ..WriteOptions::default() };
@@ -69,7 +69,7 @@ async fn remove(removal: Remove) -> Result<Exit, CliError> {
     let options = WriteOptions { dry_run, reason, ..WriteOptions::default() };
     let removed = client.remove_member(&name, &options).await?;
     let done = if dry_run { "can be removed" } else { "was removed" };
-    printer.value(&removed, |_| format!("{name} {done}\n"))?;
+    printer.print(&removed, |_| format!("{name} {done}\n"))?;
     print::warnings(&removed.warnings);
     if !dry_run {
         print::note("To replace it, issue a token with `rialto join token --member`.");

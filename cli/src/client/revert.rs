@@ -45,7 +45,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         (Some(to), None) => RevertTarget::To(to),
         (None, None) => unreachable!("one of the two is required"),
     };
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     let change = &arguments.options;
     let options = change.write_options();
     let entry = match target {
@@ -55,14 +55,14 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let text = if printer.format == OutputFormat::Name {
         format!("{}\n", entry.revision)
     } else {
-        history::changes(&entry, printer.style)? + &summary(&entry, target, change.dry_run)
+        history::render_diffs(&entry, printer.style)? + &summary(&entry, target, change.dry_run)
     };
     let revision = (!change.dry_run).then_some(entry.revision);
     converge::finish_change(&client, &printer, &change.wait, (&entry, revision), text).await
 }
 
 fn summary(entry: &HistoryEntry, target: RevertTarget, dry_run: bool) -> String {
-    let objects = crate::print::count(entry.changes.len(), "object", "objects");
+    let objects = crate::print::pluralize(entry.changes.len(), "object", "objects");
     let at = entry.revision;
     match (target, entry.changes.is_empty(), dry_run) {
         (RevertTarget::To(to), true, _) => {

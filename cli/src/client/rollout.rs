@@ -110,7 +110,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         }
     };
     let RolloutSelector { service, options: change, api } = &steered;
-    let (client, printer) = api.open()?;
+    let (client, printer) = api.client_and_printer()?;
     let written = client.control_rollout(service, steer, &change.write_options()).await?;
     let what = match steer {
         RolloutControl::Pause => "is paused",
@@ -127,12 +127,13 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
 }
 
 async fn list(api: &ApiOptions) -> Result<Exit, CliError> {
-    let (client, printer) = api.open()?;
+    let (client, printer) = api.client_and_printer()?;
     let rollouts = client.rollouts().await?;
     if rollouts.items.is_empty() {
         print::note("no rollouts; `rialto shift --help` shows how to start one");
     }
-    printer.list(&rollouts, rollouts.items.iter().map(|it| &it.service), |_| table(&rollouts))?;
+    printer
+        .print_list(&rollouts, rollouts.items.iter().map(|it| &it.service), |_| table(&rollouts))?;
     Ok(Exit::Done)
 }
 
@@ -144,13 +145,13 @@ fn table(rollouts: &Rollouts) -> String {
         TextTable::new(&["SERVICE", "TO", "STEP", "SHARE", "STATE", "SINCE", "REQUESTS", "WHY"]);
     for rollout in &rollouts.items {
         let requests = rollout.rates.as_ref().map(|rates| rates.requests.to_string());
-        table.row(vec![
+        table.add_row(vec![
             rollout.service.to_string(),
             rollout.to.to_string(),
             format!("{}/{}", rollout.step, rollout.plan.steps.len()),
             format!("{}%", rollout.percent),
             phase_name(rollout.phase).to_string(),
-            print::age(rollout.since.age(now())),
+            print::format_age(rollout.since.age(now())),
             requests.unwrap_or_default(),
             rollout.why.clone(),
         ]);
@@ -181,7 +182,7 @@ pub(super) async fn fetch(client: &RestClient, key: &Key) -> Option<Rollout> {
 pub(super) fn render(rollout: &Rollout, style: Style) -> String {
     let Rollout { to, step, percent, phase, why, .. } = rollout;
     let steps = rollout.plan.steps.len();
-    let since = print::age(rollout.since.age(now()));
+    let since = print::format_age(rollout.since.age(now()));
     let mark = match phase {
         RolloutPhase::Running | RolloutPhase::Paused | RolloutPhase::Stopped => "-".to_string(),
         RolloutPhase::Done => style.good("✓"),

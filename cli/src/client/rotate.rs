@@ -87,36 +87,36 @@ impl RotateOptions {
     }
 }
 
-const NEW_BACKUP: &str = "Take a new backup: earlier ones bring the old keys back.";
+const NEW_BACKUP_HINT: &str = "Take a new backup: earlier ones bring the old keys back.";
 
 pub(super) async fn run(command: RotateCommand) -> Result<Exit, CliError> {
     let (cluster, options) = match command {
         RotateCommand::ClusterCa { cluster, options } => (Some(cluster), options),
         RotateCommand::ControlPlaneCa(options) => (None, options),
-        RotateCommand::SealingKey(common) => return sealing_key(&common).await,
+        RotateCommand::SealingKey(common) => return rotate_sealing_key(&common).await,
     };
-    let (client, printer) = options.common.api.open()?;
+    let (client, printer) = options.common.api.client_and_printer()?;
     let name = ca_name(cluster.as_ref());
     let mut rotation = RotationDriver { client, cluster, options };
     let status = rotation.run().await?;
-    printer.value(&status, |_| {
+    printer.print(&status, |_| {
         format!("{name}: fingerprint {}, valid until {}\n", status.fingerprint, status.not_after)
     })?;
     Ok(Exit::Done)
 }
 
-async fn sealing_key(common: &RotateOptions) -> Result<Exit, CliError> {
-    let (client, printer) = common.api.open()?;
+async fn rotate_sealing_key(common: &RotateOptions) -> Result<Exit, CliError> {
+    let (client, printer) = common.api.client_and_printer()?;
     common.confirm(
         "Every control plane node gets a new sealing key and deletes the old one. Sessions of the \
          web UI end.",
     )?;
     let replaced = client.replace_seal_key(&common.write_options()).await?;
     let verb = if common.dry_run { "would be" } else { "are" };
-    let keys = print::count(replaced.keys as usize, "CA", "CAs");
-    printer.value(&replaced, |_| format!("the keys of {keys} {verb} sealed with a new key\n"))?;
+    let keys = print::pluralize(replaced.keys as usize, "CA", "CAs");
+    printer.print(&replaced, |_| format!("the keys of {keys} {verb} sealed with a new key\n"))?;
     if !common.dry_run {
-        print::note(NEW_BACKUP);
+        print::note(NEW_BACKUP_HINT);
     }
     Ok(Exit::Done)
 }
@@ -129,9 +129,9 @@ struct RotationDriver {
 
 impl RotationDriver {
     async fn run(&mut self) -> Result<RotationStatus, CliError> {
-        let before = self.send(self.request(RotationStep::Show)).await?;
+        let before = self.send(self.request_for(RotationStep::Show)).await?;
         if self.options.abort {
-            let status = self.send(self.request(RotationStep::Abort)).await?;
+            let status = self.send(self.request_for(RotationStep::Abort)).await?;
             if !self.options.common.dry_run {
                 print::note("The new CA is discarded, and this one stays.");
             }
@@ -147,7 +147,8 @@ impl RotationDriver {
             (None | Some(RotationPhase::Requested), None) => RotationStep::Start,
         };
         self.options.common.confirm(&self.plan(&before))?;
-        let mut status = self.send(RotationRequest { certificate, ..self.request(step) }).await?;
+        let mut status =
+            self.send(RotationRequest { certificate, ..self.request_for(step) }).await?;
         if self.options.common.dry_run {
             return Ok(status);
         }
@@ -162,7 +163,7 @@ impl RotationDriver {
             });
             status = self.finish_phase(status).await?;
         }
-        print::note(&format!("3. The old CA is no longer trusted.\n{NEW_BACKUP}"));
+        print::note(&format!("3. The old CA is no longer trusted.\n{NEW_BACKUP_HINT}"));
         if self.cluster.is_none() {
             print::note("Issue unused join tokens again, and replace the file of `--ca-file`.");
         }
@@ -184,7 +185,7 @@ impl RotationDriver {
     }
 
     async fn write_request(&mut self, path: &Path) -> Result<RotationStatus, CliError> {
-        let status = self.send(self.request(RotationStep::Request)).await?;
+        let status = self.send(self.request_for(RotationStep::Request)).await?;
         let Some(request) = &status.certificate_request else { return Ok(status) };
         std::fs::write(path, request).map_err(|error| {
             CliError::failed(format!("cannot write `{}`: {error}", path.display()))
@@ -221,7 +222,9 @@ impl RotationDriver {
             }
             tokio::time::sleep(limits::ROTATION_POLL_INTERVAL).await;
             let force = is_late && self.options.force;
-            match self.send(RotationRequest { force, ..self.request(RotationStep::Continue) }).await
+            match self
+                .send(RotationRequest { force, ..self.request_for(RotationStep::Continue) })
+                .await
             {
                 Ok(next) => status = next,
                 Err(Error::Refused(problem)) if problem.code.is_retryable() && !is_late => {}
@@ -231,14 +234,14 @@ impl RotationDriver {
         Ok(status)
     }
 
-    fn request(&self, step: RotationStep) -> RotationRequest {
+    fn request_for(&self, step: RotationStep) -> RotationRequest {
         RotationRequest { cluster: self.cluster.clone(), step, certificate: None, force: false }
     }
 
     async fn send(&mut self, request: RotationRequest) -> Result<RotationStatus, Error> {
-        let status = self.client.rotate(&request, &self.options.common.write_options()).await?;
+        let status = self.client.rotate_ca(&request, &self.options.common.write_options()).await?;
         // The node will soon present a certificate from the new CA.
-        self.client.trust(&TrustBundle::from_pem(status.anchors.as_bytes()));
+        self.client.update_pinned_cas(&TrustBundle::from_pem(status.anchors.as_bytes()));
         Ok(status)
     }
 }

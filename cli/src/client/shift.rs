@@ -105,7 +105,7 @@ pub(super) async fn shift(arguments: ShiftArguments) -> Result<Exit, CliError> {
     }
     let change = &arguments.options;
     let service = &arguments.service;
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     let reason = change.reason.clone();
     let force = arguments.force;
     let header = arguments.header.clone().map(|(name, value)| HeaderMatch {
@@ -121,7 +121,7 @@ pub(super) async fn shift(arguments: ShiftArguments) -> Result<Exit, CliError> {
     results.record(&printer, key, written, change.dry_run)?;
     if is_new && printer.is_table() {
         let only = if arguments.header.is_some() { " --header" } else { "" };
-        printer.data(&format!("next: `rialto unshift {service}{only}` ends it\n"))?;
+        printer.write(&format!("next: `rialto unshift {service}{only}` ends it\n"))?;
     }
     results.finish(&client, change, &printer).await
 }
@@ -141,7 +141,7 @@ async fn start_rollout(arguments: &ShiftArguments, plan: RolloutPlan) -> Result<
         let example = "such as `rialto shift books/reviews reviews-v3 --steps 1,10,50,100`";
         return Err(CliError::usage(text).with_hint(example));
     };
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     let to = to.clone();
     let reason = change.reason.clone();
     let deadline = arguments.steps.deadline;
@@ -153,7 +153,7 @@ async fn start_rollout(arguments: &ShiftArguments, plan: RolloutPlan) -> Result<
     if !change.dry_run && printer.is_table() {
         let begun =
             if has_weights { "the rollout begins with the weights as they are\n" } else { "" };
-        printer.data(&format!(
+        printer.write(&format!(
             "{begun}next: `rialto rollout` shows its progress, `rialto rollout stop {service}` \
              rolls it back\n"
         ))?;
@@ -165,9 +165,9 @@ pub(super) async fn set_drained(
     arguments: &DrainArguments,
     drained: bool,
 ) -> Result<Exit, CliError> {
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     let options = arguments.options.write_options();
-    let result = client.drain(&arguments.cluster, drained, &options).await?;
+    let result = client.set_drained(&arguments.cluster, drained, &options).await?;
     let ChangeOptions { dry_run, wait, .. } = &arguments.options;
     let text = if printer.format == OutputFormat::Name {
         format!("{}\n", result.cluster)
@@ -192,13 +192,13 @@ fn drain_text(result: &DrainResult, dry_run: bool) -> String {
     };
     let word = if *drained { "leaves" } else { "comes back to" };
     if !moved.is_empty() {
-        let services = print::count(moved.len(), "service", "services");
-        text.push_str(&format!("  traffic of {services} {word} it: {}\n", listed(moved)));
+        let services = print::pluralize(moved.len(), "service", "services");
+        text.push_str(&format!("  traffic of {services} {word} it: {}\n", join_names(moved)));
     }
     if *drained && !kept.is_empty() {
         text.push_str(&format!(
             "  still served there, as no other cluster has them: {}\n",
-            listed(kept)
+            join_names(kept)
         ));
     }
     if *drained && !dry_run {
@@ -207,7 +207,7 @@ fn drain_text(result: &DrainResult, dry_run: bool) -> String {
     text
 }
 
-fn listed(services: &[ServiceName]) -> String {
+fn join_names(services: &[ServiceName]) -> String {
     services.iter().map(ServiceName::to_string).collect::<Vec<_>>().join(", ")
 }
 

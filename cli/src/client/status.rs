@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rialto_core::check::text::gateways;
+use rialto_core::check::text::format_gateways;
 use rialto_types::api::{FederationStatus, MemberRole, MemberStatus};
 use rialto_types::cluster::ContactState;
 use rialto_types::id::ClusterName;
@@ -10,8 +10,8 @@ use rialto_types::traffic::{LinkRates, TrafficQuery};
 use serde::Serialize;
 
 use super::ApiOptions;
-use super::converge::{lag_reason, name};
-use super::get::columns::contact;
+use super::converge::{lag_reason, subscriber_name};
+use super::get::columns::format_contact;
 use crate::failure::{CliError, Exit};
 use crate::limits;
 use crate::print::{self, Style, TextTable};
@@ -33,39 +33,41 @@ struct StatusOutput<'a> {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     let status = client.status().await?;
     // Missing traffic statistics must not hide the rest of the status.
     let links = client.traffic(&TrafficQuery::default()).await.map(|traffic| traffic.links);
     let shown = StatusOutput { status: &status, links: links.unwrap_or_default() };
     let names = status.clusters.iter().map(|cluster| &cluster.name);
-    printer.list(&shown, names, |style| render(&status, style) + &transports(&shown.links))?;
+    printer.print_list(&shown, names, |style| {
+        render(&status, style) + &render_transports(&shown.links)
+    })?;
     print::warnings(&status.warnings);
     Ok(Exit::Done)
 }
 
 fn render(status: &FederationStatus, style: Style) -> String {
-    let mut text = members(&status.members);
+    let mut text = render_members(&status.members);
     text.push('\n');
     if status.clusters.is_empty() {
         text.push_str("no cluster yet; apply a Cluster, then `rialto join token --cluster NAME`\n");
     } else {
-        text.push_str(&clusters(status));
+        text.push_str(&render_clusters(status));
     }
     text.push('\n');
-    text.push_str(&data_planes(status, style));
+    text.push_str(&render_convergence(status, style));
     text
 }
 
-pub(super) fn members(members: &[MemberStatus]) -> String {
+pub(super) fn render_members(members: &[MemberStatus]) -> String {
     let mut table =
         TextTable::new(&["MEMBER", "ADDRESS", "ROLE", "STATE", "TERM", "APPLIED", "LAG"]);
     let number = |value: Option<u64>| value.map_or_else(String::new, |value| value.to_string());
     for member in members {
-        table.row(vec![
+        table.add_row(vec![
             member.id.to_string(),
             member.address.clone(),
-            role(member.role).to_string(),
+            role_name(member.role).to_string(),
             format!("{:?}", member.state),
             number(member.term),
             number(member.applied),
@@ -75,7 +77,7 @@ pub(super) fn members(members: &[MemberStatus]) -> String {
     table.render()
 }
 
-pub(super) fn role(role: MemberRole) -> &'static str {
+pub(super) fn role_name(role: MemberRole) -> &'static str {
     match role {
         MemberRole::Leader => "leader",
         MemberRole::Follower => "follower",
@@ -85,15 +87,15 @@ pub(super) fn role(role: MemberRole) -> &'static str {
     }
 }
 
-fn clusters(status: &FederationStatus) -> String {
+fn render_clusters(status: &FederationStatus) -> String {
     let mut table = TextTable::new(&[
         "CLUSTER", "AGENT", "GATEWAYS", "SERVICES", "EXPORTS", "REVISION", "TRAFFIC",
     ]);
     for cluster in &status.clusters {
-        table.row(vec![
+        table.add_row(vec![
             cluster.name.to_string(),
-            contact(&cluster.agent),
-            gateways(status, cluster),
+            format_contact(&cluster.agent),
+            format_gateways(status, cluster),
             cluster.services.to_string(),
             cluster.exports.to_string(),
             oldest_revision(status, &cluster.name),
@@ -121,7 +123,7 @@ fn oldest_revision(status: &FederationStatus, cluster: &ClusterName) -> String {
     }
 }
 
-fn data_planes(status: &FederationStatus, style: Style) -> String {
+fn render_convergence(status: &FederationStatus, style: Style) -> String {
     let revision = status.revision;
     let total = status.subscribers.len();
     if total == 0 {
@@ -133,13 +135,17 @@ fn data_planes(status: &FederationStatus, style: Style) -> String {
         format!("gateways and DNS proxies on revision {revision}: {serving} of {total}\n");
     for subscriber in behind {
         let mark = style.warning("!");
-        text.push_str(&format!("  {mark} {}  {}\n", name(subscriber), lag_reason(subscriber)));
+        text.push_str(&format!(
+            "  {mark} {}  {}\n",
+            subscriber_name(subscriber),
+            lag_reason(subscriber)
+        ));
     }
     text
 }
 
 /// Renders which transport each pair of clusters uses, and why.
-fn transports(links: &[LinkRates]) -> String {
+fn render_transports(links: &[LinkRates]) -> String {
     let mut pairs: BTreeMap<String, BTreeSet<(&ClusterName, &ClusterName)>> = BTreeMap::new();
     for link in links {
         if let Some(carried) = link.carried {

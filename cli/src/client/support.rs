@@ -49,7 +49,7 @@ pub(crate) struct Arguments {
 
 /// The default admin ports of the control plane, agent, gateway and DNS proxy.
 const DEFAULT_ADMIN_PORTS: [u16; 4] = [7602, 9902, 9903, 9904];
-const PAGES: [&str; 3] = ["readyz", "metrics", "debug/snapshot"];
+const ADMIN_PAGES: [&str; 3] = ["readyz", "metrics", "debug/snapshot"];
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let printer = arguments.output.printer();
@@ -57,7 +57,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let stamp: String =
         taken_at.to_string().chars().take(19).filter(char::is_ascii_alphanumeric).collect();
     let name = format!("rialto-support-{stamp}");
-    let mut bundle = Bundle::new(arguments.connection.token().unwrap_or_default());
+    let mut bundle = Bundle::new(arguments.connection.read_token().unwrap_or_default());
     let own = env!("RIALTO_RELEASE");
     bundle.add("about.txt", &format!("taken at {taken_at} by `rialto` {own}\n"));
     machine::collect(&mut bundle);
@@ -65,10 +65,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let parts = if arguments.parts.is_empty() { &defaults[..] } else { &arguments.parts };
     let gathered = async {
         for part in parts {
-            pages(&mut bundle, *part, !arguments.parts.is_empty()).await;
+            collect_admin_pages(&mut bundle, *part, !arguments.parts.is_empty()).await;
         }
         match arguments.connection.client() {
-            Ok(client) => documents(&mut bundle, &client).await,
+            Ok(client) => collect_api_documents(&mut bundle, &client).await,
             Err(failure) => bundle.add_missing("the control plane's documents", &failure.render()),
         }
     };
@@ -83,7 +83,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         print::note(&format!("{} {lacking}", print::label("missing")));
     }
     let summary = serde_json::json!({ "file": path, "files": count, "missing": missing });
-    printer.value(&summary, |_| {
+    printer.print(&summary, |_| {
         format!(
             "{} has {count} files without tokens and keys; names and addresses are in it: look \
              through it before you pass it on\n",
@@ -94,24 +94,24 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
 }
 
 /// Fetches each API document separately: some are available even without a quorum.
-async fn documents(bundle: &mut Bundle, client: &RestClient) {
-    add(bundle, "status.json", client.status()).await;
-    add(bundle, "traffic.json", client.traffic(&TrafficQuery::default())).await;
-    add(bundle, "convergence.json", client.convergence(None)).await;
-    add(bundle, "history.json", client.history(limits::SUPPORT_HISTORY_MAX)).await;
-    add(bundle, "rollouts.json", client.rollouts()).await;
+async fn collect_api_documents(bundle: &mut Bundle, client: &RestClient) {
+    add_response(bundle, "status.json", client.status()).await;
+    add_response(bundle, "traffic.json", client.traffic(&TrafficQuery::default())).await;
+    add_response(bundle, "convergence.json", client.convergence(None)).await;
+    add_response(bundle, "history.json", client.history(limits::SUPPORT_HISTORY_MAX)).await;
+    add_response(bundle, "rollouts.json", client.rollouts()).await;
     for kind in Kind::ALL {
         let name = format!("objects/{}.json", kind.plural());
-        add(bundle, &name, client.list(kind, None)).await;
+        add_response(bundle, &name, client.list(kind, None)).await;
     }
-    match tokio::time::timeout(limits::SUPPORT_REQUEST_TIMEOUT, check::text(client)).await {
+    match tokio::time::timeout(limits::SUPPORT_REQUEST_TIMEOUT, check::plain_report(client)).await {
         Ok(Ok(text)) => bundle.add("check.txt", &text),
         Ok(Err(failure)) => bundle.add_missing("check.txt", &failure.render()),
         Err(_) => bundle.add_missing("check.txt", "timed out"),
     }
 }
 
-async fn add<T: Serialize, E: std::error::Error>(
+async fn add_response<T: Serialize, E: std::error::Error>(
     bundle: &mut Bundle,
     name: &str,
     response: impl Future<Output = Result<T, E>>,
@@ -127,9 +127,9 @@ async fn add<T: Serialize, E: std::error::Error>(
 }
 
 /// Fetches a component's admin pages. Few machines run all components.
-async fn pages(bundle: &mut Bundle, address: SocketAddr, is_named: bool) {
+async fn collect_admin_pages(bundle: &mut Bundle, address: SocketAddr, is_named: bool) {
     let dir = address.to_string().replace(':', "_");
-    for page in PAGES {
+    for page in ADMIN_PAGES {
         let result =
             tokio::time::timeout(limits::SUPPORT_REQUEST_TIMEOUT, admin::get(address, page)).await;
         let name = format!("parts/{dir}/{}.txt", page.replace('/', "-"));

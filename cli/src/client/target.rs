@@ -20,7 +20,7 @@ impl TypedValueParser for KindParser {
         argument: Option<&clap::Arg>,
         value: &std::ffi::OsStr,
     ) -> Result<Kind, clap::Error> {
-        kind.parse_ref(command, argument, value)
+        parse_kind.parse_ref(command, argument, value)
     }
 
     fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
@@ -29,7 +29,7 @@ impl TypedValueParser for KindParser {
 }
 
 /// Parses a kind, and suggests the closest one for a typo.
-pub(crate) fn kind(text: &str) -> Result<Kind, String> {
+pub(crate) fn parse_kind(text: &str) -> Result<Kind, String> {
     if let Ok(kind) = text.parse() {
         return Ok(kind);
     }
@@ -44,14 +44,17 @@ pub(crate) fn kind(text: &str) -> Result<Kind, String> {
     }
     let spellings = || Kind::ALL.iter().flat_map(|kind| [kind.plural(), kind.as_str()]);
     let known: Vec<&str> = Kind::ALL.iter().map(|kind| kind.plural()).collect();
-    match nearest(text, spellings()) {
+    match closest_spelling(text, spellings()) {
         Some(near) => Err(format!("no such kind; did you mean `{near}`?")),
         None => Err(format!("no such kind; there are {}", known.join(", "))),
     }
 }
 
 /// The closest spelling, if it is close enough to be a typo.
-pub(crate) fn nearest<'a>(text: &str, spellings: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+pub(crate) fn closest_spelling<'a>(
+    text: &str,
+    spellings: impl Iterator<Item = &'a str>,
+) -> Option<&'a str> {
     let text = text.to_ascii_lowercase();
     let short = |kind: &str| kind.to_ascii_lowercase().contains(&text) && text.len() >= 3;
     let distance = |kind: &str| strsim::levenshtein(&text, &kind.to_ascii_lowercase());
@@ -63,7 +66,11 @@ pub(crate) fn nearest<'a>(text: &str, spellings: impl Iterator<Item = &'a str>) 
 }
 
 /// The key of `NAME` or `NAMESPACE/NAME`.
-pub(crate) fn key(kind: Kind, namespace: Option<&Namespace>, text: &str) -> Result<Key, CliError> {
+pub(crate) fn parse_key(
+    kind: Kind,
+    namespace: Option<&Namespace>,
+    text: &str,
+) -> Result<Key, CliError> {
     let (prefix, name) = match text.split_once('/') {
         Some((namespace, name)) => (Some(parse::<Namespace>(namespace)?), name),
         None => (None, text),

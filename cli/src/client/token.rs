@@ -33,7 +33,7 @@ struct Replaced<'a> {
 }
 
 pub(super) async fn run(TokenCommand::Replace(arguments): TokenCommand) -> Result<Exit, CliError> {
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     let options = WriteOptions { reason: arguments.reason, ..WriteOptions::default() };
     let secret = TokenSecret::admin_token(rand::random());
     let token = secret.reveal();
@@ -45,7 +45,7 @@ pub(super) async fn run(TokenCommand::Replace(arguments): TokenCommand) -> Resul
     }
     let TokenReplaced { revision, warnings } = result?;
     print::warnings(&warnings);
-    printer.value(&Replaced { token, revision }, |_| format!("{token}\n"))?;
+    printer.print(&Replaced { token, revision }, |_| format!("{token}\n"))?;
     print::note("It is shown once: put it into the file that RIALTO_TOKEN_FILE names.");
     print::note("Take a new backup: earlier ones bring the old token back.");
     Ok(Exit::Done)

@@ -35,17 +35,17 @@ pub(crate) struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     let Arguments { service, from, to, over, .. } = arguments;
     let traffic = client.traffic(&TrafficQuery { service, from, to, over }).await?;
-    printer.value(&traffic, |style| match printer.format {
+    printer.print(&traffic, |style| match printer.format {
         OutputFormat::Name => names(&traffic.flows),
         OutputFormat::Wide => {
-            let flows = flows(&traffic, Columns::All, style);
-            format!("{flows}\n{}", links(&traffic.links))
+            let flows = render_flows(&traffic, Columns::All, style);
+            format!("{flows}\n{}", render_links(&traffic.links))
         }
         OutputFormat::Table | OutputFormat::Json | OutputFormat::Yaml => {
-            flows(&traffic, Columns::Default, style)
+            render_flows(&traffic, Columns::Default, style)
         }
     })?;
     print::warnings(traffic.gaps.iter().map(|gap| &gap.text));
@@ -68,13 +68,13 @@ enum Columns {
     All,
 }
 
-fn flows(traffic: &TrafficSummary, columns: Columns, style: Style) -> String {
+fn render_flows(traffic: &TrafficSummary, columns: Columns, style: Style) -> String {
     if traffic.flows.is_empty() {
         let over = duration::format(Duration::from_millis(traffic.over_ms));
         return match traffic.total {
             Some(_) => format!("no traffic in the last {over}\n"),
             None => {
-                let silence = duration::format(limits::TRAFFIC_SILENCE);
+                let silence = duration::format(limits::TRAFFIC_STALE_AFTER);
                 format!("not known: no gateway has reported in the last {silence}\n")
             }
         };
@@ -95,7 +95,7 @@ fn flows(traffic: &TrafficSummary, columns: Columns, style: Style) -> String {
             None => row.extend(["?"; 7].map(str::to_string)),
         }
         row.truncate(shown);
-        table.row(row);
+        table.add_row(row);
     }
     table.render()
 }
@@ -106,16 +106,16 @@ fn cells(rates: &Rates, style: Style) -> [String; 7] {
     [
         format!("{:.1}", rates.requests_per_second),
         share,
-        latency(rates.p50_ms),
-        latency(rates.p95_ms),
-        latency(rates.p99_ms),
+        format_latency(rates.p50_ms),
+        format_latency(rates.p95_ms),
+        format_latency(rates.p99_ms),
         format!("{:.1}/s", rates.refused_per_second),
-        bytes(rates.bytes_per_second),
+        format_bytes(rates.bytes_per_second),
     ]
 }
 
 /// Formats a latency with at most three digits; the buckets are no more precise.
-fn latency(ms: Option<f64>) -> String {
+fn format_latency(ms: Option<f64>) -> String {
     match ms {
         None => String::new(),
         Some(ms) if ms < 10.0 => format!("{ms:.1}ms"),
@@ -124,7 +124,7 @@ fn latency(ms: Option<f64>) -> String {
     }
 }
 
-fn bytes(per_second: f64) -> String {
+fn format_bytes(per_second: f64) -> String {
     match per_second {
         few if few < 1e3 => format!("{few:.0}"),
         some if some < 1e6 => format!("{:.1} kB", some / 1e3),
@@ -132,7 +132,7 @@ fn bytes(per_second: f64) -> String {
     }
 }
 
-pub(super) fn links(links: &[LinkRates]) -> String {
+pub(super) fn render_links(links: &[LinkRates]) -> String {
     let mut table = TextTable::new(&[
         "FROM",
         "TO",
@@ -143,11 +143,11 @@ pub(super) fn links(links: &[LinkRates]) -> String {
         "CARRIER",
     ]);
     for link in links {
-        table.row(vec![
+        table.add_row(vec![
             format!("{}/{}", link.from, link.from_gateway),
             format!("{}/{}", link.to, link.to_gateway),
             link.connections.to_string(),
-            latency(link.round_trip_ms),
+            format_latency(link.round_trip_ms),
             link.loss_share.map_or_else(String::new, |share| format!("{:.2}%", 100.0 * share)),
             format!("{:.0}", link.packets_per_second),
             link.carried.map_or_else(String::new, |carried| carried.to_string()),

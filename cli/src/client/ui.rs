@@ -17,10 +17,10 @@ pub(crate) struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     let code = client.create_sign_in_code().await?;
     let ttl = duration::format(limits::SIGN_IN_CODE_TTL);
     print::note(&format!("Valid once, for {ttl}, at the control plane node that issued it:"));
-    printer.value(&code, |_| format!("{}/{}\n", client.server(), code.fragment))?;
+    printer.print(&code, |_| format!("{}/{}\n", client.server(), code.fragment))?;
     Ok(Exit::Done)
 }

@@ -73,19 +73,19 @@ pub(crate) struct UninstallKubernetes {
 pub(super) async fn run(command: UninstallCommand) -> Result<Exit, CliError> {
     match command {
         UninstallCommand::Dns(Dns { dry_run, cluster }) => {
-            dns::uninstall(&cluster.open().await?, dry_run).await.map(|()| Exit::Done)
+            dns::uninstall(&cluster.connect().await?, dry_run).await.map(|()| Exit::Done)
         }
-        UninstallCommand::Kubernetes(arguments) => kubernetes(*arguments).await,
+        UninstallCommand::Kubernetes(arguments) => uninstall_kubernetes(*arguments).await,
     }
 }
 
-async fn kubernetes(arguments: UninstallKubernetes) -> Result<Exit, CliError> {
+async fn uninstall_kubernetes(arguments: UninstallKubernetes) -> Result<Exit, CliError> {
     let UninstallKubernetes { name, dry_run, keep_cluster, reason, consent, cluster, api } =
         arguments;
-    let cluster = cluster.open().await?;
-    let KubeOptions { namespace, release, .. } = &cluster.place;
+    let cluster = cluster.connect().await?;
+    let KubeOptions { namespace, release, .. } = &cluster.options;
     let is_installed = is_installed(&cluster, &name).await?;
-    let (client, _) = api.open()?;
+    let (client, _) = api.client_and_printer()?;
     if !is_installed {
         target::check_no_agent_runs(&cluster, &name).await?;
     }
@@ -114,7 +114,7 @@ async fn kubernetes(arguments: UninstallKubernetes) -> Result<Exit, CliError> {
         }
     }
     if !dry_run {
-        until_clean(&cluster).await?;
+        finish_cleanup(&cluster).await?;
     }
     if keep_cluster {
         return Ok(Exit::Done);
@@ -140,7 +140,7 @@ async fn drain(
     reason: Option<String>,
 ) -> Result<(), CliError> {
     let options = WriteOptions { reason, ..WriteOptions::default() };
-    match client.drain(name, true, &options).await {
+    match client.set_drained(name, true, &options).await {
         Ok(_) => print::note(&format!("Cluster {name} is drained.")),
         Err(Error::Refused(problem)) if problem.code.status() == 404 => {}
         Err(error) => return Err(error.into()),
@@ -161,7 +161,7 @@ pub(super) async fn is_installed(
     struct Values {
         cluster: String,
     }
-    let KubeOptions { namespace, release, .. } = &cluster.place;
+    let KubeOptions { namespace, release, .. } = &cluster.options;
     let unreadable = |error| CliError::failed(format!("cannot parse helm's output: {error}"));
     let filter = format!("^{release}$");
     let list = cluster.helm(&list_args(namespace, &filter)).await?;
@@ -198,22 +198,22 @@ fn uninstall_args<'a>(namespace: &'a str, release: &'a str) -> Vec<&'a str> {
 
 /// Waits for Kubernetes' garbage collection, and removes what that misses: the agent's conditions
 /// on users' objects.
-async fn until_clean(cluster: &KubeCluster) -> Result<(), CliError> {
+async fn finish_cleanup(cluster: &KubeCluster) -> Result<(), CliError> {
     let began = Instant::now();
     loop {
         let mut left = managed_objects::<Service>("service", cluster.all()).await?;
         left.extend(managed_objects::<EndpointSlice>("endpointslice", cluster.all()).await?);
         let imports = cluster.list_mcs("ServiceImport").await?;
         let imports = imports.map(|(_, imports)| imports).unwrap_or_default();
-        left.extend(imports.iter().filter(|it| is_ours(&it.metadata)).map(|it| {
+        left.extend(imports.iter().filter(|it| is_agent_managed(&it.metadata)).map(|it| {
             format!("serviceimport {}/{}", it.namespace().unwrap_or_default(), it.name_any())
         }));
-        left.extend(exports::clear(cluster).await?);
+        left.extend(exports::clear_conditions(cluster).await?);
         if left.is_empty() {
             print::note("Everything that the agent made is gone.");
             return Ok(());
         }
-        if began.elapsed() > limits::UNINSTALL_CLEAN_MAX {
+        if began.elapsed() > limits::CLEANUP_TIMEOUT {
             let text = format!("what the agent made or wrote is still in {}", left.join(", "));
             return Err(CliError::new(Exit::TimedOut, text).with_hint(
                 "is kube-controller-manager running, and no agent of another release? see them \
@@ -226,7 +226,7 @@ async fn until_clean(cluster: &KubeCluster) -> Result<(), CliError> {
 
 const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "rialto-agent");
 
-fn is_ours(metadata: &ObjectMeta) -> bool {
+fn is_agent_managed(metadata: &ObjectMeta) -> bool {
     let labels = metadata.labels.as_ref();
     labels.and_then(|labels| labels.get(MANAGED_BY.0)).is_some_and(|by| by == MANAGED_BY.1)
 }

@@ -35,7 +35,7 @@ pub(crate) struct Arguments {
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let Arguments { service, header, options: change, api } = &arguments;
-    let (client, printer) = api.open()?;
+    let (client, printer) = api.client_and_printer()?;
     let request = UnshiftRequest { header: *header };
     let result = match client.unshift(service, &request, &change.write_options()).await {
         Ok(result) => result,
@@ -67,7 +67,7 @@ async fn unshift_in_client(
     let Arguments { service, header, options: change, .. } = arguments;
     let mut versions = BTreeMap::new();
     let mut routes = Vec::new();
-    for kind in Kind::of(Category::Route) {
+    for kind in Kind::in_category(Category::Route) {
         let listed = match client.list(kind, Some(&service.namespace)).await {
             // The first release has only some of the route kinds.
             Err(Error::Refused(problem)) if problem.code == Code::PathUnknown => continue,

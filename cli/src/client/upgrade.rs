@@ -42,7 +42,7 @@ struct Finish {
 
 /// The message for a finished upgrade. A node reports on its own release, which may be older than
 /// this command's.
-fn finished(upgrade: &Upgrade) -> &'static str {
+fn finished_message(upgrade: &Upgrade) -> &'static str {
     match upgrade.newest < Format::CURRENT {
         true => {
             "the node that answers runs an earlier release than this command; upgrade every node, \
@@ -60,9 +60,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
 }
 
 async fn show(api: &ApiOptions) -> Result<Exit, CliError> {
-    let (client, printer) = api.open()?;
-    let upgrade = client.upgrade().await?;
-    printer.value(&upgrade, |_| render(&upgrade))?;
+    let (client, printer) = api.client_and_printer()?;
+    let upgrade = client.upgrade_status().await?;
+    printer.print(&upgrade, |_| render(&upgrade))?;
     print::warnings(&upgrade.warnings);
     Ok(Exit::Done)
 }
@@ -71,23 +71,23 @@ fn render(upgrade: &Upgrade) -> String {
     let mut table = TextTable::new(&["MEMBER", "READS"]);
     for member in &upgrade.members {
         let reads = member.reads.map(|format| format!("format {}", format.number()));
-        table.row(vec![member.id.to_string(), reads.unwrap_or_else(|| "unknown".into())]);
+        table.add_row(vec![member.id.to_string(), reads.unwrap_or_else(|| "unknown".into())]);
     }
     let stored = upgrade.stored.number();
     let newest = upgrade.newest.number();
     let facts = format!("stored: format {stored} of {newest}\n\n{}", table.render());
     match upgrade.finished {
-        true => format!("{}\n{facts}", finished(upgrade)),
+        true => format!("{}\n{facts}", finished_message(upgrade)),
         false => format!("{UPGRADE_UNFINISHED}\n{facts}\nnext: {UPGRADE_NEXT}\n"),
     }
 }
 
 async fn finish(Finish { dry_run, reason, api }: Finish) -> Result<Exit, CliError> {
-    let (client, printer) = api.open()?;
+    let (client, printer) = api.client_and_printer()?;
     let options = WriteOptions { dry_run, reason, ..WriteOptions::default() };
     let upgrade = client.finish_upgrade(&options).await?;
-    printer.value(&upgrade, |_| match upgrade.finished {
-        true => format!("{}\n", finished(&upgrade)),
+    printer.print(&upgrade, |_| match upgrade.finished {
+        true => format!("{}\n", finished_message(&upgrade)),
         false => "the upgrade can be finished; nothing was changed\n".into(),
     })?;
     print::warnings(&upgrade.warnings);

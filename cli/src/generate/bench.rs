@@ -28,8 +28,8 @@ use serde_json::{Value, json};
 
 pub(super) mod names;
 
-const FAR: &str = "far";
-const NEAR: &str = "near";
+const DESTINATION: &str = "far";
+const SOURCE: &str = "near";
 /// An address where nothing listens. A gateway with persisted state needs no control plane.
 const UNUSED_ADDRESS: &str = "127.0.0.1:1";
 
@@ -65,8 +65,8 @@ enum BenchSide {
 impl BenchSide {
     fn name(self) -> &'static str {
         match self {
-            Self::Near => NEAR,
-            Self::Far => FAR,
+            Self::Near => SOURCE,
+            Self::Far => DESTINATION,
         }
     }
 }
@@ -83,22 +83,22 @@ enum BenchProtocol {
 /// not run concurrently for one directory.
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let folder = &arguments.folder;
-    let near = issuer(folder, BenchSide::Near)?;
-    let far = issuer(folder, BenchSide::Far)?;
+    let near = load_or_create_ca(folder, BenchSide::Near)?;
+    let far = load_or_create_ca(folder, BenchSide::Far)?;
     let mut bundle = TrustBundle::default();
     for issuer in [&near, &far] {
         bundle.insert(issuer.domain(), issuer.certificate())?;
     }
     let (issuer, gateway) = match arguments.side {
-        BenchSide::Near => (near, NEAR.parse().expect("a label")),
-        BenchSide::Far => (far, gateway_at(arguments.listen)),
+        BenchSide::Near => (near, SOURCE.parse().expect("a label")),
+        BenchSide::Far => (far, gateway_id(arguments.listen)),
     };
     let data = folder.join(gateway.to_string());
     if IdentityDir::new(data.join("identity")).load()?.is_none() {
         let id = SpiffeId::component(issuer.domain(), Role::Gateway, &gateway);
-        store_identity(&data, &issuer, &id, &bundle, name(arguments.side.name()))?;
+        store_identity(&data, &issuer, &id, &bundle, cluster_name(arguments.side.name()))?;
     }
-    store_documents(&data, &entries(arguments, &bundle), &table(arguments))?;
+    store_documents(&data, &snapshot_entries(arguments, &bundle), &local_table(arguments))?;
     Ok(writeln!(std::io::stdout(), "{}", data.display())?)
 }
 
@@ -115,18 +115,18 @@ fn store_documents(
         last: true,
     };
     DiskCache::new(data, "snapshot").store(&delta.encode_to_vec())?;
-    Ok(DiskCache::new(data, "local").store(&Table::of(table).encode_to_vec())?)
+    Ok(DiskCache::new(data, "local").store(&Table::from_table(table).encode_to_vec())?)
 }
 
 /// One side's CA, created on the first call and persisted for later gateways.
-fn issuer(folder: &Path, side: BenchSide) -> anyhow::Result<Issuer> {
+fn load_or_create_ca(folder: &Path, side: BenchSide) -> anyhow::Result<Issuer> {
     let path = |ending: &str| folder.join(format!("{}.{ending}", side.name()));
     let certificate = path("issuer");
     let key = path("key");
     if key.exists() {
         return Ok(Issuer::from_parts(&fs::read(certificate)?, &fs::read(key)?)?);
     }
-    let issuer = Issuer::create(&trust_domain(&name(side.name())), rand::random(), now())?;
+    let issuer = Issuer::create(&trust_domain(&cluster_name(side.name())), rand::random(), now())?;
     file::write_private(&certificate, issuer.certificate())?;
     file::write_private(&key, &issuer.key())?;
     Ok(issuer)
@@ -151,13 +151,13 @@ fn store_identity(
     Ok(())
 }
 
-fn entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<SnapshotEntry> {
+fn snapshot_entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<SnapshotEntry> {
     let near = arguments.side == BenchSide::Near;
     let far = if near { &arguments.upstream[..] } else { std::slice::from_ref(&arguments.listen) };
-    let gateway = |&address| GatewayAddress { id: gateway_at(address), address, tcp: None };
+    let gateway = |&address| GatewayAddress { id: gateway_id(address), address, tcp: None };
     let gateways = far.iter().map(gateway);
     let cluster = |side: &str, gateways| {
-        let name = name(side);
+        let name = cluster_name(side);
         let domain = trust_domain(&name);
         let anchors =
             anchors.anchors(&domain).iter().map(|anchor| STANDARD.encode(anchor.der())).collect();
@@ -178,19 +178,20 @@ fn entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<SnapshotEntry> {
         BenchProtocol::Udp => AppProtocol::Udp,
     };
     let port = ServicePort { name: None, port: arguments.port, app_protocol };
-    let mut service = ServiceEntry { virtual_ips, ..entry(service(), port, &name(FAR)) };
+    let mut service =
+        ServiceEntry { virtual_ips, ..service_entry(service(), port, &cluster_name(DESTINATION)) };
     if arguments.protocol == BenchProtocol::Udp {
         let of_number = |port: ServicePort| UdpServicePort {
             name: None,
             port: port.port,
-            clusters: vec![name(FAR)],
+            clusters: vec![cluster_name(DESTINATION)],
         };
         service.udp_ports = std::mem::take(&mut service.ports).into_iter().map(of_number).collect();
     }
-    let own = name(arguments.side.name());
+    let own = cluster_name(arguments.side.name());
     let mut entries = vec![
-        cluster(NEAR, Vec::new()),
-        cluster(FAR, gateways.collect()),
+        cluster(SOURCE, Vec::new()),
+        cluster(DESTINATION, gateways.collect()),
         SnapshotEntry::Names(NamesEntry { cluster: own, namespaces: None }),
         SnapshotEntry::Service(service),
     ];
@@ -216,13 +217,13 @@ fn policies() -> SnapshotEntry {
         "adaptive": setting(json!({ "maxRequests": 10_000 })),
         "importance": setting(json!([{ "class": "Low", "paths": ["/batch/*"] }])),
         "balancing": setting(json!({ "algorithm": "PeakEwma", "slowStart": "10s" })),
-        "capacity": setting(json!({ (FAR): { "requestsPerSecond": many } })),
+        "capacity": setting(json!({ (DESTINATION): { "requestsPerSecond": many } })),
     });
     SnapshotEntry::Traffic(serde_json::from_value(traffic).expect("what a bridge sends"))
 }
 
 /// A service with one port that one cluster exports.
-fn entry(name: ServiceName, port: ServicePort, cluster: &ClusterName) -> ServiceEntry {
+fn service_entry(name: ServiceName, port: ServicePort, cluster: &ClusterName) -> ServiceEntry {
     ServiceEntry {
         name,
         clusters: [(cluster.clone(), vec![port.port.get()])].into(),
@@ -240,7 +241,7 @@ fn entry(name: ServiceName, port: ServicePort, cluster: &ClusterName) -> Service
     }
 }
 
-fn table(arguments: &Arguments) -> LocalTable {
+fn local_table(arguments: &Arguments) -> LocalTable {
     let upstream = arguments.upstream[0];
     let origin = LocalEndpoint {
         address: upstream.ip(),
@@ -253,7 +254,7 @@ fn table(arguments: &Arguments) -> LocalTable {
         BenchSide::Near => BTreeMap::new(),
         BenchSide::Far => [(service(), [origin].into())].into(),
     };
-    LocalTable { services, ..empty_table(name(arguments.side.name())) }
+    LocalTable { services, ..empty_table(cluster_name(arguments.side.name())) }
 }
 
 fn empty_table(cluster: ClusterName) -> LocalTable {
@@ -262,12 +263,12 @@ fn empty_table(cluster: ClusterName) -> LocalTable {
     LocalTable { cluster, epoch: 1, revision: 1, services, callers, usage: BTreeMap::new() }
 }
 
-fn name(side: &str) -> ClusterName {
+fn cluster_name(side: &str) -> ClusterName {
     side.parse().expect("a cluster name")
 }
 
 /// Both sides derive a destination gateway's id from its address.
-fn gateway_at(address: SocketAddr) -> InstanceId {
+fn gateway_id(address: SocketAddr) -> InstanceId {
     let label = address.ip().to_string().replace(['.', ':'], "-");
     format!("at-{label}").parse().expect("a label")
 }

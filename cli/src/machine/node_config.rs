@@ -10,7 +10,7 @@ use rialto_types::token::JoinToken;
 use rialto_wire::control_plane::local_address_for;
 use rialto_wire::identity::token;
 
-pub(crate) const NO_SERVICES: &str = "\
+pub(crate) const EMPTY_REGISTRY: &str = "\
 # What this machine, or those beside it, have for other clusters; looked at each second. Such as:
 #
 # services:
@@ -27,13 +27,13 @@ services: []
 ";
 
 /// The routes that make the kernel treat virtual IPs as local. `leave` deletes the same routes.
-pub(crate) const ROUTES: [&str; 2] = [
+pub(crate) const ROUTE_COMMANDS: [&str; 2] = [
     "ip route replace local 246.0.0.0/16 dev lo",
     "ip -6 route replace local fd52:6961:6c74:6f00::/64 dev lo",
 ];
 
 /// Where the gateways of other clusters reach this machine, by UDP and TCP.
-pub(crate) const PORT: u16 = 9443;
+pub(crate) const TUNNEL_PORT: u16 = 9443;
 
 /// The file paths of a machine's components.
 #[derive(Debug, Clone, Copy)]
@@ -55,13 +55,13 @@ pub(crate) struct NodeAddresses {
 
 impl NodeAddresses {
     /// `takes_port` is whether the DNS proxy will be able to bind port 53.
-    pub(crate) fn from(token: &JoinToken, takes_port: bool) -> anyhow::Result<Self> {
+    pub(crate) fn detect(token: &JoinToken, takes_port: bool) -> anyhow::Result<Self> {
         let address = token.bridges.iter().find_map(|bridge| address_towards(bridge));
         let address = address.with_context(|| {
             let bridges = token.bridges.join(", ");
             format!("this machine has no route to the control plane ({bridges})")
         })?;
-        Ok(Self { name: name(), address, dns_port: if takes_port { 53 } else { 5353 } })
+        Ok(Self { name: host_instance_id(), address, dns_port: if takes_port { 53 } else { 5353 } })
     }
 }
 
@@ -76,11 +76,11 @@ pub(crate) fn render(addresses: &NodeAddresses, paths: &NodePaths) -> String {
     let NodePaths { registry, data, run, token } = paths;
     let token = token.map(|file| format!("  tokenFile: {file}\n")).unwrap_or_default();
     let any: SocketAddr = if address.is_ipv4() {
-        (Ipv4Addr::UNSPECIFIED, PORT).into()
+        (Ipv4Addr::UNSPECIFIED, TUNNEL_PORT).into()
     } else {
-        (Ipv6Addr::UNSPECIFIED, PORT).into()
+        (Ipv6Addr::UNSPECIFIED, TUNNEL_PORT).into()
     };
-    let advertised = SocketAddr::new(*address, PORT);
+    let advertised = SocketAddr::new(*address, TUNNEL_PORT);
     format!(
         "# This machine's agent, gateway and DNS proxy; see docs/reference/configuration.md.
 agent:
@@ -116,7 +116,7 @@ pub(crate) fn can_bind_dns_port() -> bool {
 }
 
 /// This machine's host name, or `node` if that is not a valid instance id.
-fn name() -> InstanceId {
+fn host_instance_id() -> InstanceId {
     let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let first = host.trim().split('.').next().unwrap_or_default().to_lowercase();
     first.parse().unwrap_or_else(|_| "node".parse().expect("a name"))

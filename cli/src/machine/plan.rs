@@ -2,22 +2,24 @@
 
 use std::path::Path;
 
-use super::node_config::{NO_SERVICES, NodeAddresses, NodePaths, PORT, ROUTES, render};
+use super::node_config::{
+    EMPTY_REGISTRY, NodeAddresses, NodePaths, ROUTE_COMMANDS, TUNNEL_PORT, render,
+};
 
 pub(super) const PATHS: NodePaths = NodePaths {
     registry: "/etc/rialto/fleet.yaml",
     data: "/var/lib/rialto",
     run: "/run/rialto",
-    token: Some(TOKEN),
+    token: Some(TOKEN_FILE),
 };
 pub(super) const NODE_CONFIG: &str = "/etc/rialto/node.yaml";
-const TOKEN: &str = "/etc/rialto/join.token";
+const TOKEN_FILE: &str = "/etc/rialto/join.token";
 /// Where the unit is installed if no package provides it.
 const UNIT: &str = "/etc/systemd/system/rialto-node.service";
 /// Where the binary is installed for that unit.
 const PROGRAM: &str = "/usr/local/lib/rialto/rialto";
 const UNIT_TEXT: &str = include_str!("../../../deploy/systemd/rialto-node.service");
-const RESOLVED: &str = "/etc/systemd/resolved.conf.d/rialto.conf";
+const RESOLVED_DROP_IN: &str = "/etc/systemd/resolved.conf.d/rialto.conf";
 pub(super) const RESOLV_CONF: &str = "/etc/resolv.conf";
 const NAMESERVER_LINE: &str = "nameserver 127.0.0.1 # Rialto";
 
@@ -65,12 +67,12 @@ pub(super) fn join(machine: &MachineState, addresses: &NodeAddresses, token: &st
         let user = "useradd --system --home-dir /var/lib/rialto --shell /usr/sbin/nologin rialto";
         add(PlanStep::Run(user.into()), "the user that the components run as");
     }
-    let token = PlanStep::Write { path: TOKEN, text: token.to_owned(), is_secret: true };
+    let token = PlanStep::Write { path: TOKEN_FILE, text: token.to_owned(), is_secret: true };
     add(token, "valid once");
-    let reason = format!("other clusters reach it at {}, port {PORT}", addresses.address);
+    let reason = format!("other clusters reach it at {}, port {TUNNEL_PORT}", addresses.address);
     add(write(NODE_CONFIG, render(addresses, &PATHS)), &reason);
     if machine.registry.is_none() {
-        add(write(PATHS.registry, NO_SERVICES.into()), "this machine's services: none yet");
+        add(write(PATHS.registry, EMPTY_REGISTRY.into()), "this machine's services: none yet");
     }
     if machine.has_systemd {
         if !machine.has_package {
@@ -85,7 +87,7 @@ pub(super) fn join(machine: &MachineState, addresses: &NodeAddresses, token: &st
     } else {
         let folders = "install -d -o rialto -g rialto -m 0700 /var/lib/rialto /run/rialto";
         add(PlanStep::Run(folders.into()), "");
-        for route in ROUTES {
+        for route in ROUTE_COMMANDS {
             add(PlanStep::Try(route.into()), "the route to other clusters' services");
         }
     }
@@ -94,7 +96,10 @@ pub(super) fn join(machine: &MachineState, addresses: &NodeAddresses, token: &st
     } else if machine.has_resolved {
         let port = addresses.dns_port;
         let text = format!("[Resolve]\nDNS=127.0.0.1:{port}\nDomains=~clusterset.local\n");
-        add(write(RESOLVED, text), "resolves names of other clusters here, all others as before");
+        add(
+            write(RESOLVED_DROP_IN, text),
+            "resolves names of other clusters here, all others as before",
+        );
         add(PlanStep::Run("systemctl restart systemd-resolved".into()), "");
     } else if addresses.dns_port == 53 && !machine.resolv_conf.contains(NAMESERVER_LINE) {
         let text = format!("{NAMESERVER_LINE}\n{}", machine.resolv_conf);
@@ -108,7 +113,7 @@ pub(super) fn leave(machine: &MachineState) -> MachinePlan {
     let mut plan = Vec::new();
     let mut add = |step, reason: &str| plan.push((step, reason.to_owned()));
     if machine.has_resolved {
-        add(PlanStep::Remove(RESOLVED), "");
+        add(PlanStep::Remove(RESOLVED_DROP_IN), "");
         add(PlanStep::Run("systemctl restart systemd-resolved".into()), "");
     } else if machine.resolv_conf.contains(NAMESERVER_LINE) {
         let others = machine.resolv_conf.lines().filter(|line| *line != NAMESERVER_LINE);
@@ -126,12 +131,12 @@ pub(super) fn leave(machine: &MachineState) -> MachinePlan {
             add(PlanStep::Run("systemctl daemon-reload".into()), "");
         }
     }
-    for route in ROUTES {
+    for route in ROUTE_COMMANDS {
         add(PlanStep::Try(route.replace("replace", "del")), "");
     }
-    add(PlanStep::Remove(TOKEN), "");
+    add(PlanStep::Remove(TOKEN_FILE), "");
     add(PlanStep::Remove(NODE_CONFIG), "");
-    if machine.registry.as_deref() == Some(NO_SERVICES) {
+    if machine.registry.as_deref() == Some(EMPTY_REGISTRY) {
         add(PlanStep::Remove(PATHS.registry), "");
     }
     for part in ["agent", "gateway", "dns"] {

@@ -12,7 +12,7 @@ use crate::limits;
 const NODE: &str = "rialto-node";
 const SEPARATE_UNITS: [&str; 3] = ["rialto-agent", "rialto-gateway", "rialto-dns"];
 /// The gateway's admin address. It is ready last, since it needs the agent and control plane.
-const GATEWAY: ([u8; 4], u16) = ([127, 0, 0, 1], 9903);
+const GATEWAY_ADMIN: ([u8; 4], u16) = ([127, 0, 0, 1], 9903);
 
 /// Fails if components run as separate units, which use the same directories and ports as a node.
 pub(super) fn ensure_no_separate_units() -> anyhow::Result<()> {
@@ -27,10 +27,10 @@ pub(super) fn ensure_no_separate_units() -> anyhow::Result<()> {
 }
 
 /// Waits until the newly started node is ready, or reports why it is not.
-pub(super) async fn until_joined(bridges: &[String]) -> anyhow::Result<()> {
+pub(super) async fn wait_until_joined(bridges: &[String]) -> anyhow::Result<()> {
     let end = Instant::now() + limits::JOIN_WAIT_MAX;
     while Instant::now() < end {
-        let ready = timeout_at(end, admin::get(SocketAddr::from(GATEWAY), "readyz")).await;
+        let ready = timeout_at(end, admin::get(SocketAddr::from(GATEWAY_ADMIN), "readyz")).await;
         let restarts = stdout_of("systemctl", &["show", "--value", "-p", "NRestarts", NODE]);
         if restarts.trim().parse().is_ok_and(|restarts: u32| restarts > 0) {
             let log = stdout_of("journalctl", &["-u", NODE, "-n", "50", "-o", "cat"]);

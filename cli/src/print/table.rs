@@ -15,7 +15,7 @@ impl TextTable {
     }
 
     /// Adds a row. An empty cell shows as a dash, because a gap would look like a layout error.
-    pub(crate) fn row(&mut self, cells: Vec<String>) {
+    pub(crate) fn add_row(&mut self, cells: Vec<String>) {
         assert_eq!(cells.len(), self.headings.len(), "a row has a cell for each heading");
         let dash = |cell: String| if cell.is_empty() { "–".to_string() } else { one_line(&cell) };
         self.rows.push(cells.into_iter().map(dash).collect());
@@ -23,12 +23,12 @@ impl TextTable {
 
     pub(crate) fn render(&self) -> String {
         let mut text = line(&self.headings, &self.widths());
-        text.push_str(&self.rows());
+        text.push_str(&self.render_rows());
         text
     }
 
     /// The rows alone, for what follows a table that was printed already.
-    pub(crate) fn rows(&self) -> String {
+    pub(crate) fn render_rows(&self) -> String {
         let widths = self.widths();
         self.rows.iter().map(|row| line(row, &widths)).collect()
     }

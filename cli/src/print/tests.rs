@@ -3,13 +3,13 @@ use std::time::Duration;
 use expect_test::{Expect, expect};
 
 use super::escape::for_terminal;
-use super::{OutputFormat, Style, TextTable, age, count, json, yaml};
+use super::{OutputFormat, Style, TextTable, format_age, json, pluralize, yaml};
 
 #[test]
 fn columns_are_as_wide_as_their_widest_cell_and_gaps_are_shown() {
     let mut table = TextTable::new(&["NAME", "STATE", "LAST"]);
-    table.row(vec!["eu".into(), "ⓧ".into(), String::new()]);
-    table.row(vec!["us-east-1".into(), "Unknown".into(), "2s".into()]);
+    table.add_row(vec!["eu".into(), "ⓧ".into(), String::new()]);
+    table.add_row(vec!["us-east-1".into(), "Unknown".into(), "2s".into()]);
     expect![[r#"
         NAME       STATE    LAST
         eu         ⓧ        –
@@ -29,8 +29,8 @@ fn no_escape_code_without_colour() {
 #[test]
 fn a_value_can_neither_control_the_terminal_nor_forge_a_row() {
     let mut table = TextTable::new(&["A", "B"]);
-    table.row(vec!["a\x1b[2K\rb\nc".into(), "\u{9b}31m\u{202e}\x7f".into()]);
-    table.row(vec![Style { colour: true }.bad("\x1b[0m"), "é".into()]);
+    table.add_row(vec!["a\x1b[2K\rb\nc".into(), "\u{9b}31m\u{202e}\x7f".into()]);
+    table.add_row(vec![Style { colour: true }.bad("\x1b[0m"), "é".into()]);
     assert_eq!(
         for_terminal(&table.render(), OutputFormat::Table),
         "A                 B\n\
@@ -43,7 +43,7 @@ fn a_value_can_neither_control_the_terminal_nor_forge_a_row() {
 #[test]
 fn escaping_preserves_values_in_machine_readable_output() {
     for text in ["a\x1b[2K\rb", "a\u{9b}b", "a\x7fb", "a\u{202e}b", "a\nb\x1bc\n", "a\r\nb\r\n"] {
-        let value = serde_json::json!({ text: text });
+        let value = serde_json::json!({ text });
         let as_json = for_terminal(&json(&value), OutputFormat::Json);
         let as_yaml = for_terminal(&yaml(&value).expect("YAML"), OutputFormat::Yaml);
         assert_eq!(serde_json::from_str::<serde_json::Value>(&as_json).expect("JSON"), value);
@@ -53,7 +53,7 @@ fn escaping_preserves_values_in_machine_readable_output() {
 }
 
 fn check_age(ms: u64, expect: Expect) {
-    expect.assert_eq(&age(Duration::from_millis(ms)));
+    expect.assert_eq(&format_age(Duration::from_millis(ms)));
 }
 
 #[test]
@@ -67,8 +67,8 @@ fn an_age_has_at_most_two_units() {
 
 #[test]
 fn a_count_of_one_is_singular() {
-    assert_eq!(count(1, "change", "changes"), "1 change");
-    assert_eq!(count(0, "change", "changes"), "0 changes");
+    assert_eq!(pluralize(1, "change", "changes"), "1 change");
+    assert_eq!(pluralize(0, "change", "changes"), "0 changes");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 
-use crate::machine::node_config::{self, NO_SERVICES, NodeAddresses, NodePaths, PORT};
+use crate::machine::node_config::{self, EMPTY_REGISTRY, NodeAddresses, NodePaths, TUNNEL_PORT};
 use crate::print;
 
 const CONFIG_FILE: &str = "node.yaml";
@@ -26,11 +26,11 @@ pub(super) fn ensure_config(token_file: Option<&Path>) -> anyhow::Result<PathBuf
              `{CONFIG_FILE}`"
         );
     };
-    let addresses = NodeAddresses::from(
+    let addresses = NodeAddresses::detect(
         &node_config::read_token(token_file)?,
         node_config::can_bind_dns_port(),
     )?;
-    write_new(PATHS.registry, NO_SERVICES)?;
+    write_new(PATHS.registry, EMPTY_REGISTRY)?;
     write_new(CONFIG_FILE, &node_config::render(&addresses, &PATHS))?;
     print::note(&instructions(&addresses));
     Ok(path)
@@ -39,11 +39,11 @@ pub(super) fn ensure_config(token_file: Option<&Path>) -> anyhow::Result<PathBuf
 fn instructions(addresses: &NodeAddresses) -> String {
     let NodeAddresses { address, dns_port, .. } = addresses;
     let registry = PATHS.registry;
-    let [v4, v6] = node_config::ROUTES;
+    let [v4, v6] = node_config::ROUTE_COMMANDS;
     format!(
         "Wrote {CONFIG_FILE}, and {registry} for this machine's services. Other clusters reach it \
-         at {address}, port {PORT} over UDP and TCP.\nTo make calls from here, run as root after \
-         each boot:\n  {v4}\n  {v6}\nand resolve names of other clusters at 127.0.0.1, port \
+         at {address}, port {TUNNEL_PORT} over UDP and TCP.\nTo make calls from here, run as root \
+         after each boot:\n  {v4}\n  {v6}\nand resolve names of other clusters at 127.0.0.1, port \
          {dns_port}. `rialto join machine` sets all of this up permanently."
     )
 }

@@ -112,7 +112,7 @@ pub(super) fn print_check(path: &Path, config: &impl ComponentConfig) -> anyhow:
     if let Some(RegistrySource::Static(registry)) = config.agent().map(|agent| &agent.registry) {
         match static_file::read(registry) {
             RegistryEvent::Replaced(content) => {
-                let services = print::count(content.services.len(), "service", "services");
+                let services = print::pluralize(content.services.len(), "service", "services");
                 text += &format!("the registry in `{}` has {services}\n", registry.display());
             }
             RegistryEvent::Failed(errors) => {

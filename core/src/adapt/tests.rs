@@ -158,7 +158,7 @@ impl Queue {
             let answered = self.under_way.front().map(|(at, ..)| *at);
             if let Some(at) = answered.filter(|at| *at <= self.due.min(until)) {
                 let (_, since, path, awaited) = self.under_way.pop_front().expect("seen");
-                awaited.responded(at);
+                awaited.record_response(at);
                 served[place(path)] += 1;
                 waits.push(at - since);
                 continue;

@@ -58,7 +58,7 @@ impl Ask {
 }
 
 fn world() -> World {
-    World::of(
+    World::from_script(
         "own east
          cluster east
          cluster west

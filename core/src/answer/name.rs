@@ -39,7 +39,7 @@ pub(super) struct ZoneService<'a> {
 }
 
 /// Looks up a lower-case name in the zone; `None` if it does not exist.
-pub(super) fn find<'a>(zone: &ZoneData<'a>, name: &str) -> Option<ZoneName<'a>> {
+pub(super) fn lookup<'a>(zone: &ZoneData<'a>, name: &str) -> Option<ZoneName<'a>> {
     let snapshot = zone.snapshot;
     let name = name.strip_suffix('.').unwrap_or(name);
     let Some(name) = name.strip_suffix(CLUSTERSET_DOMAIN)?.strip_suffix('.') else {
@@ -116,14 +116,14 @@ impl<'a> ZoneService<'a> {
     pub(super) fn headless_targets(&self, port: Option<u16>) -> Vec<(ClusterName, SocketAddr)> {
         let port = self.ports().find(|own| port.is_none_or(|port| port == own.number()));
         let dial = |endpoint: &HeadlessEndpoint| {
-            let target = port?.target(self.entry, endpoint)?;
+            let target = port?.target_port(self.entry, endpoint)?;
             Some((endpoint.cluster.clone(), SocketAddr::new(endpoint.address, target)))
         };
         self.endpoints.iter().flat_map(|endpoints| endpoints.iter()).filter_map(dial).collect()
     }
 
     fn find_port(self, protocol: &str, name: Option<&str>) -> Option<ZoneName<'a>> {
-        let of_protocol = self.ports().filter(|port| port.label() == protocol);
+        let of_protocol = self.ports().filter(|port| port.protocol_label() == protocol);
         let mut named = of_protocol.filter_map(|port| Some((port.name()?, port)));
         let Some(wanted) = name else { return named.next().map(|_| ZoneName::EmptyNonTerminal) };
         let wanted = wanted.strip_prefix('_')?;
@@ -138,7 +138,7 @@ impl<'a> ZoneService<'a> {
             return endpoints.iter().any(of_cluster).then_some(ZoneName::EmptyNonTerminal);
         };
         // Several, if the host has addresses of both families.
-        let of_host = endpoints.iter().filter(|e| of_cluster(e) && label(e) == host);
+        let of_host = endpoints.iter().filter(|e| of_cluster(e) && host_label(e) == host);
         let of_host: Vec<HeadlessEndpoint> = of_host.cloned().collect();
         let service = Self { endpoints: Some(Cow::Owned(of_host)), ..self };
         (!service.is_absent()).then_some(ZoneName::Service(service))
@@ -146,7 +146,7 @@ impl<'a> ZoneService<'a> {
 }
 
 impl<'a> ZonePort<'a> {
-    fn label(self) -> &'static str {
+    fn protocol_label(self) -> &'static str {
         match self {
             ZonePort::Tcp(_) => "_tcp",
             ZonePort::Udp(_) => "_udp",
@@ -168,16 +168,20 @@ impl<'a> ZonePort<'a> {
     }
 
     /// The endpoint's target port; `None` if its cluster does not export this port.
-    pub(super) fn target(self, entry: &ServiceEntry, endpoint: &HeadlessEndpoint) -> Option<u16> {
+    pub(super) fn target_port(
+        self,
+        entry: &ServiceEntry,
+        endpoint: &HeadlessEndpoint,
+    ) -> Option<u16> {
         let number = self.number();
         match self {
             ZonePort::Tcp(_) => {
                 let exported = entry.clusters.get(&endpoint.cluster)?;
-                exported.contains(&number).then(|| endpoint.target(number))
+                exported.contains(&number).then(|| endpoint.target_port(number))
             }
             ZonePort::Udp(port) => {
                 let is_exported = port.clusters.contains(&endpoint.cluster);
-                is_exported.then(|| endpoint.udp_target(number))
+                is_exported.then(|| endpoint.udp_target_port(number))
             }
         }
     }
@@ -203,7 +207,7 @@ fn with_local_endpoints<'a>(
 }
 
 /// The endpoint's hostname, or its address with dashes (as the MCS conformance suite requires).
-pub(super) fn label(endpoint: &HeadlessEndpoint) -> Cow<'_, str> {
+pub(super) fn host_label(endpoint: &HeadlessEndpoint) -> Cow<'_, str> {
     match &endpoint.hostname {
         Some(hostname) => Cow::Borrowed(hostname.as_str()),
         None => Cow::Owned(endpoint.address.to_string().replace(['.', ':'], "-")),

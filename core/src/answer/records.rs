@@ -8,7 +8,7 @@ use crate::limits;
 use rialto_types::service::dns_name;
 use rialto_types::snapshot::HeadlessEndpoint;
 
-use super::name::{ZonePort, ZoneService, label};
+use super::name::{ZonePort, ZoneService, host_label};
 use super::{DnsQueryType, DnsRecord, RecordData, RecordGroup};
 
 pub(super) fn for_service(
@@ -30,7 +30,7 @@ pub(super) fn for_service(
     let type_of = |ip: &IpAddr| if ip.is_ipv4() { DnsQueryType::A } else { DnsQueryType::Aaaa };
     let of_kind = addresses.into_iter().filter(|address| type_of(address) == kind);
     let distinct = of_kind.filter(|address| seen.insert(*address));
-    distinct.map(|ip| RecordGroup::one(address(owner, ip))).collect()
+    distinct.map(|ip| RecordGroup::one(address_record(owner, ip))).collect()
 }
 
 /// SRV records for `ports`, one per port number. Clients of a headless service connect to endpoints
@@ -44,7 +44,7 @@ pub(super) fn srv_records(
         let target = format!("{}.", dns_name(&service.entry.name)).into();
         let mut group = RecordGroup::default();
         group.add_ports(owner, &target, ports.iter().map(|port| port.number()));
-        group.additional.extend(service.virtual_ips().map(|ip| address(&target, ip)));
+        group.additional.extend(service.virtual_ips().map(|ip| address_record(&target, ip)));
         return if group.answers.is_empty() { Vec::new() } else { vec![group] };
     };
     let mut groups: Vec<RecordGroup> = Vec::with_capacity(endpoints.len());
@@ -53,18 +53,18 @@ pub(super) fn srv_records(
     let domain = dns_name(&service.entry.name);
     for endpoint in endpoints {
         let mut numbers =
-            ports.iter().filter_map(|port| port.target(service.entry, endpoint)).peekable();
+            ports.iter().filter_map(|port| port.target_port(service.entry, endpoint)).peekable();
         if numbers.peek().is_none() {
             continue;
         }
-        let target: Arc<str> = target(endpoint, &domain).into();
+        let target: Arc<str> = endpoint_fqdn(endpoint, &domain).into();
         let index = *indexes.entry(target.clone()).or_insert_with(|| {
             groups.push(RecordGroup::default());
             groups.len() - 1
         });
         let group = &mut groups[index];
         group.add_ports(owner, &target, numbers);
-        let address = address(&target, endpoint.address);
+        let address = address_record(&target, endpoint.address);
         if !group.additional.contains(&address) {
             group.additional.push(address);
         }
@@ -94,11 +94,11 @@ impl RecordGroup {
     }
 }
 
-pub(super) fn target(endpoint: &HeadlessEndpoint, domain: &str) -> String {
-    format!("{}.{}.{domain}.", label(endpoint), endpoint.cluster)
+pub(super) fn endpoint_fqdn(endpoint: &HeadlessEndpoint, domain: &str) -> String {
+    format!("{}.{}.{domain}.", host_label(endpoint), endpoint.cluster)
 }
 
-fn address(owner: &Arc<str>, ip: IpAddr) -> DnsRecord {
+fn address_record(owner: &Arc<str>, ip: IpAddr) -> DnsRecord {
     match ip {
         IpAddr::V4(ip) => record(owner, RecordData::A(ip)),
         IpAddr::V6(ip) => record(owner, RecordData::Aaaa(ip)),

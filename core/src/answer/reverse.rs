@@ -9,7 +9,7 @@ use rialto_types::service::dns_name;
 use rialto_types::snapshot::Snapshot;
 
 use super::name::ZoneService;
-use super::records::{record, target};
+use super::records::{endpoint_fqdn, record};
 use super::{RecordData, RecordGroup, ZoneData};
 
 /// Maps addresses to services for one snapshot. Built on the first reverse query.
@@ -34,7 +34,11 @@ impl ReverseIndex {
 }
 
 /// The PTR records of an address; empty if it belongs to no service.
-pub(super) fn names(zone: &ZoneData<'_>, address: IpAddr, owner: &Arc<str>) -> Vec<RecordGroup> {
+pub(super) fn ptr_records(
+    zone: &ZoneData<'_>,
+    address: IpAddr,
+    owner: &Arc<str>,
+) -> Vec<RecordGroup> {
     let mut names: BTreeSet<String> = BTreeSet::new();
     for service in zone.reverse_index.services(zone.snapshot, address) {
         let Some(service) = ZoneService::find(zone, service) else { continue };
@@ -45,7 +49,7 @@ pub(super) fn names(zone: &ZoneData<'_>, address: IpAddr, owner: &Arc<str>) -> V
             }
             Some(endpoints) => {
                 let own = endpoints.iter().filter(|endpoint| endpoint.address == address);
-                names.extend(own.map(|endpoint| target(endpoint, &domain)));
+                names.extend(own.map(|endpoint| endpoint_fqdn(endpoint, &domain)));
             }
         }
     }
@@ -55,7 +59,7 @@ pub(super) fn names(zone: &ZoneData<'_>, address: IpAddr, owner: &Arc<str>) -> V
 
 /// The address that a lower-case name under `in-addr.arpa` (RFC 1035, 3.5) or `ip6.arpa` (RFC 3596,
 /// 2.5) stands for.
-pub(super) fn address(name: &str) -> Option<IpAddr> {
+pub(super) fn parse_reverse_name(name: &str) -> Option<IpAddr> {
     let name = name.strip_suffix('.').unwrap_or(name);
     if let Some(digits) = name.strip_suffix(".in-addr.arpa") {
         let mut octets = [0_u8; 4];

@@ -1,8 +1,8 @@
 use proptest::prelude::*;
 
 use crate::answer::{
-    self, DnsAnswer, DnsQueryType, DnsQuestion, ReverseIndex, RoutedFamilies, ZoneData, answer,
-    is_in_zone,
+    self, DnsAnswer, DnsQueryType, DnsQuestion, ReverseIndex, RoutedFamilies, ZoneData, is_in_zone,
+    resolve,
 };
 use crate::testing::transcript;
 use crate::testing::world::World;
@@ -24,7 +24,7 @@ fn ask(world: &World, name: &str, kind: DnsQueryType) -> DnsAnswer {
         routed: RoutedFamilies::Both,
         reverse_index: &ReverseIndex::default(),
     };
-    answer(&known, &DnsQuestion { name, kind })
+    resolve(&known, &DnsQuestion { name, kind })
 }
 
 proptest! {
@@ -34,7 +34,7 @@ proptest! {
         labels in prop::collection::vec("([a-z0-9_-]{0,5}|svc|books|db|west|_tcp|é|%)", 0..7),
         zone in prop::sample::select(vec!["clusterset.local", "cluster.local", "ip6.arpa"]),
     ) {
-        let world = World::of(
+        let world = World::from_script(
             "own east
              service books/db ports=sql:5432/tcp clusters=west headless
              headless books/db west 10.2.0.1 host=db",
@@ -56,7 +56,7 @@ fn a_large_answer_is_bounded() {
     for at in 0..1_000 {
         lines.push_str(&format!("headless books/db west 10.2.{}.{}\n", at / 250, at % 250));
     }
-    let world = World::of(&lines);
+    let world = World::from_script(&lines);
     for (kind, expected) in [(DnsQueryType::A, 256), (DnsQueryType::Srv, 256)] {
         let found = ask(&world, "db.books.svc.clusterset.local", kind);
         let DnsAnswer::Records(groups) = found else { panic!("{found:?}") };

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use rialto_types::snapshot::{AccessEntry, SnapshotEntry};
 
 use crate::authorize::{
-    CallerInfo, Operation, authorize, is_path_certainly_within, is_path_within, local_caller,
+    CallerInfo, Operation, authorize, local_caller, matches_any_path, may_match_any_path,
 };
 use crate::choose::HttpRequest;
 use crate::testing::transcript;
@@ -18,7 +18,7 @@ fn transcripts() {
 
 #[test]
 fn a_closed_service_is_denied_to_everybody() {
-    let world = World::of("service b/closed ports=80/http clusters=east");
+    let world = World::from_script("service b/closed ports=80/http clusters=east");
     let service = parse("b/closed");
     let http = HttpRequest::new("GET", "/", None, &[]);
     let identity = parse("spiffe://east.rialto/ns/b/sa/admin");
@@ -55,7 +55,7 @@ proptest! {
     /// another.
     #[test]
     fn no_path_encoding_bypasses_a_rule(how in prop::collection::vec(0..20_u8, 12)) {
-        let world = World::of(
+        let world = World::from_script(
             "service b/deny ports=80/http clusters=east
              access b/deny deny admin to=:/admin/*
              service b/allow ports=80/http clusters=east
@@ -76,7 +76,7 @@ proptest! {
 
 #[test]
 fn the_denial_of_an_unidentified_caller_names_its_address() {
-    let world = World::of(
+    let world = World::from_script(
         "own east
          cluster east
          service b/pages ports=80/http clusters=east
@@ -85,7 +85,7 @@ fn the_denial_of_an_unidentified_caller_names_its_address() {
     let service = parse("b/pages");
     let operation = Operation { service: &service, backend: &service, http: None };
     let caller = local_caller(&world.snapshot, &world.table, parse("::ffff:10.1.2.3"));
-    let refusal = authorize(&world.snapshot, &caller, &operation).refusal(&caller);
+    let refusal = authorize(&world.snapshot, &caller, &operation).to_error(&caller);
     assert_eq!(
         refusal.expect("it is refused").text,
         "no ALLOW rule of `b/pages` admits unauthenticated clients, and the caller at 10.1.2.3 is \
@@ -95,7 +95,7 @@ fn the_denial_of_an_unidentified_caller_names_its_address() {
 
 #[test]
 fn a_rule_covers_every_interpretation_of_the_method_and_path() {
-    let world = World::of(
+    let world = World::from_script(
         "service b/deny ports=80/http clusters=east
          access b/deny deny writes to=DELETE:,:/secret|/folder/
          service b/allow ports=80/http clusters=east
@@ -141,7 +141,7 @@ fn a_rule_covers_every_interpretation_of_the_method_and_path() {
 fn an_ambiguous_path_is_rate_limited_but_never_favoured() {
     let paths = ["/buy/*".to_owned()];
     for path in ["/BUY/1", "//buy", "/buy/../browse"] {
-        assert!(is_path_within(&paths, path) && !is_path_certainly_within(&paths, path), "{path}");
+        assert!(may_match_any_path(&paths, path) && !matches_any_path(&paths, path), "{path}");
     }
-    assert!(is_path_certainly_within(&paths, "/buy/1") && !is_path_within(&paths, "/browse"));
+    assert!(matches_any_path(&paths, "/buy/1") && !may_match_any_path(&paths, "/browse"));
 }

@@ -13,7 +13,7 @@ fn workers_share_one_burst() {
 
 #[test]
 fn the_retry_budget_allows_a_burst_and_then_the_policys_share_of_requests() {
-    let world = World::of(
+    let world = World::from_script(
         r#"own east
         treat b/few {"retryBudget":{"policy":"p","says":{"percent":5,"burst":3}}}
         treat b/none {"retryBudget":{"policy":"p","says":{"burst":0}}}"#,

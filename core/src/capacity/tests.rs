@@ -13,7 +13,7 @@ proptest! {
         gaps_us in prop::collection::vec(0..3_000_u64, 1..2_000),
     ) {
         let list: Vec<String> = (0..gateways).map(|at| format!("w{at}@10.2.0.{at}:7")).collect();
-        let world = World::of(&format!(
+        let world = World::from_script(&format!(
             "own west\ncluster west gateways={}\nservice b/s ports=80/http clusters=west\n\
              capacity b/s west rate={rate}",
             list.join(",")

@@ -11,7 +11,7 @@ use rialto_types::id::{ClusterName, InstanceId, Role};
 use rialto_types::object::Document;
 use rialto_types::traffic::TrafficSummary;
 
-use super::text::{self, status};
+use super::text::{self, parse_status};
 use super::{CheckOutcome, Level};
 
 const INSIDE: &str = "inside the clusters";
@@ -22,7 +22,7 @@ type ClusterStatuses = BTreeMap<ClusterName, ClusterStatus>;
 fn parse_statuses(documents: &[Document]) -> ClusterStatuses {
     let named = documents.iter().filter_map(|document| {
         let name = document.metadata.name.as_str().parse().ok()?;
-        Some((name, status::<ClusterStatus>(document)?))
+        Some((name, parse_status::<ClusterStatus>(document)?))
     });
     named.collect()
 }
@@ -38,7 +38,7 @@ pub(super) fn check_each(documents: &[Document], version: &str) -> Vec<CheckOutc
         findings.extend(passing_summary(name, diagnosis));
         let clock =
             clock_skew(diagnosis.clock_ahead_ms).and_then(|found| from_agent_finding(name, &found));
-        findings.extend(clock.map(|finding| finding.code(Code::IdentityRefused)));
+        findings.extend(clock.map(|finding| finding.with_code(Code::IdentityRefused)));
     }
     findings.extend(check_versions(&clusters, version));
     findings
@@ -55,7 +55,7 @@ fn from_agent_finding(cluster: &ClusterName, found: &finding::Finding) -> Option
     let finding = CheckOutcome::new(INSIDE, level, text)
         .with_subject(format!("{} of {cluster}", found.about));
     Some(match &found.fix {
-        Some(fix) => finding.fix(fix.clone()),
+        Some(fix) => finding.with_fix(fix.clone()),
         None => finding,
     })
 }
@@ -83,7 +83,7 @@ fn check_versions(clusters: &ClusterStatuses, own: &str) -> Vec<CheckOutcome> {
     let finding = |(version, parts): (&str, BTreeSet<String>)| {
         let parts: Vec<String> = parts.into_iter().collect();
         let text = format!("release {version}: {}; this one is {own}", parts.join(", "));
-        CheckOutcome::new(INSIDE, Level::Warning, text).fix(
+        CheckOutcome::new(INSIDE, Level::Warning, text).with_fix(
             "upgrade the older components: control plane nodes first, one at a time, and agents \
              last",
         )
@@ -117,7 +117,7 @@ pub(super) fn check_connectivity(
             findings.push(CheckOutcome::new(BETWEEN, Level::Skipped, text));
             continue;
         };
-        let connected = connected(traffic, left, right);
+        let connected = connected_gateways(traffic, left, right);
         if !connected.is_empty() {
             connected_pairs += 1;
             for (own, live, other) in [(left, left_live, right), (right, right_live, left)] {
@@ -127,7 +127,9 @@ pub(super) fn check_connectivity(
                     let at = addresses(&clusters[own], |gateway| gateway.id == id);
                     let fix = format!("allow UDP or TCP between this gateway ({at}) and {other}");
                     let subject = format!("gateway {own}/{id}");
-                    CheckOutcome::new(BETWEEN, Level::Warning, text).with_subject(subject).fix(fix)
+                    CheckOutcome::new(BETWEEN, Level::Warning, text)
+                        .with_subject(subject)
+                        .with_fix(fix)
                 });
                 findings.extend(warnings);
             }
@@ -141,18 +143,20 @@ pub(super) fn check_connectivity(
             addresses(right)
         );
         let subject = format!("link {left}/{right}");
-        findings
-            .push(CheckOutcome::new(BETWEEN, Level::Failed, text).with_subject(subject).fix(fix));
+        findings.push(
+            CheckOutcome::new(BETWEEN, Level::Failed, text).with_subject(subject).with_fix(fix),
+        );
     }
     if connected_pairs > 0 {
-        let pairs = text::count(connected_pairs, "pair of clusters is", "pairs of clusters are");
+        let pairs =
+            text::pluralize(connected_pairs, "pair of clusters is", "pairs of clusters are");
         findings.push(CheckOutcome::new(BETWEEN, Level::Good, format!("{pairs} connected")));
     }
     findings
 }
 
 /// The gateways in either cluster that have a connection to the other cluster.
-fn connected<'a>(
+fn connected_gateways<'a>(
     traffic: &'a TrafficSummary,
     left: &ClusterName,
     right: &ClusterName,

@@ -6,18 +6,20 @@ use rialto_types::cluster::{ContactState, SubscriberStatus};
 use rialto_types::error::Code;
 use rialto_types::upgrade::Upgrade;
 
-use super::text::{self, UPGRADE_NEXT, UPGRADE_UNFINISHED, contact, lag_reason, name};
+use super::text::{
+    self, UPGRADE_NEXT, UPGRADE_UNFINISHED, format_contact, lag_reason, subscriber_name,
+};
 use super::{CheckOutcome, Level};
 
-pub(super) fn control_plane(status: &FederationStatus) -> Vec<CheckOutcome> {
+pub(super) fn check_control_plane(status: &FederationStatus) -> Vec<CheckOutcome> {
     let finding = |level, text: String| CheckOutcome::new("control plane", level, text);
     let mut findings = Vec::new();
     let leader = status.members.iter().find(|member| member.role == MemberRole::Leader);
     findings.push(match leader {
         Some(leader) => finding(Level::Good, format!("{} is the leader", leader.id)),
         None => finding(Level::Failed, "no leader: configuration cannot be changed".into())
-            .code(Code::NoLeader)
-            .fix(
+            .with_code(Code::NoLeader)
+            .with_fix(
                 "start control plane nodes until a quorum (more than half) is running; see their \
                  logs for elections",
             ),
@@ -29,13 +31,15 @@ pub(super) fn control_plane(status: &FederationStatus) -> Vec<CheckOutcome> {
         match (member.state, member.lag) {
             (ContactState::Connected, Some(lag)) if lag > limits::LAG_WARNING_ENTRIES => {
                 let text = format!("{id} is {lag} entries behind");
-                findings.push(finding(Level::Warning, text).fix("check its disk and its network"));
+                findings
+                    .push(finding(Level::Warning, text).with_fix("check its disk and its network"));
             }
             (ContactState::Connected, _) => reached += 1,
             (ContactState::Silent | ContactState::Unknown, _) => {
                 let text = format!("{id} at {} is unreachable", member.address);
                 let fix = format!("is `rialto bridge` running there? is {} open?", member.address);
-                let found = finding(Level::Failed, text).code(Code::MemberUnreachable).fix(fix);
+                let found =
+                    finding(Level::Failed, text).with_code(Code::MemberUnreachable).with_fix(fix);
                 findings.push(found);
             }
         }
@@ -46,7 +50,7 @@ pub(super) fn control_plane(status: &FederationStatus) -> Vec<CheckOutcome> {
     }
     if total > 0 && total.is_multiple_of(2) {
         let text = format!("{total} nodes tolerate no more failures than {}", total - 1);
-        findings.push(finding(Level::Warning, text).fix("run three or five"));
+        findings.push(finding(Level::Warning, text).with_fix("run three or five"));
     }
     let warnings = status.warnings.iter();
     findings.extend(warnings.map(|warning| finding(Level::Warning, warning.clone())));
@@ -64,38 +68,38 @@ pub(super) fn check_upgrade(upgrade: &Upgrade) -> Option<CheckOutcome> {
         .then(|| CheckOutcome::new("control plane", Level::Failed, left_behind))
 }
 
-pub(super) fn clusters(status: &FederationStatus) -> Vec<CheckOutcome> {
+pub(super) fn check_clusters(status: &FederationStatus) -> Vec<CheckOutcome> {
     if status.clusters.is_empty() {
         let finding = CheckOutcome::new("clusters", Level::Warning, "no cluster has joined");
-        return vec![finding.fix("apply a Cluster, then `rialto join token --cluster NAME`")];
+        return vec![finding.with_fix("apply a Cluster, then `rialto join token --cluster NAME`")];
     }
-    status.clusters.iter().map(|summary| cluster(status, summary)).collect()
+    status.clusters.iter().map(|summary| check_cluster(status, summary)).collect()
 }
 
 /// The fix shown when a component may only look missing because a control plane node is.
 const RETRY_SOON: &str =
     "a control plane node is down or has just started; check again in a moment";
 
-fn cluster(status: &FederationStatus, cluster: &ClusterSummary) -> CheckOutcome {
+fn check_cluster(status: &FederationStatus, cluster: &ClusterSummary) -> CheckOutcome {
     let ClusterSummary { name, agent, gateways, gateways_live, services, .. } = cluster;
-    let live = text::gateways(status, cluster);
-    let text = format!("{name}  agent {}  gateways {live}", contact(agent));
+    let live = text::format_gateways(status, cluster);
+    let text = format!("{name}  agent {}  gateways {live}", format_contact(agent));
     let subject = if agent.state == ContactState::Connected { "cluster" } else { "agent" };
     let subject = format!("{subject} {name}");
     let finding = |level| CheckOutcome::new("clusters", level, text.clone()).with_subject(&subject);
     let is_all_connected = agent.state == ContactState::Connected && gateways_live == gateways;
     if status.unsettled && !is_all_connected {
-        return finding(Level::Skipped).fix(RETRY_SOON);
+        return finding(Level::Skipped).with_fix(RETRY_SOON);
     }
     match agent.state {
         ContactState::Unknown => {
-            return finding(Level::Failed).code(Code::AgentSilent).fix(format!(
+            return finding(Level::Failed).with_code(Code::AgentSilent).with_fix(format!(
                 "is `rialto agent` of {name} running? after a restore or a forced rotation it may \
                  need a new join token"
             ));
         }
         ContactState::Silent => {
-            return finding(Level::Failed).code(Code::AgentSilent).fix(format!(
+            return finding(Level::Failed).with_code(Code::AgentSilent).with_fix(format!(
                 "is `rialto agent` of {name} running, and can it reach the control plane? traffic \
                  is not interrupted"
             ));
@@ -103,22 +107,23 @@ fn cluster(status: &FederationStatus, cluster: &ClusterSummary) -> CheckOutcome 
         ContactState::Connected => {}
     }
     if *gateways == 0 && *services > 0 {
-        return finding(Level::Failed)
-            .code(Code::NoHealthyEndpoint)
-            .fix(format!("no gateway: other clusters cannot reach services in {name}; start one"));
+        return finding(Level::Failed).with_code(Code::NoHealthyEndpoint).with_fix(format!(
+            "no gateway: other clusters cannot reach services in {name}; start one"
+        ));
     }
     if gateways_live < gateways {
-        return finding(Level::Warning)
-            .fix(format!("`rialto describe cluster {name}` shows which gateway is unreachable"));
+        return finding(Level::Warning).with_fix(format!(
+            "`rialto describe cluster {name}` shows which gateway is unreachable"
+        ));
     }
     if cluster.drained {
         return finding(Level::Warning)
-            .fix(format!("it is drained; `rialto undrain {name}` brings its traffic back"));
+            .with_fix(format!("it is drained; `rialto undrain {name}` brings its traffic back"));
     }
     finding(Level::Good)
 }
 
-pub(super) fn data_planes(status: &FederationStatus) -> Vec<CheckOutcome> {
+pub(super) fn check_data_planes(status: &FederationStatus) -> Vec<CheckOutcome> {
     let group = "gateways and DNS proxies";
     if status.subscribers.is_empty() {
         return vec![CheckOutcome::new(group, Level::Skipped, "none has subscribed yet")];
@@ -127,27 +132,27 @@ pub(super) fn data_planes(status: &FederationStatus) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
     let mut serving = 0;
     for subscriber in &status.subscribers {
-        let text = format!("{}  {}", name(subscriber), lag_reason(subscriber));
+        let text = format!("{}  {}", subscriber_name(subscriber), lag_reason(subscriber));
         let SubscriberStatus { cluster, role, id, .. } = subscriber;
         let finding = |level| {
             CheckOutcome::new(group, level, &text).with_subject(format!("{role} {cluster}/{id}"))
         };
         if subscriber.refused.is_some() {
-            findings.push(finding(Level::Failed).fix(format!(
+            findings.push(finding(Level::Failed).with_fix(format!(
                 "it serves its previous snapshot; upgrade {id} to the control plane's version, or \
                  undo the change"
             )));
         } else if subscriber.contact.state != ContactState::Connected && status.unsettled {
-            findings.push(finding(Level::Skipped).fix(RETRY_SOON));
+            findings.push(finding(Level::Skipped).with_fix(RETRY_SOON));
         } else if subscriber.contact.state != ContactState::Connected {
-            findings.push(finding(Level::Failed).fix(format!(
+            findings.push(finding(Level::Failed).with_fix(format!(
                 "is `rialto {}` of {} running, and can it reach the control plane?",
                 subscriber.role, subscriber.cluster
             )));
         } else if subscriber.acked < Some(revision) {
             findings.push(
                 finding(Level::Warning)
-                    .fix("check again in a second; if it is still behind, read its log"),
+                    .with_fix("check again in a second; if it is still behind, read its log"),
             );
         } else {
             serving += 1;

@@ -35,7 +35,7 @@ pub struct CaStatus {
 }
 
 impl InternalStatus {
-    pub(super) fn control_plane(
+    pub(super) fn check_control_plane(
         &self,
         status: &FederationStatus,
         now: Timestamp,
@@ -61,7 +61,7 @@ impl InternalStatus {
             checks.push(
                 CheckOutcome::new(CONTROL_PLANE, Level::Warning, text)
                     .with_subject("group")
-                    .fix(fix),
+                    .with_fix(fix),
             );
         }
         checks.extend(self.authorities.iter().filter_map(|ca| ca.check(now)));
@@ -85,7 +85,7 @@ impl InternalStatus {
             let id = &part.id;
             let text = format!("{cluster} {role} {id}  cannot reach its agent");
             let check = CheckOutcome::new("gateways and DNS proxies", Level::Failed, text);
-            check.with_subject(format!("{role} {cluster}/{id}")).fix(
+            check.with_subject(format!("{role} {cluster}/{id}")).with_fix(
                 "it serves its last known endpoints and cannot renew its certificate; its log \
                  says why",
             )
@@ -98,9 +98,12 @@ fn clock_check(id: &InstanceId, clock: Timestamp, now: Timestamp) -> Option<Chec
     let (skew, direction) =
         if clock > now { (now.age(clock), "ahead of") } else { (clock.age(now), "behind") };
     let level = if skew > limits::CLOCK_SKEW_MAX { Level::Failed } else { Level::Warning };
-    let text =
-        format!("{id}  clock: it is {} {direction} that of the node that checks", text::age(skew));
-    let check = CheckOutcome::new(CONTROL_PLANE, level, text).fix("synchronise the nodes' clocks");
+    let text = format!(
+        "{id}  clock: it is {} {direction} that of the node that checks",
+        text::format_age(skew)
+    );
+    let check =
+        CheckOutcome::new(CONTROL_PLANE, level, text).with_fix("synchronise the nodes' clocks");
     (skew > limits::CLOCK_SKEW_WARNING).then_some(check)
 }
 
@@ -123,7 +126,7 @@ impl CaStatus {
                 return Some(
                     CheckOutcome::new(CONTROL_PLANE, Level::Failed, text)
                         .with_subject(name)
-                        .fix(fix),
+                        .with_fix(fix),
                 );
             }
             _ if end < now => (Level::Failed, format!("{name} expired at {end}")),
@@ -141,7 +144,7 @@ impl CaStatus {
         Some(
             CheckOutcome::new(CONTROL_PLANE, level, text)
                 .with_subject(name)
-                .fix(format!("run `{command}{option}`")),
+                .with_fix(format!("run `{command}{option}`")),
         )
     }
 }

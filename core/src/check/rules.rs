@@ -12,16 +12,16 @@ use rialto_types::policy::{FailoverPolicySpec, TrafficPolicySpec};
 use rialto_types::route::{GrpcRouteSpec, HttpRouteSpec, HttpRule};
 use serde::de::DeserializeOwned;
 
-use super::text::{self, status};
+use super::text::{self, parse_status};
 use super::{CheckOutcome, Level};
 
 const RULES: &str = "routes and policies";
 
 /// Reports the problems in the status of routes, policies and exports, and adds warnings.
-pub(super) fn rules(objects: &[Document], now: Timestamp) -> Vec<CheckOutcome> {
+pub(super) fn check_rules(objects: &[Document], now: Timestamp) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
     for document in objects {
-        let problems = status::<ObjectStatus>(document).map(|status| status.problems);
+        let problems = parse_status::<ObjectStatus>(document).map(|status| status.problems);
         for problem in problems.into_iter().flatten() {
             let refuses = matches!(
                 problem.code,
@@ -31,7 +31,7 @@ pub(super) fn rules(objects: &[Document], now: Timestamp) -> Vec<CheckOutcome> {
             let text = format!("{}: {}", document.subject(), problem.detail);
             let finding = CheckOutcome::new(RULES, level, text)
                 .with_subject(document.subject())
-                .code(problem.code);
+                .with_code(problem.code);
             findings.push(CheckOutcome { fix: problem.hint, ..finding });
         }
     }
@@ -39,7 +39,7 @@ pub(super) fn rules(objects: &[Document], now: Timestamp) -> Vec<CheckOutcome> {
     findings.extend(check_cluster_splits(objects));
     findings.extend(check_fault_injection(objects, now));
     if findings.is_empty() && !objects.is_empty() {
-        let objects = text::count(objects.len(), "object", "objects");
+        let objects = text::pluralize(objects.len(), "object", "objects");
         let text = format!("{objects}; all take effect");
         findings.push(CheckOutcome::new(RULES, Level::Good, text));
     }
@@ -82,7 +82,7 @@ fn check_catch_all(objects: &[Document]) -> Vec<CheckOutcome> {
             let route = route.subject();
             let text = format!("{route}: requests to {service} that match no rule get 404");
             let fix = "to serve all other requests, add a last rule without `matches`";
-            findings.push(CheckOutcome::new(RULES, Level::Warning, text).fix(fix));
+            findings.push(CheckOutcome::new(RULES, Level::Warning, text).with_fix(fix));
         }
     }
     findings
@@ -101,7 +101,7 @@ fn check_fault_injection(objects: &[Document], now: Timestamp) -> Vec<CheckOutco
                 "{policy}: fault injection fails or delays calls to {service} until {until}"
             );
             let fix = format!("`rialto fault {service} --stop` ends it at once");
-            findings.push(CheckOutcome::new(RULES, Level::Warning, text).fix(fix));
+            findings.push(CheckOutcome::new(RULES, Level::Warning, text).with_fix(fix));
         }
     }
     findings
@@ -130,7 +130,7 @@ fn check_cluster_splits(objects: &[Document]) -> Vec<CheckOutcome> {
                  precedence"
             );
             let fix = format!("`rialto unshift {service}` ends the split");
-            findings.push(CheckOutcome::new(RULES, Level::Warning, text).fix(fix));
+            findings.push(CheckOutcome::new(RULES, Level::Warning, text).with_fix(fix));
         }
     }
     findings

@@ -8,17 +8,17 @@ use rialto_types::object::Document;
 use rialto_types::service::ServiceStatus;
 use rialto_types::view::{self, services::ServiceRow};
 
-use super::text::{self, endpoint_count, status};
+use super::text::{self, endpoint_count, parse_status};
 use super::{CheckOutcome, Level};
 
 const SERVICES: &str = "services";
 
-pub(super) fn services(services: &[Document], failing: &[ServiceRow]) -> Vec<CheckOutcome> {
+pub(super) fn check_services(services: &[Document], failing: &[ServiceRow]) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
     let mut exported = 0;
     let mut unknown: BTreeMap<ClusterName, usize> = BTreeMap::new();
     for service in services {
-        let Some(status) = status::<ServiceStatus>(service) else { continue };
+        let Some(status) = parse_status::<ServiceStatus>(service) else { continue };
         let name = text::object_name(service);
         let first_new = findings.len();
         for conflict in &status.conflicts {
@@ -26,11 +26,11 @@ pub(super) fn services(services: &[Document], failing: &[ServiceRow]) -> Vec<Che
                 CheckOutcome::new(SERVICES, Level::Warning, format!("{name}: {conflict}"));
             findings.push(
                 finding
-                    .code(Code::DefinitionConflict)
-                    .fix("give its ports the same definition in every cluster"),
+                    .with_code(Code::DefinitionConflict)
+                    .with_fix("give its ports the same definition in every cluster"),
             );
         }
-        let serving = ExportHealth::of(&status);
+        let serving = ExportHealth::from_status(&status);
         exported += usize::from(!serving.is_empty());
         for cluster in &serving.unknown {
             *unknown.entry((*cluster).clone()).or_default() += 1;
@@ -45,12 +45,12 @@ pub(super) fn services(services: &[Document], failing: &[ServiceRow]) -> Vec<Che
         }
     }
     findings.extend(unknown.into_iter().map(|(cluster, count)| {
-        let services = text::count(count, "service", "services");
+        let services = text::pluralize(count, "service", "services");
         let text = format!("{cluster}: endpoint health of {services} is unknown");
         CheckOutcome::new(SERVICES, Level::Skipped, text)
     }));
     if findings.is_empty() {
-        let services = text::count(services.len(), "service", "services");
+        let services = text::pluralize(services.len(), "service", "services");
         let text = match exported {
             0 => format!("{services}, none exported"),
             _ => format!(
@@ -70,7 +70,7 @@ fn failing_requests(name: &str, row: &ServiceRow) -> Option<CheckOutcome> {
         "`rialto describe service {name}` shows its last changes and injected faults, \
          `rialto top` its callers"
     );
-    Some(CheckOutcome::new(SERVICES, level, text).fix(fix))
+    Some(CheckOutcome::new(SERVICES, level, text).with_fix(fix))
 }
 
 /// The clusters that export a service, grouped by endpoint health.
@@ -83,7 +83,7 @@ struct ExportHealth<'a> {
 }
 
 impl<'a> ExportHealth<'a> {
-    fn of(status: &'a ServiceStatus) -> Self {
+    fn from_status(status: &'a ServiceStatus) -> Self {
         let mut serving = Self::default();
         for (cluster, inside) in status.clusters.iter().filter(|(_, inside)| inside.exported) {
             match endpoint_count(inside) {
@@ -117,6 +117,10 @@ impl<'a> ExportHealth<'a> {
             (Level::Warning, format!("{name}: no healthy endpoint in {dead}; {others}"))
         };
         let fix = format!("`rialto describe service {name}` says where it should run, and why not");
-        Some(CheckOutcome::new(SERVICES, level, text).code(Code::NoHealthyEndpoint).fix(fix))
+        Some(
+            CheckOutcome::new(SERVICES, level, text)
+                .with_code(Code::NoHealthyEndpoint)
+                .with_fix(fix),
+        )
     }
 }

@@ -5,8 +5,8 @@ use rialto_types::id::Timestamp;
 use rialto_types::object::{Document, Kind};
 use serde_json::{Value, json};
 
-use super::rules::rules;
-use super::services::services;
+use super::rules::check_rules;
+use super::services::check_services;
 use super::{CheckInput, CheckOutcome, Level, StoredObjects, components, text};
 
 pub(super) fn render(checks: &[CheckOutcome]) -> String {
@@ -124,8 +124,8 @@ fn findings_are_grouped_with_code_and_fix() {
 #[test]
 fn components_that_may_reconnect_after_a_node_loss_are_not_reported_failed() {
     let status = FederationStatus { unsettled: true, ..status() };
-    let mut found = components::clusters(&status);
-    found.extend(components::data_planes(&status));
+    let mut found = components::check_clusters(&status);
+    found.extend(components::check_data_planes(&status));
     let of_vms = found.iter().filter(|finding| finding.text.starts_with("vms"));
     let levels: Vec<Level> = of_vms.map(|finding| finding.level).collect();
     assert_eq!(levels, [Level::Skipped, Level::Skipped], "{found:?}");
@@ -164,7 +164,7 @@ fn each_cluster_that_exports_a_service_is_checked() {
           `rialto describe service books/ratings` says where it should run, and why not
         Skipped west: endpoint health of 2 services is unknown
     "#]]
-    .assert_eq(&reported(&services(&[
+    .assert_eq(&reported(&check_services(&[
         two("details", Some(0), Some(2)),
         two("ratings", Some(0), None),
         two("reviews", Some(1), None),
@@ -172,7 +172,7 @@ fn each_cluster_that_exports_a_service_is_checked() {
     expect![[r#"
         Good 1 service, 1 exported, healthy in every cluster that exports them
     "#]]
-    .assert_eq(&reported(&services(&[two("details", Some(1), Some(2))], &[])));
+    .assert_eq(&reported(&check_services(&[two("details", Some(1), Some(2))], &[])));
 }
 
 fn reference(name: &str) -> Value {
@@ -192,13 +192,13 @@ fn a_route_that_leaves_requests_unmatched_is_reported() {
         Warning HTTPRoute books/some: requests to books/reviews that match no rule get 404
           to serve all other requests, add a last rule without `matches`
     "#]]
-    .assert_eq(&reported(&rules(std::slice::from_ref(&some), Timestamp::default())));
+    .assert_eq(&reported(&check_rules(std::slice::from_ref(&some), Timestamp::default())));
     for rest in [json!([{}]), json!([{ "matches": [{ "path": { "value": "/" } }] }])] {
         let rest = route("rest", "reviews", rest);
         expect![[r#"
             Good 2 objects; all take effect
         "#]]
-        .assert_eq(&reported(&rules(&[some.clone(), rest], Timestamp::default())));
+        .assert_eq(&reported(&check_rules(&[some.clone(), rest], Timestamp::default())));
     }
 }
 
@@ -215,11 +215,11 @@ fn a_cluster_split_that_overrides_a_failover_policy_is_reported() {
         Warning FailoverPolicy books/order: HTTPRoute books/details splits books/details between clusters, and its weights take precedence
           `rialto unshift books/details` ends the split
     "#]]
-    .assert_eq(&reported(&rules(&[shifted.clone(), policy("details")], Timestamp::default())));
+    .assert_eq(&reported(&check_rules(&[shifted.clone(), policy("details")], Timestamp::default())));
     expect![[r#"
         Good 2 objects; all take effect
     "#]]
-    .assert_eq(&reported(&rules(&[shifted, policy("reviews")], Timestamp::default())));
+    .assert_eq(&reported(&check_rules(&[shifted, policy("reviews")], Timestamp::default())));
 }
 
 #[test]
@@ -232,12 +232,12 @@ fn fault_injection_is_reported_until_it_ends() {
     expect![[r#"
         Warning TrafficPolicy books/fault-reviews: fault injection fails or delays calls to books/reviews until 1970-01-01T00:05:00.000Z
           `rialto fault books/reviews --stop` ends it at once
-    "#]].assert_eq(&reported(&rules(&policy, Timestamp::default())));
+    "#]].assert_eq(&reported(&check_rules(&policy, Timestamp::default())));
     let end = Timestamp::from_unix_ms(300_000);
     expect![[r#"
         Good 1 object; all take effect
     "#]]
-    .assert_eq(&reported(&rules(&policy, end)));
+    .assert_eq(&reported(&check_rules(&policy, end)));
 }
 
 #[test]
@@ -248,7 +248,7 @@ fn a_service_whose_endpoints_are_healthy_and_whose_requests_fail_is_not_healthy(
             "ports": "80/http", "failingRequests": failing,
         });
         let judged = [serde_json::from_value(row).expect("a row")];
-        let found = services(&[service("reviews", 2, &[])], &judged).into_iter();
+        let found = check_services(&[service("reviews", 2, &[])], &judged).into_iter();
         found.map(|finding| (finding.level, finding.text)).collect::<Vec<_>>()
     };
     let text = |share: &str| format!("books/reviews: {share}");
@@ -289,7 +289,7 @@ fn self_diagnostics_of_nodes_and_gateways_are_reported() {
             .into(),
         heartbeats: vec![lost("east"), lost("vms")],
     };
-    let mut checks = internal.control_plane(&status(), Timestamp::default());
+    let mut checks = internal.check_control_plane(&status(), Timestamp::default());
     checks.extend(internal.check_agent_connections(&status()));
     let found = checks.iter().map(|it| (it.level, it.subject.as_deref().unwrap_or_default()));
     assert_eq!(

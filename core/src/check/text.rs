@@ -41,19 +41,19 @@ pub fn render(checks: &[CheckOutcome], paint: impl Fn(Option<Level>, &str) -> St
     let [failed, warnings, skipped, good] =
         [Level::Failed, Level::Warning, Level::Skipped, Level::Good]
             .map(|level| checks.iter().filter(|check| check.level == level).count());
-    let warnings = count(warnings, "warning", "warnings");
+    let warnings = pluralize(warnings, "warning", "warnings");
     format!("{text}\n{failed} failed, {warnings}, {skipped} skipped, {good} good\n")
 }
 
 /// `Connected 2s`, `Silent 2m14s`, `Unknown`
-pub fn contact(contact: &ComponentContact) -> String {
+pub fn format_contact(contact: &ComponentContact) -> String {
     let state = match contact.state {
         ContactState::Connected => "Connected",
         ContactState::Unknown => "Unknown",
         ContactState::Silent => "Silent",
     };
     match contact.age_ms {
-        Some(ms) => format!("{state} {}", age(Duration::from_millis(ms))),
+        Some(ms) => format!("{state} {}", format_age(Duration::from_millis(ms))),
         None => state.to_string(),
     }
 }
@@ -65,12 +65,12 @@ pub fn endpoint_count(inside: &ServiceInCluster) -> Option<(u32, u32)> {
 }
 
 /// Parses a document's status. `None` if it is absent or a newer control plane changed its shape.
-pub fn status<T: DeserializeOwned>(item: &Document) -> Option<T> {
+pub fn parse_status<T: DeserializeOwned>(item: &Document) -> Option<T> {
     serde_json::from_value(item.status.clone()?).ok()
 }
 
 /// `east gateway gw-1`
-pub fn name(subscriber: &SubscriberStatus) -> String {
+pub fn subscriber_name(subscriber: &SubscriberStatus) -> String {
     format!("{} {} {}", subscriber.cluster, subscriber.role, subscriber.id)
 }
 
@@ -81,7 +81,7 @@ pub fn lag_reason(subscriber: &SubscriberStatus) -> String {
         None => "has acknowledged nothing yet".to_string(),
     };
     let last_seen = match subscriber.contact.age_ms {
-        Some(ms) => format!("last seen {} ago", age(Duration::from_millis(ms))),
+        Some(ms) => format!("last seen {} ago", format_age(Duration::from_millis(ms))),
         None => "never seen".to_string(),
     };
     match (&subscriber.refused, subscriber.contact.state) {
@@ -92,7 +92,7 @@ pub fn lag_reason(subscriber: &SubscriberStatus) -> String {
 }
 
 /// Formats live and total gateways as `2/3`, or as `?/3` while the live count is unknown.
-pub fn gateways(status: &FederationStatus, cluster: &ClusterSummary) -> String {
+pub fn format_gateways(status: &FederationStatus, cluster: &ClusterSummary) -> String {
     let ClusterSummary { gateways, gateways_live, .. } = cluster;
     if status.unsettled && gateways_live < gateways {
         return format!("?/{gateways}");
@@ -109,7 +109,7 @@ pub fn object_name(document: &Document) -> String {
 }
 
 /// A time span in the two largest units: `4s`, `2m14s`, `3h05m`, `41d`.
-pub fn age(age: Duration) -> String {
+pub fn format_age(age: Duration) -> String {
     let seconds = age.as_secs();
     match seconds {
         0 => format!("{}ms", age.as_millis()),
@@ -121,6 +121,6 @@ pub fn age(age: Duration) -> String {
 }
 
 /// `1 change`, `2 changes`.
-pub fn count(number: usize, one: &str, many: &str) -> String {
+pub fn pluralize(number: usize, one: &str, many: &str) -> String {
     format!("{number} {}", if number == 1 { one } else { many })
 }

@@ -38,7 +38,7 @@ impl EndpointId {
 impl AffinityKey {
     pub fn of(caller: IpAddr, service: &ServiceName) -> Self {
         let mut hash = Fnv::default();
-        hash.address(caller);
+        hash.write_address(caller);
         Self::with_service(service, hash)
     }
 
@@ -82,7 +82,7 @@ impl AffinityKey {
 
     pub(super) fn rank_endpoint(self, endpoint: SocketAddr) -> u64 {
         let mut hash = Fnv::default();
-        hash.address(endpoint.ip());
+        hash.write_address(endpoint.ip());
         hash.write(&endpoint.port().to_be_bytes());
         self.rank(hash)
     }
@@ -123,7 +123,7 @@ impl Fnv {
     }
 
     /// Hashes an IPv4 address and its IPv4-mapped form alike.
-    fn address(&mut self, address: IpAddr) {
+    fn write_address(&mut self, address: IpAddr) {
         match address.to_canonical() {
             IpAddr::V4(address) => self.write(&address.octets()),
             IpAddr::V6(address) => self.write(&address.octets()),

@@ -21,12 +21,12 @@ use crate::runtime::{CountedCall, EndpointLoad, EndpointStats, GatewayView, Runt
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BalancingPolicy<'a> {
     entry: &'a TrafficEntry,
-    stated: &'a FromPolicy<Box<LoadBalancing>>,
+    policy: &'a FromPolicy<Box<LoadBalancing>>,
 }
 
 impl<'a> BalancingPolicy<'a> {
     /// The backend's policy, or else the requested service's.
-    pub(super) fn of(
+    pub(super) fn for_backend(
         snapshot: &'a Snapshot,
         dialled: &ServiceName,
         backend: &ServiceName,
@@ -36,18 +36,18 @@ impl<'a> BalancingPolicy<'a> {
         }
         let of = |service| {
             let entry = snapshot.traffic.get(service)?;
-            Some(Self { entry, stated: entry.balancing.as_ref()? })
+            Some(Self { entry, policy: entry.balancing.as_ref()? })
         };
         of(backend).or_else(|| if dialled == backend { None } else { of(dialled) })
     }
 
     pub(super) fn config(&self) -> &'a LoadBalancing {
-        &self.stated.says
+        &self.policy.says
     }
 
     /// The policy's name, for `explain`.
-    pub(super) fn source(&self) -> String {
-        format!("TrafficPolicy {}/{}", self.entry.service.namespace, self.stated.policy)
+    pub(super) fn policy_name(&self) -> String {
+        format!("TrafficPolicy {}/{}", self.entry.service.namespace, self.policy.policy)
     }
 
     pub(super) fn is_hash(&self) -> bool {
@@ -56,7 +56,7 @@ impl<'a> BalancingPolicy<'a> {
 
     /// The consistent hash key of a request; `None` if another algorithm is used or the value is
     /// missing.
-    pub(super) fn key(&self, request: &RouteRequest<'_>) -> Option<AffinityKey> {
+    pub(super) fn hash_key(&self, request: &RouteRequest<'_>) -> Option<AffinityKey> {
         if !self.is_hash() {
             return None;
         }
@@ -66,8 +66,10 @@ impl<'a> BalancingPolicy<'a> {
             FlowKind::Tcp { .. } | FlowKind::Udp => &[],
         };
         let value = match (&self.config().header, &self.config().cookie) {
-            (Some(name), _) => values(headers, name).next(),
-            (None, Some(name)) => values(headers, "cookie").find_map(|pairs| cookie(pairs, name)),
+            (Some(name), _) => header_values(headers, name).next(),
+            (None, Some(name)) => {
+                header_values(headers, "cookie").find_map(|pairs| cookie(pairs, name))
+            }
             (None, None) => return request.caller.map(|caller| AffinityKey::of(caller, service)),
         };
         value.map(|value| AffinityKey::from_value(value, service))
@@ -79,7 +81,7 @@ impl<'a> BalancingPolicy<'a> {
             (None, Some(name)) => format!("each value of the cookie `{name}`"),
             (None, None) => "each caller's address".into(),
         };
-        format!("{what} selects the target (ConsistentHash, {})", self.source())
+        format!("{what} selects the target (ConsistentHash, {})", self.policy_name())
     }
 
     /// Describes the algorithm, for `explain`; `None` for `Random` and `ConsistentHash`.
@@ -99,7 +101,7 @@ impl<'a> BalancingPolicy<'a> {
         if !matches!(self.config().algorithm, Algorithm::LeastRequest | Algorithm::PeakEwma) {
             return String::new();
         }
-        let load = self.stats(runtime).and_then(|stats| stats.load(key_of(endpoint)));
+        let load = self.stats(runtime).and_then(|stats| stats.load(endpoint_key(endpoint)));
         format!(", {} in flight", load.map_or(0, EndpointLoad::in_flight))
     }
 
@@ -149,7 +151,7 @@ fn power_of_two_choices(
     }
     let second = nth((first + 1 + pick_index(mix(draw, 1), count - 1)) % count);
     let first = nth(first);
-    let cost = |address| stats.load(key_of(address)).map_or(0.0, &cost);
+    let cost = |address| stats.load(endpoint_key(address)).map_or(0.0, &cost);
     if cost(second) < cost(first) { second } else { first }
 }
 
@@ -168,14 +170,14 @@ fn decay(age: Duration) -> f64 {
     (-age.as_secs_f64() / limits::LATENCY_DECAY_TIME.as_secs_f64()).exp()
 }
 
-fn key_of(endpoint: SocketAddr) -> u64 {
+fn endpoint_key(endpoint: SocketAddr) -> u64 {
     let mut hasher = DefaultHasher::new();
     endpoint.hash(&mut hasher);
     // Set the top bit, because round robin uses port numbers as keys.
     hasher.finish() | 1 << 63
 }
 
-fn values<'a>(
+fn header_values<'a>(
     headers: &'a [(&'a str, &'a [u8])],
     wanted: &'a str,
 ) -> impl Iterator<Item = &'a [u8]> {
@@ -209,32 +211,32 @@ pub fn track_load(
     (port, endpoint): (u16, SocketAddr),
     now: Instant,
 ) -> Option<LoadGuard> {
-    let balancer = BalancingPolicy::of(view.snapshot, dialled, backend)?;
+    let balancer = BalancingPolicy::for_backend(view.snapshot, dialled, backend)?;
     let algorithm = balancer.config().algorithm;
     let key = match algorithm {
         Algorithm::Random | Algorithm::ConsistentHash => return None,
         Algorithm::RoundRobin => port.into(),
-        Algorithm::LeastRequest | Algorithm::PeakEwma => key_of(endpoint),
+        Algorithm::LeastRequest | Algorithm::PeakEwma => endpoint_key(endpoint),
     };
-    let call = view.runtime.service(&balancer.entry.service)?.endpoints.count(key, now);
+    let call = view.runtime.service(&balancer.entry.service)?.endpoints.start_call(key, now);
     let is_timed = algorithm == Algorithm::PeakEwma;
     Some(LoadGuard { call, is_timed, sent: Cell::default(), responded: Cell::default() })
 }
 
 impl LoadGuard {
     /// Records that the request is fully sent, unless the response has already started.
-    pub fn sent(&self, now: Instant) {
+    pub fn record_sent(&self, now: Instant) {
         if self.responded.get().is_none() {
             self.sent.set(Some(now));
         }
     }
 
-    pub fn responded(&self, now: Instant) {
+    pub fn record_response(&self, now: Instant) {
         self.responded.set(Some(now));
     }
 
     /// Updates the peak EWMA: a higher latency applies at once, a lower one gradually.
-    pub fn end(&self, outcome: EndpointOutcome, now: Instant) {
+    pub fn record_outcome(&self, outcome: EndpointOutcome, now: Instant) {
         let Some(load) = self.call.load().filter(|_| self.is_timed) else { return };
         let end = self.responded.get().unwrap_or(now);
         let since_sent = |sent| end.saturating_duration_since(sent);

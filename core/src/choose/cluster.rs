@@ -17,7 +17,7 @@ use super::{CallError, Excluded, SEE_EXPLAIN, is_exported_by};
 use crate::health::{GatewayState, Health, HealthCounts, Outliers, PeerRef};
 
 /// All load, in basis points: Envoy counts whole percents and loses the remainder.
-const FULL: u64 = 10_000;
+const FULL_LOAD: u64 = 10_000;
 
 /// The inputs for selecting a cluster, gateway or endpoint.
 #[derive(Clone, Copy)]
@@ -114,10 +114,13 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     let (serving, drained) = candidates.split_at(drained_from);
     let overprovisioning = u64::from(ctx.service.failover.overprovisioning_percent);
     for group in [serving, drained] {
-        if let Some(mut chosen) = spill(group, overprovisioning, ctx.pick(group, draw)) {
+        if let Some(mut chosen) =
+            pick_with_spillover(group, overprovisioning, ctx.pick_mode(group, draw))
+        {
             if ctx.is_deferred_by(chosen, draw) {
-                let others = ctx.alternatives(group, chosen, trace);
-                let other = spill(&others, overprovisioning, ctx.pick(&others, draw));
+                let others = ctx.failback_alternatives(group, chosen, trace);
+                let other =
+                    pick_with_spillover(&others, overprovisioning, ctx.pick_mode(&others, draw));
                 chosen = other.unwrap_or(chosen);
             }
             trace.step(Stage::Cluster, format_args!("{chosen}"));
@@ -141,7 +144,7 @@ pub(super) fn choose<'a, T: DecisionTrace>(
 #[derive(Debug, Clone, Copy)]
 enum Pick {
     Random(u64),
-    /// `position` ranges from 0 to `FULL`; the lowest positions go to the first priority level.
+    /// `position` ranges from 0 to `FULL_LOAD`; the lowest go to the first priority level.
     Affinity {
         key: AffinityKey,
         position: u64,
@@ -150,11 +153,11 @@ enum Pick {
 
 /// The priority levels in order, each with its load: its availability, capped by the load that is
 /// left.
-fn levels<'c, 'a>(
+fn priority_loads<'c, 'a>(
     group: &'c [Candidate<'a>],
     overprovisioning: u64,
 ) -> impl Iterator<Item = (&'c [Candidate<'a>], u64)> + Clone {
-    group.chunk_by(|left, right| left.rank == right.rank).scan(FULL, move |rest, level| {
+    group.chunk_by(|left, right| left.rank == right.rank).scan(FULL_LOAD, move |rest, level| {
         let taken = availability(level, overprovisioning).min(*rest);
         *rest -= taken;
         Some((level, taken))
@@ -162,12 +165,12 @@ fn levels<'c, 'a>(
 }
 
 /// Picks a priority level by load, then a cluster in it, weighted by usable endpoints.
-fn spill<'a>(
+fn pick_with_spillover<'a>(
     group: &[Candidate<'a>],
     overprovisioning: u64,
     pick: Pick,
 ) -> Option<&'a ClusterName> {
-    let levels = levels(group, overprovisioning);
+    let levels = priority_loads(group, overprovisioning);
     let available: u64 = levels.clone().map(|(_, taken)| taken).sum();
     let mut rest = match pick {
         Pick::Random(draw) => draw.checked_rem(available)?,
@@ -210,12 +213,12 @@ fn pick_in_level<'a>(level: &[Candidate<'a>], pick: Pick) -> Option<&'a ClusterN
 /// The share of all load that a level can take. A level of unknown health can take all of it.
 fn availability(level: &[Candidate<'_>], overprovisioning: u64) -> u64 {
     if level.iter().any(|candidate| candidate.rank.is_unknown) {
-        return FULL;
+        return FULL_LOAD;
     }
     let usable: u64 = level.iter().map(|candidate| u64::from(candidate.counts.usable)).sum();
     let total: u64 = level.iter().map(|candidate| u64::from(candidate.counts.total)).sum();
-    let available = (usable * overprovisioning * (FULL / 100)).checked_div(total).unwrap_or(0);
-    available.min(FULL)
+    let available = (usable * overprovisioning * (FULL_LOAD / 100)).checked_div(total).unwrap_or(0);
+    available.min(FULL_LOAD)
 }
 
 impl<'a> PickContext<'a, '_> {
@@ -231,7 +234,7 @@ impl<'a> PickContext<'a, '_> {
         cluster: &ClusterName,
         gateway: &GatewayAddress,
     ) -> GatewayState {
-        self.health.gateway(PeerRef { cluster, gateway: &gateway.id }, self.now)
+        self.health.gateway_state(PeerRef { cluster, gateway: &gateway.id }, self.now)
     }
 
     pub(super) fn gateway_availability(
@@ -253,21 +256,22 @@ impl<'a> PickContext<'a, '_> {
     /// Chooses how to pick within a group. A caller with affinity gets a stable position in the
     /// load. If the local cluster ranks first, it keeps the callers whose preferred endpoint is
     /// usable. Only the others spill over, and each level gets the same share as with random picks.
-    fn pick(&self, group: &[Candidate<'_>], draw: u64) -> Pick {
+    fn pick_mode(&self, group: &[Candidate<'_>], draw: u64) -> Pick {
         let Some(key) = self.affinity else { return Pick::Random(draw) };
         let own = group.first().filter(|first| *first.cluster == self.table.cluster);
         let served =
             own.map_or(0, |Candidate { counts: HealthCounts { usable, total }, .. }| {
-                (FULL * u64::from(*usable)).checked_div(u64::from(*total)).unwrap_or(0)
+                (FULL_LOAD * u64::from(*usable)).checked_div(u64::from(*total)).unwrap_or(0)
             });
-        let is_kept = own.is_some() && (served >= FULL || self.is_preferred_usable(key));
-        let position = if is_kept { 0 } else { served + key.draw(1) % (FULL - served) };
+        let is_kept = own.is_some() && (served >= FULL_LOAD || self.is_preferred_usable(key));
+        let position = if is_kept { 0 } else { served + key.draw(1) % (FULL_LOAD - served) };
         Pick::Affinity { key, position }
     }
 
     /// Whether the endpoint that the key ranks highest among all endpoints is usable.
     fn is_preferred_usable(&self, key: AffinityKey) -> bool {
-        let all = self.endpoints.iter().filter_map(|it| Some((self.target(it)?, it.health)));
+        let all =
+            self.endpoints.iter().filter_map(|it| Some((self.endpoint_address(it)?, it.health)));
         let highest = all.max_by_key(|(address, _)| (key.rank_endpoint(*address), *address));
         highest.is_some_and(|(address, health)| {
             health != EndpointHealth::Unhealthy
@@ -277,12 +281,12 @@ impl<'a> PickContext<'a, '_> {
     }
 
     /// The endpoint's address for the requested port.
-    pub(super) fn target(&self, endpoint: &LocalEndpoint) -> Option<SocketAddr> {
+    pub(super) fn endpoint_address(&self, endpoint: &LocalEndpoint) -> Option<SocketAddr> {
         endpoint.target(self.transport, self.port)
     }
 
     pub(super) fn outliers(&self) -> &Outliers {
-        self.health.endpoints(self.transport)
+        self.health.outliers(self.transport)
     }
 
     pub(super) fn is_tried(&self, address: SocketAddr) -> bool {
@@ -292,7 +296,7 @@ impl<'a> PickContext<'a, '_> {
     /// Whether an endpoint is usable if outlier ejection is ignored.
     fn may_be_tried(&self, endpoint: &LocalEndpoint) -> bool {
         endpoint.health != EndpointHealth::Unhealthy
-            && self.target(endpoint).is_some_and(|address| !self.is_tried(address))
+            && self.endpoint_address(endpoint).is_some_and(|address| !self.is_tried(address))
     }
 
     /// Whether a cluster is not drained, and has a usable endpoint or unknown health.
@@ -309,7 +313,7 @@ impl<'a> PickContext<'a, '_> {
         let Ok(candidate) = self.candidate(own) else { return false };
         let overprovisioning = u64::from(self.service.failover.overprovisioning_percent);
         let is_first = !candidate.rank.is_drained && candidate.rank.level == 0;
-        is_first && availability(&[candidate], overprovisioning) == FULL
+        is_first && availability(&[candidate], overprovisioning) == FULL_LOAD
     }
 
     /// The cluster as a candidate, or the reason why it is skipped.
@@ -326,7 +330,8 @@ impl<'a> PickContext<'a, '_> {
         if *cluster == self.table.cluster {
             let endpoints = self.endpoints;
             let skip = |address| self.is_tried(address);
-            let counts = self.health.counts(endpoints, self.transport, self.port, skip, self.now);
+            let counts =
+                self.health.count_endpoints(endpoints, self.transport, self.port, skip, self.now);
             if counts.usable == 0 && !endpoints.iter().any(|endpoint| self.may_be_tried(endpoint)) {
                 return Err("it has no usable endpoint");
             }
@@ -336,7 +341,7 @@ impl<'a> PickContext<'a, '_> {
         if !self.gateways(cluster).any(|it| self.gateway_availability(cluster, it).is_some()) {
             return Err("none of its gateways can be reached");
         }
-        let summary = self.health.summary(cluster, &self.service.name, self.port, self.now);
+        let summary = self.health.peer_summary(cluster, &self.service.name, self.port, self.now);
         let rank = Rank { is_drained, is_unknown: summary.is_none(), level };
         let counts = summary.map(|(counts, _)| counts).unwrap_or_default();
         if !rank.is_unknown && counts.total == 0 {
@@ -398,7 +403,7 @@ pub struct RankedCluster<'a> {
 /// The clusters that serve a port for callers in `own`, best first. Ranks as `choose` does, but
 /// takes endpoint counts from `known`, because the control plane has agent reports instead of peer
 /// health.
-pub fn order<'a>(
+pub fn failover_order<'a>(
     snapshot: &Snapshot,
     service: &'a ServiceEntry,
     own: &ClusterName,
@@ -441,7 +446,7 @@ pub fn order<'a>(
 
 /// The fraction of all calls that each cluster in a group gets.
 fn shares(group: &[Candidate<'_>], overprovisioning: u64) -> Vec<f64> {
-    let levels = levels(group, overprovisioning);
+    let levels = priority_loads(group, overprovisioning);
     let available: u64 = levels.clone().map(|(_, taken)| taken).sum();
     let share = |(level, taken): (&[Candidate<'_>], u64)| -> Vec<f64> {
         let whole = available * level.iter().map(Candidate::weight).sum::<u64>();
@@ -474,7 +479,7 @@ fn trace_candidates<T: DecisionTrace>(
     for candidate in candidates {
         let Candidate { cluster, rank, counts: HealthCounts { usable, total } } = candidate;
         let drained = if rank.is_drained { ", drained" } else { "" };
-        let summary = ctx.health.summary(cluster, service, ctx.port, ctx.now);
+        let summary = ctx.health.peer_summary(cluster, service, ctx.port, ctx.now);
         match summary {
             _ if **cluster == ctx.table.cluster => trace.step(
                 Stage::Health,

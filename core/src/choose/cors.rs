@@ -16,27 +16,29 @@ const HEADERS: [&str; 6] = [
 
 /// The method that a preflight request asks about; `None` if it is not a preflight request.
 pub(super) fn requested_method<'a>(http: &HttpRequest<'a>) -> Option<&'a str> {
-    if http.method != "OPTIONS" || value(http, "origin").is_none() {
+    if http.method != "OPTIONS" || single_header(http, "origin").is_none() {
         return None;
     }
-    value(http, "access-control-request-method")
+    single_header(http, "access-control-request-method")
 }
 
 /// The headers of a preflight response. An origin that is not allowed gets no CORS headers.
 pub(super) fn preflight(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
     let mut headers = origin_headers(cors, http);
     if headers.iter().any(|header| header.name == HEADERS[0]) {
-        let requested = value(http, "access-control-request-method");
-        headers.extend(list(HEADERS[2], &cors.allow_methods, cors, requested));
-        let requested = value(http, "access-control-request-headers");
+        let requested = single_header(http, "access-control-request-method");
+        headers.extend(list_header(HEADERS[2], &cors.allow_methods, cors, requested));
+        let requested = single_header(http, "access-control-request-headers");
         // To browsers, `*` stands for every header except `Authorization`.
         let asks_for_authorization = |requested: &&str| {
             cors.allow_headers == ["*"] && requested.to_ascii_lowercase().contains("authorization")
         };
         let echoed =
             requested.filter(asks_for_authorization).map(|it| header(HEADERS[3], it.into()));
-        headers.extend(echoed.or_else(|| list(HEADERS[3], &cors.allow_headers, cors, requested)));
-        headers.extend(list(HEADERS[4], &cors.expose_headers, cors, None));
+        headers.extend(
+            echoed.or_else(|| list_header(HEADERS[3], &cors.allow_headers, cors, requested)),
+        );
+        headers.extend(list_header(HEADERS[4], &cors.expose_headers, cors, None));
         headers.push(header(HEADERS[5], cors.max_age.to_string()));
     }
     headers
@@ -58,7 +60,7 @@ pub(super) fn is_cors_header(name: &str) -> bool {
 fn response_headers(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
     let mut headers = origin_headers(cors, http);
     if headers.iter().any(|header| header.name == HEADERS[0]) {
-        headers.extend(list(HEADERS[4], &cors.expose_headers, cors, None));
+        headers.extend(list_header(HEADERS[4], &cors.expose_headers, cors, None));
     }
     headers
 }
@@ -71,7 +73,7 @@ fn origin_headers(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
     }
     // Caches must not serve one origin's response to another.
     let mut headers = vec![header("vary", "Origin".into())];
-    let sent = value(http, "origin");
+    let sent = single_header(http, "origin");
     let is_allowed =
         |sent: &&str| is_for_all || cors.allow_origins.iter().any(|it| origin_matches(it, sent));
     if let Some(origin) = sent.filter(is_allowed) {
@@ -84,7 +86,7 @@ fn origin_headers(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField> {
 }
 
 /// With credentials, browsers treat `*` literally, so the requested values are echoed instead.
-fn list(
+fn list_header(
     name: &str,
     allowed: &[String],
     cors: &Cors,
@@ -116,7 +118,7 @@ fn origin_matches(allowed: &str, origin: &str) -> bool {
 }
 
 /// The value of a header that occurs exactly once and is UTF-8.
-fn value<'a>(http: &HttpRequest<'a>, name: &str) -> Option<&'a str> {
+fn single_header<'a>(http: &HttpRequest<'a>, name: &str) -> Option<&'a str> {
     let mut values = http.headers.iter().filter(|(known, _)| known.eq_ignore_ascii_case(name));
     let value = std::str::from_utf8(values.next()?.1).ok()?;
     values.next().is_none().then_some(value)

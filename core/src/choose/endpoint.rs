@@ -15,7 +15,7 @@ use super::trace::{DecisionTrace, Stage};
 use super::{CallError, mix, pick_index};
 use crate::health::Outliers;
 
-/// The number of preference classes that `class` returns; 0 is best.
+/// The number of preference classes that `classify` returns; 0 is best.
 const CLASSES: usize = 4;
 /// The classes after this one are ejected.
 const LAST_USABLE_CLASS: usize = 1;
@@ -29,7 +29,8 @@ pub(super) fn choose<T: DecisionTrace>(
     if T::ENABLED {
         trace_endpoints(&ejections, ctx, trace);
     }
-    let classed = || ctx.endpoints.iter().filter_map(|endpoint| class(endpoint, &ejections, ctx));
+    let classed =
+        || ctx.endpoints.iter().filter_map(|endpoint| classify(endpoint, &ejections, ctx));
     let mut counts = [0_usize; CLASSES];
     for (class, _) in classed() {
         counts[class] += 1;
@@ -54,7 +55,7 @@ pub(super) fn choose<T: DecisionTrace>(
             if let Some((balancer, how)) =
                 balancer.and_then(|balancer| Some((balancer, balancer.describe()?)))
             {
-                trace.step(Stage::Endpoint, format_args!("{how} ({})", balancer.source()));
+                trace.step(Stage::Endpoint, format_args!("{how} ({})", balancer.policy_name()));
             }
             let runtime = ctx.health.runtime();
             pick_with_slow_start(ctx, draw, |pass, draw| match balancer {
@@ -70,12 +71,12 @@ pub(super) fn choose<T: DecisionTrace>(
 }
 
 /// The class and address of an endpoint; `None` if it is never used or was tried.
-fn class(
+fn classify(
     endpoint: &LocalEndpoint,
     ejections: &Ejections<'_>,
     ctx: &PickContext<'_, '_>,
 ) -> Option<(usize, SocketAddr)> {
-    let address = ctx.target(endpoint).filter(|address| !ctx.is_tried(*address))?;
+    let address = ctx.endpoint_address(endpoint).filter(|address| !ctx.is_tried(*address))?;
     let is_ejected = ejections.is_enforced(address);
     let class = match (endpoint.health, is_ejected) {
         (EndpointHealth::Unhealthy, _) => return None,
@@ -96,7 +97,7 @@ fn pick_by_affinity(
 ) -> Option<SocketAddr> {
     eligible.max_by_key(|address| {
         let rank = key.rank_endpoint(*address);
-        let share = ctx.share_percent(*address);
+        let share = ctx.slow_start_percent(*address);
         let takes_turn = share >= 100 || mix(rank, 1) % 100 < u64::from(share);
         (takes_turn, rank, *address)
     })
@@ -122,7 +123,7 @@ fn pick_with_slow_start(
 ) -> SocketAddr {
     let mut chosen = pick(0, draw);
     for pass in 0..4 {
-        let share = ctx.share_percent(chosen);
+        let share = ctx.slow_start_percent(chosen);
         if share >= 100 || mix(draw, 2 * pass + 1) % 100 < u64::from(share) {
             break;
         }
@@ -133,7 +134,7 @@ fn pick_with_slow_start(
 
 impl PickContext<'_, '_> {
     /// The percentage of its picks that an endpoint accepts.
-    fn share_percent(&self, address: SocketAddr) -> u32 {
+    fn slow_start_percent(&self, address: SocketAddr) -> u32 {
         let share = self.outliers().share_percent(address, self.now);
         let ramp = self.balancing.map_or(Duration::ZERO, |balancer| balancer.config().slow_start);
         if ramp.is_zero() {
@@ -149,37 +150,40 @@ struct Ejections<'a> {
     outliers: &'a Outliers,
     now: Instant,
     /// An ejection is enforced if its sequence number is below this.
-    before: u64,
+    sequence_cutoff: u64,
 }
 
 impl<'a> Ejections<'a> {
     fn of(ctx: &PickContext<'_, 'a>) -> Self {
-        let outliers = ctx.health.endpoints(ctx.transport);
+        let outliers = ctx.health.outliers(ctx.transport);
         let now = ctx.now;
         if outliers.is_empty() {
-            return Self { outliers, now, before: u64::MAX };
+            return Self { outliers, now, sequence_cutoff: u64::MAX };
         }
         let eligible = ctx.endpoints.iter().filter(|e| e.health != EndpointHealth::Unhealthy);
-        let eligible = eligible.filter_map(|endpoint| ctx.target(endpoint));
+        let eligible = eligible.filter_map(|endpoint| ctx.endpoint_address(endpoint));
         let total = eligible.clone().count();
-        let ejected = || eligible.clone().filter_map(|address| outliers.ejection(address, now));
+        let ejected =
+            || eligible.clone().filter_map(|address| outliers.ejection_sequence(address, now));
         let policy = ctx.snapshot.traffic.get(&ctx.service.name);
         let balancer = policy.and_then(|policy| policy.ejection.as_ref());
         let percent =
             balancer.map_or(OutlierDetection::DEFAULT, |balancer| balancer.says).max_percent;
         let allowed = total * usize::try_from(percent).unwrap_or(100) / 100;
         if ejected().count() <= allowed {
-            return Self { outliers, now, before: u64::MAX };
+            return Self { outliers, now, sequence_cutoff: u64::MAX };
         }
         // Finds the `allowed` smallest sequence numbers without allocating: this is rare, and the
         // set is small.
         let rank = |sequence: u64| ejected().filter(|other| *other < sequence).count();
         let before = ejected().find(|sequence| rank(*sequence) == allowed).unwrap_or(0);
-        Self { outliers, now, before }
+        Self { outliers, now, sequence_cutoff: before }
     }
 
     fn is_enforced(&self, address: SocketAddr) -> bool {
-        self.outliers.ejection(address, self.now).is_some_and(|sequence| sequence < self.before)
+        self.outliers
+            .ejection_sequence(address, self.now)
+            .is_some_and(|sequence| sequence < self.sequence_cutoff)
     }
 }
 
@@ -189,7 +193,7 @@ fn trace_endpoints<T: DecisionTrace>(
     trace: &mut T,
 ) {
     for endpoint in ctx.endpoints {
-        let Some(address) = ctx.target(endpoint) else { continue };
+        let Some(address) = ctx.endpoint_address(endpoint) else { continue };
         let health = match endpoint.health {
             EndpointHealth::Healthy => "healthy",
             EndpointHealth::Unhealthy => "unhealthy, skipped",
@@ -201,7 +205,7 @@ fn trace_endpoints<T: DecisionTrace>(
             Some(ms) if ejections.is_enforced(address) => format!(", ejected for {ms} ms"),
             Some(ms) => format!(", ejected for {ms} ms, but over the ejection limit"),
         };
-        let new = match ctx.share_percent(address) {
+        let new = match ctx.slow_start_percent(address) {
             share @ 1..100 => format!(", in slow start at {share} % of its calls"),
             _ => String::new(),
         };

@@ -23,7 +23,7 @@ impl<'a> PickContext<'a, '_> {
     }
 
     /// The clusters in `group` that can take a call that `chosen` defers.
-    pub(super) fn alternatives<T: DecisionTrace>(
+    pub(super) fn failback_alternatives<T: DecisionTrace>(
         &self,
         group: &[Candidate<'a>],
         chosen: &ClusterName,
@@ -65,7 +65,7 @@ impl<'a> PickContext<'a, '_> {
         }
         let eligible = self.endpoints.iter().filter(|it| it.health != EndpointHealth::Unhealthy);
         let shares = eligible.filter_map(|endpoint| {
-            let address = self.target(endpoint)?;
+            let address = self.endpoint_address(endpoint)?;
             Some(outliers.share_percent(address, self.now)).filter(|share| *share > 0)
         });
         shares.max().unwrap_or(100)

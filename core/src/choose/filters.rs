@@ -26,7 +26,7 @@ pub fn route_filters<'a>(
     port: u16,
     http: HttpRequest<'_>,
 ) -> Option<RouteFilters<'a>> {
-    let rule = find(snapshot, service, port, http)?;
+    let rule = matching_rule(snapshot, service, port, http)?;
     let RouteRule { filters, mirrors, attempt_timeout, retry, session, .. } = rule;
     let is_plain = filters.is_empty()
         && mirrors.is_empty()
@@ -38,22 +38,24 @@ pub fn route_filters<'a>(
 
 /// The response headers for a CORS preflight request; `None` if the service should respond itself.
 /// Uses the rule that would match the actual request.
-pub fn preflight(
+pub fn preflight_headers(
     snapshot: &Snapshot,
     service: &ServiceName,
     port: u16,
     http: HttpRequest<'_>,
 ) -> Option<Vec<HeaderField>> {
     let method = cors::requested_method(&http)?;
-    let rule = find(snapshot, service, port, HttpRequest { method, ..http });
-    let filters = RouteFilters { rule: rule.or_else(|| find(snapshot, service, port, http))? };
+    let rule = matching_rule(snapshot, service, port, HttpRequest { method, ..http });
+    let filters =
+        RouteFilters { rule: rule.or_else(|| matching_rule(snapshot, service, port, http))? };
     let mut headers = cors::preflight(filters.cors()?, &http);
-    let configured = filters.response_modifier().into_iter().flat_map(HeaderModifier::written);
+    let configured =
+        filters.response_modifier().into_iter().flat_map(HeaderModifier::headers_to_write);
     headers.extend(configured.filter(|header| !cors::is_cors_header(&header.name)).cloned());
     Some(headers)
 }
 
-fn find<'a>(
+fn matching_rule<'a>(
     snapshot: &'a Snapshot,
     service: &ServiceName,
     port: u16,
@@ -80,12 +82,12 @@ impl<'a> RouteFilters<'a> {
         self.rule.retry.as_ref()
     }
 
-    pub fn mirrors(&self, draw: u64) -> impl Iterator<Item = &'a MirrorEntry> + use<'a> {
+    pub fn sample_mirrors(&self, draw: u64) -> impl Iterator<Item = &'a MirrorEntry> + use<'a> {
         mirror::sampled(&self.rule.mirrors, draw)
     }
 
     pub fn request_headers(&self) -> Option<&'a HeaderModifier> {
-        self.find(|filter| filter.request_header_modifier.as_ref())
+        self.find_filter(|filter| filter.request_header_modifier.as_ref())
     }
 
     /// The request's session, or a new one keyed by `draw`; `None` without session persistence.
@@ -95,7 +97,7 @@ impl<'a> RouteFilters<'a> {
         now: Timestamp,
         draw: u64,
     ) -> Option<StickySession<'a>> {
-        StickySession::of(self.rule, http, now, draw)
+        StickySession::resume_or_start(self.rule, http, now, draw)
     }
 
     /// The header changes for the response to `http`, including CORS.
@@ -107,11 +109,11 @@ impl<'a> RouteFilters<'a> {
         Some(Cow::Owned(headers))
     }
 
-    pub fn hostname(&self) -> Option<&'a str> {
+    pub fn rewritten_host(&self) -> Option<&'a str> {
         self.rewrite()?.hostname.as_deref()
     }
 
-    pub fn path(&self, path: &str) -> Option<String> {
+    pub fn rewritten_path(&self, path: &str) -> Option<String> {
         Some(self.rewrite_path(self.rewrite()?.path.as_ref()?, path))
     }
 
@@ -123,7 +125,7 @@ impl<'a> RouteFilters<'a> {
     /// an error.
     pub fn local_reply_headers(&self, http: &HttpRequest<'_>) -> Vec<HeaderField> {
         let modifier = self.response_headers(http);
-        modifier.iter().flat_map(|modifier| modifier.written()).cloned().collect()
+        modifier.iter().flat_map(|modifier| modifier.headers_to_write()).cloned().collect()
     }
 
     /// The status and `Location` of a redirect, for a request to `host` that came in on
@@ -135,7 +137,7 @@ impl<'a> RouteFilters<'a> {
         http: &HttpRequest<'_>,
     ) -> Option<(u16, String)> {
         let Redirect { scheme, hostname, path, port, status_code } =
-            self.find(|filter| filter.request_redirect.as_ref())?;
+            self.find_filter(|filter| filter.request_redirect.as_ref())?;
         let (scheme_name, scheme_port) = match scheme {
             Some(Scheme::Https) => ("https", 443),
             Some(Scheme::Http) | None => ("http", 80),
@@ -155,18 +157,18 @@ impl<'a> RouteFilters<'a> {
     }
 
     fn response_modifier(&self) -> Option<&'a HeaderModifier> {
-        self.find(|filter| filter.response_header_modifier.as_ref())
+        self.find_filter(|filter| filter.response_header_modifier.as_ref())
     }
 
     fn cors(&self) -> Option<&'a Cors> {
-        self.find(|filter| filter.cors.as_ref())
+        self.find_filter(|filter| filter.cors.as_ref())
     }
 
     fn rewrite(&self) -> Option<&'a Rewrite> {
-        self.find(|filter| filter.url_rewrite.as_ref())
+        self.find_filter(|filter| filter.url_rewrite.as_ref())
     }
 
-    fn find<T>(&self, of: impl Fn(&'a HttpFilter) -> Option<&'a T>) -> Option<&'a T> {
+    fn find_filter<T>(&self, of: impl Fn(&'a HttpFilter) -> Option<&'a T>) -> Option<&'a T> {
         self.rule.filters.iter().find_map(of)
     }
 

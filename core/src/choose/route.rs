@@ -13,7 +13,7 @@ use rialto_types::snapshot::{RouteRule, ServiceEntry, Snapshot, WeightedBackend}
 use super::affinity::AffinityKey;
 use super::trace::{DecisionTrace, Stage};
 use super::{CallError, FlowKind, HttpRequest, RouteRequest, has_port, protocol_of, session};
-use crate::normalize::{self, MethodOverride, decoded};
+use crate::normalize::{self, MethodOverride, percent_decode};
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SelectedBackend<'a> {
@@ -21,7 +21,7 @@ pub(super) struct SelectedBackend<'a> {
     pub(super) port: u16,
     /// The cluster to prefer while it can serve.
     pub(super) cluster: Option<&'a ClusterName>,
-    pub(super) source: Option<&'a str>,
+    pub(super) rule_name: Option<&'a str>,
     pub(super) timeout: Option<Duration>,
     /// The affinity key of the request's session, if the rule has session persistence.
     pub(super) session: Option<AffinityKey>,
@@ -49,7 +49,7 @@ pub(super) fn choose<'a, T: DecisionTrace>(
             backend: parent,
             port: request.port,
             cluster: None,
-            source: None,
+            rule_name: None,
             timeout: None,
             session: None,
             is_pinned: false,
@@ -95,7 +95,7 @@ pub(super) fn choose<'a, T: DecisionTrace>(
         backend,
         port,
         cluster: chosen.cluster.as_ref(),
-        source: Some(&rule.source),
+        rule_name: Some(&rule.source),
         timeout: timeout(rule),
         session,
         is_pinned: false,
@@ -111,7 +111,7 @@ fn follow_pin<'a>(
     dialled_port: u16,
     draw: u64,
 ) -> Option<SelectedBackend<'a>> {
-    let (chosen, pin) = session::pinned(rule, http, dialled_port, draw)?;
+    let (chosen, pin) = session::pinned_backend(rule, http, dialled_port, draw)?;
     let port = chosen.port.unwrap_or(dialled_port);
     let backend = snapshot.services.get(&chosen.service)?;
     let pinned_cluster = || backend.clusters.keys().find(|cluster| pin.is_cluster(cluster));
@@ -120,7 +120,7 @@ fn follow_pin<'a>(
         backend,
         port,
         cluster: chosen.cluster.as_ref().or_else(pinned_cluster),
-        source: Some(&rule.source),
+        rule_name: Some(&rule.source),
         timeout: timeout(rule),
         session: Some(pin.endpoint().map_or(key, |endpoint| key.pinned_to(endpoint))),
         is_pinned: true,
@@ -289,15 +289,15 @@ fn mismatch(
         return Some("the path");
     }
     let is_same_name = |a: &str, b: &str| a.eq_ignore_ascii_case(b);
-    let mut headers = first_of_each(&condition.headers, is_same_name);
+    let mut headers = first_per_name(&condition.headers, is_same_name);
     if !headers.all(|(at, header)| {
         if header.name.eq_ignore_ascii_case("host") {
             let is_pattern_match = |host: &[u8]| patterns.matches_header(at, host);
-            let host = joined("host", http.headers);
+            let host = joined_header("host", http.headers);
             return host.is_some_and(|host| host_matches(header, &host, is_pattern_match));
         }
         if header.is_pattern() {
-            let value = joined(&header.name, http.headers);
+            let value = joined_header(&header.name, http.headers);
             return value.is_some_and(|value| patterns.matches_header(at, &value));
         }
         header_matches(header, http.headers)
@@ -305,14 +305,14 @@ fn mismatch(
         return Some("a header");
     }
     let query = http.query.unwrap_or("");
-    let mut params = first_of_each(&condition.query_params, str::eq);
+    let mut params = first_per_name(&condition.query_params, str::eq);
     if !params.all(|(at, param)| {
         let Some(value) = query_param(&param.name, query) else { return false };
         if param.is_pattern() {
-            let value: Vec<u8> = decoded(value).collect();
+            let value: Vec<u8> = percent_decode(value).collect();
             return patterns.matches_param(at, &value);
         }
-        decoded(value).eq(param.value.bytes())
+        percent_decode(value).eq(param.value.bytes())
     }) {
         return Some("a query parameter");
     }
@@ -329,7 +329,7 @@ fn server_name_matches(name: &str, sni: &str) -> bool {
 }
 
 /// If several conditions have the same name, only the first counts (Gateway API, HTTPRouteMatch).
-fn first_of_each(
+fn first_per_name(
     conditions: &[HeaderMatch],
     is_same: impl Fn(&str, &str) -> bool,
 ) -> impl Iterator<Item = (usize, &HeaderMatch)> {
@@ -353,7 +353,9 @@ fn path_matches(
     };
     match comparison {
         PathComparison::AsSent => segments_match(wanted.bytes(), path.bytes(), is_prefix),
-        PathComparison::Decoded => segments_match(decoded(wanted), decoded(path), is_prefix),
+        PathComparison::Decoded => {
+            segments_match(percent_decode(wanted), percent_decode(path), is_prefix)
+        }
     }
 }
 
@@ -399,7 +401,7 @@ fn header_matches(condition: &HeaderMatch, headers: &[(&str, &[u8])]) -> bool {
 }
 
 /// The comma-joined values of a header; `None` if it is absent.
-fn joined<'a>(name: &str, headers: &[(&str, &'a [u8])]) -> Option<Cow<'a, [u8]>> {
+fn joined_header<'a>(name: &str, headers: &[(&str, &'a [u8])]) -> Option<Cow<'a, [u8]>> {
     let of_name = headers.iter().filter(|(known, _)| known.eq_ignore_ascii_case(name));
     let mut values = of_name.map(|(_, value)| value.trim_ascii());
     let mut joined = Cow::Borrowed(values.next()?);
@@ -415,7 +417,7 @@ fn joined<'a>(name: &str, headers: &[(&str, &'a [u8])]) -> Option<Cow<'a, [u8]>>
 /// choices open).
 fn query_param<'a>(wanted: &str, query: &'a str) -> Option<&'a str> {
     let mut pairs = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-    pairs.find(|(name, _)| decoded(name).eq(wanted.bytes())).map(|(_, value)| value)
+    pairs.find(|(name, _)| percent_decode(name).eq(wanted.bytes())).map(|(_, value)| value)
 }
 
 /// Exactly in proportion: of `total` consecutive draws each backend gets as many as its weight.

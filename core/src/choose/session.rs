@@ -43,7 +43,7 @@ pub struct ServedBy<'a> {
 impl<'a> StickySession<'a> {
     /// The session that the request names, or a new one with `draw` as its key. `None` if the rule
     /// has no session persistence.
-    pub(super) fn of(
+    pub(super) fn resume_or_start(
         rule: &'a RouteRule,
         http: &HttpRequest<'_>,
         now: Timestamp,
@@ -51,11 +51,11 @@ impl<'a> StickySession<'a> {
     ) -> Option<Self> {
         let config = rule.session.as_ref()?;
         let now_s = now.unix_ms / 1_000;
-        let received = tokens(config, rule.session_secret, http)
+        let received = request_tokens(config, rule.session_secret, http)
             .find(|token| !is_expired(token, config, now_s));
         let mut token = received.unwrap_or_else(|| SessionToken::new(draw, now_s));
         if config.idle_timeout.is_some() {
-            token.used_s = now_s;
+            token.last_used_s = now_s;
         }
         Some(Self { rule, config, token, received, now_s })
     }
@@ -80,7 +80,7 @@ impl<'a> StickySession<'a> {
     }
 
     /// Adds the token to the response, unless the client already has it.
-    pub fn apply(&self, response: &mut HeaderModifier) {
+    pub fn write_token(&self, response: &mut HeaderModifier) {
         if self.received == Some(self.token) {
             return;
         }
@@ -92,7 +92,7 @@ impl<'a> StickySession<'a> {
         let name = self.config.name();
         match self.config.kind {
             SessionKind::Cookie => {
-                let age = Duration::from_secs(self.now_s.saturating_sub(self.token.begun_s));
+                let age = Duration::from_secs(self.now_s.saturating_sub(self.token.created_s));
                 let lifetime = self.config.absolute_timeout.filter(|_| self.config.is_permanent());
                 let left_s = lifetime.map(|lifetime| lifetime.saturating_sub(age).as_secs());
                 let max_age =
@@ -107,15 +107,16 @@ impl<'a> StickySession<'a> {
     }
 }
 
-/// The backend of the rule to which the request's session is pinned. [`StickySession::of`] has
-/// checked the timeouts: only a token that it accepted has `draw` as its key.
-pub(super) fn pinned<'a>(
+/// The backend of the rule to which the request's session is pinned.
+/// [`StickySession::resume_or_start`] has checked the timeouts: only a token that it accepted has
+/// `draw` as its key.
+pub(super) fn pinned_backend<'a>(
     rule: &'a RouteRule,
     http: &HttpRequest<'_>,
     dialled_port: u16,
     draw: u64,
 ) -> Option<(&'a WeightedBackend, Pin)> {
-    let mut tokens = tokens(rule.session.as_ref()?, rule.session_secret, http);
+    let mut tokens = request_tokens(rule.session.as_ref()?, rule.session_secret, http);
     let token = tokens.find(|token| token.key == draw)?;
     token.pins().iter().find_map(|pin| Some((backend_of(rule, dialled_port, pin)?, *pin)))
 }
@@ -138,12 +139,12 @@ fn is_expired(token: &SessionToken, config: &SessionPersistence, now_s: u64) -> 
     let has_passed = |since_s: u64, timeout: Option<Duration>| {
         timeout.is_some_and(|timeout| now_s.saturating_sub(since_s) >= timeout.as_secs())
     };
-    has_passed(token.begun_s, config.absolute_timeout)
-        || has_passed(token.used_s, config.idle_timeout)
+    has_passed(token.created_s, config.absolute_timeout)
+        || has_passed(token.last_used_s, config.idle_timeout)
 }
 
 /// The well-formed, authentic tokens that the client sent under the session's name.
-fn tokens<'a>(
+fn request_tokens<'a>(
     config: &'a SessionPersistence,
     secret: Option<SessionSecret>,
     http: &'a HttpRequest<'_>,

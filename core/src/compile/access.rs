@@ -32,8 +32,10 @@ pub(super) fn check_operations(state: &State, resource: &Resource, problems: &mu
         return;
     };
     let needs_http = |rule: &AccessRule| match spec.action {
-        AccessAction::Allow => !rule.to.is_empty() && !rule.to.iter().any(AccessOperation::is_any),
-        AccessAction::Deny => !rule.to.iter().all(AccessOperation::is_any),
+        AccessAction::Allow => {
+            !rule.to.is_empty() && !rule.to.iter().any(AccessOperation::matches_all)
+        }
+        AccessAction::Deny => !rule.to.iter().all(AccessOperation::matches_all),
     };
     let Some(rule) = spec.rules.iter().position(needs_http) else { return };
     for target in &spec.target_refs {
@@ -95,7 +97,7 @@ pub(super) fn check_empty_rules(resource: &Resource, problems: &mut Vec<Problem>
             let detail = format!("an empty `from` entry of rule {number} allows every caller");
             warn(format!("{field}.from[{at}]"), detail);
         }
-        if let Some(at) = rule.to.iter().position(AccessOperation::is_any) {
+        if let Some(at) = rule.to.iter().position(AccessOperation::matches_all) {
             let detail = format!("an empty `to` entry of rule {number} allows every request");
             warn(format!("{field}.to[{at}]"), detail);
         }

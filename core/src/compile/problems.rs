@@ -8,13 +8,13 @@ use rialto_types::id::ServiceName;
 use rialto_types::object::{Document, Key, Resource};
 use rialto_types::validate::FieldError;
 
-use super::{Compilation, access, failover, routes, traffic};
+use super::{Compilation, access, compile_failover, routes, traffic};
 use crate::state::{Affects, KindRules, State};
 
 /// An object as the API returns it, with its problems in its status.
-pub fn document(state: &State, key: &Key) -> Option<Document> {
+pub fn with_problems(state: &State, key: &Key) -> Option<Document> {
     let mut document = state.get(key)?;
-    let problems = state.resource(key).map(|resource| of(state, resource)).unwrap_or_default();
+    let problems = state.resource(key).map(|resource| find(state, resource)).unwrap_or_default();
     if !problems.is_empty() {
         let status = serde_json::to_value(ObjectStatus { problems });
         document.status = Some(status.expect("text keys only"));
@@ -23,7 +23,7 @@ pub fn document(state: &State, key: &Key) -> Option<Document> {
 }
 
 /// All problems that the compiler finds in the object.
-pub fn of(state: &State, resource: &Resource) -> Vec<Problem> {
+pub fn find(state: &State, resource: &Resource) -> Vec<Problem> {
     let mut problems = Vec::new();
     check_references(state, resource, &mut problems);
     routes::check_weights(resource, &mut problems);
@@ -41,7 +41,7 @@ pub fn of(state: &State, resource: &Resource) -> Vec<Problem> {
         }
         Affects::Failover => {
             for service in &named {
-                failover(state, service, &mut found);
+                compile_failover(state, service, &mut found);
             }
         }
         Affects::Traffic => {

@@ -23,7 +23,7 @@ use rialto_types::route::{
 use rialto_types::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{MirrorEntry, RouteEntry, RouteRule, SessionSecret, WeightedBackend};
 
-use super::{CompiledService, age, oldest_first};
+use super::{CompiledService, age_sort_key, oldest_first};
 use crate::state::State;
 use crate::state::merge::Definition;
 
@@ -43,7 +43,7 @@ pub(super) fn compile(
     let of_grpc = oldest_first(state, service, Kind::GrpcRoute);
     if !of_grpc.is_empty() {
         of_http.extend(of_grpc);
-        of_http.sort_by_key(|resource| age(resource));
+        of_http.sort_by_key(|resource| age_sort_key(resource));
     }
     for resource in of_http {
         let (Some(spec), Some(namespace)) =
@@ -52,13 +52,13 @@ pub(super) fn compile(
             continue;
         };
         let key = resource.key();
-        for (field, parent) in parents(&spec.parent_refs, namespace, service) {
+        for (field, parent) in parent_refs_to(&spec.parent_refs, namespace, service) {
             has_route = true;
             let definition = definition(services, service);
             check_parent(&key, &field, parent, definition, problems);
             let route_ports = attached_ports(definition, parent, key.kind);
             check_backends(resource, service, &route_ports, services, problems);
-            for port in ports_of(&key, parent, definition, &route_ports) {
+            for port in rule_ports(&key, parent, definition, &route_ports) {
                 rules.extend(http_rules(&key, namespace, port, &spec));
             }
         }
@@ -107,7 +107,7 @@ pub(super) fn check_weights(resource: &Resource, problems: &mut Vec<Problem>) {
 }
 
 /// A route's references to one parent, each with its field path.
-fn parents<'a>(
+fn parent_refs_to<'a>(
     refs: &'a [ParentRef],
     namespace: &Namespace,
     service: &ServiceName,
@@ -121,7 +121,7 @@ fn definition<'a>(services: &'a Services, service: &ServiceName) -> Option<&'a D
 }
 
 /// The ports to compile rules for; `None` means all ports. A GRPCRoute skips HTTP/1.1 ports.
-fn ports_of(
+fn rule_ports(
     key: &Key,
     parent: &ParentRef,
     definition: Option<&Definition>,
@@ -153,9 +153,12 @@ fn http_rules(
             source: format!("{key} rule {at}"),
             port,
             http: true,
-            backends: backends(namespace, &rule.backend_refs),
+            backends: compile_backends(namespace, &rule.backend_refs),
             filters: others,
-            mirrors: mirrors.iter().filter_map(|filter| mirror(namespace, filter)).collect(),
+            mirrors: mirrors
+                .iter()
+                .filter_map(|filter| compile_mirror(namespace, filter))
+                .collect(),
             timeout: timeout_of(|timeouts| timeouts.request),
             attempt_timeout: timeout_of(|timeouts| timeouts.backend_request),
             retry: rule.retry.clone(),
@@ -186,7 +189,7 @@ fn add_l4_rules(
     let key = resource.key();
     let spec = &resource.spec;
     let kind = key.kind;
-    let parents = parents(spec.parents(), namespace, service);
+    let parents = parent_refs_to(spec.parents(), namespace, service);
     let is_parent = !parents.is_empty();
     for (field, parent) in parents {
         let definition = definition(services, service);
@@ -217,7 +220,7 @@ fn add_l4_rules(
                     "{} is older and already routes these connections to {service}",
                     older.source
                 );
-                problems.push(shadowed(&key, field.clone(), detail));
+                problems.push(shadowed_problem(&key, field.clone(), detail));
                 continue;
             }
             rules.extend(spec.backends().into_iter().enumerate().map(|(at, backends)| RouteRule {
@@ -225,7 +228,7 @@ fn add_l4_rules(
                 port,
                 udp: kind == Kind::UdpRoute,
                 server_names: server_names.clone(),
-                backends: self::backends(namespace, backends),
+                backends: self::compile_backends(namespace, backends),
                 ..RouteRule::default()
             }));
         }
@@ -245,7 +248,7 @@ fn hostname_precedence(name: &str) -> (bool, Reverse<usize>) {
     (name.starts_with('*'), Reverse(name.len()))
 }
 
-fn backends(namespace: &Namespace, refs: &[BackendRef]) -> Vec<WeightedBackend> {
+fn compile_backends(namespace: &Namespace, refs: &[BackendRef]) -> Vec<WeightedBackend> {
     let backend = |backend: &BackendRef| WeightedBackend {
         service: backend.service(namespace),
         port: backend.port.map(Into::into),
@@ -255,7 +258,7 @@ fn backends(namespace: &Namespace, refs: &[BackendRef]) -> Vec<WeightedBackend> 
     refs.iter().map(backend).collect()
 }
 
-fn mirror(namespace: &Namespace, filter: &HttpFilter) -> Option<MirrorEntry> {
+fn compile_mirror(namespace: &Namespace, filter: &HttpFilter) -> Option<MirrorEntry> {
     let mirror = filter.request_mirror.as_ref()?;
     let Fraction { numerator, denominator } = mirror.share();
     let service = mirror.backend_ref.service(namespace);
@@ -409,7 +412,7 @@ fn check_backends(
     problems.extend(port_problems);
 }
 
-fn shadowed(key: &Key, field: String, detail: String) -> Problem {
+fn shadowed_problem(key: &Key, field: String, detail: String) -> Problem {
     let problem = Problem::new(Code::Shadowed, detail).with_subject(key).with_field(field);
     problem.with_hint("delete one of the two, or name different ports of the parent")
 }

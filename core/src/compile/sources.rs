@@ -2,9 +2,9 @@
 //! entries that have not changed since the previous compilation are reused.
 //!
 //! ```text
-//!  State ────────── diff ──▶ changed names ──▶ Compilation ── since ──▶ sources of one cluster's
-//!  previous State ──┘                          ▲ the rest      ▲        changed entries
-//!                                     previous Compilation ────┘
+//!  State ────────── diff ──▶ changed names ──▶ Compilation ── changes_since ──▶ sources of one
+//!  previous State ──┘                          ▲ the rest      ▲                cluster's changed
+//!                                     previous Compilation ────┘                entries
 //! ```
 //!
 //! Both steps compare values and do not rely on what a command touched. A full compilation runs the
@@ -21,7 +21,9 @@ use rialto_types::snapshot::{
     FailoverEntry, ImportEntry, NamesEntry, OwnersEntry, ServiceEntry, SnapshotEntry,
 };
 
-use super::{access, check_objects, cluster_entry, definition, failover, routes, traffic};
+use super::{
+    access, check_objects, cluster_entry, compile_failover, merge_exports, routes, traffic,
+};
 use crate::state::merge::Definition;
 use crate::state::{State, StateDiff, service};
 
@@ -84,11 +86,11 @@ impl Compilation {
         for cluster in clusters {
             let entry =
                 state.cluster(&cluster).map(|it| SnapshotEntry::Cluster(cluster_entry(&it)));
-            set(&mut compiled.clusters, cluster, entry);
+            set_entry(&mut compiled.clusters, cluster, entry);
         }
         failover.extend(services.iter().cloned());
         for name in failover {
-            compiled.define(name, problems);
+            compiled.compile_service(name, problems);
         }
         routes.extend(services);
         if routes::session_secret(state) != routes::session_secret(&before.state) {
@@ -96,20 +98,24 @@ impl Compilation {
         }
         for service in routes {
             let entry = routes::compile(state, &service, &compiled.services, problems);
-            set(&mut compiled.routes, service, entry.map(SnapshotEntry::Route));
+            set_entry(&mut compiled.routes, service, entry.map(SnapshotEntry::Route));
         }
         for service in access {
             let entry = access::compile(state, &service);
-            set(&mut compiled.access, service, entry.map(SnapshotEntry::Access));
+            set_entry(&mut compiled.access, service, entry.map(SnapshotEntry::Access));
         }
         for service in traffic {
             let entry = traffic::compile(state, &service, problems);
-            set(&mut compiled.traffic, service, entry.map(Box::new).map(SnapshotEntry::Traffic));
+            set_entry(
+                &mut compiled.traffic,
+                service,
+                entry.map(Box::new).map(SnapshotEntry::Traffic),
+            );
         }
-        let owners = Some(traffic::owners(state)).filter(|owners| !owners.is_empty());
+        let owners = Some(traffic::namespace_owners(state)).filter(|owners| !owners.is_empty());
         let owners = owners.map(|workspaces| SnapshotEntry::Owners(OwnersEntry { workspaces }));
         if owners.as_ref() != compiled.owners.as_ref().map(|named| &*named.entry) {
-            compiled.owners = owners.map(NamedEntry::of);
+            compiled.owners = owners.map(NamedEntry::new);
         }
         compiled
     }
@@ -117,7 +123,7 @@ impl Compilation {
     /// A partial compilation that defines only these services, which is enough for their routes.
     pub(super) fn for_services(state: &State, names: &[ServiceName]) -> Self {
         let mut compiled = Self { state: state.clone(), ..Self::default() };
-        names.iter().for_each(|name| compiled.define(name.clone(), &mut Vec::new()));
+        names.iter().for_each(|name| compiled.compile_service(name.clone(), &mut Vec::new()));
         compiled
     }
 
@@ -125,15 +131,15 @@ impl Compilation {
         &self.services
     }
 
-    fn define(&mut self, name: ServiceName, problems: &mut Vec<Problem>) {
-        let failover = failover(&self.state, &name, problems);
-        let Some(definition) = definition(&self.state, &name, problems) else {
+    fn compile_service(&mut self, name: ServiceName, problems: &mut Vec<Problem>) {
+        let failover = compile_failover(&self.state, &name, problems);
+        let Some(definition) = merge_exports(&self.state, &name, problems) else {
             self.services.remove(&name);
             return;
         };
         let current = self.services.get(&name);
         let entry = current.map_or_else(
-            || SnapshotEntry::name_of(&name).into(),
+            || SnapshotEntry::service_entry_name(&name).into(),
             |current| current.entry_name.clone(),
         );
         let service =
@@ -160,7 +166,7 @@ impl Compilation {
             let sources = self.service_sources(cluster, service).into_iter();
             let sources =
                 sources.filter(|(_, source)| !matches!(source, Some(EntrySource::Import(_))));
-            entries.extend(sources.filter_map(|(_, source)| Some(source?.entry())));
+            entries.extend(sources.filter_map(|(_, source)| Some(source?.to_entry())));
         }
         entries
     }
@@ -184,7 +190,7 @@ impl Compilation {
 
     /// The entries of a cluster's snapshot that may have changed since `before`, by name. A `None`
     /// source marks a removed entry. Returns `None` if the whole snapshot must be rebuilt.
-    pub fn since(
+    pub fn changes_since(
         &self,
         before: &Self,
         cluster: &ClusterName,
@@ -194,12 +200,17 @@ impl Compilation {
         if own.namespaces != was.namespaces {
             return None;
         }
-        let mut services = self.state.addresses_since(&before.state, cluster)?;
-        services.extend(self.services.since(&before.services).into_iter().map(|it| it.key.clone()));
-        services.extend(self.routes.since(&before.routes).into_iter().map(|it| it.key.clone()));
-        services.extend(self.access.since(&before.access).into_iter().map(|it| it.key.clone()));
-        services.extend(self.traffic.since(&before.traffic).into_iter().map(|it| it.key.clone()));
-        let clusters = self.clusters.since(&before.clusters).into_iter().filter_map(|it| {
+        let mut services = self.state.changed_addresses(&before.state, cluster)?;
+        services.extend(
+            self.services.diff_since(&before.services).into_iter().map(|it| it.key.clone()),
+        );
+        services
+            .extend(self.routes.diff_since(&before.routes).into_iter().map(|it| it.key.clone()));
+        services
+            .extend(self.access.diff_since(&before.access).into_iter().map(|it| it.key.clone()));
+        services
+            .extend(self.traffic.diff_since(&before.traffic).into_iter().map(|it| it.key.clone()));
+        let clusters = self.clusters.diff_since(&before.clusters).into_iter().filter_map(|it| {
             let named = it.after.or(it.before)?;
             Some((named.name.clone(), it.after.map(|it| EntrySource::Entry(it.entry.clone()))))
         });
@@ -220,7 +231,7 @@ impl Compilation {
     ) -> [(Arc<str>, Option<EntrySource>); 5] {
         let current = self.services.get(name);
         let service = current.map(|service| {
-            let addresses = ServiceAddresses::of(&self.state, cluster, service);
+            let addresses = ServiceAddresses::new(&self.state, cluster, service);
             EntrySource::Service(service.clone(), addresses)
         });
         let of_kind = |kind: &str, entries: &Map<ServiceName, NamedEntry>| {
@@ -235,7 +246,7 @@ impl Compilation {
         [
             (
                 current.map_or_else(
-                    || SnapshotEntry::name_of(name).into(),
+                    || SnapshotEntry::service_entry_name(name).into(),
                     |it| it.entry_name.clone(),
                 ),
                 service,
@@ -272,24 +283,24 @@ impl Compilation {
 }
 
 /// Inserts or removes an entry. An equal entry is left in place so that it stays shared.
-fn set<K: Ord>(entries: &mut Map<K, NamedEntry>, key: K, entry: Option<SnapshotEntry>) {
+fn set_entry<K: Ord>(entries: &mut Map<K, NamedEntry>, key: K, entry: Option<SnapshotEntry>) {
     let Some(entry) = entry else {
         entries.remove(&key);
         return;
     };
     if entries.get(&key).is_none_or(|current| *current.entry != entry) {
-        entries.insert(key, NamedEntry::of(entry));
+        entries.insert(key, NamedEntry::new(entry));
     }
 }
 
 impl NamedEntry {
-    fn of(entry: SnapshotEntry) -> Self {
+    fn new(entry: SnapshotEntry) -> Self {
         Self { name: entry.name().into(), entry: Arc::new(entry) }
     }
 }
 
 impl ServiceAddresses {
-    fn of(state: &State, cluster: &ClusterName, service: &CompiledService) -> Self {
+    fn new(state: &State, cluster: &ClusterName, service: &CompiledService) -> Self {
         let CompiledService { name, definition, .. } = service;
         let virtual_ips =
             if definition.headless { Vec::new() } else { state.virtual_ips(name, cluster) };
@@ -298,14 +309,14 @@ impl ServiceAddresses {
 }
 
 impl EntrySource {
-    pub fn entry(&self) -> SnapshotEntry {
+    pub fn to_entry(&self) -> SnapshotEntry {
         match self {
             Self::Entry(entry) => (**entry).clone(),
             Self::Service(service, addresses) => {
                 SnapshotEntry::Service(service_entry(service, addresses))
             }
             Self::Import(service) => {
-                SnapshotEntry::Import(import(&service.name, &service.definition))
+                SnapshotEntry::Import(import_entry(&service.name, &service.definition))
             }
         }
     }
@@ -344,11 +355,11 @@ fn service_entry(service: &CompiledService, addresses: &ServiceAddresses) -> Ser
     }
 }
 
-fn import(name: &ServiceName, definition: &Definition) -> ImportEntry {
+fn import_entry(name: &ServiceName, definition: &Definition) -> ImportEntry {
     ImportEntry {
         service: name.clone(),
         headless: definition.headless,
-        traits: definition.traits.clone(),
+        traits: definition.properties.clone(),
         clusters: definition.exporters.clone(),
         conflicts: [&definition.conflicts[..], &definition.partial_ports].concat(),
     }

@@ -84,7 +84,8 @@ fn only_changed_entries_differ() {
     let before = Compilation::new(&session.state, &Compilation::default());
     session.run("report east 1.2 service n/a http:81 exported service n/b http:80 exported");
     let after = Compilation::new(&session.state, &before);
-    let differing = after.since(&before, &west).expect("the cluster sees the same as before");
+    let differing =
+        after.changes_since(&before, &west).expect("the cluster sees the same as before");
     let there = differing.iter().filter(|(_, source)| source.is_some());
     assert_eq!(there.map(|(name, _)| &**name).collect::<Vec<_>>(), ["service/n/a"]);
 }
@@ -122,16 +123,16 @@ proptest! {
             held.retain(|cluster, _| state.cluster(cluster).is_some());
             for cluster in state.clusters().filter(|c| c.name.as_str() != "east" || at % 4 == 0) {
                 let (before, mut entries) = held.remove(cluster.name).unwrap_or_default();
-                match common.since(&before, cluster.name) {
+                match common.changes_since(&before, cluster.name) {
                     Some(changes) => for (name, source) in changes {
                         match source {
-                            Some(source) => entries.insert(name, source.entry()),
+                            Some(source) => entries.insert(name, source.to_entry()),
                             None => entries.remove(&name),
                         };
                     },
                     None => {
                         let sources = common.sources(cluster.name).into_iter();
-                        entries = sources.map(|(name, source)| (name, source.entry())).collect();
+                        entries = sources.map(|(name, source)| (name, source.to_entry())).collect();
                     }
                 }
                 let scratch = compile(state, cluster.name).0.into_iter();

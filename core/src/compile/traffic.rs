@@ -37,25 +37,28 @@ pub(super) fn compile(
         merger.merge(&mut entry.balancing, "balancing", spec.balancing.as_ref());
         let capacity = Some(&spec.capacity).filter(|it| !it.is_empty());
         merger.merge(&mut entry.capacity, "capacity", capacity);
-        let limits: Vec<_> = spec.limits.iter().filter_map(|it| limit(state, it)).collect();
-        let fallback_entry = spec.fallback.as_ref().and_then(|it| fallback(it, &service.namespace));
+        let limits: Vec<_> = spec.limits.iter().filter_map(|it| compile_limit(state, it)).collect();
+        let fallback_entry =
+            spec.fallback.as_ref().and_then(|it| compile_fallback(it, &service.namespace));
         merger.merge(&mut entry.fallback, "fallback", fallback_entry.as_ref());
-        let faults: Vec<FaultEntry> = spec.faults.iter().map(|it| fault(state, it)).collect();
+        let faults: Vec<FaultEntry> =
+            spec.faults.iter().map(|it| compile_fault(state, it)).collect();
         merger.merge(&mut entry.faults, "faults", Some(&faults).filter(|it| !it.is_empty()));
         merger.merge(&mut entry.limits, "limits", Some(&limits).filter(|it| !it.is_empty()));
         merger.merge(&mut entry.adaptive, "adaptive", spec.adaptive.as_ref());
-        let rules: Vec<_> = spec.importance.iter().map(|it| importance(state, it)).collect();
+        let rules: Vec<_> =
+            spec.importance.iter().map(|it| compile_importance(state, it)).collect();
         merger.merge(&mut entry.importance, "importance", Some(&rules).filter(|it| !it.is_empty()));
     }
     (entry != TrafficEntry::new(service.clone())).then_some(entry)
 }
 
-fn limit(state: &State, limit: &RateLimit) -> Option<LimitEntry> {
+fn compile_limit(state: &State, limit: &RateLimit) -> Option<LimitEntry> {
     let (amount, unit) = limit.amount()?;
     let each = limit.each.map(|each| match each {
         LimitBy::Identity => LimitKey::Identity,
         LimitBy::Cluster => LimitKey::Cluster,
-        LimitBy::Workspace => LimitKey::Workspace(owners(state)),
+        LimitBy::Workspace => LimitKey::Workspace(namespace_owners(state)),
         LimitBy::Header => LimitKey::Header(limit.header.clone().unwrap_or_default()),
         LimitBy::Endpoint => LimitKey::Endpoint,
     });
@@ -72,7 +75,7 @@ fn limit(state: &State, limit: &RateLimit) -> Option<LimitEntry> {
     })
 }
 
-fn importance(state: &State, rule: &Importance) -> ImportanceEntry {
+fn compile_importance(state: &State, rule: &Importance) -> ImportanceEntry {
     ImportanceEntry {
         class: rule.class,
         from: rule.from.iter().map(|source| access::compile_source(source, state)).collect(),
@@ -81,7 +84,7 @@ fn importance(state: &State, rule: &Importance) -> ImportanceEntry {
     }
 }
 
-fn fault(state: &State, fault: &FaultInjection) -> FaultEntry {
+fn compile_fault(state: &State, fault: &FaultInjection) -> FaultEntry {
     FaultEntry {
         until: fault.until,
         percent: fault.percent,
@@ -93,14 +96,14 @@ fn fault(state: &State, fault: &FaultInjection) -> FaultEntry {
     }
 }
 
-fn fallback(fallback: &Fallback, namespace: &Namespace) -> Option<FallbackEntry> {
+fn compile_fallback(fallback: &Fallback, namespace: &Namespace) -> Option<FallbackEntry> {
     let service = |it: &TargetRef| ServiceName::new(namespace.clone(), it.name.clone());
     let service = fallback.backend_ref.as_ref().map(|it| FallbackEntry::Service(service(it)));
     service.or_else(|| fallback.answer.clone().map(FallbackEntry::Answer))
 }
 
 /// Maps each namespace to the workspace that owns it.
-pub(super) fn owners(state: &State) -> BTreeMap<Namespace, ResourceName> {
+pub(super) fn namespace_owners(state: &State) -> BTreeMap<Namespace, ResourceName> {
     let owned = state.resources(Kind::Workspace).flat_map(|resource| {
         let Spec::Workspace(spec) = &resource.spec else { return Vec::new() };
         let owner = &resource.metadata.name;

@@ -6,7 +6,7 @@ use crate::testing::world::{World, parse};
 
 /// Sets one more field of the policies for `b/reviews`.
 fn looks_with(field: &str, says: Value) -> bool {
-    let mut world = World::of(
+    let mut world = World::from_script(
         "own east
          cluster east
          service b/reviews ports=80/detect clusters=east",
@@ -36,19 +36,19 @@ fn http2_is_offered_only_to_gateways_that_would_speak_it_to_the_endpoint() {
         ("auto", DownstreamProtocol::Http2, Format::SEVENTH),
         ("detect", DownstreamProtocol::Http2, Format::SEVENTH),
     ] {
-        let world = World::of(&format!(
+        let world = World::from_script(&format!(
             "own east
              cluster east
              service b/reviews ports=80/{protocol} clusters=east"
         ));
         let spoken = upstream_protocol(&world.snapshot, &parse("b/reviews"), 80, sent);
-        assert_eq!(spoken.format(), format, "{protocol} {sent:?}");
+        assert_eq!(spoken.min_format(), format, "{protocol} {sent:?}");
     }
 }
 
 #[test]
 fn a_policy_on_a_tcp_routes_backend_enables_http_inspection() {
-    let world = World::of(
+    let world = World::from_script(
         "service b/front ports=80/detect,81/detect clusters=east
          service b/back ports=80/detect clusters=east
          access b/back deny admin to=:/admin/*

@@ -13,14 +13,15 @@ use crate::{fallback, fault};
 
 /// Adds a step for each injected fault that may apply. Returns an error if one of them fails every
 /// call.
-pub(super) fn faults(
+pub(super) fn explain_faults(
     snapshot: &Snapshot,
     operation: &Operation<'_>,
     caller: &CallerInfo,
     (protocol, time): (AppProtocol, Timestamp),
     steps: &mut Vec<ExplainStep>,
 ) -> Option<CallError> {
-    let matching = fault::matching(snapshot, operation.service, operation.backend, caller, time);
+    let matching =
+        fault::matching_faults(snapshot, operation.service, operation.backend, caller, time);
     // Datagrams can only be lost.
     for (_, entry, fault) in matching.filter(|(_, _, it)| it.loss || protocol != AppProtocol::Udp) {
         let service = &entry.service;

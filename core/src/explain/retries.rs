@@ -24,16 +24,26 @@ pub(super) fn explain(
     let simulation = RetrySimulation { http, route, has_budget, now };
     let mut step = |text: String| steps.step(Stage::Retry, format_args!("{text}"));
     if http.is_none() {
-        let then = simulation.after(AttemptFailure::NotAccepted);
+        let then = simulation.describe_retries(AttemptFailure::NotAccepted);
         return step(format!("refused, unreachable or unresponsive: {then}"));
     }
-    step(format!("refused or unreachable: {}", simulation.after(AttemptFailure::NotConnected)));
-    step(format!("reset before a response: {}", simulation.after(AttemptFailure::Reset)));
+    step(format!(
+        "refused or unreachable: {}",
+        simulation.describe_retries(AttemptFailure::NotConnected)
+    ));
+    step(format!(
+        "reset before a response: {}",
+        simulation.describe_retries(AttemptFailure::Reset)
+    ));
     let Some(route) = route else { return };
-    step(format!("attempt timed out: {}", simulation.after(AttemptFailure::TimedOut)));
+    step(format!("attempt timed out: {}", simulation.describe_retries(AttemptFailure::TimedOut)));
     if !route.codes.is_empty() {
         let codes: Vec<String> = route.codes.iter().map(ToString::to_string).collect();
-        step(format!("status {}: {}", codes.join(", "), simulation.after(AttemptFailure::Status)));
+        step(format!(
+            "status {}: {}",
+            codes.join(", "),
+            simulation.describe_retries(AttemptFailure::Status)
+        ));
     }
 }
 
@@ -51,7 +61,7 @@ struct RetrySimulation<'a> {
 }
 
 impl RetrySimulation<'_> {
-    fn after(&self, failure: AttemptFailure) -> String {
+    fn describe_retries(&self, failure: AttemptFailure) -> String {
         // Use a separate budget, so that explaining does not consume the real one.
         let budget = if self.has_budget {
             budget::DefaultRetryBudget::per_worker(1)
@@ -71,7 +81,7 @@ impl RetrySimulation<'_> {
         let status = self.route.and_then(|route| route.codes.first().copied()).unwrap_or_default();
         let mut count = 0;
         let reason = loop {
-            if failure == AttemptFailure::Status && !retries.retries_status(status, self.now) {
+            if failure == AttemptFailure::Status && !retries.try_retry_status(status, self.now) {
                 break if self.has_budget {
                     GiveUpReason::RetriesExhausted
                 } else {

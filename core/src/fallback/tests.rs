@@ -6,7 +6,7 @@ use crate::testing::world::{World, parse};
 
 #[test]
 fn only_authorized_callers_of_an_unavailable_service_get_the_fallback() {
-    let mut world = World::of(
+    let mut world = World::from_script(
         "own east
          cluster east
          service b/reviews ports=80/http clusters=east

@@ -32,7 +32,7 @@ impl Outlier {
     }
 
     /// Counts a failure. Returns the ejection time if it ejects the endpoint.
-    pub(super) fn fail(
+    pub(super) fn record_failure(
         &mut self,
         outcome: EndpointOutcome,
         sequence: u64,
@@ -71,7 +71,7 @@ impl Outlier {
             return None;
         }
         let factor = 1_u32.checked_shl(self.ejections).unwrap_or(u32::MAX);
-        let duration = rules.duration.saturating_mul(factor).min(limits::EJECTION_MAX);
+        let duration = rules.duration.saturating_mul(factor).min(limits::EJECTION_TIME_MAX);
         self.eject(duration, sequence, now);
         Some(duration)
     }
@@ -84,7 +84,7 @@ impl Outlier {
     }
 
     /// Resets the failure counts. Returns whether this state can be dropped.
-    pub(super) fn succeed(&mut self) -> bool {
+    pub(super) fn record_success(&mut self) -> bool {
         self.errors = 0;
         self.connection_failures = 0;
         self.last.is_none()
@@ -94,7 +94,7 @@ impl Outlier {
         self.last.map(|ejection| ejection.until).filter(|until| now < *until)
     }
 
-    pub(super) fn ejection(&self, now: Instant) -> Option<u64> {
+    pub(super) fn ejection_sequence(&self, now: Instant) -> Option<u64> {
         self.last.filter(|ejection| now < ejection.until).map(|ejection| ejection.sequence)
     }
 

@@ -19,7 +19,7 @@ pub struct Outliers {
 
 pub(super) struct FailureEffect {
     /// The endpoint's next timer deadline.
-    pub(super) next: Instant,
+    pub(super) deadline: Instant,
     pub(super) ejected_for: Option<Duration>,
 }
 
@@ -34,8 +34,8 @@ impl Outliers {
     }
 
     /// The sequence number of an endpoint's ejection; `None` if it is not ejected.
-    pub(crate) fn ejection(&self, address: SocketAddr, now: Instant) -> Option<u64> {
-        self.by_address.get(&address)?.ejection(now)
+    pub(crate) fn ejection_sequence(&self, address: SocketAddr, now: Instant) -> Option<u64> {
+        self.by_address.get(&address)?.ejection_sequence(now)
     }
 
     /// The share of its traffic that an endpoint gets after its return, in percent.
@@ -53,13 +53,15 @@ impl Outliers {
     ) -> Option<FailureEffect> {
         if outcome == EndpointOutcome::Success {
             if let Some(outlier) = self.by_address.get_mut(&address)
-                && outlier.succeed()
+                && outlier.record_success()
             {
                 self.by_address.remove(&address);
             }
             return None;
         }
-        self.update(address, now, |outlier, sequence| outlier.fail(outcome, sequence, rules, now))
+        self.update(address, now, |outlier, sequence| {
+            outlier.record_failure(outcome, sequence, rules, now)
+        })
     }
 
     /// Ejects an endpoint whose success rate or latency is out of bounds.
@@ -85,7 +87,7 @@ impl Outliers {
         let ejected_for = apply(outlier, sequence);
         let next = outlier.next_deadline();
         self.ejections += u64::from(ejected_for.is_some());
-        Some(FailureEffect { next, ejected_for })
+        Some(FailureEffect { deadline: next, ejected_for })
     }
 
     /// Applies another worker's ejection. Returns the endpoint's next timer deadline.

@@ -148,14 +148,14 @@ impl PeerCluster {
     }
 
     /// Marks the cluster as lost if no gateway is up any more.
-    pub(super) fn note_lost(&mut self, now: Instant) {
+    pub(super) fn mark_lost_if_all_down(&mut self, now: Instant) {
         let is_up =
             |gateway: &PeerGatewayHealth| matches!(gateway.state(now), GatewayState::Up { .. });
         self.is_lost |= !self.gateways.values().any(is_up);
     }
 
     /// Records that a gateway came up. Returns whether the cluster recovered by that.
-    pub(super) fn note_up(&mut self, now: Instant) -> bool {
+    pub(super) fn mark_recovered(&mut self, now: Instant) -> bool {
         let recovered = std::mem::take(&mut self.is_lost);
         if recovered {
             self.recovered_at = Some(now);
@@ -207,7 +207,7 @@ impl PeerCluster {
             }
         }
         if !expired.is_empty() {
-            self.note_lost(now);
+            self.mark_lost_if_all_down(now);
         }
         expired
     }

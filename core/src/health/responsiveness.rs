@@ -22,7 +22,7 @@ struct RecentResponses {
 
 impl Responsiveness {
     /// A response began at `at`.
-    pub(super) fn responded(&mut self, address: SocketAddr, took: Duration, at: Instant) {
+    pub(super) fn record_response(&mut self, address: SocketAddr, took: Duration, at: Instant) {
         if let Some(responses) = self.0.get_mut(&address) {
             responses.latest = responses.latest.max(at);
             responses.slowest = took.max(responses.slowest - responses.slowest / 16);

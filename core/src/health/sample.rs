@@ -21,15 +21,17 @@ impl OutlierSampler {
     }
 
     /// Counts a call. Returns whether the success rate is too low.
-    pub(super) fn fails_often(&mut self, outcome: EndpointOutcome) -> bool {
+    pub(super) fn record_outcome(&mut self, outcome: EndpointOutcome) -> bool {
         let Some(min) = self.rules.success_percent else { return false };
         let has_failed = outcome != EndpointOutcome::Success;
-        self.failed.exceeds(has_failed, 100_u32.saturating_sub(min), &self.rules)
+        self.failed.record_and_check(has_failed, 100_u32.saturating_sub(min), &self.rules)
     }
 
     /// Counts a response. Returns whether most responses are too slow.
-    pub(super) fn is_slow(&mut self, took: Duration) -> bool {
-        self.rules.latency.is_some_and(|max| self.slow.exceeds(took > max, 50, &self.rules))
+    pub(super) fn record_latency(&mut self, took: Duration) -> bool {
+        self.rules
+            .latency
+            .is_some_and(|max| self.slow.record_and_check(took > max, 50, &self.rules))
     }
 }
 
@@ -42,7 +44,7 @@ struct SampleCounts {
 impl SampleCounts {
     /// Returns `true` as soon as the rest of the sample cannot bring the bad share down to
     /// `percent`, and then starts a new sample.
-    fn exceeds(&mut self, is_bad: bool, percent: u32, rules: &OutlierDetection) -> bool {
+    fn record_and_check(&mut self, is_bad: bool, percent: u32, rules: &OutlierDetection) -> bool {
         let size = rules.sample.unwrap_or(EJECTION_SAMPLE_DEFAULT);
         self.calls += 1;
         self.bad += u32::from(is_bad);

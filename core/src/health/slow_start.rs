@@ -27,7 +27,7 @@ impl SlowStartTracker {
         (before, after): (&LocalTable, &LocalTable),
         now: Instant,
     ) -> bool {
-        self.forget(now);
+        self.remove_expired(now);
         // A service's slow start also applies to its routes' backends, so track all services.
         let mut balancing = snapshot.traffic.iter().filter_map(|(_, it)| it.balancing.as_ref());
         let has_slow_start = balancing.any(|stated| !stated.says.slow_start.is_zero());
@@ -56,12 +56,12 @@ impl SlowStartTracker {
     }
 
     /// The time since a service regained its first usable endpoint.
-    pub(super) fn service(&self, service: &ServiceName, now: Instant) -> Option<Duration> {
+    pub(super) fn since_recovery(&self, service: &ServiceName, now: Instant) -> Option<Duration> {
         self.services.get(service).map(|since| now.saturating_duration_since(*since))
     }
 
     /// The time since an endpoint became available; `None` if it is not new.
-    pub(super) fn endpoint(
+    pub(super) fn endpoint_age(
         &self,
         service: &ServiceName,
         address: SocketAddr,
@@ -71,7 +71,7 @@ impl SlowStartTracker {
         Some(now.saturating_duration_since(*since))
     }
 
-    fn forget(&mut self, now: Instant) {
+    fn remove_expired(&mut self, now: Instant) {
         let is_new = |since: &Instant| now.saturating_duration_since(*since) < limits::RAMP_MAX;
         self.services.retain(|_, since| is_new(since));
         self.endpoints.retain(|_, endpoints| {

@@ -23,8 +23,9 @@ fn transcripts() {
 
 #[test]
 fn unknown_endpoints_are_not_reported_as_zero_endpoints() {
-    let mut world = World::of("service books/details ports=9080/http clusters=east");
-    let reported = |world: &World| world.health.summaries(&world.snapshot, &world.table, world.now);
+    let mut world = World::from_script("service books/details ports=9080/http clusters=east");
+    let reported =
+        |world: &World| world.health.local_summaries(&world.snapshot, &world.table, world.now);
     assert_eq!(reported(&world).len(), 1);
     world.table.epoch = 0;
     assert_eq!(reported(&world), []);
@@ -36,18 +37,18 @@ fn an_ejection_by_another_worker_applies_here_and_counts_toward_the_next() {
     let mut health = Health::default();
     let address = parse("10.1.1.1:80");
     let transport = Transport::Tcp;
-    let duration = limits::EJECTION_DEFAULT;
+    let duration = limits::EJECTION_TIME_DEFAULT;
     health.observe(HealthEvent::EjectedElsewhere { transport, address, duration }, now);
     // The ejection is reported once, by the worker that observed it.
     assert_eq!(health.poll_notice(), None);
     let until = now + duration;
-    assert_eq!(health.endpoints(transport).ejected_until(address, now), Some(until));
+    assert_eq!(health.outliers(transport).ejected_until(address, now), Some(until));
     // A late notification does not extend the ejection.
     health.observe(
         HealthEvent::EjectedElsewhere { transport, address, duration },
         now + duration / 2,
     );
-    assert_eq!(health.endpoints(transport).ejected_until(address, now), Some(until));
+    assert_eq!(health.outliers(transport).ejected_until(address, now), Some(until));
 
     health.handle_timeout(until);
     assert_eq!(health.poll_notice(), Some(HealthNotice::EndpointReturned { transport, address }));
@@ -71,11 +72,11 @@ fn a_local_pause_does_not_count_as_peer_silence() {
     now += stood;
     health.handle_pause(stood, now);
     health.handle_timeout(now);
-    assert_eq!(health.gateway(peer, now), GatewayState::Up { rtt });
+    assert_eq!(health.gateway_state(peer, now), GatewayState::Up { rtt });
     // The pause gives no extra time to a peer that has been seen since.
     health.handle_pause(stood, now);
     now += limits::PEER_SILENCE_MIN;
-    assert_eq!(health.gateway(peer, now), GatewayState::Down);
+    assert_eq!(health.gateway_state(peer, now), GatewayState::Down);
 }
 
 proptest! {

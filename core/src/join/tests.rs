@@ -39,8 +39,8 @@ fn an_agent_rejoins_only_after_a_failure_and_with_a_new_token_for_its_cluster() 
     ];
     for (row, (has_failed, token, expected)) in cases.into_iter().enumerate() {
         let agent =
-            DisconnectedAgent { id: &id, has_failed, joined_by: "first", tried: Some(&tried) };
-        assert_eq!(rejoin(&agent, &token), expected, "row {row}");
+            DisconnectedAgent { id: &id, has_failed, joined_by: "first", last_tried: Some(&tried) };
+        assert_eq!(rejoin_action(&agent, &token), expected, "row {row}");
     }
 }
 

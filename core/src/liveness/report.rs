@@ -96,19 +96,19 @@ pub struct NodeDiagnostics {
 
 impl LivenessReport {
     /// The connection state of a cluster's agent.
-    pub fn agent(&self, cluster: &ClusterName) -> ComponentContact {
+    pub fn agent_contact(&self, cluster: &ClusterName) -> ComponentContact {
         let agent = self.agents.iter().find(|agent| agent.cluster == *cluster);
         let unknown = ComponentContact { state: ContactState::Unknown, age_ms: None };
         agent.map_or(unknown, |agent| agent.contact.clone())
     }
 
-    pub fn diagnosis(&self, cluster: &ClusterName) -> Option<&AgentDiagnostics> {
+    pub fn agent_diagnostics(&self, cluster: &ClusterName) -> Option<&AgentDiagnostics> {
         let agent = self.agents.iter().find(|agent| agent.cluster == *cluster)?;
         agent.examined.as_ref()
     }
 
     /// The digest that a component reported last; without an `id`, any component of that role.
-    pub fn trust(
+    pub fn trust_digest(
         &self,
         cluster: &ClusterName,
         role: Role,
@@ -131,7 +131,11 @@ impl LivenessReport {
 
     /// Counts a cluster's gateways: those that its agent reports plus those seen by the control
     /// plane, minus those that shut down gracefully. The agent alone soon forgets dead gateways.
-    pub fn gateways(&self, cluster: &ClusterName, reported: &[GatewayAddress]) -> GatewayCount {
+    pub fn count_gateways(
+        &self,
+        cluster: &ClusterName,
+        reported: &[GatewayAddress],
+    ) -> GatewayCount {
         let seen = || self.subscribers_of(cluster).filter(|part| part.role == Role::Gateway);
         let is_present = |id: &&InstanceId| {
             !self.left.iter().any(|left| {

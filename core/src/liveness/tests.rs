@@ -83,7 +83,7 @@ fn merged_reports_use_the_most_recent_observation() {
         let merged = merge(&reports);
         assert_eq!(merged.subscribers.len(), 1);
         assert_eq!(merged.subscribers[0].acked, Some(Revision::new(1, 5)));
-        assert_eq!(merged.gateways(&east(), &[]), GatewayCount { live: 1, total: 1 });
+        assert_eq!(merged.count_gateways(&east(), &[]), GatewayCount { live: 1, total: 1 });
     }
 }
 
@@ -113,7 +113,7 @@ fn a_clean_shutdown_is_forgotten_by_all_nodes_and_a_crash_is_reported() {
     // The agent still lists the gateway that shut down, and no longer lists the one that crashed.
     let address = "10.0.0.1:7000".parse().expect("an address");
     let reported = GatewayAddress { id: key("gw-1").id, address, tcp: None };
-    let gateways = later.gateways(&east(), &[reported]);
+    let gateways = later.count_gateways(&east(), &[reported]);
     assert_eq!(gateways, GatewayCount { live: 0, total: 1 });
 
     here.subscriber_opened(key("gw-1"), after(start, 70));
@@ -131,7 +131,7 @@ fn one_dead_gateway_of_two_is_counted_when_its_agent_has_forgotten_it() {
     let address = "10.0.0.1:7000".parse().expect("an address");
     let reported = GatewayAddress { id: key("gw-1").id, address, tcp: None };
     let report = liveness.report(None, after(start, 121));
-    assert_eq!(report.gateways(&east(), &[reported]), GatewayCount { live: 1, total: 2 });
+    assert_eq!(report.count_gateways(&east(), &[reported]), GatewayCount { live: 1, total: 2 });
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn convergence_counts_live_components_and_names_lagging_ones() {
 fn an_agent_that_never_connected_is_unknown_and_reports_no_health() {
     let mut liveness = LivenessTracker::default();
     let start = start();
-    assert_eq!(liveness.report(None, start).agent(&east()).state, ContactState::Unknown);
+    assert_eq!(liveness.report(None, start).agent_contact(&east()).state, ContactState::Unknown);
     let stream = liveness.agent_opened(&east(), start);
     let summary = HealthSummary {
         service: "books/details".parse().expect("a service name"),
@@ -215,7 +215,7 @@ fn an_agent_that_never_connected_is_unknown_and_reports_no_health() {
         status.clusters[&east()].endpoints.clone()
     };
     assert_eq!(counts(&liveness, start), []);
-    liveness.agent_health(&east(), stream, vec![summary.clone()], start);
+    liveness.set_agent_health(&east(), stream, vec![summary.clone()], start);
     let told = EndpointCount { port: 9080, healthy: 1, total: 2, age_ms: 3_000 };
     assert_eq!(counts(&liveness, after(start, 3)), [told]);
 }
@@ -304,19 +304,19 @@ fn agent_findings_are_reported_with_their_age_and_clock_skew() {
     };
     let clock = Timestamp::from_unix_ms(100_000);
     let old = liveness.agent_opened(&east(), start);
-    liveness.agent_diagnostics(&east(), old, told(130_000, 1), clock, start);
+    liveness.set_agent_diagnostics(&east(), old, told(130_000, 1), clock, start);
     // The agent opens a new session: the old session's findings still count, but its later messages
     // are ignored.
     let new = liveness.agent_opened(&east(), after(start, 1));
-    liveness.agent_diagnostics(&east(), old, told(0, 0), clock, after(start, 2));
+    liveness.set_agent_diagnostics(&east(), old, told(0, 0), clock, after(start, 2));
     let report = liveness.report(None, after(start, 2));
-    let examined = report.diagnosis(&east()).expect("it was told");
+    let examined = report.agent_diagnostics(&east()).expect("it was told");
     assert_eq!((examined.clock_ahead_ms, examined.age_ms), (30_000, 2_000));
     assert_eq!(examined.findings[0].text.len(), limits::FINDING_TEXT_CHARS_MAX);
 
-    liveness.agent_diagnostics(&east(), new, told(40_000, 500), clock, after(start, 3));
+    liveness.set_agent_diagnostics(&east(), new, told(40_000, 500), clock, after(start, 3));
     let report = liveness.report(None, after(start, 3));
-    let examined = report.diagnosis(&east()).expect("it was told");
+    let examined = report.agent_diagnostics(&east()).expect("it was told");
     assert_eq!((examined.clock_ahead_ms, examined.age_ms), (-60_000, 0));
     assert_eq!(examined.findings.len(), limits::FINDINGS_MAX);
 }
@@ -327,9 +327,9 @@ fn a_connected_gateway_with_an_older_format_is_reported() {
     let start = start();
     for (id, format) in [("old", Format::FIFTH), ("new", Format::SIXTH)] {
         let stream = liveness.subscriber_opened(key(id), start);
-        liveness.subscriber_version(&key(id), stream, "0.0.0".into(), format);
+        liveness.set_subscriber_version(&key(id), stream, "0.0.0".into(), format);
     }
-    let told = |format, now| outdated(&liveness.report(None, now).subscribers, format);
+    let told = |format, now| outdated_warnings(&liveness.report(None, now).subscribers, format);
     assert_eq!(told(Format::FIFTH, start), [""; 0]);
     let named = told(Format::SIXTH, start);
     assert!(named.len() == 1 && named[0].starts_with("gateway old of east"), "{named:?}");

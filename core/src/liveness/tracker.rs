@@ -66,7 +66,7 @@ impl StreamLease {
         ComponentContact { state, age_ms: Some(millis(age)) }
     }
 
-    fn is_forgotten(&self, now: Instant) -> bool {
+    fn is_expired(&self, now: Instant) -> bool {
         now.saturating_duration_since(self.last_seen) >= limits::UNREACHABLE_RETENTION
     }
 }
@@ -97,7 +97,7 @@ impl LivenessTracker {
     }
 
     /// Records the subscriber's release and the newest format that it reads.
-    pub fn subscriber_version(
+    pub fn set_subscriber_version(
         &mut self,
         key: &SubscriberKey,
         stream: StreamId,
@@ -171,13 +171,13 @@ impl LivenessTracker {
     /// Records that a second process with the identity of a cluster's agent was refused.
     pub fn duplicate_agent_refused(&mut self, cluster: &ClusterName, now: Instant) {
         self.duplicate_agents
-            .retain(|_, at| now.saturating_duration_since(*at) < limits::AGENT_COPY_SHOWN);
+            .retain(|_, at| now.saturating_duration_since(*at) < limits::DUPLICATE_AGENT_TTL);
         self.duplicate_agents.insert(cluster.clone(), now);
     }
 
     /// One finding for each cluster in which a duplicate agent is still trying to connect.
     pub fn duplicate_agent_findings(&self, now: Instant) -> impl Iterator<Item = Finding> {
-        let is_recent = move |at| now.saturating_duration_since(at) < limits::AGENT_COPY_SHOWN;
+        let is_recent = move |at| now.saturating_duration_since(at) < limits::DUPLICATE_AGENT_TTL;
         self.duplicate_agents.iter().filter(move |(_, at)| is_recent(**at)).map(|(cluster, _)| {
             let text = "a second process has its identity, and is refused while the first runs";
             Finding::new(&format!("agent of {cluster}"), FindingLevel::Failed, text)
@@ -185,7 +185,7 @@ impl LivenessTracker {
         })
     }
 
-    pub fn agent_health(
+    pub fn set_agent_health(
         &mut self,
         cluster: &ClusterName,
         stream: StreamId,
@@ -199,7 +199,7 @@ impl LivenessTracker {
     }
 
     /// Records an agent's diagnostics. `clock` is this node's wall clock when they arrived.
-    pub fn agent_diagnostics(
+    pub fn set_agent_diagnostics(
         &mut self,
         cluster: &ClusterName,
         stream: StreamId,
@@ -223,7 +223,13 @@ impl LivenessTracker {
         }
     }
 
-    pub fn heartbeat(&mut self, part: SubscriberKey, trust: &str, agent_lost: bool, now: Instant) {
+    pub fn record_heartbeat(
+        &mut self,
+        part: SubscriberKey,
+        trust: &str,
+        agent_lost: bool,
+        now: Instant,
+    ) {
         // A digest has 64 hex digits.
         let trust = trust.chars().take(64).collect();
         self.heartbeats
@@ -232,8 +238,7 @@ impl LivenessTracker {
 
     /// Reports everything tracked, with ages as of `now`. `member` is this node's own status.
     pub fn report(&self, member: Option<MemberReport>, now: Instant) -> LivenessReport {
-        let subscribers =
-            self.subscribers.iter().filter(|(_, entry)| !entry.lease.is_forgotten(now));
+        let subscribers = self.subscribers.iter().filter(|(_, entry)| !entry.lease.is_expired(now));
         let subscribers = subscribers.map(|(key, entry)| SubscriberStatus {
             cluster: key.cluster.clone(),
             role: key.role,
@@ -244,7 +249,7 @@ impl LivenessTracker {
             version: entry.version.clone(),
             format: entry.format.map(Into::into),
         });
-        let agents = self.agents.iter().filter(|(_, entry)| !entry.lease.is_forgotten(now));
+        let agents = self.agents.iter().filter(|(_, entry)| !entry.lease.is_expired(now));
         let agents = agents.map(|(cluster, entry)| AgentReport {
             cluster: cluster.clone(),
             contact: entry.lease.contact(now),
@@ -280,8 +285,8 @@ impl LivenessTracker {
     }
 
     fn remove_expired(&mut self, now: Instant) {
-        self.subscribers.retain(|_, entry| !entry.lease.is_forgotten(now));
-        self.agents.retain(|_, entry| !entry.lease.is_forgotten(now));
+        self.subscribers.retain(|_, entry| !entry.lease.is_expired(now));
+        self.agents.retain(|_, entry| !entry.lease.is_expired(now));
         let is_new =
             |at: Instant| now.saturating_duration_since(at) < limits::UNREACHABLE_RETENTION;
         self.left.retain(|_, at| is_new(*at));

@@ -17,7 +17,7 @@ fn any_number_of_shares_stays_below_the_threshold() {
     {
         let mut usage = MemoryUsage { limit: 256 * MIB, used: 0 };
         for _ in 0..10_000 {
-            usage.used += usage.share(priority);
+            usage.used += usage.buffer_limit(priority);
         }
         assert_eq!(usage.used.div_ceil(MIB), threshold);
     }

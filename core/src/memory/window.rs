@@ -24,13 +24,13 @@ impl PathRtt {
     /// `current` is its present spare credit.
     pub fn spare_credit(self, current: usize, usage: MemoryUsage) -> usize {
         let others = MemoryUsage { used: usage.used.saturating_sub(current), ..usage };
-        (self.window_max() / 2).min(others.share(Priority::Low))
+        (self.window_max() / 2).min(others.buffer_limit(Priority::Low))
     }
 
     /// The largest window for a reader that has taken this much without falling behind. Socket
     /// buffers make every reader look fast at first, so the window grows faster than the reader's
     /// progress only where a round trip is expensive.
-    fn window_after(self, streak: usize) -> usize {
+    fn window_for_streak(self, streak: usize) -> usize {
         let quarters = (micros(self.round_trip_min) / 250).clamp(1, 4 * limits::WINDOW_ROUND_TRIPS);
         (streak.saturating_mul(quarters) / 4).min(self.window_max())
     }
@@ -82,7 +82,7 @@ impl ReceiveWindow {
     }
 
     /// The bytes that count against the budget: what may arrive or is unread, above the minimum.
-    pub fn reserved(&self) -> usize {
+    pub fn reserved_bytes(&self) -> usize {
         self.size.max(self.outstanding()).saturating_sub(self.minimum)
     }
 
@@ -95,19 +95,20 @@ impl ReceiveWindow {
     }
 
     /// How many bytes the reader should take at once, so that credit flows while it writes.
-    pub fn step(&self) -> usize {
+    pub fn read_size(&self) -> usize {
         (self.size / 4).max(limits::WINDOW_BYTES_MIN).min(self.size / 2)
     }
 
     /// Resizes the window for the reader, the path and the budget. Returns the credit to grant.
     pub fn update(&mut self, path: PathRtt, usage: MemoryUsage, now: Instant) -> usize {
-        let wanted = self.wanted(path, now).min(path.window_after(self.streak));
-        let earned = usage.share(Priority::High).min(self.streak / limits::WINDOW_STREAK_DIVISOR);
-        let allowed = usage.share(Priority::Normal).max(earned);
+        let wanted = self.update_target_size(path, now).min(path.window_for_streak(self.streak));
+        let earned =
+            usage.buffer_limit(Priority::High).min(self.streak / limits::WINDOW_STREAK_DIVISOR);
+        let allowed = usage.buffer_limit(Priority::Normal).max(earned);
         self.size = wanted.max(limits::WINDOW_STEADY_BYTES).min(allowed).max(self.minimum);
         let grant = (self.consumed + self.size as u64).saturating_sub(self.limit);
         self.limit += grant;
-        self.next_update = self.consumed + self.step() as u64;
+        self.next_update = self.consumed + self.read_size() as u64;
         usize::try_from(grant).unwrap_or(usize::MAX)
     }
 
@@ -131,7 +132,7 @@ impl ReceiveWindow {
     }
 
     /// What the reader takes in a few round trips. A window shrinks only when it is twice that.
-    fn wanted(&mut self, path: PathRtt, now: Instant) -> usize {
+    fn update_target_size(&mut self, path: PathRtt, now: Instant) -> usize {
         let period = path.round_trip.max(limits::WINDOW_SAMPLE_TIME_MIN);
         let elapsed = now.saturating_duration_since(*self.sample_start.get_or_insert(now));
         let per_period = self.sample.saturating_mul(micros(period)) / micros(elapsed.max(period));

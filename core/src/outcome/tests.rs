@@ -18,9 +18,12 @@ fn a_call_fails_on_a_service_error_or_when_its_caller_gives_up() {
 #[test]
 fn an_error_that_only_reports_the_callers_deadline_is_not_held_against_the_endpoint() {
     let exceeded = Outcome::from_response(200, Some(4));
-    assert_eq!(health::EndpointOutcome::of(exceeded), Some(health::EndpointOutcome::ServerError));
+    assert_eq!(
+        health::EndpointOutcome::from_call(exceeded),
+        Some(health::EndpointOutcome::ServerError)
+    );
     let late = exceeded.past_callers_deadline(Duration::from_millis(1));
-    assert_eq!(health::EndpointOutcome::of(late), None);
+    assert_eq!(health::EndpointOutcome::from_call(late), None);
 }
 
 #[test]

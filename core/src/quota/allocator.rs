@@ -135,7 +135,7 @@ impl QuotaAllocator {
         let is_settled = now.saturating_duration_since(self.began) >= wait;
 
         let claims: Vec<QuotaClaim> = live.iter().map(|(_, claim, _)| *claim).collect();
-        let parts = allot(free, &claims, is_settled);
+        let parts = rebalance(free, &claims, is_settled);
         live.into_iter().zip(parts).map(|((name, ..), part)| (name.clone(), part)).collect()
     }
 }
@@ -167,8 +167,8 @@ struct QuotaClaim {
 }
 
 /// Shrinks shares at once, but grows them only by what is already free.
-fn allot(free: u64, claims: &[QuotaClaim], may_grow: bool) -> Vec<u32> {
-    let target = by_demand(free, claims);
+fn rebalance(free: u64, claims: &[QuotaClaim], may_grow: bool) -> Vec<u32> {
+    let target = shares_by_demand(free, claims);
     let taken: u64 = claims.iter().map(|claim| u64::from(claim.max_held)).sum();
     let available = if may_grow { free.saturating_sub(taken) } else { 0 };
     let lacks = |(target, claim): (&u64, &QuotaClaim)| target.saturating_sub(claim.max_held.into());
@@ -183,9 +183,9 @@ fn allot(free: u64, claims: &[QuotaClaim], may_grow: bool) -> Vec<u32> {
 
 /// Gives each gateway its demand plus 25 %. If demand exceeds the limit, shares are proportional to
 /// demand. Each gateway keeps a small minimum, so that its first caller is served.
-fn by_demand(free: u64, claims: &[QuotaClaim]) -> Vec<u64> {
+fn shares_by_demand(free: u64, claims: &[QuotaClaim]) -> Vec<u64> {
     let count = u64::try_from(claims.len()).unwrap_or(u64::MAX).max(1);
-    let min = free / count / u64::from(limits::QUOTA_RESERVE);
+    let min = free / count / u64::from(limits::QUOTA_RESERVE_DIVISOR);
     let wants = claims.iter().map(|claim| u64::from(claim.demand).max(min));
     let wanted = wants.clone().sum::<u64>().max(1);
     if wanted <= free {

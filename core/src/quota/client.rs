@@ -102,7 +102,7 @@ impl QuotaClient {
             let previous =
                 before.remove(&quota).map(|lease| (lease.share, lease.renewed_at, lease.demand));
             let (share, renewed_at, demand) = previous.unwrap_or((equal_share(sharers), now, 0));
-            limiter.resize(limit, share, now);
+            limiter.set_share(limit, share, now);
             let limit = limit.clone();
             let limiter = Arc::clone(limiter);
             let leased = LeasedLimit { limit, limiter, sharers, share, renewed_at, demand };
@@ -138,7 +138,7 @@ impl QuotaClient {
         let elapsed = now.saturating_duration_since(self.last_tick);
         self.last_tick = now;
         let demands = self.leased.iter_mut().map(|(quota, lease)| {
-            lease.measure(elapsed);
+            lease.update_demand(elapsed);
             lease.expire_lease(now);
             let LeasedLimit { demand, share: part, sharers, .. } = *lease;
             Demand { quota: quota.clone(), asked: demand, held: part, sharers }
@@ -161,12 +161,12 @@ impl LeasedLimit {
         let part = part.max(1);
         if part != self.share {
             self.share = part;
-            self.limiter.resize(&self.limit, part, now);
+            self.limiter.set_share(&self.limit, part, now);
         }
     }
 
     /// Smooths demand over a second or two; less would be noisy and more would lag.
-    fn measure(&mut self, elapsed: Duration) {
+    fn update_demand(&mut self, elapsed: Duration) {
         let demand = self.limit.share_of(self.limiter.take_demand(), elapsed);
         let smooth = (u64::from(self.demand) * 3 + u64::from(demand)) / 4;
         self.demand = u32::try_from(smooth).unwrap_or(u32::MAX);

@@ -26,8 +26,8 @@ pub(super) struct PooledLimit {
     sharers: u32,
     /// The average demand on each bucket, as a fraction of the limit.
     demand: BTreeMap<u64, f64>,
-    default: u32,
-    keys: BTreeMap<u64, u32>,
+    default_share: u32,
+    key_shares: BTreeMap<u64, u32>,
     /// When the gateway falls back to an equal share, unless the leader responds first.
     expires: Instant,
 }
@@ -47,25 +47,25 @@ impl PooledLimit {
             limiter: Arc::clone(limiter),
             sharers,
             demand: BTreeMap::new(),
-            default: WHOLE,
-            keys: BTreeMap::new(),
+            default_share: WHOLE,
+            key_shares: BTreeMap::new(),
             expires: now + limits::QUOTA_SETTLE_TIME,
         };
         let is_same_limiter = before.as_ref().is_some_and(|it| Arc::ptr_eq(&it.limiter, limiter));
         let pooled = match before {
-            Some(Self { demand, default, keys, expires, .. }) => {
-                Self { demand, default, keys, expires, ..fresh }
+            Some(Self { demand, default_share: default, key_shares: keys, expires, .. }) => {
+                Self { demand, default_share: default, key_shares: keys, expires, ..fresh }
             }
             None => fresh,
         };
         if !is_same_limiter {
-            pooled.limiter.set_key_shares(limit, pooled.default, &pooled.keys, now);
+            pooled.limiter.set_key_shares(limit, pooled.default_share, &pooled.key_shares, now);
         }
         pooled
     }
 
     pub(super) fn default_share(&self) -> u32 {
-        self.default
+        self.default_share
     }
 
     pub(super) fn is_valid(&self, now: Instant) -> bool {
@@ -75,16 +75,16 @@ impl PooledLimit {
     pub(super) fn handle_share(&mut self, share: &PoolShare, now: Instant) {
         let bounded = |part: u32| part.clamp(1, WHOLE);
         let keys = share.keys.iter().map(|(key, part)| (*key, bounded(*part)));
-        self.set(bounded(share.default), keys.collect(), now);
+        self.set_shares(bounded(share.default), keys.collect(), now);
         self.expires = now + limits::LEASE;
     }
 
-    fn set(&mut self, default: u32, keys: BTreeMap<u64, u32>, now: Instant) {
-        if default != self.default || !keys.is_empty() || !self.keys.is_empty() {
+    fn set_shares(&mut self, default: u32, keys: BTreeMap<u64, u32>, now: Instant) {
+        if default != self.default_share || !keys.is_empty() || !self.key_shares.is_empty() {
             self.limiter.set_key_shares(&self.limit, default, &keys, now);
         }
-        self.default = default;
-        self.keys = keys;
+        self.default_share = default;
+        self.key_shares = keys;
     }
 
     /// Measures the demand, and reports at most `room` buckets.
@@ -97,10 +97,10 @@ impl PooledLimit {
     ) -> PoolDemand {
         let equal = equal_share(self.sharers).max(1);
         if !self.is_valid(now) {
-            self.set(equal, BTreeMap::new(), now);
+            self.set_shares(equal, BTreeMap::new(), now);
         }
-        self.measure(elapsed);
-        let parts = self.demand.iter().map(|(key, demand)| (*key, parts_of(*demand)));
+        self.update_demand(elapsed);
+        let parts = self.demand.iter().map(|(key, demand)| (*key, to_millionths(*demand)));
         let mut keys: Vec<_> =
             parts.filter(|(_, part)| *part >= limits::QUOTA_DEMAND_MIN).collect();
         keys.sort_by_key(|(_, part)| Reverse(*part));
@@ -113,7 +113,7 @@ impl PooledLimit {
 
     /// An exponential average over the time in which a bucket fills, so that a limit of 100 an hour
     /// remembers a caller for an hour.
-    fn measure(&mut self, elapsed: Duration) {
+    fn update_demand(&mut self, elapsed: Duration) {
         let LimitEntry { per, burst, amount, .. } = &self.limit;
         let fills = per.as_secs_f64() * f64::from(burst.get()) / f64::from(amount.get());
         let over = fills.max(limits::QUOTA_AVERAGE_MIN.as_secs_f64()).max(elapsed.as_secs_f64());
@@ -126,14 +126,14 @@ impl PooledLimit {
         }
         let has_room = self.demand.len() <= limits::RATE_BUCKETS_MAX;
         let min = if has_room { 1 } else { limits::QUOTA_DEMAND_MIN };
-        self.demand.retain(|_, demand| parts_of(*demand) >= min);
+        self.demand.retain(|_, demand| to_millionths(*demand) >= min);
         while self.demand.len() > limits::RATE_BUCKETS_MAX {
             self.demand.pop_last();
         }
     }
 }
 
-fn parts_of(fraction: f64) -> u32 {
+fn to_millionths(fraction: f64) -> u32 {
     (fraction * f64::from(WHOLE)) as u32
 }
 
@@ -180,7 +180,7 @@ impl Pools {
                 shares.entry(*gateway).or_default().push(share);
             }
         }
-        shares.values_mut().for_each(|shares| fit_message(shares));
+        shares.values_mut().for_each(|shares| truncate_shares(shares));
         shares
     }
 }
@@ -232,7 +232,7 @@ fn fair_share(free: u32, others: &[u32]) -> u32 {
 
 /// Keeps one gateway's message within its limit. Buckets that are left out get the smallest share
 /// that any of them had.
-fn fit_message(shares: &mut [PoolShare]) {
+fn truncate_shares(shares: &mut [PoolShare]) {
     let mut room = limits::QUOTA_MESSAGE_KEYS_MAX;
     for share in shares {
         let omitted = share.keys.split_off(room.min(share.keys.len()));

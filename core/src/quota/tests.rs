@@ -169,7 +169,7 @@ fn calls_within_an_equal_share_are_never_rejected_while_gateways_restart() {
 
 #[test]
 fn a_limit_is_shared_by_all_gateways_that_routes_may_send_its_calls_to() {
-    let world = World::of(
+    let world = World::from_script(
         "cluster east
          cluster west
          cluster vms

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use rialto_types::policy::Unit;
 
-use super::{EffectiveRate, RateLimited, matching_limits, rates};
+use super::{EffectiveRate, RateLimited, effective_rates, matching_limits};
 use crate::authorize::Call;
 use crate::limits;
 use crate::runtime::GatewayView;
@@ -21,13 +21,13 @@ pub struct ByteGrant {
 }
 
 /// Whether any bandwidth limit matches a call.
-pub fn are_limited(view: GatewayView<'_>, call: &Call<'_>) -> bool {
+pub fn is_limited(view: GatewayView<'_>, call: &Call<'_>) -> bool {
     !view.snapshot.traffic.is_empty() && matching_limits(view, call, Unit::Bytes).next().is_some()
 }
 
 /// Reserves the next time slice for a stream that has `ready` bytes to send.
 pub fn reserve(view: GatewayView<'_>, call: &Call<'_>, ready: usize, now: Instant) -> ByteGrant {
-    let rates = || rates(view, call, Unit::Bytes, now);
+    let rates = || effective_rates(view, call, Unit::Bytes, now);
     let max_bytes = |rate: EffectiveRate<'_>| {
         let left_ns = rate.time_ns(rate.burst).saturating_sub(rate.spent_ns());
         rate.amount_in(limits::BYTES_TIME_SLICE.as_nanos().max(left_ns.into())).max(1)
@@ -35,7 +35,7 @@ pub fn reserve(view: GatewayView<'_>, call: &Call<'_>, ready: usize, now: Instan
     let bytes = rates().map(max_bytes).fold(ready as u64, u64::min);
     let mut wait = Duration::ZERO;
     for rate in rates() {
-        let delay = rate.wait(bytes);
+        let delay = rate.wait_time(bytes);
         // A throttled stream cannot show its full demand, so report double.
         rate.record_demand(if delay.is_zero() { bytes } else { 2 * bytes });
         rate.spend(bytes);
@@ -46,7 +46,7 @@ pub fn reserve(view: GatewayView<'_>, call: &Call<'_>, ready: usize, now: Instan
 
 /// The direction of a datagram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Towards {
+pub enum DatagramDirection {
     Service,
     Caller,
 }
@@ -66,17 +66,19 @@ impl DatagramLimiter {
         &self,
         view: GatewayView<'_>,
         call: &Call<'_>,
-        (bytes, towards): (usize, Towards),
+        (bytes, towards): (usize, DatagramDirection),
         now: Instant,
     ) -> bool {
-        let rates = || rates(view, call, Unit::Bytes, now);
+        let rates = || effective_rates(view, call, Unit::Bytes, now);
         let owed = self.responses_owed.get();
-        let is_owed = towards == Towards::Caller && owed > 0;
+        let is_owed = towards == DatagramDirection::Caller && owed > 0;
         let overdraft = if is_owed { limits::BYTES_RESPONSE_OVERDRAFT } else { Duration::ZERO };
-        let passes = rates().all(|rate| rate.wait(1) <= overdraft);
+        let passes = rates().all(|rate| rate.wait_time(1) <= overdraft);
         self.responses_owed.set(match towards {
-            Towards::Service => (owed + u16::from(passes)).min(limits::BYTES_RESPONSES_OWED_MAX),
-            Towards::Caller => owed.saturating_sub(1),
+            DatagramDirection::Service => {
+                (owed + u16::from(passes)).min(limits::BYTES_RESPONSES_OWED_MAX)
+            }
+            DatagramDirection::Caller => owed.saturating_sub(1),
         });
         for rate in rates() {
             rate.record_demand(bytes as u64);
@@ -94,7 +96,7 @@ pub(super) fn check_backlog(
     call: &Call<'_>,
     now: Instant,
 ) -> Result<(), RateLimited> {
-    let mut rates = rates(view, call, Unit::Bytes, now);
-    let full = rates.find(|rate| rate.wait(0) > limits::BYTES_WAIT_MAX);
-    full.map_or(Ok(()), |rate| Err(rate.exceeded(call, rate.wait(0))))
+    let mut rates = effective_rates(view, call, Unit::Bytes, now);
+    let full = rates.find(|rate| rate.wait_time(0) > limits::BYTES_WAIT_MAX);
+    full.map_or(Ok(()), |rate| Err(rate.rejection(call, rate.wait_time(0))))
 }

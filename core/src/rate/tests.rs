@@ -10,7 +10,7 @@ use crate::testing::world::{World, parse};
 
 /// Clusters `east`, with these gateways, and `west`; `b/reviews` has these rate limits.
 fn limited(gateways: &str, limits: Value) -> World {
-    let mut world = World::of(&format!(
+    let mut world = World::from_script(&format!(
         "own east
          cluster east gateways={gateways}
          cluster west
@@ -144,9 +144,9 @@ fn a_growing_share_grants_no_burst_and_clears_the_debt_of_the_smaller_one() {
         let limiter = &world.runtime.service(&service).expect("a policy").limiters[0];
         let served = |ms| (0..20).filter(|_| ask(&world, "east/a", "/", ms).is_none()).count();
         // A share of 1 %: one request in ten seconds.
-        limiter.resize(limit, WHOLE / 100, world.now);
+        limiter.set_share(limit, WHOLE / 100, world.now);
         assert_eq!(served(0), 1, "{each:?}");
-        limiter.resize(limit, WHOLE, world.now);
+        limiter.set_share(limit, WHOLE, world.now);
         assert_eq!(served(0), 0, "{each:?}");
         // The next request is allowed after 0.2 s, not after ten seconds.
         assert_eq!((1..=10).map(|tenth| served(100 * tenth)).sum::<usize>(), 9, "{each:?}");
@@ -176,13 +176,17 @@ fn busy_endpoints_are_rate_limited_per_endpoint_until_a_minute_later() {
         (0..1_000).filter(|ms| ask(world, "east/a", "/", from_ms + ms).is_none()).count()
     };
     assert_eq!(served(&world, 0), 1_000, "nobody says how busy they are");
-    assert_eq!(unmeasured(&world.snapshot, &world.table).count(), 1);
+    assert_eq!(services_without_usage(&world.snapshot, &world.table).count(), 1);
     let memory = EndpointUsage { cpu_percent: None, memory_percent: Some(99) };
     world.table.usage.insert(parse("b/reviews"), memory);
-    assert_eq!(unmeasured(&world.snapshot, &world.table).count(), 1, "the limit is of CPU");
+    assert_eq!(
+        services_without_usage(&world.snapshot, &world.table).count(),
+        1,
+        "the limit is of CPU"
+    );
     use_cpu(&mut world, 80);
     assert_eq!(served(&world, 1_000), 1_000);
-    assert_eq!(unmeasured(&world.snapshot, &world.table).count(), 0);
+    assert_eq!(services_without_usage(&world.snapshot, &world.table).count(), 0);
     use_cpu(&mut world, 81);
     assert!((20..=22).contains(&served(&world, 2_000)), "two endpoints serve");
     use_cpu(&mut world, 20);
@@ -195,12 +199,12 @@ fn a_service_with_no_healthy_endpoint_is_not_reported_as_unmeasured() {
     let limit = json!({ "requests": 10, "per": "1s", "burst": 1, "above": { "cpuPercent": 80 } });
     let mut world = limited("g1@10.0.0.1:1", json!([limit]));
     assert_eq!(world.run("endpoint b/reviews 10.0.1.3 80=80 unhealthy"), "");
-    assert_eq!(unmeasured(&world.snapshot, &world.table).count(), 0);
+    assert_eq!(services_without_usage(&world.snapshot, &world.table).count(), 0);
 }
 
 /// Returns a function that decides whether a flow's datagram, at a given millisecond, passes a
 /// limit of 10,000 bytes per second.
-fn limited_flow() -> impl Fn(bytes::Towards, usize, u64) -> bool {
+fn limited_flow() -> impl Fn(bytes::DatagramDirection, usize, u64) -> bool {
     let limit = json!([{"requests": 10_000, "unit": "bytes", "per": "1s", "burst": 1}]);
     let world = limited("g1@10.0.0.1:1", limit);
     let service = parse("b/reviews");
@@ -216,7 +220,7 @@ fn limited_flow() -> impl Fn(bytes::Towards, usize, u64) -> bool {
 
 #[test]
 fn datagrams_within_a_byte_limit_get_their_responses() {
-    use bytes::Towards::{Caller, Service};
+    use bytes::DatagramDirection::{Caller, Service};
     for (bytes, count) in [(100, 50), (2_500, 2)] {
         let passes = limited_flow();
         let asked = (0..1_000).step_by(5).filter(|ms| passes(Service, bytes, *ms));
@@ -231,10 +235,10 @@ fn responses_beyond_the_limit_do_not_block_the_callers_datagrams() {
     let mut liveness = 0;
     for ms in 0..10_000 {
         if ms % 7 == 0 {
-            passes(bytes::Towards::Caller, 100, ms);
-            passes(bytes::Towards::Caller, 100, ms);
+            passes(bytes::DatagramDirection::Caller, 100, ms);
+            passes(bytes::DatagramDirection::Caller, 100, ms);
         }
-        liveness += u32::from(ms % 100 == 99 && passes(bytes::Towards::Service, 10, ms));
+        liveness += u32::from(ms % 100 == 99 && passes(bytes::DatagramDirection::Service, 10, ms));
     }
     assert!(liveness >= 10, "{liveness} of 100");
 }
@@ -242,8 +246,8 @@ fn responses_beyond_the_limit_do_not_block_the_callers_datagrams() {
 #[test]
 fn pending_responses_exceed_a_limit_by_at_most_one_second_of_bytes() {
     let passes = limited_flow();
-    assert!((0..200).all(|ms| passes(bytes::Towards::Service, 1, ms)));
-    let answered = (0..200).filter(|_| passes(bytes::Towards::Caller, 1_200, 200));
+    assert!((0..200).all(|ms| passes(bytes::DatagramDirection::Service, 1, ms)));
+    let answered = (0..200).filter(|_| passes(bytes::DatagramDirection::Caller, 1_200, 200));
     assert_eq!(answered.count(), 9);
 }
 

@@ -19,7 +19,7 @@ fn run(line: &str) -> String {
     let words: Vec<&str> = call.split_whitespace().collect();
     let option = |name: &str| words.iter().find_map(|word| word.strip_prefix(name));
     let burst = option("burst=").unwrap_or("50");
-    let world = World::of(&format!(
+    let world = World::from_script(&format!(
         r#"treat b/s {{"retryBudget":{{"policy":"p","says":{{"burst":{burst}}}}}}}"#
     ));
     let common = budget::DefaultRetryBudget::per_worker(1);
@@ -37,7 +37,7 @@ fn run(line: &str) -> String {
     };
     let mut retries = Retries::new(kind, 7);
     let deadline = option("deadline=").map(|time| duration::parse(time).expect("a time"));
-    retries.handle_deadline(deadline.map(|time| world.now + time));
+    retries.set_deadline(deadline.map(|time| world.now + time));
     let mut now = world.now;
     let mut text = String::new();
     for event in events.split(", ") {
@@ -49,7 +49,7 @@ fn run(line: &str) -> String {
 
 fn handle(retries: &mut Retries<'_>, event: &str, can_replay: bool, now: &mut Instant) -> String {
     let Some((target, failure)) = event.split_once(' ') else {
-        return match retries.handle_no_target() {
+        return match retries.readmit_targets() {
             true => format!("choose again {}", without(retries)),
             false => "give up".into(),
         };
@@ -70,7 +70,7 @@ fn handle(retries: &mut Retries<'_>, event: &str, can_replay: bool, now: &mut In
         ("timed_out", _) => AttemptFailure::TimedOut,
         ("gone", _) => AttemptFailure::TargetGone { has_responded: false },
         ("gone_after_answers", _) => AttemptFailure::TargetGone { has_responded: true },
-        (status, _) if retries.retries_status(parse(status), *now) => AttemptFailure::Status,
+        (status, _) if retries.try_retry_status(parse(status), *now) => AttemptFailure::Status,
         _ => return "the caller gets this response".into(),
     };
     match retries

@@ -30,12 +30,12 @@ pub(super) fn violation(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<S
 }
 
 /// The reason why the guards cannot pass the canary yet, if there is one.
-pub(super) fn undecided(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<String> {
+pub(super) fn undecided_reason(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<String> {
     let CanaryMetrics { canary, baseline, .. } = metrics;
     let min_requests = plan.requests;
     let sample = CanarySample { canary, baseline, min_requests };
     let count = canary.requests;
-    let waiting = sample.pending(limits::TRAFFIC_STEP);
+    let waiting = sample.excess_pending(limits::TRAFFIC_INTERVAL);
     if count < min_requests {
         let waiting =
             if waiting > 0 { format!("; {waiting} have no response yet") } else { "".into() };
@@ -43,7 +43,8 @@ pub(super) fn undecided(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<S
     }
     plan.guards.iter().find_map(|guard| match *guard {
         Guard::Errors { below_ppm } => {
-            let failed = canary.errors + sample.refused() + sample.client_errors() + waiting;
+            let failed =
+                canary.errors + sample.excess_refusals() + sample.excess_client_errors() + waiting;
             let could_break = sample.reaches_threshold(failed, count + waiting, below_ppm);
             could_break.then(|| format!("{waiting} requests have no response yet"))
         }
@@ -64,10 +65,10 @@ struct CanarySample<'a> {
 
 impl CanarySample<'_> {
     fn too_many_failures(&self, below_ppm: u32) -> Option<String> {
-        let hanging = self.pending(limits::ROLLOUT_RESPONSE_TIMEOUT);
+        let hanging = self.excess_pending(limits::ROLLOUT_RESPONSE_TIMEOUT);
         let causes = [
-            (self.refused(), "refused or abandoned"),
-            (self.client_errors(), "with more 4xx responses than other backends give"),
+            (self.excess_refusals(), "refused or abandoned"),
+            (self.excess_client_errors(), "with more 4xx responses than other backends give"),
             (hanging, "still without a response"),
         ];
         let failed = causes.iter().fold(self.canary.errors, |sum, (n, _)| sum.saturating_add(*n));
@@ -95,14 +96,14 @@ impl CanarySample<'_> {
         latency.merge(&self.canary.unanswered);
         let requests = self.canary.requests.saturating_add(self.canary.unanswered.count());
         let found =
-            latency.quantile_ms(quantile.share()).filter(|_| requests >= self.min_requests)?;
+            latency.quantile_ms(quantile.fraction()).filter(|_| requests >= self.min_requests)?;
         let name = quantile.as_str();
         (found >= below.as_secs_f64() * 1_000.0)
             .then(|| format!("{name} is {found:.0} ms over {requests} requests"))
     }
 
     /// Refusals count like errors, unless the other backends' requests are refused too.
-    fn refused(&self) -> u64 {
+    fn excess_refusals(&self) -> u64 {
         if self.baseline.refused == 0 {
             return self.canary.refused;
         }
@@ -111,7 +112,7 @@ impl CanarySample<'_> {
         share(self.canary).excess_over(share(self.baseline))
     }
 
-    fn client_errors(&self) -> u64 {
+    fn excess_client_errors(&self) -> u64 {
         let share = |it: &TrafficCounts| Proportion { count: it.client_errors, total: it.requests };
         if self.baseline.requests > 0 {
             return share(self.canary).excess_over(share(self.baseline));
@@ -122,11 +123,11 @@ impl CanarySample<'_> {
     }
 
     /// Requests pending for at least `waited`, in excess of the baseline's rate of such requests.
-    fn pending(&self, waited: Duration) -> u64 {
-        let waiting = self.canary.unanswered.count_from(waited);
+    fn excess_pending(&self, waited: Duration) -> u64 {
+        let waiting = self.canary.unanswered.count_at_least(waited);
         let share = |counts: &TrafficCounts| Proportion {
-            count: counts.latency.count_from(waited) + counts.unanswered.count_from(waited),
-            total: counts.requests + counts.unanswered.count_from(waited),
+            count: counts.latency.count_at_least(waited) + counts.unanswered.count_at_least(waited),
+            total: counts.requests + counts.unanswered.count_at_least(waited),
         };
         if share(self.baseline).count == 0 {
             return waiting;

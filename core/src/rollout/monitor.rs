@@ -29,7 +29,7 @@ pub struct CanaryMetrics {
     /// carried its requests.
     pub rates: Option<Rates>,
     /// Describes a gateway that is not reporting metrics, if there is one.
-    pub missing: Option<String>,
+    pub reporting_gap: Option<String>,
     /// The canary's requests since the step began, including pending ones.
     pub(super) canary: TrafficCounts,
     /// The last five minutes of `canary`: a long step must not dilute a new failure.
@@ -41,11 +41,16 @@ pub struct CanaryMetrics {
 impl RolloutMonitor {
     /// The time to evaluate a rollout at. It follows the monotonic clock from the start of the
     /// step, so a wall clock jump cannot end a step. A node that restarts counts from zero.
-    pub fn clock(&mut self, rollout: &RolloutRecord, wall: Timestamp, now: Instant) -> Timestamp {
+    pub fn evaluation_time(
+        &mut self,
+        rollout: &RolloutRecord,
+        wall: Timestamp,
+        now: Instant,
+    ) -> Timestamp {
         let step = (rollout.began, rollout.step);
         self.clock.take_if(|(watched, ..)| *watched != step);
         let (_, then, at) = *self.clock.get_or_insert_with(|| {
-            let unnoticed = rollout.since.age(wall).min(2 * limits::TRAFFIC_STEP);
+            let unnoticed = rollout.since.age(wall).min(2 * limits::TRAFFIC_INTERVAL);
             (step, rollout.since.plus(unnoticed), now)
         });
         then.plus(now.saturating_duration_since(at))
@@ -97,7 +102,7 @@ impl RolloutMonitor {
             }
         });
         // Requests older than the rollout went to an earlier version of the backend.
-        recent.unanswered = window.pending(of_canary).up_to(rollout.began_at.age(now));
+        recent.unanswered = window.pending(of_canary).clear_above(rollout.began_at.age(now));
         let canary = TrafficCounts { unanswered: recent.unanswered.clone(), ..self.canary.clone() };
         let unanswered = window.pending(|flow| of_service(flow) && !is_canary(flow));
         let baseline = TrafficCounts { unanswered, ..self.baseline.clone() };
@@ -108,7 +113,7 @@ impl RolloutMonitor {
         // An unreachable node alone is no gap: its gateways report to another node or are gaps too.
         let is_gateway = |gap: &&ReportingGap| gap.gateway.is_some();
         let missing = window.gaps().iter().find(is_gateway).map(|gap| gap.text.clone());
-        CanaryMetrics { rates, missing, canary, recent, baseline }
+        CanaryMetrics { rates, reporting_gap: missing, canary, recent, baseline }
     }
 }
 

@@ -42,7 +42,7 @@ impl Leader {
                 let errors = number(errors);
                 let mut canary = TrafficCounts { requests, errors, ..TrafficCounts::default() };
                 if let Ok(ms) = p99.parse() {
-                    (0..requests).for_each(|_| canary.latency.add(Duration::from_millis(ms)));
+                    (0..requests).for_each(|_| canary.latency.record(Duration::from_millis(ms)));
                 }
                 self.seen = CanaryMetrics {
                     rates: Some(Rates::default()),
@@ -61,7 +61,8 @@ impl Leader {
                 String::new()
             }
             ["silent", gateway] => {
-                self.seen.missing = Some(format!("gateway {gateway} has not reported its traffic"));
+                self.seen.reporting_gap =
+                    Some(format!("gateway {gateway} has not reported its traffic"));
                 String::new()
             }
             _ => self.session.run(line),
@@ -77,7 +78,7 @@ impl Leader {
             return format!("{:?}: {}", shown.phase, shown.why);
         }
         let began = rollout.began;
-        match next(rollout, state.manual_change(service), &self.seen, self.session.now) {
+        match next_action(rollout, state.manual_change(service), &self.seen, self.session.now) {
             NextAction::Wait(why) => format!("waits: {why}"),
             NextAction::Propose(order) => {
                 let action =
@@ -102,7 +103,7 @@ fn counts(words: &[&str]) -> TrafficCounts {
     let mut counts =
         TrafficCounts { requests: words[0].parse().expect("a number"), ..TrafficCounts::default() };
     let add = |histogram: &mut Histogram, time: &str, count: u64| {
-        (0..count).for_each(|_| histogram.add(duration::parse(time).expect("a time")));
+        (0..count).for_each(|_| histogram.record(duration::parse(time).expect("a time")));
     };
     for (name, count) in words[1..].iter().map(|word| word.split_once('=').expect("FIELD=COUNT")) {
         let count = count.parse().expect("a number");
@@ -182,7 +183,7 @@ impl Observed {
             let expected: BTreeSet<GatewayKey> =
                 self.expected.iter().map(|id| gateway(id)).collect();
             let sources =
-                WindowSources { rings: &[&self.rings], expected, unreachable: Vec::new() };
+                WindowSources { stores: &[&self.rings], expected, unreachable: Vec::new() };
             let window = MetricsWindow::merge(&sources, now);
             let rollout = self.session.state.rollout(&service()).expect("it began");
             // Querying twice does not count anything twice.
@@ -194,7 +195,7 @@ impl Observed {
 
     fn next(&self, seen: &CanaryMetrics) -> NextAction {
         let rollout = self.session.state.rollout(&service()).expect("it began");
-        next(rollout, None, seen, self.session.now)
+        next_action(rollout, None, seen, self.session.now)
     }
 }
 
@@ -222,7 +223,7 @@ fn only_requests_to_the_new_backend_since_the_step_began_count() {
     assert_eq!((requests(&seen), seen.baseline.requests), (Some(10), 200));
 
     observed.expected.push("gw-2");
-    let silent = observed.pass(2, &both).missing.expect("gw-2 says nothing");
+    let silent = observed.pass(2, &both).reporting_gap.expect("gw-2 says nothing");
     assert_eq!(silent, "gateway gw-2 of east has not reported its traffic");
 }
 

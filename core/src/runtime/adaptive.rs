@@ -12,8 +12,8 @@ pub(crate) struct AdaptiveLimit(Arc<AdaptiveState>);
 #[derive(Debug, Default)]
 struct AdaptiveState {
     /// Requests whose response has not begun.
-    waiting: AtomicU32,
-    /// The limit on `waiting`; zero until the first measurement.
+    outstanding: AtomicU32,
+    /// The limit on `outstanding`; zero until the first measurement.
     max: AtomicU32,
     refused: AtomicU32,
     #[expect(clippy::disallowed_types, reason = "workers share it, and only ever try the lock")]
@@ -64,15 +64,15 @@ impl AdaptiveLimit {
     /// Admits a request, unless `max` are outstanding.
     pub(crate) fn acquire(&self, max: u32, now: Instant) -> Option<OutstandingRequest> {
         let take = |count: u32| (count < max).then(|| count + 1);
-        let taken = self.0.waiting.fetch_update(Relaxed, Relaxed, take);
+        let taken = self.0.outstanding.fetch_update(Relaxed, Relaxed, take);
         if taken.is_err() {
             self.0.refused.fetch_add(1, Relaxed);
         }
         taken.is_ok().then(|| OutstandingRequest { limit: self.clone(), since: now })
     }
 
-    pub(crate) fn waiting(&self) -> u32 {
-        self.0.waiting.load(Relaxed)
+    pub(crate) fn outstanding(&self) -> u32 {
+        self.0.outstanding.load(Relaxed)
     }
 
     pub(crate) fn max(&self) -> Option<u32> {
@@ -89,7 +89,7 @@ impl AdaptiveLimit {
     }
 
     /// Updates the window. If another worker holds it, the sample is dropped: no request waits.
-    pub(crate) fn measure(&self, update: impl FnOnce(&mut SampleWindow)) {
+    pub(crate) fn try_update_window(&self, update: impl FnOnce(&mut SampleWindow)) {
         if let Ok(mut window) = self.0.window.try_lock() {
             update(&mut window);
         }
@@ -104,6 +104,6 @@ impl OutstandingRequest {
 
 impl Drop for OutstandingRequest {
     fn drop(&mut self) {
-        self.limit.0.waiting.fetch_sub(1, Relaxed);
+        self.limit.0.outstanding.fetch_sub(1, Relaxed);
     }
 }

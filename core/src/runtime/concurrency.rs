@@ -40,7 +40,7 @@ pub(crate) struct WaitQueue(Arc<WaitQueueInner>);
 #[derive(Debug, Default)]
 struct WaitQueueInner {
     /// The priority of the first request, or 0 if none waits. An empty queue costs no lock.
-    first: AtomicU32,
+    first_priority: AtomicU32,
     #[expect(clippy::disallowed_types, reason = "all workers of a gateway share one queue")]
     waiters: std::sync::Mutex<QueuedWakers>,
 }
@@ -56,12 +56,12 @@ type QueuePosition = (Reverse<u32>, u64);
 impl WaitQueue {
     /// Whether a request of at least this priority waits. Priorities begin at 1.
     pub(crate) fn has_waiter(&self, priority: u32) -> bool {
-        self.0.first.load(SeqCst) >= priority
+        self.0.first_priority.load(SeqCst) >= priority
     }
 
     /// Joins the queue behind the requests of the same priority, unless `max` wait.
     pub(crate) fn join(&self, priority: u32, max: u32) -> Option<QueueTicket> {
-        let position = self.change(|waiters| {
+        let position = self.with_waiters(|waiters| {
             waiters.arrivals += 1;
             let position = (Reverse(priority), waiters.arrivals);
             (waiters.by_position.len() < max as usize).then(|| {
@@ -72,17 +72,18 @@ impl WaitQueue {
         Some(QueueTicket { queue: self.clone(), position })
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut QueuedWakers) -> T) -> T {
+    fn with_waiters<T>(&self, change: impl FnOnce(&mut QueuedWakers) -> T) -> T {
         let mut waiters = self.0.waiters.lock().unwrap_or_else(PoisonError::into_inner);
         let changed = change(&mut waiters);
         let first = waiters.by_position.keys().next();
-        self.0.first.store(first.map_or(0, |(Reverse(priority), _)| *priority), SeqCst);
+        self.0.first_priority.store(first.map_or(0, |(Reverse(priority), _)| *priority), SeqCst);
         changed
     }
 
     fn wake_first(&self) {
-        if self.0.first.load(SeqCst) > 0
-            && let Some(waker) = self.change(|waiters| waiters.by_position.values().next().cloned())
+        if self.0.first_priority.load(SeqCst) > 0
+            && let Some(waker) =
+                self.with_waiters(|waiters| waiters.by_position.values().next().cloned())
         {
             waker.wake();
         }
@@ -98,8 +99,8 @@ pub(crate) struct QueueTicket {
 
 impl QueueTicket {
     /// Whether no request is ahead. The waker is woken when that changes or a slot is freed.
-    pub(crate) fn is_first(&self, waker: &Waker) -> bool {
-        self.queue.change(|waiters| {
+    pub(crate) fn poll_is_first(&self, waker: &Waker) -> bool {
+        self.queue.with_waiters(|waiters| {
             waiters.by_position.insert(self.position, waker.clone());
             waiters.by_position.keys().next() == Some(&self.position)
         })
@@ -112,7 +113,7 @@ impl QueueTicket {
 
 impl Drop for QueueTicket {
     fn drop(&mut self) {
-        self.queue.change(|waiters| waiters.by_position.remove(&self.position));
+        self.queue.with_waiters(|waiters| waiters.by_position.remove(&self.position));
         self.queue.wake_first();
     }
 }

@@ -26,7 +26,7 @@ pub(crate) struct EndpointLoad {
     /// In nanoseconds since the table began.
     used_at: AtomicU64,
     /// In nanoseconds; 0 while none is known.
-    latency: AtomicU64,
+    latency_ns: AtomicU64,
     /// When the latency was recorded, as `used_at`.
     measured_at: AtomicU64,
 }
@@ -45,16 +45,16 @@ impl EndpointStats {
         self.0.get()?.probe(key).map(|(_, load)| load).find(|load| load.has(key))
     }
 
-    pub(crate) fn count(&self, key: u64, now: Instant) -> CountedCall {
+    pub(crate) fn start_call(&self, key: u64, now: Instant) -> CountedCall {
         let table = self.0.get_or_init(|| LoadTable {
             began: now,
             loads: (0..limits::ENDPOINT_LOADS_MAX).map(|_| EndpointLoad::default()).collect(),
         });
-        let index = table.find(key, now);
+        let index = table.find_or_claim(key, now);
         let load = &table.loads[index];
         load.in_flight.fetch_add(1, Relaxed);
         load.total.fetch_add(1, Relaxed);
-        load.used_at.store(table.time(now), Relaxed);
+        load.used_at.store(table.elapsed_ns(now), Relaxed);
         CountedCall { stats: self.clone(), index, since: now }
     }
 
@@ -64,14 +64,14 @@ impl EndpointStats {
         load: &EndpointLoad,
         now: Instant,
     ) -> Option<(Duration, Duration)> {
-        let latency = Some(load.latency.load(Relaxed)).filter(|latency| *latency > 0)?;
-        let age = self.0.get()?.time(now).saturating_sub(load.measured_at.load(Relaxed));
+        let latency = Some(load.latency_ns.load(Relaxed)).filter(|latency| *latency > 0)?;
+        let age = self.0.get()?.elapsed_ns(now).saturating_sub(load.measured_at.load(Relaxed));
         Some((Duration::from_nanos(latency), Duration::from_nanos(age)))
     }
 }
 
 impl LoadTable {
-    fn time(&self, now: Instant) -> u64 {
+    fn elapsed_ns(&self, now: Instant) -> u64 {
         let time = now.saturating_duration_since(self.began).as_nanos();
         u64::try_from(time).unwrap_or(u64::MAX)
     }
@@ -84,14 +84,14 @@ impl LoadTable {
     }
 
     /// The key's own entry, or an unused one. If all nearby ones are in use, the first is shared.
-    fn find(&self, key: u64, now: Instant) -> usize {
+    fn find_or_claim(&self, key: u64, now: Instant) -> usize {
         if let Some((own, _)) = self.probe(key).find(|(_, load)| load.has(key)) {
             return own;
         }
-        let retention_ns = u64::try_from(limits::ENDPOINT_LOAD_KEPT.as_nanos()).unwrap_or(u64::MAX);
+        let retention_ns = u64::try_from(limits::ENDPOINT_LOAD_TTL.as_nanos()).unwrap_or(u64::MAX);
         let is_free = |load: &EndpointLoad| {
             let is_old =
-                || load.used_at.load(Relaxed).saturating_add(retention_ns) < self.time(now);
+                || load.used_at.load(Relaxed).saturating_add(retention_ns) < self.elapsed_ns(now);
             load.in_flight() == 0 && (load.has(0) || is_old())
         };
         let Some((index, free)) = self.probe(key).find(|(_, load)| is_free(load)) else {
@@ -99,7 +99,7 @@ impl LoadTable {
         };
         free.key.store(key, Relaxed);
         free.total.store(0, Relaxed);
-        free.latency.store(0, Relaxed);
+        free.latency_ns.store(0, Relaxed);
         index
     }
 }
@@ -135,8 +135,8 @@ impl CountedCall {
     pub(crate) fn record_latency(&self, latency: Duration, now: Instant) {
         let Some(table) = self.stats.0.get() else { return };
         let load = &table.loads[self.index];
-        load.latency.store(u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX), Relaxed);
-        load.measured_at.store(table.time(now), Relaxed);
+        load.latency_ns.store(u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX), Relaxed);
+        load.measured_at.store(table.elapsed_ns(now), Relaxed);
     }
 }
 

@@ -18,7 +18,7 @@ use crate::limits;
 pub struct RecentFailures(Box<[AtomicU64]>);
 
 const FLOW_SHIFT: u32 = 48;
-const ENDPOINTS: u64 = (1 << FLOW_SHIFT) - 1;
+const ENDPOINTS_MASK: u64 = (1 << FLOW_SHIFT) - 1;
 
 impl Default for RecentFailures {
     fn default() -> Self {
@@ -30,12 +30,12 @@ impl RecentFailures {
     pub fn record(&self, flow: u128, endpoint: SocketAddr) {
         let (cell, tag) = self.cell(flow);
         let bits = cell.load(Relaxed);
-        let earlier = if bits >> FLOW_SHIFT == tag { (bits << 16) & ENDPOINTS } else { 0 };
+        let earlier = if bits >> FLOW_SHIFT == tag { (bits << 16) & ENDPOINTS_MASK } else { 0 };
         cell.store(tag << FLOW_SHIFT | earlier | fingerprint(endpoint), Relaxed);
     }
 
     /// Those of `endpoints` at which this flow has failed.
-    pub fn of<'a>(
+    pub fn failed_endpoints<'a>(
         &self,
         flow: u128,
         endpoints: impl FnOnce() -> &'a [LocalEndpoint],

@@ -53,7 +53,7 @@ impl RateLimiter {
     }
 
     /// Whether the endpoints are busy now or were within the last `within`.
-    pub(crate) fn were_busy(&self, are_busy: bool, within: Duration, now: Instant) -> bool {
+    pub(crate) fn update_busy(&self, are_busy: bool, within: Duration, now: Instant) -> bool {
         let elapsed = now.saturating_duration_since(*self.began.get_or_init(|| now));
         let now_ms = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX).saturating_add(1);
         if are_busy {
@@ -75,7 +75,7 @@ impl RateLimiter {
 
     /// Sets this gateway's share of a federated limit. A larger share gives no burst, and tokens
     /// spent under the smaller one come back at the new rate.
-    pub(crate) fn resize(&self, limit: &LimitEntry, share: u32, now: Instant) {
+    pub(crate) fn set_share(&self, limit: &LimitEntry, share: u32, now: Instant) {
         let before = self.share.swap(share, Relaxed);
         if before == 0 || share <= before {
             return;
@@ -91,13 +91,13 @@ impl RateLimiter {
             None => full_ns - scaled(full_ns - spent_ns),
         };
         if limit.each.is_none() {
-            return self.bucket(limit, 0, now).change(grown);
+            return self.bucket(limit, 0, now).update_spent(grown);
         }
         let Some(buckets) = self.buckets.get() else { return };
         let now_ns = nanos_since(buckets.began, now);
         for cell in &buckets.cells {
             let bucket = TokenBucket { cell, now_ns };
-            bucket.change(|spent_ns| if spent_ns == 0 { 0 } else { grown(spent_ns) });
+            bucket.update_spent(|spent_ns| if spent_ns == 0 { 0 } else { grown(spent_ns) });
         }
     }
 
@@ -128,7 +128,7 @@ impl RateLimiter {
                 if before != after && before > 0 && after > 0 {
                     let scaled = |ns: u64| u128::from(ns) * u128::from(before) / u128::from(after);
                     let bucket = TokenBucket { cell, now_ns };
-                    bucket.change(|ns| u64::try_from(scaled(ns)).unwrap_or(u64::MAX));
+                    bucket.update_spent(|ns| u64::try_from(scaled(ns)).unwrap_or(u64::MAX));
                 }
             }
         }
@@ -150,13 +150,13 @@ impl RateLimiter {
             cells: (0..count).map(|_| BucketCell::default()).collect(),
         });
         let now_ns = nanos_since(buckets.began, now);
-        TokenBucket { cell: buckets.find(key, now_ns), now_ns }
+        TokenBucket { cell: buckets.find_or_claim(key, now_ns), now_ns }
     }
 }
 
 impl Buckets {
     /// The key's own cell, or a full one. If all nearby cells are in use, the first is shared.
-    fn find(&self, key: u64, now_ns: u64) -> &BucketCell {
+    fn find_or_claim(&self, key: u64, now_ns: u64) -> &BucketCell {
         let count = self.cells.len();
         let first = usize::try_from(key % count as u64).unwrap_or(0);
         let probe = || (0..limits::RATE_PROBES_MAX).map(|step| &self.cells[(first + step) % count]);
@@ -193,10 +193,10 @@ impl TokenBucket<'_> {
 
     /// Takes the tokens that come back in this time.
     pub(crate) fn spend(&self, interval_ns: u64) {
-        self.change(|spent_ns| spent_ns.saturating_add(interval_ns));
+        self.update_spent(|spent_ns| spent_ns.saturating_add(interval_ns));
     }
 
-    fn change(&self, spent_ns: impl Fn(u64) -> u64) {
+    fn update_spent(&self, spent_ns: impl Fn(u64) -> u64) {
         let change =
             |at: u64| Some(self.now_ns.saturating_add(spent_ns(at.saturating_sub(self.now_ns))));
         let _ = self.cell.full_at.fetch_update(Relaxed, Relaxed, change);

@@ -26,7 +26,8 @@ fn a_rate_limit_keeps_its_buckets_when_other_limits_or_its_callers_change() {
 
 #[test]
 fn counters_end_with_their_policy() {
-    let mut world = World::of(r#"treat b/s {"breaker":{"policy":"p","says":{"maxRequests":1}}}"#);
+    let mut world =
+        World::from_script(r#"treat b/s {"breaker":{"policy":"p","says":{"maxRequests":1}}}"#);
     assert!(world.runtime.service(&parse("b/s")).is_some());
     world.snapshot.remove("traffic/b/s");
     assert!(world.runtime.for_snapshot(&world.snapshot).service(&parse("b/s")).is_none());
@@ -46,12 +47,16 @@ fn a_rate_gate_allows_a_burst_and_then_its_rate() {
 #[test]
 fn the_last_three_endpoints_at_which_a_flow_failed_are_known() {
     let lines: String = (1..=5).map(|host| format!("endpoint b/s 10.0.0.{host} 80=80\n")).collect();
-    let world = World::of(&lines);
+    let world = World::from_script(&lines);
     let endpoints = || &world.table.services[&parse::<ServiceName>("b/s")][..];
     let address = |host| parse::<SocketAddr>(&format!("10.0.0.{host}:80"));
     let failures = world.runtime.failures();
     let flow = 7 << 120 | 99;
     (1..=4).for_each(|host| failures.record(flow, address(host)));
-    assert_eq!(failures.of(flow, endpoints, 80), [2, 3, 4].map(address));
-    assert_eq!(failures.of(8 << 120 | 99, endpoints, 80), [], "another flow in the same cell");
+    assert_eq!(failures.failed_endpoints(flow, endpoints, 80), [2, 3, 4].map(address));
+    assert_eq!(
+        failures.failed_endpoints(8 << 120 | 99, endpoints, 80),
+        [],
+        "another flow in the same cell"
+    );
 }

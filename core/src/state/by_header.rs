@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rialto_types::api::Precondition;
 use rialto_types::id::{ResourceName, ServiceName};
 use rialto_types::object::{Kind, Resource, Spec};
-use rialto_types::route::{BY_HEADER, HeaderMatch, HttpMatch, HttpRule, ValueMatchKind};
+use rialto_types::route::{HEADER_SHIFT_RULE, HeaderMatch, HttpMatch, HttpRule, ValueMatchKind};
 
 use super::command::Put;
 use super::shift::{ShiftProposal, check_weights, shift_error, with_weights};
@@ -39,12 +39,14 @@ impl State {
             };
             return Err(shift_error(parent, reason, hint));
         };
-        spec.rules.retain(|rule| rule.name.as_ref().is_none_or(|name| name.as_str() != BY_HEADER));
+        spec.rules.retain(|rule| {
+            rule.name.as_ref().is_none_or(|name| name.as_str() != HEADER_SHIFT_RULE)
+        });
         let mut catch_all = spec.rules.iter().filter(|rule| rule.matches_everything());
         let catch_all = catch_all.next().filter(|rule| !rule.redirects()).cloned();
         let catch_all = catch_all.unwrap_or_default();
         let rule = HttpRule {
-            name: BY_HEADER.parse().ok(),
+            name: HEADER_SHIFT_RULE.parse().ok(),
             matches: vec![HttpMatch { headers: vec![header], ..HttpMatch::default() }],
             backend_refs: with_weights(
                 &catch_all.backend_refs,

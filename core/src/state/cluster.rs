@@ -59,12 +59,12 @@ pub struct ClusterView<'a> {
     pub namespaces: Option<&'a [Namespace]>,
     pub gateways: &'a [GatewayAddress],
     /// The agent's epoch and revision of the last report; `None` until it first reported.
-    pub position: Option<Revision>,
+    pub report_revision: Option<Revision>,
     pub services: usize,
 }
 
 impl<'a> ClusterView<'a> {
-    pub fn authority(&self) -> DomainCas<'a> {
+    pub fn cas(&self) -> DomainCas<'a> {
         DomainCas { issuer: self.issuer, rotation: self.rotation }
     }
 
@@ -99,7 +99,7 @@ impl State {
             joined_by: record.joined_by.as_ref(),
             namespaces: record.namespaces.as_deref(),
             gateways: &record.gateways,
-            position: record.position,
+            report_revision: record.position,
             services: record.services.len(),
         })
     }
@@ -144,11 +144,11 @@ impl State {
         let current = self.objects.get(&key).ok_or_else(unknown)?;
         let Spec::Cluster(spec) = &current.spec else { return Err(unknown()) };
         if spec.drained == drained {
-            return Ok(self.unchanged(&key));
+            return Ok(self.no_op_effect(&key));
         }
         let spec = Spec::Cluster(ClusterSpec { drained, ..spec.clone() });
         let metadata = current.metadata.clone();
-        let mut effect = self.write(Resource { metadata, spec }, at);
+        let mut effect = self.write_object(Resource { metadata, spec }, at);
         effect.summary = format!("{} {key}", if drained { "drained" } else { "undrained" });
         Ok(effect)
     }
@@ -164,14 +164,14 @@ impl State {
     }
 
     /// Clears `joined_by`, because a backup does not know the agents that joined after it.
-    pub(super) fn forget_agents(&mut self) {
+    pub(super) fn clear_joined_by(&mut self) {
         for name in self.clusters.keys().cloned().collect::<Vec<_>>() {
             self.clusters.get_mut(&name).expect("just listed").joined_by = None;
         }
     }
 
     /// Rejects a change to a virtual IP range that is in use: a service keeps its address for life.
-    pub(super) fn check_cluster(&self, cluster: &Resource) -> Result<(), ApplyError> {
+    pub(super) fn check_vip_ranges(&self, cluster: &Resource) -> Result<(), ApplyError> {
         let Spec::Cluster(spec) = &cluster.spec else { return Ok(()) };
         let name = super::cluster_name(&cluster.metadata.name);
         let Some(current) = self.cluster_spec(&name) else { return Ok(()) };
@@ -202,7 +202,7 @@ impl State {
         if is_new {
             let missing = ApplyError::IssuerMissing { cluster: name.clone() };
             let issuer = fresh_issuer.ok_or(missing)?;
-            self.check_seal(&issuer)?;
+            self.check_sealing_key(&issuer)?;
             let record = ClusterRecord {
                 issuer,
                 rotation: None,
@@ -216,7 +216,7 @@ impl State {
             self.clusters.insert(name.clone(), record);
             self.vips.insert(name.clone(), Default::default());
         }
-        let mut effect = self.write(resource, at);
+        let mut effect = self.write_object(resource, at);
         if is_new {
             // The new cluster needs an address for every service of the others.
             effect.services.extend(self.holders.keys().cloned());

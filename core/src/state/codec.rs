@@ -32,6 +32,6 @@ pub fn decode(bytes: &[u8]) -> Result<State, StateDecodeError> {
     let (format, body) = bytes.split_first().ok_or(StateDecodeError::Empty)?;
     Format::from_stored(*format).ok_or(StateDecodeError::Newer(*format))?;
     let mut state: State = serde_json::from_slice(body).map_err(StateDecodeError::Body)?;
-    state.rebuild();
+    state.rebuild_indexes();
     Ok(state)
 }

@@ -255,7 +255,7 @@ impl Action {
             }
             Action::BeginRollout { parent, to, .. }
             | Action::BeginServiceRollout { parent, to, .. } => {
-                format!("begin the rollout of {parent} to {}", to.share_name())
+                format!("begin the rollout of {parent} to {}", to.shift_name())
             }
             Action::SteerRollout { parent, .. } => format!("steer the rollout of {parent}"),
             Action::SetDrained { cluster, drained: true } => format!("drain cluster {cluster}"),

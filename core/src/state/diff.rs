@@ -33,7 +33,7 @@ pub(crate) struct StateDiff {
 impl State {
     pub(crate) fn diff(&self, before: &Self) -> StateDiff {
         let mut diff = StateDiff::default();
-        for Difference { key, before, after } in self.clusters.since(&before.clusters) {
+        for Difference { key, before, after } in self.clusters.diff_since(&before.clusters) {
             diff.clusters.insert(key.clone());
             let none = Map::default();
             let services = |record: Option<&ClusterRecord>| {
@@ -41,10 +41,10 @@ impl State {
             };
             let before = services(before);
             let after = services(after);
-            diff.services.extend(after.since(&before).into_iter().map(|it| it.key.clone()));
+            diff.services.extend(after.diff_since(&before).into_iter().map(|it| it.key.clone()));
         }
         for kind in Kind::ALL {
-            for (old, new) in self.objects.since(&before.objects, kind) {
+            for (old, new) in self.objects.changes_since(&before.objects, kind) {
                 old.into_iter().chain(new).for_each(|it| self.add_affected(it, &mut diff));
             }
         }
@@ -81,7 +81,7 @@ impl State {
     }
 
     /// The services whose addresses in a cluster may have changed; `None` if all may have.
-    pub(crate) fn addresses_since(
+    pub(crate) fn changed_addresses(
         &self,
         before: &Self,
         cluster: &ClusterName,
@@ -96,14 +96,14 @@ impl State {
         }
         let mut changed = BTreeSet::new();
         if let (Some(now), Some(then)) = (now, then) {
-            changed.extend(now.since(then).into_iter().map(|it| it.key.clone()));
+            changed.extend(now.diff_since(then).into_iter().map(|it| it.key.clone()));
         }
         let now = self.vips.get(cluster)?;
         let then = before.vips.get(cluster)?;
-        changed.extend(now.since(then).cloned());
+        changed.extend(now.changed_keys(then).cloned());
         match (self.gateway_ports.get(cluster), before.gateway_ports.get(cluster)) {
             (Some(now), Some(then)) => {
-                changed.extend(now.since(then).map(|port| port.service.clone()))
+                changed.extend(now.changed_keys(then).map(|port| port.service.clone()))
             }
             (None, None) => {}
             (Some(_), None) | (None, Some(_)) => return None,

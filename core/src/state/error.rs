@@ -126,7 +126,7 @@ impl ApplyError {
     }
 
     /// Whether the agent must send a full report.
-    pub fn needs_full(&self) -> bool {
+    pub fn needs_full_report(&self) -> bool {
         matches!(self, ApplyError::NeedsFull { .. })
     }
 

@@ -14,14 +14,14 @@ use crate::limits;
 impl State {
     /// The writes that make this the service's only injected fault. The fault gets its own policy,
     /// so that stopping it leaves nothing behind.
-    pub fn start_fault(
+    pub fn plan_fault_start(
         &self,
         service: &ServiceName,
         request: &FaultRequest,
         now: Timestamp,
     ) -> Result<Vec<Action>, Problem> {
         let key = fault_policy_key(service)?;
-        let faults = vec![fault(request, now)?];
+        let faults = vec![build_fault(request, now)?];
         let bare = TrafficPolicySpec::for_service(&service.name);
         let (metadata, rest) = match self.resource(&key) {
             Some(Resource { metadata, spec: Spec::TrafficPolicy(spec) }) => {
@@ -33,7 +33,7 @@ impl State {
             }
             _ => (Metadata::new(key.namespace.clone(), key.name.clone()), bare),
         };
-        let mut actions = vec![put(metadata, TrafficPolicySpec { faults, ..rest })?];
+        let mut actions = vec![put_action(metadata, TrafficPolicySpec { faults, ..rest })?];
         for (other, spec) in self.fault_policies(service).filter(|(other, _)| other.key() != key) {
             if spec.faults.iter().any(|fault| now < fault.until) {
                 let text = format!("{} already injects faults into {service}", other.key());
@@ -47,7 +47,7 @@ impl State {
     }
 
     /// The writes that stop all fault injection for the service.
-    pub fn stop_faults(&self, service: &ServiceName) -> Result<Vec<Action>, Problem> {
+    pub fn plan_fault_stop(&self, service: &ServiceName) -> Result<Vec<Action>, Problem> {
         self.fault_policies(service)
             .map(|(policy, spec)| remove_faults(service, policy, spec))
             .collect()
@@ -74,7 +74,7 @@ fn fault_policy_key(service: &ServiceName) -> Result<Key, Problem> {
     Ok(Key { kind: Kind::TrafficPolicy, namespace: Some(service.namespace.clone()), name })
 }
 
-fn fault(request: &FaultRequest, now: Timestamp) -> Result<FaultInjection, Problem> {
+fn build_fault(request: &FaultRequest, now: Timestamp) -> Result<FaultInjection, Problem> {
     let FaultRequest { time, percent, from, delay, abort, reset, loss } = request.clone();
     if time.is_zero() || time > limits::FAULT_TIME_MAX {
         let time = duration::format(time);
@@ -105,10 +105,10 @@ fn remove_faults(
     if rest == TrafficPolicySpec::for_service(&service.name) {
         return Ok(Action::Delete { key, precondition: if_unchanged(&policy.metadata) });
     }
-    put(policy.metadata.clone(), rest)
+    put_action(policy.metadata.clone(), rest)
 }
 
-fn put(metadata: Metadata, spec: TrafficPolicySpec) -> Result<Action, Problem> {
+fn put_action(metadata: Metadata, spec: TrafficPolicySpec) -> Result<Action, Problem> {
     let precondition = if_unchanged(&metadata);
     // Round-trip through a document, so that it is validated like a user's policy.
     let spec = Spec::TrafficPolicy(Box::new(spec));

@@ -32,13 +32,13 @@ pub(super) struct HistoryLog {
 
 impl HistoryLog {
     pub(super) fn record_change(&mut self, entry: HistoryEntry) {
-        self.changes_bytes += bytes(&entry);
+        self.changes_bytes += encoded_len(&entry);
         self.changes.insert(entry.revision, entry);
         while self.changes.len() > limits::HISTORY_ENTRIES_MAX
             || self.changes_bytes > limits::HISTORY_BYTES_MAX
         {
             let evicted = pop_first(&mut self.changes).expect("above a bound");
-            self.changes_bytes -= bytes(&evicted.1);
+            self.changes_bytes -= encoded_len(&evicted.1);
             self.floor = evicted.0;
         }
     }
@@ -64,7 +64,7 @@ impl HistoryLog {
     }
 
     /// The oldest revision that a revert can reach.
-    pub(super) fn floor(&self) -> Revision {
+    pub(super) fn oldest_revision(&self) -> Revision {
         self.floor
     }
 
@@ -104,7 +104,7 @@ impl HistoryLog {
     }
 
     /// For each object changed after `revision`, its first such change, which has its value then.
-    pub(super) fn undo_to(&self, revision: Revision) -> BTreeMap<Key, &ObjectChange> {
+    pub(super) fn first_changes_after(&self, revision: Revision) -> BTreeMap<Key, &ObjectChange> {
         let later = self.changes.values().rev().take_while(|entry| entry.revision > revision);
         let changes = later.flat_map(|entry| entry.changes.iter());
         changes.map(|change| (change.key.clone(), change)).collect()
@@ -153,7 +153,7 @@ mod paired {
     }
 }
 
-fn bytes(entry: &HistoryEntry) -> usize {
+fn encoded_len(entry: &HistoryEntry) -> usize {
     serde_json::to_vec(&entry.changes).expect("documents have text keys").len()
 }
 

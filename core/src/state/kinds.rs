@@ -42,7 +42,7 @@ impl KindRules {
         match kind {
             Kind::Cluster => Self {
                 count_max: limits::CLUSTERS_MAX,
-                check_write: State::check_cluster,
+                check_write: State::check_vip_ranges,
                 check_delete: State::check_cluster_unused,
                 ..Self::new(Affects::Cluster)
             },
@@ -60,7 +60,7 @@ impl KindRules {
             | Kind::TcpRoute
             | Kind::TlsRoute
             | Kind::UdpRoute => Self {
-                check_put: |_, route, _| policy::check_route(route),
+                check_put: |_, route, _| policy::check_route_namespaces(route),
                 ..Self::new(Affects::Routes)
             },
             Kind::FailoverPolicy => Self::new(Affects::Failover),

@@ -41,7 +41,7 @@ pub(crate) struct Definition {
     pub(crate) clusters: BTreeMap<ClusterName, Vec<u16>>,
     pub(crate) endpoints: Vec<HeadlessEndpoint>,
     /// All ports in export order, and the other properties of the ServiceImport.
-    pub(crate) traits: ImportProperties,
+    pub(crate) properties: ImportProperties,
     /// The clusters that export it, each with all ports that it serves.
     pub(crate) exporters: BTreeMap<ClusterName, Vec<ImportPort>>,
     pub(crate) conflicts: Vec<Conflict>,
@@ -53,11 +53,11 @@ impl Definition {
     /// Whether each caller is pinned to one endpoint. The MCS API ignores affinity for a headless
     /// service, whose name resolves directly to its endpoints.
     pub(crate) fn client_affinity(&self) -> bool {
-        !self.headless && self.traits.client_affinity_s.is_some()
+        !self.headless && self.properties.client_affinity_s.is_some()
     }
 
     /// Ports that gateways cannot proxy. Empty for a headless service, which bypasses gateways.
-    pub(crate) fn not_carried(&self) -> Vec<UnsupportedPort> {
+    pub(crate) fn unsupported_ports(&self) -> Vec<UnsupportedPort> {
         let why = |port: &ImportPort| {
             let is_unreported = || {
                 port.protocol == PortProtocol::Udp && !self.udp_clusters.contains_key(&port.port)
@@ -65,7 +65,7 @@ impl Definition {
             let old_agents = "the agents that export it are older than gateways that carry UDP";
             port.unsupported_reason().or_else(|| is_unreported().then_some(old_agents))
         };
-        let ports = self.traits.ports.iter().filter(|_| !self.headless);
+        let ports = self.properties.ports.iter().filter(|_| !self.headless);
         ports.filter_map(|port| Some(UnsupportedPort::new(port, why(port)?))).collect()
     }
 
@@ -79,14 +79,14 @@ impl Definition {
             };
             Some(UdpServicePort { name: port.name.clone(), port: port.port, clusters })
         };
-        let ports = self.traits.ports.iter().filter(|port| port.protocol == PortProtocol::Udp);
+        let ports = self.properties.ports.iter().filter(|port| port.protocol == PortProtocol::Udp);
         ports.filter_map(udp_port).collect()
     }
 
     fn exporters_of(&self, port: &ImportPort) -> Vec<ClusterName> {
         let exporters = self.exporters.iter();
-        let serving =
-            exporters.filter(|(_, served)| served.iter().any(|existing| is_same(existing, port)));
+        let serving = exporters
+            .filter(|(_, served)| served.iter().any(|existing| is_same_port(existing, port)));
         serving.map(|(cluster, _)| cluster.clone()).collect()
     }
 
@@ -114,7 +114,7 @@ pub(crate) fn merge(mut exports: Vec<ClusterExport<'_>>) -> Definition {
     let mut merged = Definition::default();
     let Some(oldest) = exports.first().cloned() else { return merged };
     merged.headless = oldest.service.headless.is_some();
-    merged.traits = traits::merge(&exports, merged.headless, &mut merged.conflicts);
+    merged.properties = traits::merge(&exports, merged.headless, &mut merged.conflicts);
     let mut accepted: Vec<(ImportPort, &ClusterName)> = Vec::new();
     for export in &exports {
         let cluster = export.cluster;
@@ -126,7 +126,7 @@ pub(crate) fn merge(mut exports: Vec<ClusterExport<'_>>) -> Definition {
         if merged.headless && export.service.headless.is_none() {
             continue;
         }
-        for port in ports(export.service) {
+        for port in declared_ports(export.service) {
             match match_port(&accepted, &port) {
                 PortMatch::Same => served.push(port),
                 PortMatch::New => {
@@ -160,7 +160,7 @@ pub(crate) fn merge(mut exports: Vec<ClusterExport<'_>>) -> Definition {
         merged.clusters.insert(cluster.clone(), numbers);
         merged.endpoints.extend(export.service.headless.iter().flatten().cloned());
     }
-    merged.traits.ports = accepted.into_iter().map(|(port, _)| port).collect();
+    merged.properties.ports = accepted.into_iter().map(|(port, _)| port).collect();
     merged.partial_ports = partial_ports(&merged);
     merged.ports.sort_by_key(|port| port.port);
     merged.endpoints.sort();
@@ -171,9 +171,9 @@ pub(crate) fn merge(mut exports: Vec<ClusterExport<'_>>) -> Definition {
 fn partial_ports(merged: &Definition) -> Vec<Conflict> {
     let conflict = |(cluster, served): (&ClusterName, &Vec<ImportPort>)| {
         let is_missing =
-            |port: &&ImportPort| !served.iter().any(|existing| is_same(existing, port));
+            |port: &&ImportPort| !served.iter().any(|existing| is_same_port(existing, port));
         let missing: Vec<String> =
-            merged.traits.ports.iter().filter(is_missing).map(describe).collect();
+            merged.properties.ports.iter().filter(is_missing).map(describe).collect();
         let message = format!(
             "cluster {cluster}: does not serve {}, which lead to other clusters only",
             missing.join(", ")
@@ -184,12 +184,12 @@ fn partial_ports(merged: &Definition) -> Vec<Conflict> {
 }
 
 /// Compares number and protocol, but not names.
-fn is_same(one: &ImportPort, other: &ImportPort) -> bool {
+fn is_same_port(one: &ImportPort, other: &ImportPort) -> bool {
     (one.port, one.protocol) == (other.port, other.protocol)
 }
 
 /// All ports that an export declares.
-fn ports(service: &ReportedService) -> Vec<ImportPort> {
+fn declared_ports(service: &ReportedService) -> Vec<ImportPort> {
     match &service.export {
         Some(export) => export.traits.ports.clone(),
         None => service.ports.iter().map(ImportPort::from).collect(),
@@ -215,7 +215,7 @@ fn match_port(accepted: &[(ImportPort, &ClusterName)], port: &ImportPort) -> Por
     let by_name =
         accepted.iter().find(|(existing, _)| port.name.is_some() && existing.name == port.name);
     if let Some((existing, owner)) = by_name
-        && !is_same(existing, port)
+        && !is_same_port(existing, port)
     {
         let is = match existing.protocol == port.protocol {
             true => existing.port.to_string(),
@@ -223,7 +223,7 @@ fn match_port(accepted: &[(ImportPort, &ClusterName)], port: &ImportPort) -> Por
         };
         return PortMatch::Conflict(format!("is {is} in {owner}, whose export is older"));
     }
-    let by_number = accepted.iter().find(|(existing, _)| is_same(existing, port));
+    let by_number = accepted.iter().find(|(existing, _)| is_same_port(existing, port));
     let Some((existing, owner)) = by_number else {
         if accepted.len() >= limits::PORTS_PER_SERVICE_MAX {
             let max = limits::PORTS_PER_SERVICE_MAX;

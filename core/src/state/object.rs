@@ -18,7 +18,7 @@ impl State {
         self.check_precondition(&key, put.precondition)?;
         let current = self.objects.get(&key);
         if current.is_some_and(|current| is_same_config(current, &put.resource)) {
-            let mut effect = self.unchanged(&key);
+            let mut effect = self.no_op_effect(&key);
             effect.warnings = self.warnings(&put.resource);
             return Ok(effect);
         }
@@ -32,7 +32,7 @@ impl State {
         let mut effect = if let Spec::Cluster(_) = put.resource.spec {
             self.put_cluster(put.resource, put.fresh_issuer, at)?
         } else {
-            self.write(put.resource, at)
+            self.write_object(put.resource, at)
         };
         effect.warnings = warnings;
         Ok(effect)
@@ -52,7 +52,7 @@ impl State {
         }
         self.check_precondition(key, precondition)?;
         (KindRules::of(key.kind).check_delete)(self, key)?;
-        let mut effect = self.remove(key);
+        let mut effect = self.remove_object(key);
         effect.warnings = self.warnings_of_removal(key);
         Ok(effect)
     }
@@ -82,7 +82,7 @@ impl State {
     /// Stores the object, sets its server-managed metadata, and returns the effect. The caller must
     /// detect no-op writes. An existing `created_at` is kept: a revert restores an object's age
     /// because the older object wins conflicts.
-    pub(super) fn write(&mut self, mut resource: Resource, at: ApplyContext) -> Effect {
+    pub(super) fn write_object(&mut self, mut resource: Resource, at: ApplyContext) -> Effect {
         let key = resource.key();
         let current = self.objects.get(&key);
         let metadata = &mut resource.metadata;
@@ -99,20 +99,20 @@ impl State {
             if before.is_some() { api::WriteOutcome::Changed } else { api::WriteOutcome::Created };
         self.objects.insert(resource);
         let verb = if before.is_some() { "changed" } else { "created" };
-        let done = written(outcome, before.clone(), after.clone());
+        let done = write_success(outcome, before.clone(), after.clone());
         let mut effect = Effect::new(done, format!("{verb} {key}"));
-        self.touch_exported(&key, &mut effect);
+        self.mark_export_changed(&key, &mut effect);
         effect.changes.push(ObjectChange { key: key.clone(), before, after });
         effect.touched.insert(key);
         effect
     }
 
-    pub(super) fn remove(&mut self, key: &Key) -> Effect {
+    pub(super) fn remove_object(&mut self, key: &Key) -> Effect {
         let current = self.objects.remove(key).expect("the caller looked the object up");
         let before = Some(current.1.to_document(None));
-        let done = written(api::WriteOutcome::Deleted, before.clone(), None);
+        let done = write_success(api::WriteOutcome::Deleted, before.clone(), None);
         let mut effect = Effect::new(done, format!("deleted {key}"));
-        self.touch_exported(key, &mut effect);
+        self.mark_export_changed(key, &mut effect);
         if key.kind == Kind::Cluster {
             self.remove_cluster(&super::cluster_name(&key.name), &mut effect);
         }
@@ -121,14 +121,14 @@ impl State {
         effect
     }
 
-    pub(super) fn unchanged(&self, key: &Key) -> Effect {
+    pub(super) fn no_op_effect(&self, key: &Key) -> Effect {
         let document = self.objects.get(key).map(|current| current.to_document(None));
-        let done = written(api::WriteOutcome::Unchanged, document.clone(), document);
+        let done = write_success(api::WriteOutcome::Unchanged, document.clone(), document);
         Effect::new(done, String::new())
     }
 }
 
-fn written(
+fn write_success(
     outcome: api::WriteOutcome,
     before: Option<Document>,
     after: Option<Document>,

@@ -41,7 +41,7 @@ impl Objects {
     }
 
     /// The join tokens with their expiry times, earliest first.
-    pub(super) fn expiring(&self) -> impl Iterator<Item = (Timestamp, &Key)> {
+    pub(super) fn tokens_by_expiry(&self) -> impl Iterator<Item = (Timestamp, &Key)> {
         // Expiry times sort before all other references.
         let references = self.by_reference.iter().map_while(|(reference, keys)| {
             if let Reference::Expiry(at) = reference { Some((*at, keys)) } else { None }
@@ -54,12 +54,12 @@ impl Objects {
     }
 
     /// The objects of a kind that changed since `before`, as pairs of old and new version.
-    pub(crate) fn since<'a>(
+    pub(crate) fn changes_since<'a>(
         &'a self,
         before: &'a Self,
         kind: Kind,
     ) -> impl Iterator<Item = (Option<&'a Resource>, Option<&'a Resource>)> {
-        let found = self.by_kind[&kind].since(&before.by_kind[&kind]);
+        let found = self.by_kind[&kind].diff_since(&before.by_kind[&kind]);
         found.into_iter().map(|it| (it.before, it.after))
     }
 

@@ -128,7 +128,7 @@ pub(super) fn check_fault_expiry(resource: &Resource, now: Timestamp) -> Result<
 }
 
 /// Rejects a parent, backend or mirror in another namespace.
-pub(super) fn check_route(route: &Resource) -> Result<(), ApplyError> {
+pub(super) fn check_route_namespaces(route: &Resource) -> Result<(), ApplyError> {
     for (field, reference) in route.references() {
         if let Reference::Service(service) = reference
             && route.metadata.namespace.as_ref() != Some(&service.namespace)

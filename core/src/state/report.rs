@@ -34,10 +34,10 @@ impl State {
         let cluster = report.cluster.clone();
         let unknown = || ApplyError::ClusterUnknown { cluster: cluster.clone() };
         let record = self.clusters.get(&cluster).ok_or_else(unknown)?;
-        check_position(record, &report)?;
+        check_report_order(record, &report)?;
         let position = Revision::new(report.epoch, report.revision);
         let resolved = resolve(record, report)?;
-        check(&cluster, record, &resolved)?;
+        check_report(&cluster, record, &resolved)?;
         Ok(self.store_report(&cluster, resolved, position, at))
     }
 
@@ -62,7 +62,7 @@ impl State {
         let before = current.unwrap_or_default();
         let after = record.virtual_ips.clone();
         let after = after.unwrap_or_default();
-        let moved = after.since(&before).into_iter().map(|moved| moved.key);
+        let moved = after.diff_since(&before).into_iter().map(|moved| moved.key);
         let shown = moved.filter(|service| self.holders.contains_key(*service));
         effect.touched.extend(shown.cloned().map(service_key));
         if was_reported != record.virtual_ips.is_some() {
@@ -120,7 +120,7 @@ fn is_same_definition(current: &ReportedService, reported: &ReportedService) -> 
         && current.headless.is_some() == reported.headless.is_some()
 }
 
-fn check_position(record: &ClusterRecord, report: &ReportChange) -> Result<(), ApplyError> {
+fn check_report_order(record: &ClusterRecord, report: &ReportChange) -> Result<(), ApplyError> {
     let cluster = report.cluster.clone();
     let position = Revision::new(report.epoch, report.revision);
     let base = report.base.map(|base| Revision::new(report.epoch, base));
@@ -149,7 +149,7 @@ fn resolve(record: &ClusterRecord, report: ReportChange) -> Result<ResolvedRepor
     };
     if let Some(both) = report.services.keys().find(|name| removals.contains(*name)) {
         let reason = "is both changed and removed".into();
-        return Err(invalid(&report.cluster, &format!("service {both}"), "removed", reason));
+        return Err(invalid_report(&report.cluster, &format!("service {both}"), "removed", reason));
     }
     let virtual_ips = report.virtual_ips.map(|changes| {
         let current = record.virtual_ips.clone().filter(|_| report.base.is_some());
@@ -167,12 +167,12 @@ fn resolve(record: &ClusterRecord, report: ReportChange) -> Result<ResolvedRepor
     Ok(ResolvedReport { namespaces, gateways, upserts, removals, virtual_ips })
 }
 
-fn check(
+fn check_report(
     cluster: &ClusterName,
     record: &ClusterRecord,
     resolved: &ResolvedReport,
 ) -> Result<(), ApplyError> {
-    let quota = |what: &str, count, max| quota(cluster, what, count, max);
+    let quota = |what: &str, count, max| check_limit(cluster, what, count, max);
     let is_stored = |name: &&ServiceName| record.services.contains_key(*name);
     let removed = resolved.removals.iter().filter(is_stored).count();
     let replaced = resolved.upserts.keys().filter(is_stored).count();
@@ -201,20 +201,23 @@ fn check(
         {
             let reason = format!("`{}` is not among the reported namespaces", service.namespace);
             let subject = format!("service {service}");
-            return Err(invalid(cluster, &subject, "namespaces", reason));
+            return Err(invalid_report(cluster, &subject, "namespaces", reason));
         }
     }
-    resolved.upserts.iter().try_for_each(|(name, service)| check_reported(cluster, name, service))
+    resolved
+        .upserts
+        .iter()
+        .try_for_each(|(name, service)| check_reported_service(cluster, name, service))
 }
 
 /// Validates one reported service. Agents omit invalid services, because one of them would get the
 /// whole report rejected.
-pub fn check_reported(
+pub fn check_reported_service(
     cluster: &ClusterName,
     name: &ServiceName,
     service: &ReportedService,
 ) -> Result<(), ApplyError> {
-    let quota = |what: &str, count, max| quota(cluster, what, count, max);
+    let quota = |what: &str, count, max| check_limit(cluster, what, count, max);
     let ports = service.ports.len();
     quota(&format!("ports of service {name}"), ports, limits::PORTS_PER_SERVICE_MAX)?;
     let labels = service.labels.iter().map(|(key, value)| key.len() + value.len()).sum();
@@ -234,7 +237,12 @@ pub fn check_reported(
     check_service(cluster, name, service)
 }
 
-fn quota(cluster: &ClusterName, what: &str, count: usize, max: usize) -> Result<(), ApplyError> {
+fn check_limit(
+    cluster: &ClusterName,
+    what: &str,
+    count: usize,
+    max: usize,
+) -> Result<(), ApplyError> {
     if count <= max {
         return Ok(());
     }
@@ -250,7 +258,7 @@ fn check_virtual_ips(
         for address in addresses {
             let subject = format!("service {service}");
             let refuse = |reason: String| {
-                Err(invalid(cluster, &subject, "virtualIps", format!("{address} {reason}")))
+                Err(invalid_report(cluster, &subject, "virtualIps", format!("{address} {reason}")))
             };
             if address.is_unspecified() || address.is_loopback() || address.is_multicast() {
                 return refuse("is no address of a service".into());
@@ -267,7 +275,7 @@ fn check_gateways(cluster: &ClusterName, gateways: &[GatewayAddress]) -> Result<
     for (at, gateway) in gateways.iter().enumerate() {
         let earlier = &gateways[..at];
         let refuse = |field, reason| {
-            Err(invalid(cluster, &format!("gateway {}", gateway.id), field, reason))
+            Err(invalid_report(cluster, &format!("gateway {}", gateway.id), field, reason))
         };
         let is_unreachable = |to: SocketAddr| to.ip().is_unspecified() || to.port() == 0;
         let udp = gateway.address;
@@ -302,17 +310,17 @@ fn check_service(
         let place = |port: &ServicePort| (port.app_protocol.transport(), port.port);
         if earlier.iter().any(|other| place(other) == place(port)) {
             let reason = format!("port {} is stated twice", port.port);
-            return Err(invalid(cluster, &subject, &format!("ports[{at}].port"), reason));
+            return Err(invalid_report(cluster, &subject, &format!("ports[{at}].port"), reason));
         }
         let field = format!("ports[{at}].name");
         match &port.name {
             None if service.ports.len() > 1 => {
                 let reason = "a service of several ports names each of them".into();
-                return Err(invalid(cluster, &subject, &field, reason));
+                return Err(invalid_report(cluster, &subject, &field, reason));
             }
             Some(name) if earlier.iter().any(|other| other.name.as_ref() == Some(name)) => {
                 let reason = format!("`{name}` names two ports");
-                return Err(invalid(cluster, &subject, &field, reason));
+                return Err(invalid_report(cluster, &subject, &field, reason));
             }
             Some(_) | None => {}
         }
@@ -320,12 +328,12 @@ fn check_service(
     let mut endpoints = service.headless.iter().flatten().enumerate();
     if let Some((at, endpoint)) = endpoints.find(|(_, endpoint)| endpoint.cluster != *cluster) {
         let reason = format!("`{}` is another cluster", endpoint.cluster);
-        return Err(invalid(cluster, &subject, &format!("headless[{at}].cluster"), reason));
+        return Err(invalid_report(cluster, &subject, &format!("headless[{at}].cluster"), reason));
     }
     Ok(())
 }
 
-fn invalid(cluster: &ClusterName, subject: &str, field: &str, reason: String) -> ApplyError {
+fn invalid_report(cluster: &ClusterName, subject: &str, field: &str, reason: String) -> ApplyError {
     let subject = subject.into();
     let field = field.into();
     ApplyError::ReportInvalid { cluster: cluster.clone(), subject, field, reason }

@@ -27,13 +27,13 @@ impl State {
     }
 
     /// Whether a snapshot of this revision has changes that the state lost.
-    pub fn has_lost(&self, revision: Revision) -> bool {
+    pub fn has_lost_revision(&self, revision: Revision) -> bool {
         revision.epoch < self.revision.epoch
             && self.restored_from.is_some_and(|kept| kept < revision)
     }
 
     /// Call after the `Action::Refound` of a recovery, with the nodes that it removed.
-    pub fn dismiss(&mut self, lost: Vec<Member>, now: Timestamp) {
+    pub fn record_lost_nodes(&mut self, lost: Vec<Member>, now: Timestamp) {
         if self.agreed >= Format::EIGHTH {
             self.dismissed.retain(|(_, since)| since.age(now) < limits::DISMISSAL_TIME_MAX);
             self.dismissed.extend(lost.into_iter().map(|member| (member, now)));
@@ -41,7 +41,7 @@ impl State {
     }
 
     /// Removed nodes that must be stopped if they return, because they could form their own quorum.
-    pub fn dismissed(&self, now: Timestamp) -> impl Iterator<Item = &Member> {
+    pub fn nodes_to_fence(&self, now: Timestamp) -> impl Iterator<Item = &Member> {
         let is_reused = |lost: &Member| self.members().any(|it| it.address == lost.address);
         let recent = self.dismissed.iter().filter(move |(lost, since)| {
             since.age(now) < limits::DISMISSAL_TIME_MAX && !is_reused(lost)

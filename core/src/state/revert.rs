@@ -14,7 +14,7 @@ impl State {
     /// Clusters are reverted but never created or deleted, because the history has no CA keys. Join
     /// tokens are skipped, so that a used token cannot become valid again.
     pub(super) fn revert(&mut self, to: Revision, at: ApplyContext) -> Result<Effect, ApplyError> {
-        let oldest = self.history.floor();
+        let oldest = self.history.oldest_revision();
         if to < oldest {
             return Err(ApplyError::RevisionCompacted { revision: to, oldest });
         }
@@ -23,7 +23,7 @@ impl State {
         }
         let undo: Vec<(Key, Option<Document>)> = self
             .history
-            .undo_to(to)
+            .first_changes_after(to)
             .into_iter()
             .filter(|(key, _)| key.kind.is_writable())
             .map(|(key, change)| (key, change.before.clone()))
@@ -48,7 +48,7 @@ impl State {
             total.warnings.push(format!("{key} stays: delete it manually to remove it"));
             return;
         }
-        let effect = self.remove(key);
+        let effect = self.remove_object(key);
         total.merge(effect);
     }
 
@@ -77,7 +77,7 @@ impl State {
         }
         match (KindRules::of(key.kind).check_write)(self, &resource) {
             Ok(()) => {
-                let effect = self.write(resource, at);
+                let effect = self.write_object(resource, at);
                 total.merge(effect);
             }
             Err(refused) => {
@@ -88,7 +88,7 @@ impl State {
 
     /// The write that undoes only the change made at `revision`. The object must not have changed
     /// since. The result is a plain put or delete, which nodes of every release can apply.
-    pub fn undo(&self, revision: Revision) -> Result<Action, Problem> {
+    pub fn plan_undo(&self, revision: Revision) -> Result<Action, Problem> {
         let change = self.single_change(revision)?;
         let current = self.objects.get(&change.key);
         let left = change.after.clone().map(Document::into_resource).transpose()?;
@@ -119,7 +119,7 @@ impl State {
 
     /// The only object change of a revision, if it can be undone.
     fn single_change(&self, revision: Revision) -> Result<&ObjectChange, Problem> {
-        let oldest = self.history.floor();
+        let oldest = self.history.oldest_revision();
         if revision > self.revision {
             return Err(ApplyError::RevisionUnknown { revision, newest: self.revision }.into());
         }

@@ -94,7 +94,7 @@ impl RolloutRecord {
     /// A rule's weights at the current step. The other backends share the rest in their old ratio.
     fn step_weights(&self, before: &[BackendRef]) -> Vec<BackendRef> {
         let percent = u64::from(self.percent());
-        let others = before.iter().filter(|backend| !is_same(backend, &self.to));
+        let others = before.iter().filter(|backend| !is_same_backend(backend, &self.to));
         let others: Vec<&BackendRef> = others.collect();
         let total: u64 = others.iter().map(|backend| u64::from(backend.weight)).sum();
         let rest = others.iter().map(|backend| u64::from(backend.weight) * (100 - percent));
@@ -127,12 +127,12 @@ fn greatest_common_divisor(one: u64, other: u64) -> u64 {
     if other == 0 { one } else { greatest_common_divisor(other, one % other) }
 }
 
-fn is_same(one: &BackendRef, other: &BackendRef) -> bool {
+fn is_same_backend(one: &BackendRef, other: &BackendRef) -> bool {
     one.name == other.name && one.cluster == other.cluster
 }
 
 fn weights_by_name(backends: &[BackendRef]) -> BTreeMap<ResourceName, u32> {
-    backends.iter().map(|backend| (backend.share_name(), backend.weight)).collect()
+    backends.iter().map(|backend| (backend.shift_name(), backend.weight)).collect()
 }
 
 impl State {
@@ -156,7 +156,7 @@ impl State {
             route.is_some_and(|route| has_parent(&route, service))
         };
         let own = format!("{ACTOR}{service}");
-        let later = self.entries().take_while(|entry| entry.revision > rollout.began);
+        let later = self.history_entries().take_while(|entry| entry.revision > rollout.began);
         let by = later.filter(|entry| entry.actor != own).find(|entry| {
             entry.changes.iter().any(|it| routes_it(&it.before) || routes_it(&it.after))
         });
@@ -170,7 +170,7 @@ impl State {
     }
 
     /// Builds the command for a user's request to pause, resume or stop a service's rollout.
-    pub fn steer(
+    pub fn control_action(
         &self,
         service: &ServiceName,
         steer: RolloutControl,
@@ -185,9 +185,9 @@ impl State {
         if let Some(scope) = &rollout.scope {
             return self.has_step_weights(rollout, scope);
         }
-        let current = self.single_rule(service);
+        let current = self.single_rule_backends(service);
         current.is_ok_and(|current| {
-            serving(&current) == serving(&rollout.step_weights(&rollout.before))
+            active_weights(&current) == active_weights(&rollout.step_weights(&rollout.before))
         })
     }
 
@@ -216,9 +216,9 @@ impl State {
     ) -> Result<Effect, ApplyError> {
         self.check_new_rollout(parent, &plan)?;
         let makes_route = self.only_route(parent)?.is_none();
-        let before = self.single_rule(parent)?;
+        let before = self.single_rule_backends(parent)?;
         let mut rollout = RolloutRecord::new(parent, to, plan, before, at);
-        if !has_others(&rollout.before, &rollout.to) {
+        if !has_other_backends(&rollout.before, &rollout.to) {
             return Err(nothing_to_move(parent, &rollout.to));
         }
         self.make_room_for_rollout(parent)?;
@@ -239,7 +239,7 @@ impl State {
         at: ApplyContext,
     ) -> Result<Effect, ApplyError> {
         if let Some(scope) = &rollout.scope {
-            return Ok(self.rewrite_rules(scope.step(rollout), &[], &[], at).audited());
+            return Ok(self.rewrite_rules(scope.step_backends(rollout), &[], &[], at).audited());
         }
         let backends = rollout.step_weights(&rollout.before);
         Ok(self.split_traffic(parent, &weights_by_name(&backends), backends, at)?.audited())
@@ -261,7 +261,7 @@ impl State {
         Ok(())
     }
 
-    pub(super) fn steer_rollout(
+    pub(super) fn transition_rollout(
         &mut self,
         parent: &ServiceName,
         began: Revision,
@@ -284,7 +284,7 @@ impl State {
                 }
                 (rollout.step, rollout.since) = (step, at.proposed_at);
                 // A rollback keeps a route that a user has edited.
-                let is_ours = self.is_untouched(&rollout);
+                let is_ours = self.owns_unedited_route(&rollout);
                 let effect = self.apply_step(parent, &rollout, at)?;
                 rollout.made = is_ours.then_some(at.revision);
                 let what = format!("gets {}%", rollout.percent());
@@ -345,7 +345,7 @@ impl State {
     }
 
     /// Whether the rollout created its route and nobody has edited it since.
-    fn is_untouched(&self, rollout: &RolloutRecord) -> bool {
+    fn owns_unedited_route(&self, rollout: &RolloutRecord) -> bool {
         let current = self.objects.get(&rollout.route);
         let version = current.and_then(|current| current.metadata.resource_version);
         rollout.made.is_some() && version == rollout.made
@@ -361,8 +361,8 @@ impl State {
         if let Some(scope) = &rollout.scope {
             return Ok(self.restore_rules(parent, scope, at).audited());
         }
-        if self.is_untouched(rollout) {
-            return Ok(self.remove(&rollout.route).audited());
+        if self.owns_unedited_route(rollout) {
+            return Ok(self.remove_object(&rollout.route).audited());
         }
         let before = rollout.before.clone();
         Ok(self.split_traffic(parent, &weights_by_name(&before), before, at)?.audited())
@@ -410,7 +410,7 @@ impl RolloutRecord {
 }
 
 /// The backends with a non-zero weight, sorted for comparison.
-fn serving(backends: &[BackendRef]) -> Vec<(&ResourceName, Option<&ClusterName>, u32)> {
+fn active_weights(backends: &[BackendRef]) -> Vec<(&ResourceName, Option<&ClusterName>, u32)> {
     let serving = backends.iter().filter(|backend| backend.weight > 0);
     let mut serving: Vec<_> =
         serving.map(|it| (&it.name, it.cluster.as_ref(), it.weight)).collect();
@@ -419,12 +419,12 @@ fn serving(backends: &[BackendRef]) -> Vec<(&ResourceName, Option<&ClusterName>,
 }
 
 /// Whether any backend but `to` gets traffic.
-fn has_others(backends: &[BackendRef], to: &BackendRef) -> bool {
-    backends.iter().any(|current| current.weight > 0 && !is_same(current, to))
+fn has_other_backends(backends: &[BackendRef], to: &BackendRef) -> bool {
+    backends.iter().any(|current| current.weight > 0 && !is_same_backend(current, to))
 }
 
 fn nothing_to_move(parent: &ServiceName, to: &BackendRef) -> ApplyError {
-    let reason = format!("nobody but {} gets its traffic", to.share_name());
+    let reason = format!("nobody but {} gets its traffic", to.shift_name());
     shift_error(parent, reason, "name the backend that is to take over")
 }
 
@@ -434,7 +434,7 @@ fn start_summary(parent: &ServiceName, rollout: &RolloutRecord) -> String {
 }
 
 fn history_summary(parent: &ServiceName, rollout: &RolloutRecord, what: &str) -> String {
-    format!("rollout of {parent} to {} {what}", rollout.to.share_name())
+    format!("rollout of {parent} to {} {what}", rollout.to.shift_name())
 }
 
 fn no_active_rollout(parent: &ServiceName) -> ApplyError {

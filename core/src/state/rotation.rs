@@ -103,9 +103,9 @@ pub fn ca_name(cluster: Option<&ClusterName>) -> String {
 
 impl State {
     /// The CAs of a cluster, or of the control plane.
-    pub fn authority(&self, cluster: Option<&ClusterName>) -> Option<DomainCas<'_>> {
+    pub fn cas(&self, cluster: Option<&ClusterName>) -> Option<DomainCas<'_>> {
         match cluster {
-            Some(name) => self.cluster(name).map(|view| view.authority()),
+            Some(name) => self.cluster(name).map(|view| view.cas()),
             None => self.federation().map(|federation| DomainCas {
                 issuer: &federation.issuer,
                 rotation: federation.rotation.as_ref(),
@@ -114,47 +114,47 @@ impl State {
     }
 
     /// The CAs of the control plane, then those of each cluster.
-    pub fn authorities(&self) -> impl Iterator<Item = (Option<&ClusterName>, DomainCas<'_>)> {
-        let own = self.authority(None).map(|authority| (None, authority));
-        own.into_iter().chain(self.clusters().map(|view| (Some(view.name), view.authority())))
+    pub fn all_cas(&self) -> impl Iterator<Item = (Option<&ClusterName>, DomainCas<'_>)> {
+        let own = self.cas(None).map(|authority| (None, authority));
+        own.into_iter().chain(self.clusters().map(|view| (Some(view.name), view.cas())))
     }
 
     /// The id of the current sealing key; `None` for the federation's first one.
-    pub fn seal(&self) -> Option<&str> {
+    pub fn sealing_key_id(&self) -> Option<&str> {
         self.federation()?.issuer.seal.as_deref()
     }
 
-    pub(super) fn check_seal(&self, issuer: &SealedCa) -> Result<(), ApplyError> {
-        if issuer.seal.as_deref() == self.seal() {
+    pub(super) fn check_sealing_key(&self, issuer: &SealedCa) -> Result<(), ApplyError> {
+        if issuer.seal.as_deref() == self.sealing_key_id() {
             return Ok(());
         }
         let reason = "the sealing key was replaced at the same moment".into();
         Err(ApplyError::Rotation { reason, hint: "run the command again" })
     }
 
-    pub(super) fn rotate(
+    pub(super) fn rotate_ca(
         &mut self,
         cluster: Option<&ClusterName>,
         order: RotationAction,
         at: ApplyContext,
     ) -> Result<Effect, ApplyError> {
         if let RotationAction::Request(new) | RotationAction::Distribute(new) = &order {
-            self.check_seal(new)?;
+            self.check_sealing_key(new)?;
         }
         let name = ca_name(cluster);
-        let cas = self.authority(cluster).ok_or_else(|| match cluster {
+        let cas = self.cas(cluster).ok_or_else(|| match cluster {
             Some(cluster) => ApplyError::ClusterUnknown { cluster: cluster.clone() },
             None => ApplyError::Rotation { reason: format!("{name} does not exist"), hint: "wait" },
         })?;
-        let RotationResult { summary, issuer, other } = step(cas, order, &name)?;
+        let RotationResult { summary, issuer, other } = apply_rotation(cas, order, &name)?;
         let rotation = other.map(|(phase, other)| CaRotation { phase, since: at.revision, other });
-        self.set_authority(cluster, issuer, rotation);
+        self.set_cas(cluster, issuer, rotation);
         let mut effect = Effect::new(Success::Accepted, summary).audited();
         effect.touched.extend(cluster.map(cluster_key));
         Ok(effect)
     }
 
-    pub(super) fn reseal(&mut self, reseal: Reseal) -> Result<Effect, ApplyError> {
+    pub(super) fn reseal_ca_keys(&mut self, reseal: Reseal) -> Result<Effect, ApplyError> {
         let changed = |what: &str| ApplyError::Rotation {
             reason: format!("{what} changed while the sealing key was being replaced"),
             hint: "run the command again",
@@ -168,19 +168,19 @@ impl State {
             Ok(SealedCa { sealed_key: sealed_key.clone(), seal, ..issuer.clone() })
         };
         let mut all = Vec::new();
-        for (cluster, authority) in self.authorities() {
+        for (cluster, authority) in self.all_cas() {
             let rotation = authority.rotation.map(|rotation| {
                 resealed(&rotation.other).map(|other| CaRotation { other, ..rotation.clone() })
             });
             all.push((cluster.cloned(), resealed(authority.issuer)?, rotation.transpose()?));
         }
         for (cluster, issuer, rotation) in all {
-            self.set_authority(cluster.as_ref(), issuer, rotation);
+            self.set_cas(cluster.as_ref(), issuer, rotation);
         }
         Ok(Effect::new(Success::Accepted, "replaced the sealing key".into()).audited())
     }
 
-    fn set_authority(
+    fn set_cas(
         &mut self,
         cluster: Option<&ClusterName>,
         issuer: SealedCa,
@@ -204,7 +204,7 @@ struct RotationResult {
     other: Option<(RotationPhase, SealedCa)>,
 }
 
-fn step(
+fn apply_rotation(
     cas: DomainCas<'_>,
     order: RotationAction,
     name: &str,

@@ -41,7 +41,7 @@ impl State {
         }
         Some(ServiceStatus {
             dns_name: dns_name(service),
-            not_carried: definition.not_carried(),
+            not_carried: definition.unsupported_ports(),
             headless: definition.headless,
             client_affinity: definition.client_affinity(),
             ports: definition.all_ports(),
@@ -216,7 +216,7 @@ impl State {
     }
 
     /// If `key` is a ServiceExport, marks the service of the same name as changed.
-    pub(super) fn touch_exported(&self, key: &Key, effect: &mut Effect) {
+    pub(super) fn mark_export_changed(&self, key: &Key, effect: &mut Effect) {
         let (Kind::ServiceExport, Some(namespace)) = (key.kind, &key.namespace) else { return };
         let service = ServiceName::new(namespace.clone(), key.name.clone());
         if self.holders.contains_key(&service) {
@@ -255,13 +255,13 @@ impl State {
             let is_defined = self.holders.contains_key(&service);
             let ports = if needs_one { definition.port_numbers() } else { BTreeSet::new() };
             for table in self.gateway_ports.values_mut() {
-                if table.set(&service, &ports, now) {
+                if table.reconcile_ports(&service, &ports, now) {
                     changed.insert(service.clone());
                 }
             }
             for (table, capacity) in self.vips.values_mut().zip(&capacities) {
                 let differs = if needs_one {
-                    table.bind(&service, *capacity, now)
+                    table.allocate(&service, *capacity, now)
                 } else if is_defined {
                     table.stop_waiting(&service)
                 } else {

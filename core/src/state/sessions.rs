@@ -43,11 +43,11 @@ impl RevokedSessions {
 
 impl State {
     /// Whether an unexpired session was signed out.
-    pub fn is_session_ended(&self, id: &str, expires: Timestamp) -> bool {
+    pub fn is_session_revoked(&self, id: &str, expires: Timestamp) -> bool {
         self.ended.contains(id, expires)
     }
 
-    pub(super) fn end_session(&mut self, id: String, expires: Timestamp) -> Effect {
+    pub(super) fn revoke_session(&mut self, id: String, expires: Timestamp) -> Effect {
         if self.ended.contains(&id, expires) {
             return Effect::new(Success::Accepted, String::new());
         }

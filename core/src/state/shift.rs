@@ -20,7 +20,7 @@ pub use service::ShiftProposal;
 
 impl State {
     /// Whether the names in `weights` are clusters that export the service, rather than services.
-    pub fn names_clusters(
+    pub fn is_cluster_split(
         &self,
         parent: &ServiceName,
         weights: &BTreeMap<ResourceName, u32>,
@@ -43,7 +43,7 @@ impl State {
         parent: &ServiceName,
         weights: &BTreeMap<ResourceName, u32>,
     ) -> Vec<BackendRef> {
-        let is_of_clusters = self.names_clusters(parent, weights);
+        let is_of_clusters = self.is_cluster_split(parent, weights);
         let share = |(name, weight): (&ResourceName, &u32)| match is_of_clusters {
             true => BackendRef::in_cluster(parent, name, *weight),
             false => BackendRef::new(name.clone(), *weight),

@@ -165,11 +165,11 @@ fn a_service_can_be_split_between_the_clusters_that_export_it() {
     }
     let parent = "books/reviews".parse().expect("a service");
     let named = |names: [&str; 2]| names.map(|name| (name.parse().expect("a name"), 1)).into();
-    assert!(session.state.names_clusters(&parent, &named(["east", "west"])));
-    assert!(!session.state.names_clusters(&parent, &named(["east", "reviews"])));
+    assert!(session.state.is_cluster_split(&parent, &named(["east", "west"])));
+    assert!(!session.state.is_cluster_split(&parent, &named(["east", "reviews"])));
     session.run("shift-clusters books/reviews west=90 east=10");
     let backends = session.state.default_backends(&parent).expect("one route");
-    let reported = backends.iter().map(|it| (it.share_name().to_string(), it.weight));
+    let reported = backends.iter().map(|it| (it.shift_name().to_string(), it.weight));
     assert_eq!(reported.collect::<Vec<_>>(), [("east".into(), 10), ("west".into(), 90)]);
     assert_eq!(codec::encode(&session.state)[0], Format::FOURTH.number());
 }
@@ -262,7 +262,7 @@ fn a_preview_matches_apply_and_changes_nothing() {
     let action = Action::SetDrained { cluster: "east".parse().expect("a name"), drained: true };
     let command = Command { now: session.now, actor: "t".into(), reason: None, action };
     let before = session.state.clone();
-    let (_, preview) = session.state.preview(command.clone());
+    let (_, preview) = session.state.dry_run(command.clone());
     assert_eq!(session.state, before);
     assert_eq!(preview, session.state.apply(2, command));
 }

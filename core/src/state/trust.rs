@@ -125,7 +125,7 @@ impl State {
 
     /// Validates a join token at `now` without redeeming it, so that an invalid one is rejected
     /// before a command is proposed.
-    pub fn check_token(
+    pub fn check_join_token(
         &self,
         name: &ResourceName,
         secret_hash: &str,
@@ -169,7 +169,7 @@ impl State {
     }
 
     /// This also ends all web UI sessions, whose keys are derived from the token.
-    pub(super) fn replace_token(&mut self, admin_token_hash: String) -> Effect {
+    pub(super) fn replace_admin_token(&mut self, admin_token_hash: String) -> Effect {
         // No token exists before bootstrap.
         if let Some(federation) = &mut self.federation {
             federation.admin_token_hash = admin_token_hash;
@@ -228,15 +228,15 @@ impl State {
         Ok(Effect::new(Success::Accepted, format!("removed member {name}")).audited())
     }
 
-    pub(super) fn restore(&mut self, member: Member) -> Effect {
+    pub(super) fn reset_membership(&mut self, member: Member) -> Effect {
         // Older releases cannot read retired ids. This command is never in a log, so no other
-        // release applies it with a different `Format::OWN`.
+        // release applies it with a different `Format::CURRENT`.
         if self.stored_format() < Format::THIRD {
             self.agreed = Format::CURRENT;
         }
         let others = self.members.keys().filter(|raft_id| **raft_id != member.raft_id);
         self.last_gone = others.fold(self.last_gone, |last, raft_id| last.max(*raft_id));
-        self.forget_agents();
+        self.clear_joined_by();
         let summary = format!("began anew with member {} alone", member.name);
         self.members = BTreeMap::from([(member.raft_id, member)]);
         Effect::new(Success::Accepted, summary).audited()
@@ -286,7 +286,7 @@ impl State {
             metadata: Metadata::new(None, name.clone()),
             spec: Spec::JoinToken(JoinTokenSpec { used_at: None, ..spec }),
         };
-        let mut effect = self.write(resource, at);
+        let mut effect = self.write_object(resource, at);
         effect.summary = format!("created JoinToken {name} for {whom}");
         effect.touched.extend(pruned);
         Ok(effect)
@@ -297,10 +297,12 @@ impl State {
         redeem: RedeemToken,
         at: ApplyContext,
     ) -> Result<Effect, ApplyError> {
-        let mut spec = self.check_token(&redeem.name, &redeem.secret_hash, at.proposed_at)?.clone();
+        let mut spec =
+            self.check_join_token(&redeem.name, &redeem.secret_hash, at.proposed_at)?.clone();
         spec.used_at = Some(at.proposed_at);
         let metadata = Metadata::new(None, redeem.name.clone());
-        let mut effect = self.write(Resource { metadata, spec: Spec::JoinToken(spec.clone()) }, at);
+        let mut effect =
+            self.write_object(Resource { metadata, spec: Spec::JoinToken(spec.clone()) }, at);
         effect.summary = format!("redeemed JoinToken {} for {}", redeem.name, redeem.instance);
         effect.success = Success::Redeemed(spec);
         Ok(effect)
@@ -309,7 +311,7 @@ impl State {
     /// Deletes tokens that expired long ago. They are kept until then so that a late client learns
     /// whether its token was used or has expired.
     fn prune_tokens(&mut self, now: Timestamp) -> Vec<Key> {
-        let tokens = self.objects.expiring();
+        let tokens = self.objects.tokens_by_expiry();
         let ended = tokens.take_while(|(at, _)| at.plus(limits::JOIN_TOKEN_TTL_MAX) <= now);
         let gone: Vec<Key> = ended.map(|(_, key)| key.clone()).collect();
         for key in &gone {

@@ -84,7 +84,7 @@ impl Allocator<PortKey> {
 
     /// Binds the `wanted` ports and releases the service's others. Returns whether anything
     /// changed.
-    pub(super) fn set(
+    pub(super) fn reconcile_ports(
         &mut self,
         service: &ServiceName,
         wanted: &BTreeSet<u16>,
@@ -100,7 +100,7 @@ impl Allocator<PortKey> {
         }
         for port in wanted {
             let key = PortKey { service: service.clone(), port: *port };
-            changed |= self.bind(&key, u64::from(limits::GATEWAY_PORTS_MAX), now);
+            changed |= self.allocate(&key, u64::from(limits::GATEWAY_PORTS_MAX), now);
         }
         changed
     }
@@ -154,8 +154,8 @@ impl<K: Ord + Clone> Allocator<K> {
     }
 
     /// The keys whose bindings changed since `before`.
-    pub(super) fn since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = &'a K> {
-        self.bindings.since(&before.bindings).into_iter().map(|binding| binding.key)
+    pub(super) fn changed_keys<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = &'a K> {
+        self.bindings.diff_since(&before.bindings).into_iter().map(|binding| binding.key)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -171,7 +171,7 @@ impl<K: Ord + Clone> Allocator<K> {
     }
 
     /// Allocates a number if the key has none. Returns whether anything changed.
-    pub(super) fn bind(&mut self, key: &K, capacity: u64, now: Timestamp) -> bool {
+    pub(super) fn allocate(&mut self, key: &K, capacity: u64, now: Timestamp) -> bool {
         if let Some(binding) = self.bindings.get_mut(key) {
             let Some(since) = binding.released_at.take() else { return false };
             self.resting.remove(&(since, key.clone()));
@@ -232,7 +232,7 @@ impl<K: Ord + Clone> Allocator<K> {
         self.starved.remove(key)
     }
 
-    pub(super) fn rebuild(&mut self) {
+    pub(super) fn rebuild_indexes(&mut self) {
         self.used = self.bindings.values().map(|binding| (binding.number, ())).collect();
         let quarantined = self
             .bindings

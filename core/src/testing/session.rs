@@ -97,7 +97,7 @@ impl StateFixture {
             "problems" => self.problems(words[0]),
             "told" => {
                 let resource = self.state.resource(&key(&words)).expect("it exists");
-                format_problems(&crate::compile::problems::of(&self.state, resource))
+                format_problems(&crate::compile::problems::find(&self.state, resource))
             }
             "raft-ids" => self.raft_ids(&words),
             "check-shift" => {
@@ -121,13 +121,13 @@ impl StateFixture {
             "steer" => {
                 let steer = RolloutControl::ALL.into_iter().find(|it| it.as_str() == words[1]);
                 let service = words[0].parse().expect("a service");
-                match self.state.steer(&service, steer.expect("a word for rollouts")) {
+                match self.state.control_action(&service, steer.expect("a word for rollouts")) {
                     Ok(action) => self.apply(action).to_string(),
                     Err(refused) => DisplayProblem(&Problem::from(refused)).to_string(),
                 }
             }
             "fault" => self.fault(rest),
-            "undo" => match self.state.undo(words[0].parse().expect("a revision")) {
+            "undo" => match self.state.plan_undo(words[0].parse().expect("a revision")) {
                 Ok(action) => self.apply(action).to_string(),
                 Err(problem) => DisplayProblem(&problem).to_string(),
             },
@@ -169,12 +169,12 @@ impl StateFixture {
     fn routes(&self, service: &str) -> String {
         let service: ServiceName = service.parse().expect("a service");
         let mut text = String::new();
-        let routes = Kind::of(Category::Route).flat_map(|kind| self.state.resources(kind));
+        let routes = Kind::in_category(Category::Route).flat_map(|kind| self.state.resources(kind));
         for route in routes.filter(|it| it.parents().iter().any(|it| it.name == service.name)) {
             let ports = route.parents().iter().filter_map(|parent| parent.port);
             let ports: String = ports.map(|port| format!(" :{port}")).collect();
             for (index, backends) in route.spec.backends().into_iter().enumerate() {
-                let share = |it: &BackendRef| format!(" {}={}", it.share_name(), it.weight);
+                let share = |it: &BackendRef| format!(" {}={}", it.shift_name(), it.weight);
                 let shares: String = backends.iter().map(share).collect();
                 text += &format!("{}{ports} rule {index}:{shares}\n", route.key());
             }
@@ -188,8 +188,8 @@ impl StateFixture {
         let service = service.parse().expect("a service");
         let request = || serde_json::from_str(argument).expect("a request");
         let actions = match argument {
-            "stop" => self.state.stop_faults(&service),
-            _ => self.state.start_fault(&service, &request(), self.now),
+            "stop" => self.state.plan_fault_stop(&service),
+            _ => self.state.plan_fault_start(&service, &request(), self.now),
         };
         let applied = |action| self.apply(action).to_string().trim_end().to_owned() + "\n";
         match actions {
@@ -202,12 +202,15 @@ impl StateFixture {
         let Some(document) = self.state.get(key) else { return format!("no {key}") };
         let Document { metadata, spec, status, .. } = document;
         if let (Kind::Service, Some(status)) = (key.kind, status) {
-            return service(&serde_json::from_value(status).expect("a ServiceStatus"));
+            return format_service(&serde_json::from_value(status).expect("a ServiceStatus"));
         }
         let generation = metadata.generation.unwrap_or_default();
         let version = metadata.resource_version.unwrap_or_default();
         let created = metadata.created_at.unwrap_or_default();
-        format!("generation {generation}, version {version}, created {created}\n{}", flow(&spec))
+        format!(
+            "generation {generation}, version {version}, created {created}\n{}",
+            flow_yaml(&spec)
+        )
     }
 
     fn list(&self, words: &[&str]) -> String {
@@ -228,7 +231,7 @@ impl StateFixture {
             }
             for change in entry.changes {
                 let show = |document: Option<Document>| {
-                    document.map_or_else(|| "nothing".into(), |document| flow(&document.spec))
+                    document.map_or_else(|| "nothing".into(), |document| flow_yaml(&document.spec))
                 };
                 text += &format!("  - {}\n  + {}\n", show(change.before), show(change.after));
             }
@@ -257,10 +260,10 @@ impl StateFixture {
                     && items.iter().any(Value::is_object)
                 {
                     text += &format!("  {name}:\n");
-                    let items = items.iter().map(|item| format!("    - {}\n", flow(item)));
+                    let items = items.iter().map(|item| format!("    - {}\n", flow_yaml(item)));
                     text += &items.collect::<String>();
                 } else if !value.is_null() {
-                    text += &format!("  {name}: {}\n", flow(value));
+                    text += &format!("  {name}: {}\n", flow_yaml(value));
                 }
             }
         }
@@ -507,7 +510,7 @@ fn object_of(ports: &[ServicePort], words: &[&str]) -> ReportedExport {
         let pair = || -> (String, String) { pair().expect("KEY:VALUE") };
         match name {
             "since" => since = Timestamp::from_unix_ms(1_000 * number(value)),
-            "port" => traits.ports.push(stated_port(value)),
+            "port" => traits.ports.push(import_port(value)),
             "affinity" => traits.client_affinity_s = value.parse().ok(),
             "family" => traits.ip_families.push(parse_enum(value)),
             "label" => traits.labels.extend([pair()]),
@@ -520,7 +523,7 @@ fn object_of(ports: &[ServicePort], words: &[&str]) -> ReportedExport {
     ReportedExport { since, traits }
 }
 
-fn stated_port(text: &str) -> ImportPort {
+fn import_port(text: &str) -> ImportPort {
     let parts: Vec<&str> = text.split(':').collect();
     let (name, protocol, number, app) = match parts[..] {
         [name, protocol, number] => (name, protocol, number, None),
@@ -592,7 +595,7 @@ fn time(text: &str) -> Duration {
     duration::parse(text).expect("a duration")
 }
 
-fn service(status: &ServiceStatus) -> String {
+fn format_service(status: &ServiceStatus) -> String {
     let port = |port: &ServicePort| {
         let name = port.name.as_ref().map(|name| format!("{name}:")).unwrap_or_default();
         format!("{name}{}:{}", port.app_protocol.as_str(), port.port)
@@ -619,16 +622,18 @@ fn service(status: &ServiceStatus) -> String {
 }
 
 /// Formats a value in YAML flow style, with sorted keys and without nulls.
-fn flow(value: &Value) -> String {
+fn flow_yaml(value: &Value) -> String {
     match value {
         Value::Object(map) => {
             let sorted: BTreeMap<_, _> = map.iter().filter(|(_, value)| !value.is_null()).collect();
-            let items: Vec<String> =
-                sorted.into_iter().map(|(key, value)| format!("{key}: {}", flow(value))).collect();
+            let items: Vec<String> = sorted
+                .into_iter()
+                .map(|(key, value)| format!("{key}: {}", flow_yaml(value)))
+                .collect();
             format!("{{{}}}", items.join(", "))
         }
         Value::Array(items) => {
-            format!("[{}]", items.iter().map(flow).collect::<Vec<_>>().join(", "))
+            format!("[{}]", items.iter().map(flow_yaml).collect::<Vec<_>>().join(", "))
         }
         Value::String(text) => text.clone(),
         Value::Null | Value::Bool(_) | Value::Number(_) => value.to_string(),

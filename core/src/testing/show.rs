@@ -43,14 +43,16 @@ impl ViewFixture {
             ["flow", from, ref rest @ ..] => self.flow(from, rest),
             ["link", from, to, ref rest @ ..] => self.link(from, to, rest),
             ["calm"] => self.metrics = ViewMetrics::default(),
-            ["finds", cluster, level, ref rest @ ..] => self.finds(cluster, level, &rest.join(" ")),
+            ["finds", cluster, level, ref rest @ ..] => {
+                self.add_finding(cluster, level, &rest.join(" "))
+            }
             ["look"] => {
-                let picture = self.picture();
+                let picture = self.federation_view();
                 self.since.observe(&picture);
             }
             ["overview"] => return self.overview(),
             ["clusters", ref query @ ..] => {
-                return match self.picture().clusters(&parse(&query.join("&"))) {
+                return match self.federation_view().clusters(&parse(&query.join("&"))) {
                     Ok(found) => found.items.iter().map(card).collect(),
                     Err(problem) => problem.to_string(),
                 };
@@ -65,7 +67,7 @@ impl ViewFixture {
         String::new()
     }
 
-    fn picture(&self) -> FederationView {
+    fn federation_view(&self) -> FederationView {
         let catalog = Arc::new(Catalog::new(&self.session.state, &Catalog::default()));
         FederationView::new(catalog, self.liveness.clone(), self.metrics.clone(), self.session.now)
     }
@@ -118,7 +120,7 @@ impl ViewFixture {
     }
 
     /// `finds CLUSTER LEVEL ABOUT: TEXT: FIX`, or `finds CLUSTER clock MILLISECONDS`
-    fn finds(&mut self, cluster: &str, level: &str, text: &str) {
+    fn add_finding(&mut self, cluster: &str, level: &str, text: &str) {
         let mut agents = self.liveness.agents.iter_mut();
         let agent = agents.find(|agent| agent.cluster.as_str() == cluster).expect("an agent");
         let examined = agent.examined.get_or_insert_with(|| AgentDiagnostics {
@@ -184,9 +186,10 @@ impl ViewFixture {
                 ..Rates::default()
             }
         });
-        self.metrics.called.insert(service.clone(), rates.clone());
+        self.metrics.by_service.insert(service.clone(), rates.clone());
         if let Some(rates) = rates.as_ref().filter(|_| to.as_ref() != Some(&from)) {
-            *self.metrics.remote.entry(service.clone()).or_default() += rates.requests_per_second;
+            *self.metrics.remote_rps.entry(service.clone()).or_default() +=
+                rates.requests_per_second;
         }
         self.metrics.flows.push(FlowStats { from, caller, service, to, rates });
     }
@@ -211,12 +214,12 @@ impl ViewFixture {
 
     fn overview(&self) -> String {
         let overview =
-            self.picture().overview(&self.session.state, &self.since, &Default::default());
+            self.federation_view().overview(&self.session.state, &self.since, &Default::default());
         let overview = overview.expect("the default time");
         let level = overview.level.as_str();
         let since = overview.since.map(|since| format!(" since {since}")).unwrap_or_default();
         let mut text = format!("{level}{since}: {}\n", overview.sentence);
-        text += &format!("services: {}\n", proportions(&overview.services));
+        text += &format!("services: {}\n", level_counts(&overview.services));
         for item in overview.attention {
             let since = item.since_ms.map(|ms| format!(", for {} s", ms / 1000));
             let since = since.unwrap_or_default();
@@ -241,7 +244,7 @@ impl ViewFixture {
         let name = name.parse().expect("a cluster");
         let query: clusters::ClustersQuery = parse(query);
         let request = ClusterPageQuery { name: &name, anchor_fingerprint: None, over: query.over };
-        match self.picture().cluster(&self.session.state, request) {
+        match self.federation_view().cluster_page(&self.session.state, request) {
             Ok(page) => {
                 let rows: String = page.services.iter().map(row).collect();
                 let links: String = page.links.iter().map(link).collect();
@@ -258,7 +261,7 @@ impl ViewFixture {
 
     fn services(&self, query: &str) -> String {
         let query: services::ServicesQuery = parse(query);
-        match self.picture().services(&query) {
+        match self.federation_view().services(&query) {
             Ok(found) => {
                 let mut text: String = found.items.iter().map(row).collect();
                 text += &format!("{} of {}", found.matched, found.total);
@@ -267,7 +270,7 @@ impl ViewFixture {
                 let facet = |facet: &services::Facet| format!(" {}={}", facet.name, facet.count);
                 let clusters: String = found.facets.clusters.iter().map(facet).collect();
                 let workspaces: String = found.facets.workspaces.iter().map(facet).collect();
-                let levels = proportions(&found.facets.levels);
+                let levels = level_counts(&found.facets.levels);
                 text + &format!(
                     "\nclusters:{clusters}\nworkspaces:{workspaces}\nlevels: {levels}\n"
                 )
@@ -279,7 +282,12 @@ impl ViewFixture {
     fn service(&self, name: &str, query: &str) -> String {
         let name = name.parse().expect("a service");
         let query = parse::<service::ServicePageQuery>(query);
-        let page = match self.picture().service(&self.session.state, &self.since, &name, &query) {
+        let page = match self.federation_view().service_page(
+            &self.session.state,
+            &self.since,
+            &name,
+            &query,
+        ) {
             Ok(page) => page,
             Err(problem) => return problem.to_string(),
         };
@@ -328,18 +336,18 @@ impl ViewFixture {
     }
 
     fn topology(&self, query: &str) -> String {
-        let map = match self.picture().topology(&parse::<topology::TopologyQuery>(query)) {
+        let map = match self.federation_view().topology(&parse::<topology::TopologyQuery>(query)) {
             Ok(map) => map,
             Err(problem) => return problem.to_string(),
         };
         let mut text = format!("{}\n", map.sentence);
         for area in map.clusters {
             let level = area.level.as_str();
-            let services = proportions(&area.services);
+            let services = level_counts(&area.services);
             text += &format!("{} {level}: {services}\n", area.name);
             for node in area.nodes {
                 let level = node.level.as_str();
-                let services = proportions(&node.services);
+                let services = level_counts(&node.services);
                 let rates = node.rates.map(|r| format!(", {:.1}/s", r.requests_per_second));
                 let rates = rates.unwrap_or_default();
                 text += &format!("  {} \"{}\" {level}: {services}{rates}\n", node.id, node.label);
@@ -404,7 +412,7 @@ fn parse<T: serde::de::DeserializeOwned>(query: &str) -> T {
     serde_json::from_value(object.into()).unwrap_or_else(|error| panic!("{error}: {query}"))
 }
 
-fn proportions(proportions: &LevelCounts) -> String {
+fn level_counts(proportions: &LevelCounts) -> String {
     let LevelCounts { healthy, degraded, failing, idle, unknown, draining } = proportions;
     let counts = [
         (healthy, "healthy"),
@@ -445,7 +453,7 @@ fn card(card: &ClusterCard) -> String {
         let behind = if line.behind { ", behind" } else { "" };
         text += &format!("  {} {}: {}{behind}\n", line.id, line.level.as_str(), line.text);
     }
-    text + &format!("  exports: {}\n", proportions(&card.services))
+    text + &format!("  exports: {}\n", level_counts(&card.services))
 }
 
 fn finding(finding: &Finding) -> String {

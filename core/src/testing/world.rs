@@ -62,7 +62,7 @@ impl World {
     }
 
     /// Builds a world by running `lines`.
-    pub(crate) fn of(lines: &str) -> Self {
+    pub(crate) fn from_script(lines: &str) -> Self {
         let mut world = Self::new();
         for line in lines.lines().filter(|line| !line.trim().is_empty()) {
             assert_eq!(world.run(line.trim()), "", "{line}");
@@ -74,7 +74,7 @@ impl World {
     pub(crate) fn run(&mut self, line: &str) -> String {
         let mut words = Words::new(line);
         match words.next() {
-            "own" => self.own(&mut words),
+            "own" => self.local_cluster(&mut words),
             "cluster" => self.cluster(&mut words),
             "service" => self.service(&mut words),
             "headless" => self.headless(&mut words),
@@ -82,19 +82,19 @@ impl World {
             "caller" => self.caller(&mut words),
             "route" => self.route(&mut words),
             "access" => self.access(&mut words),
-            "ejects" => self.ejects(&mut words),
+            "ejects" => self.outlier_detection(&mut words),
             "balance" => self.balance(&mut words),
             "capacity" => self.capacity(&mut words),
-            "treat" => self.treat(&mut words),
+            "treat" => self.set_traffic_entry(&mut words),
             "table" => self.apply_table(),
             "at" => self.now = self.start + duration(words.next()),
             "summary" => self.summary(&mut words),
-            "dead" => self.dead(&mut words),
+            "dead" => self.dead_ports(&mut words),
             "peer" => self.peer(&mut words),
             "outcome" => self.outcome(&mut words),
             other => return self.query(other, &mut words),
         }
-        words.end();
+        words.assert_consumed();
         self.sync_runtime();
         String::new()
     }
@@ -115,7 +115,7 @@ impl World {
     }
 
     /// `own CLUSTER [namespaces=A,B]`
-    fn own(&mut self, words: &mut Words<'_>) {
+    fn local_cluster(&mut self, words: &mut Words<'_>) {
         self.table.cluster = parse(words.next());
         let namespaces = words.option("namespaces");
         let namespaces = namespaces.map(|list| list.split(',').map(parse).collect());
@@ -243,7 +243,7 @@ impl World {
         }
         let entry = routes.get_mut(&service).expect("inserted above");
         entry.rules.push(RouteRule {
-            patterns: Patterns::of(&condition),
+            patterns: Patterns::compile(&condition),
             source: format!(
                 "{}Route {} rule {}",
                 kind.to_uppercase(),
@@ -297,7 +297,7 @@ impl World {
 
     /// `ejects NS/NAME [errors=N] [breaks=N] [for=T] [percent=N] [success=N] [latency=T]
     /// [sample=N]`, after the service's endpoints
-    fn ejects(&mut self, words: &mut Words<'_>) {
+    fn outlier_detection(&mut self, words: &mut Words<'_>) {
         let usual = OutlierDetection::DEFAULT;
         let says = OutlierDetection {
             errors: words.option("errors").map_or(usual.errors, parse),
@@ -326,7 +326,7 @@ impl World {
     }
 
     /// `dead CLUSTER [NS/NAME PORT]`: sets the port that the cluster reports as dead, or none.
-    fn dead(&mut self, words: &mut Words<'_>) {
+    fn dead_ports(&mut self, words: &mut Words<'_>) {
         let cluster: ClusterName = parse(words.next());
         let port = words
             .next_if_any()

@@ -25,14 +25,15 @@ fn transcripts() {
 
 fn format_trace(fields: &[(&str, &str)], share: SampleRate) -> String {
     let context = read(fields, share, 9);
-    let begins = if context.parent.is_none() { "begins" } else { "goes on" };
+    let begins = if context.parent_span_id.is_none() { "begins" } else { "goes on" };
     let followed = if context.is_sampled { "followed" } else { "followed if it fails" };
     let mut lines = format!("{begins}, {followed}\n");
-    for (name, value) in fields.iter().filter(|(name, _)| !context.replaces(name.as_bytes())) {
+    for (name, value) in fields.iter().filter(|(name, _)| !context.replaces_header(name.as_bytes()))
+    {
         lines.push_str(&format!("{name}: {value}\n"));
     }
     let mut written = String::new();
-    context.write(SPAN, context.parent, &mut written);
+    context.inject(SPAN, context.parent_span_id, &mut written);
     lines + &written.replace('\r', "")
 }
 
@@ -73,13 +74,13 @@ proptest! {
         let share = SampleRate::try_from(share).expect("a share");
         let context = read(&came, share, draw);
         let mut written = String::new();
-        context.write(SPAN, context.parent, &mut written);
+        context.inject(SPAN, context.parent_span_id, &mut written);
         let added = written.lines().map(|line| line.split_once(": ").expect("a field"));
-        let kept = came.iter().copied().filter(|(name, _)| !context.replaces(name.as_bytes()));
+        let kept = came.iter().copied().filter(|(name, _)| !context.replaces_header(name.as_bytes()));
         let sent: Vec<(&str, &str)> = kept.chain(added).collect();
         let next = read(&sent, SampleRate { millionths: 0 }, 1);
-        prop_assert_eq!(next.trace, context.trace);
-        prop_assert_eq!(next.parent, Some(SPAN));
+        prop_assert_eq!(next.trace_id, context.trace_id);
+        prop_assert_eq!(next.parent_span_id, Some(SPAN));
         prop_assert_eq!(next.is_sampled, context.is_sampled);
     }
 }

@@ -30,9 +30,9 @@ impl RangeQueries {
             to.as_ref().map(|cluster| format!("cluster=\"{cluster}\"")),
         ];
         let labels: Vec<String> = labels.into_iter().flatten().collect();
-        let steps = u32::try_from(limits::TRAFFIC_PAST_STEPS).unwrap_or(u32::MAX);
-        let step = (*over / steps).max(limits::TRAFFIC_PAST_STEP_MIN).as_secs();
-        let window = Duration::from_secs(step).max(limits::TRAFFIC_PAST_WINDOW_MIN).as_secs();
+        let steps = u32::try_from(limits::TRAFFIC_HISTORY_POINTS).unwrap_or(u32::MAX);
+        let step = (*over / steps).max(limits::TRAFFIC_HISTORY_STEP_MIN).as_secs();
+        let window = Duration::from_secs(step).max(limits::TRAFFIC_HISTORY_WINDOW_MIN).as_secs();
         let rate = |metric: &str, more: &[&str]| {
             let labels = labels.iter().map(String::as_str).chain(more.iter().copied());
             let labels = labels.collect::<Vec<_>>().join(",");
@@ -42,7 +42,7 @@ impl RangeQueries {
         let errors = rate("requests_total", &["result=\"error\""]);
         let buckets = rate("request_duration_seconds_bucket", &[]);
         // Align to a grid, so that concurrent clients send identical queries, which can be cached.
-        let grid = step.min(limits::TRAFFIC_PAST_GRID.as_secs());
+        let grid = step.min(limits::TRAFFIC_HISTORY_ALIGN.as_secs());
         let end = now_ms / 1000 / grid * grid;
         Self {
             requests: format!("sum({requests})"),
@@ -56,7 +56,7 @@ impl RangeQueries {
 
     /// Places samples into steps. Drops those outside the range and non-finite ones: Prometheus
     /// returns `NaN` where nothing was counted.
-    fn values(&self, points: &[Point]) -> Vec<Option<f64>> {
+    fn values_by_step(&self, points: &[Point]) -> Vec<Option<f64>> {
         let count = (self.end + self.step).saturating_sub(self.start) / self.step;
         let mut values = vec![None; usize::try_from(count).unwrap_or(0)];
         for (time, value) in points.iter().filter(|(_, value)| value.is_finite()) {
@@ -72,7 +72,7 @@ impl RangeQueries {
 
     /// Builds the series from the results of `requests`, `errors` and `p95_ms`.
     pub fn to_series(&self, results: [&[Point]; 3], now_ms: u64) -> TrafficHistory {
-        let [requests, errors, p95] = results.map(|points| self.values(points));
+        let [requests, errors, p95] = results.map(|points| self.values_by_step(points));
         let series = Series {
             step_ms: self.step * 1000,
             end_age_ms: now_ms.saturating_sub(self.end * 1000),

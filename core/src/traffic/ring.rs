@@ -14,8 +14,9 @@ use rialto_types::traffic::{
 use super::GatewayKey;
 
 /// How long reports are kept.
-pub(super) const RETENTION: Duration =
-    Duration::from_millis(limits::TRAFFIC_STEP.as_millis() as u64 * limits::TRAFFIC_STEPS as u64);
+pub(super) const RETENTION: Duration = Duration::from_millis(
+    limits::TRAFFIC_INTERVAL.as_millis() as u64 * limits::TRAFFIC_STEPS as u64,
+);
 
 /// The metrics of all gateways that report to one control plane node.
 #[derive(Debug, Clone)]
@@ -24,14 +25,14 @@ pub struct MetricsStore {
     pub(super) rings: BTreeMap<GatewayKey, IntervalRing>,
     keys: BTreeSet<Arc<TrafficKey>>,
     position: u64,
-    swept: Instant,
+    last_sweep: Instant,
 }
 
 /// One gateway's intervals, oldest first.
 #[derive(Debug, Clone, Default)]
 pub(super) struct IntervalRing {
     pub(super) intervals: VecDeque<Arc<Interval>>,
-    entries: usize,
+    entry_count: usize,
 }
 
 /// For each epoch of a gateway, the local instant at which its clock read zero.
@@ -96,7 +97,13 @@ pub enum ReportRejected {
 
 impl MetricsStore {
     pub fn new(now: Instant) -> Self {
-        Self { origin: now, rings: BTreeMap::new(), keys: BTreeSet::new(), position: 0, swept: now }
+        Self {
+            origin: now,
+            rings: BTreeMap::new(),
+            keys: BTreeSet::new(),
+            position: 0,
+            last_sweep: now,
+        }
     }
 
     /// Stores a report that arrived from a gateway at `now`.
@@ -120,7 +127,7 @@ impl MetricsStore {
     }
 
     /// The reports after `position`, in order of arrival, up to about `bytes_max` bytes.
-    pub fn since(&self, position: u64, bytes_max: usize, now: Instant) -> ReportPage {
+    pub fn reports_since(&self, position: u64, bytes_max: usize, now: Instant) -> ReportPage {
         let newer = self.rings.iter().flat_map(|(gateway, ring)| {
             let origins = ring.clock_origins();
             let newer = ring.intervals.iter().rev();
@@ -136,7 +143,7 @@ impl MetricsStore {
                 page.more = true;
                 break;
             }
-            bytes += interval.bytes();
+            bytes += interval.estimated_bytes();
             page.position = position;
             let age = end.map(|end| now.saturating_duration_since(end)).unwrap_or_default();
             let gateway = gateway.clone();
@@ -157,17 +164,17 @@ impl MetricsStore {
         ended: Instant,
         now: Instant,
     ) -> Result<(), ReportRejected> {
-        if now.saturating_duration_since(self.swept) >= limits::TRAFFIC_STEP {
-            self.sweep(now);
+        if now.saturating_duration_since(self.last_sweep) >= limits::TRAFFIC_INTERVAL {
+            self.evict_expired(now);
         }
         if !self.rings.contains_key(&gateway) && self.rings.len() >= limits::TRAFFIC_GATEWAYS_MAX {
             return Err(ReportRejected::TooManyGateways);
         }
         let ring = self.rings.entry(gateway).or_default();
-        let zero = ring.admit(report.epoch, Duration::from_millis(report.end_ms), ended)?;
+        let zero = ring.check_order(report.epoch, Duration::from_millis(report.end_ms), ended)?;
         self.position += 1;
         ring.push(Interval::new(report, self.position, zero, &mut self.keys));
-        while ring.entries > limits::TRAFFIC_RING_ENTRIES_MAX {
+        while ring.entry_count > limits::TRAFFIC_RING_ENTRIES_MAX {
             ring.pop();
         }
         self.enforce_limit();
@@ -175,8 +182,8 @@ impl MetricsStore {
     }
 
     /// Drops intervals older than the retention time.
-    fn sweep(&mut self, now: Instant) {
-        self.swept = now;
+    fn evict_expired(&mut self, now: Instant) {
+        self.last_sweep = now;
         for ring in self.rings.values_mut() {
             let origins = ring.clock_origins();
             let is_past = |interval: &Interval| {
@@ -192,9 +199,9 @@ impl MetricsStore {
     }
 
     fn enforce_limit(&mut self) {
-        let mut total: usize = self.rings.values().map(|ring| ring.entries).sum();
+        let mut total: usize = self.rings.values().map(|ring| ring.entry_count).sum();
         while total > limits::TRAFFIC_MEMBER_ENTRIES_MAX {
-            let Some(fullest) = self.rings.values_mut().max_by_key(|ring| ring.entries) else {
+            let Some(fullest) = self.rings.values_mut().max_by_key(|ring| ring.entry_count) else {
                 return;
             };
             total -= fullest.pop();
@@ -205,7 +212,12 @@ impl MetricsStore {
 impl IntervalRing {
     /// Checks that an interval ending at `end` on the gateway's clock follows the stored ones.
     /// Returns that clock's origin, assuming that the interval ended exactly at `ended`.
-    fn admit(&self, epoch: u64, end: Duration, ended: Instant) -> Result<Instant, ReportRejected> {
+    fn check_order(
+        &self,
+        epoch: u64,
+        end: Duration,
+        ended: Instant,
+    ) -> Result<Instant, ReportRejected> {
         let follows = match self.intervals.back() {
             Some(last) if last.epoch == epoch => last.end < end,
             Some(_) => self.intervals.iter().all(|stored| stored.epoch != epoch),
@@ -218,14 +230,14 @@ impl IntervalRing {
     }
 
     fn push(&mut self, interval: Interval) {
-        self.entries += interval.entries.len();
+        self.entry_count += interval.entries.len();
         self.intervals.push_back(Arc::new(interval));
     }
 
     /// Drops the oldest interval and returns the number of entries freed.
     fn pop(&mut self) -> usize {
         let Some(oldest) = self.intervals.pop_front() else { return 0 };
-        self.entries -= oldest.entries.len();
+        self.entry_count -= oldest.entries.len();
         oldest.entries.len()
     }
 
@@ -299,7 +311,7 @@ impl Interval {
     }
 
     /// The approximate size of its JSON.
-    fn bytes(&self) -> usize {
+    fn estimated_bytes(&self) -> usize {
         100 + 300 * self.entries.len() + 130 * self.links.len()
     }
 }
@@ -337,7 +349,7 @@ impl SparseCounts {
 
 fn sparse(histogram: &Histogram) -> Box<[(u8, u64)]> {
     let index = |bucket| u8::try_from(bucket).expect("fewer buckets than that");
-    histogram.filled().map(|(bucket, count)| (index(bucket), count)).collect()
+    histogram.nonempty_buckets().map(|(bucket, count)| (index(bucket), count)).collect()
 }
 
 fn dense(filled: &[(u8, u64)]) -> Histogram {

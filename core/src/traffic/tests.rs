@@ -12,7 +12,7 @@ use rialto_types::traffic::{
 
 use super::*;
 
-const STEP: Duration = limits::TRAFFIC_STEP;
+const STEP: Duration = limits::TRAFFIC_INTERVAL;
 
 #[expect(clippy::disallowed_methods, reason = "a starting point; only differences count")]
 fn some_time() -> Instant {
@@ -41,7 +41,7 @@ fn key(name: &str, to: &str) -> TrafficKey {
 fn counts(requests: u64, errors: u64) -> TrafficCounts {
     let mut latency = Histogram::default();
     for _ in 0..requests {
-        latency.add(Duration::from_millis(10));
+        latency.record(Duration::from_millis(10));
     }
     TrafficCounts {
         requests,
@@ -103,7 +103,7 @@ impl World {
         let expected = self.expected.clone();
         let silent = self.silent.clone();
         MetricsWindow::merge(
-            &WindowSources { rings: &rings, expected, unreachable: silent },
+            &WindowSources { stores: &rings, expected, unreachable: silent },
             self.now(),
         )
     }
@@ -175,7 +175,7 @@ fn rejections_are_listed_by_reason_and_only_for_reporting_gateways() {
         assert!(reported.contains(&expected), "{reported:?}");
     }
     // Another control plane node receives all the data that one has stored.
-    let page = world.rings.since(0, usize::MAX, world.now());
+    let page = world.rings.reports_since(0, usize::MAX, world.now());
     let first = page.reports[0].report.entries[0].counts.clone();
     assert_eq!(first, refused(4, 2));
 }
@@ -187,11 +187,11 @@ fn a_series_can_be_trimmed_to_its_latest_steps() {
         world.pass(&[("east/one", 10, 0)]);
     }
     let series = world.window().series(|_| true);
-    let last = series.clone().last(Duration::from_secs(5));
+    let last = series.clone().keep_last(Duration::from_secs(5));
     assert_eq!(last.requests_per_second, series.requests_per_second[147..]);
     assert_eq!(last.p95_ms.len(), 3);
     assert_eq!(last.end_age_ms, series.end_age_ms);
-    assert_eq!(series.clone().last(Duration::from_secs(3_600)), series);
+    assert_eq!(series.clone().keep_last(Duration::from_secs(3_600)), series);
 }
 
 #[test]
@@ -254,7 +254,7 @@ fn a_gateway_that_was_removed_is_no_gap() {
 fn without_reports_traffic_is_unknown() {
     let mut world = World::new(&["east/one"]);
     let since = Some(Duration::from_secs(9));
-    world.silent = vec![UnreachableNode { member: "b".parse().expect("valid"), since }];
+    world.silent = vec![UnreachableNode { node: "b".parse().expect("valid"), silent_for: since }];
     let window = world.window();
     assert_eq!(window.rates(limits::TRAFFIC_WINDOW_DEFAULT, |_| true), None);
     assert!(window.series(|_| true).requests_per_second.iter().all(Option::is_none));
@@ -302,7 +302,7 @@ fn retention_is_five_minutes() {
     for _ in 0..400 {
         world.pass(&[("east/one", 2, 0)]);
     }
-    let page = world.rings.since(0, usize::MAX, world.now());
+    let page = world.rings.reports_since(0, usize::MAX, world.now());
     assert!((150..=152).contains(&page.reports.len()), "{}", page.reports.len());
     let series = world.window().series(|_| true);
     assert_eq!(series.requests_per_second.len(), limits::TRAFFIC_STEPS);
@@ -319,7 +319,7 @@ fn retention_shrinks_when_the_size_limit_is_exceeded() {
         let entries = (0..1_024).map(|n| (key(&format!("s{n}"), "west"), counts(1, 0)));
         rings.push(gateway("east/one"), report(1, number, entries.collect()), now).expect("taken");
     }
-    let page = rings.since(0, usize::MAX, now);
+    let page = rings.reports_since(0, usize::MAX, now);
     assert_eq!(page.reports.len(), limits::TRAFFIC_RING_ENTRIES_MAX / 1_024);
     assert_eq!(page.reports.last().map(|reported| reported.report.end_ms), Some(300_000));
 }
@@ -420,7 +420,7 @@ proptest! {
             rings.push(gateway("east/one"), report(1, number, entries), now).expect("in order");
         }
         let sources = WindowSources {
-            rings: &[&rings],
+            stores: &[&rings],
             expected: BTreeSet::from([gateway("east/one")]),
             unreachable: Vec::new(),
         };
@@ -450,7 +450,7 @@ proptest! {
             for index in [0, 1] {
                 let mut more = true;
                 while more {
-                    let page = members[index].since(positions[index], bytes_max, now);
+                    let page = members[index].reports_since(positions[index], bytes_max, now);
                     positions[index] = page.position;
                     more = page.more;
                     for reported in page.reports {
@@ -461,7 +461,7 @@ proptest! {
         }
         let expected = BTreeSet::from([gateway("east/one")]);
         let window = |rings: &[&MetricsStore]| {
-            let sources = WindowSources { rings, expected: expected.clone(), unreachable: Vec::new() };
+            let sources = WindowSources { stores: rings, expected: expected.clone(), unreachable: Vec::new() };
             let window = MetricsWindow::merge(&sources, now);
             (window.series(|_| true), window.rates(limits::TRAFFIC_WINDOW_DEFAULT, |_| true))
         };
@@ -487,7 +487,7 @@ proptest! {
             let entries = vec![(key("reviews", "west"), counts(*requests, 0))];
             rings.push(gateway("east/one"), report(1, number, entries), now).expect("in order");
         }
-        let sources = WindowSources { rings: &[&rings], expected: BTreeSet::new(), unreachable: Vec::new() };
+        let sources = WindowSources { stores: &[&rings], expected: BTreeSet::new(), unreachable: Vec::new() };
         let series = MetricsWindow::merge(&sources, now).series(|_| true);
         let sum: f64 = series.requests_per_second.iter().flatten().map(|rate| rate * 2.0).sum();
         let true_sum: u64 = requests.iter().sum();

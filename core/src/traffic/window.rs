@@ -20,7 +20,7 @@ use super::{FlowSelector, GatewayKey};
 #[derive(Debug)]
 pub struct WindowSources<'a> {
     /// This node's store, and its mirrors of the other nodes' stores.
-    pub rings: &'a [&'a MetricsStore],
+    pub stores: &'a [&'a MetricsStore],
     /// The gateways that the agents report. Each is expected to send metrics.
     pub expected: BTreeSet<GatewayKey>,
     /// Control plane nodes that do not respond.
@@ -30,8 +30,8 @@ pub struct WindowSources<'a> {
 /// A node that does not respond, and the time since its last response, if it ever sent one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnreachableNode {
-    pub member: InstanceId,
-    pub since: Option<Duration>,
+    pub node: InstanceId,
+    pub silent_for: Option<Duration>,
 }
 
 /// An immutable view of the last five minutes of metrics.
@@ -40,7 +40,7 @@ pub struct MetricsWindow {
     gateways: Vec<GatewayWindow>,
     gaps: Vec<ReportingGap>,
     /// How long ago the last step ended. Every active gateway has reported up to that time.
-    end: Duration,
+    end_age: Duration,
 }
 
 /// A reader's position across successive windows: the end of the last interval that it read, for
@@ -67,7 +67,7 @@ impl MetricsWindow {
     /// Merges the stores of all nodes as of `now`.
     pub fn merge(sources: &WindowSources<'_>, now: Instant) -> Self {
         let mut merged: BTreeMap<&GatewayKey, Vec<AgedInterval>> = BTreeMap::new();
-        for rings in sources.rings {
+        for rings in sources.stores {
             for (gateway, ring) in &rings.rings {
                 let origins = ring.clock_origins();
                 let aged = ring.intervals.iter().filter_map(|interval| {
@@ -89,11 +89,11 @@ impl MetricsWindow {
             }
         }
         let lag =
-            gateways.iter().filter(|window| window.is_current()).map(GatewayWindow::age).max();
+            gateways.iter().filter(|window| window.is_reporting()).map(GatewayWindow::age).max();
         let gaps = gaps(sources, &gateways);
-        let origin = sources.rings.iter().map(|rings| rings.origin).min().unwrap_or(now);
+        let origin = sources.stores.iter().map(|rings| rings.origin).min().unwrap_or(now);
         let end = end_of_last_step(now.saturating_duration_since(origin), lag.unwrap_or_default());
-        Self { gateways, gaps, end }
+        Self { gateways, gaps, end_age: end }
     }
 
     /// The gateways and nodes whose metrics are missing.
@@ -110,7 +110,8 @@ impl MetricsWindow {
         filter: impl Fn(&FlowSelector<'_>) -> bool,
     ) -> Option<Rates> {
         let mut all = self.rates_by(over, |flow| filter(flow).then_some(()));
-        all.remove(&()).unwrap_or_else(|| self.current().next().map(|_| Rates::default()))
+        all.remove(&())
+            .unwrap_or_else(|| self.reporting_gateways().next().map(|_| Rates::default()))
     }
 
     /// Like `rates`, grouped by a key. A `None` value means that only silent gateways carried the
@@ -121,10 +122,10 @@ impl MetricsWindow {
         key: impl Fn(&FlowSelector<'_>) -> Option<K>,
     ) -> BTreeMap<K, Option<Rates>> {
         let mut sums: BTreeMap<K, RateSum> = BTreeMap::new();
-        for window in self.current() {
+        for window in self.reporting_gateways() {
             let mut by_key: BTreeMap<K, CountTotals> = BTreeMap::new();
             let mut covered = Duration::ZERO;
-            for aged in window.within(over) {
+            for aged in window.intervals_within(over) {
                 covered += aged.interval.span;
                 for entry in &aged.interval.entries {
                     if let Some(key) = key(&window.flow(entry)) {
@@ -156,10 +157,10 @@ impl MetricsWindow {
         key: impl Fn(&FlowSelector<'_>) -> Option<K>,
     ) -> BTreeMap<(K, Code), (u64, f64)> {
         let mut all: BTreeMap<(K, Code), (u64, f64)> = BTreeMap::new();
-        for window in self.current() {
+        for window in self.reporting_gateways() {
             let mut sums: BTreeMap<(K, Code), u64> = BTreeMap::new();
             let mut covered = Duration::ZERO;
-            for aged in window.within(over) {
+            for aged in window.intervals_within(over) {
                 covered += aged.interval.span;
                 for entry in &aged.interval.entries {
                     for (code, count) in &entry.refused_by {
@@ -205,7 +206,7 @@ impl MetricsWindow {
     /// A histogram of how long the selected flows' pending requests have waited for a response.
     pub fn pending(&self, filter: impl Fn(&FlowSelector<'_>) -> bool) -> Histogram {
         let mut all = Histogram::default();
-        for window in self.current() {
+        for window in self.reporting_gateways() {
             let Some(last) = window.intervals.last() else { continue };
             window.visit(last, &filter, &mut |_, _, counts| all.merge(&counts.unanswered));
         }
@@ -216,11 +217,11 @@ impl MetricsWindow {
     pub fn series(&self, filter: impl Fn(&FlowSelector<'_>) -> bool) -> Series {
         let mut steps = vec![SeriesStep::default(); limits::TRAFFIC_STEPS];
         for window in &self.gateways {
-            window.fill(&mut steps, self.end, &filter);
+            window.add_to_steps(&mut steps, self.end_age, &filter);
         }
         let mut series = Series {
-            step_ms: millis(limits::TRAFFIC_STEP),
-            end_age_ms: millis(self.end),
+            step_ms: millis(limits::TRAFFIC_INTERVAL),
+            end_age_ms: millis(self.end_age),
             ..Series::default()
         };
         for step in steps.iter().rev() {
@@ -236,7 +237,7 @@ impl MetricsWindow {
 
     /// Gateway-to-gateway links, as measured by the source gateways that are currently reporting.
     pub fn links(&self, over: Duration) -> Vec<LinkRates> {
-        self.current().flat_map(|window| window.links(over)).collect()
+        self.reporting_gateways().flat_map(|window| window.links(over)).collect()
     }
 
     /// Builds the API's response to a query, with rates over `over` and the busiest flows first.
@@ -277,8 +278,8 @@ impl MetricsWindow {
     }
 
     /// The gateways that are currently reporting.
-    fn current(&self) -> impl Iterator<Item = &GatewayWindow> {
-        self.gateways.iter().filter(|window| window.is_current())
+    fn reporting_gateways(&self) -> impl Iterator<Item = &GatewayWindow> {
+        self.gateways.iter().filter(|window| window.is_reporting())
     }
 }
 
@@ -288,16 +289,16 @@ impl GatewayWindow {
         self.intervals.last().map_or(RETENTION, |aged| aged.age)
     }
 
-    fn is_current(&self) -> bool {
-        self.age() <= limits::TRAFFIC_SILENCE
+    fn is_reporting(&self) -> bool {
+        self.age() <= limits::TRAFFIC_STALE_AFTER
     }
 
     /// Whether it is expected to report and does not.
     fn is_missing(&self) -> bool {
-        self.is_expected && !self.is_current()
+        self.is_expected && !self.is_reporting()
     }
 
-    fn within(&self, over: Duration) -> impl Iterator<Item = &AgedInterval> {
+    fn intervals_within(&self, over: Duration) -> impl Iterator<Item = &AgedInterval> {
         self.intervals.iter().rev().take_while(move |aged| aged.age < over)
     }
 
@@ -328,7 +329,7 @@ impl GatewayWindow {
     }
 
     /// Adds this gateway's counts to each step. `steps` is ordered newest first.
-    fn fill(
+    fn add_to_steps(
         &self,
         steps: &mut [SeriesStep],
         end: Duration,
@@ -345,10 +346,10 @@ impl GatewayWindow {
         let by_key: Vec<Option<CountTotals>> =
             self.intervals.iter().map(|aged| self.totals(aged, filter)).collect();
         let has_flows = by_key.iter().any(Option::is_some);
-        let half = limits::TRAFFIC_STEP.as_secs_f64() / 2.0;
+        let half = limits::TRAFFIC_INTERVAL.as_secs_f64() / 2.0;
         for (number, step) in steps.iter_mut().enumerate() {
             let is_covered = covered[number] >= half;
-            let newest = end + limits::TRAFFIC_STEP.mul_f64(number as f64);
+            let newest = end + limits::TRAFFIC_INTERVAL.mul_f64(number as f64);
             // A gateway that was removed on purpose has no traffic after its last report.
             let is_over = !self.is_expected && newest < self.age();
             step.is_covered |= is_covered;
@@ -380,7 +381,7 @@ impl GatewayWindow {
     fn links(&self, over: Duration) -> Vec<LinkRates> {
         let mut packets: BTreeMap<(&ClusterName, &InstanceId), (u64, u64)> = BTreeMap::new();
         let mut covered = Duration::ZERO;
-        for aged in self.within(over) {
+        for aged in self.intervals_within(over) {
             covered += aged.interval.span;
             for link in &aged.interval.links {
                 let (sent, lost) = packets.entry((&link.cluster, &link.gateway)).or_default();
@@ -413,7 +414,7 @@ impl GatewayWindow {
 impl AgedInterval {
     /// The steps that the interval overlaps (0 is the newest), each with the overlap in seconds.
     fn overlaps(&self, end: Duration, count: usize) -> impl Iterator<Item = (usize, f64)> {
-        let step = limits::TRAFFIC_STEP.as_secs_f64();
+        let step = limits::TRAFFIC_INTERVAL.as_secs_f64();
         // Ages relative to the end of the last step; anything newer is negative.
         let newest = self.age.as_secs_f64() - end.as_secs_f64();
         let oldest = newest + self.interval.span.as_secs_f64();
@@ -469,7 +470,7 @@ impl SeriesStep {
 
 /// Aligns steps to a fixed grid, so that points already shown do not move.
 fn end_of_last_step(since_origin: Duration, lag: Duration) -> Duration {
-    let step = millis(limits::TRAFFIC_STEP);
+    let step = millis(limits::TRAFFIC_INTERVAL);
     let at = millis(since_origin.saturating_sub(lag));
     let end = at / step * step;
     Duration::from_millis(millis(since_origin).saturating_sub(end))
@@ -477,7 +478,7 @@ fn end_of_last_step(since_origin: Duration, lag: Duration) -> Duration {
 
 fn gaps(sources: &WindowSources<'_>, gateways: &[GatewayWindow]) -> Vec<ReportingGap> {
     let mut gaps = Vec::new();
-    for UnreachableNode { member, since } in &sources.unreachable {
+    for UnreachableNode { node: member, silent_for: since } in &sources.unreachable {
         let long = since.map_or_else(String::new, |since| format!(" for {} s", since.as_secs()));
         gaps.push(ReportingGap {
             member: Some(member.clone()),
@@ -492,7 +493,7 @@ fn gaps(sources: &WindowSources<'_>, gateways: &[GatewayWindow]) -> Vec<Reportin
     for expected in &sources.expected {
         let found = gateways.binary_search_by(|window| window.gateway.cmp(expected));
         let age = found.ok().map(|index| gateways[index].age());
-        if age.is_some_and(|age| age <= limits::TRAFFIC_SILENCE) {
+        if age.is_some_and(|age| age <= limits::TRAFFIC_STALE_AFTER) {
             continue;
         }
         let GatewayKey { cluster, id } = expected;

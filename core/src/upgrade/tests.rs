@@ -43,11 +43,12 @@ fn all_older_or_unreachable_nodes_are_reported() {
 
 #[test]
 fn a_repair_waits_for_older_nodes_but_not_for_unreachable_ones() {
-    let asked = |stored, words| repair(&newer(), stored, &members(words));
+    let asked = |stored, words| plan_repair(&newer(), stored, &members(words));
     assert_eq!(asked(Format::FOURTH, "a b- c!"), Ok(Repair::default()));
     let refused = asked(Format::FIRST, "a b- c!").expect_err("b would pass over it");
     assert!(refused.detail.ends_with(": b runs an earlier release"), "{refused}");
-    let Repair { first, warnings } = asked(Format::FIRST, "a b c!").expect("c may be lost");
+    let Repair { prerequisite: first, warnings } =
+        asked(Format::FIRST, "a b c!").expect("c may be lost");
     assert_eq!(first, Some(Action::FinishUpgrade { format: Format::CURRENT }));
     let silent = "c is unreachable: start it only with this release, or remove it";
     assert_eq!(warnings, [NO_DOWNGRADE_WARNING, silent]);

@@ -6,9 +6,9 @@ use rialto_types::policy::{AccessAction, AccessOperation};
 use rialto_types::snapshot::{Access, CompiledPolicy, CompiledRule, CompiledSource, Snapshot};
 use rialto_types::view::service::{AccessView, PolicyView};
 
-use super::changes::reference;
+use super::changes::object_ref;
 
-pub(super) fn access(snapshot: &Snapshot, service: &ServiceName) -> AccessView {
+pub(super) fn access_view(snapshot: &Snapshot, service: &ServiceName) -> AccessView {
     let policies = match snapshot.access.get(service) {
         None => &[][..],
         Some(Access::Policies(entry)) => &entry.policies[..],
@@ -25,9 +25,9 @@ pub(super) fn access(snapshot: &Snapshot, service: &ServiceName) -> AccessView {
         (true, true) => "a call must match an ALLOW rule and no DENY rule",
     };
     let view = |policy: &CompiledPolicy| PolicyView {
-        subject: reference(Kind::AccessPolicy, &service.namespace, policy.name.as_str()),
+        subject: object_ref(Kind::AccessPolicy, &service.namespace, policy.name.as_str()),
         action: policy.action,
-        rules: policy.rules.iter().map(rule).collect(),
+        rules: policy.rules.iter().map(describe_rule).collect(),
     };
     AccessView {
         open: !has(AccessAction::Allow),
@@ -36,9 +36,9 @@ pub(super) fn access(snapshot: &Snapshot, service: &ServiceName) -> AccessView {
     }
 }
 
-fn rule(rule: &CompiledRule) -> String {
-    let from: Vec<String> = rule.from.iter().map(source).collect();
-    let to: Vec<String> = rule.to.iter().map(operation).collect();
+fn describe_rule(rule: &CompiledRule) -> String {
+    let from: Vec<String> = rule.from.iter().map(describe_source).collect();
+    let to: Vec<String> = rule.to.iter().map(describe_operation).collect();
     let or_all = |parts: Vec<String>, all: &str| match parts.is_empty() {
         true => all.to_string(),
         false => parts.join(" or "),
@@ -46,7 +46,7 @@ fn rule(rule: &CompiledRule) -> String {
     format!("{}: {}", or_all(from, "everybody"), or_all(to, "everything"))
 }
 
-pub(super) fn source(source: &CompiledSource) -> String {
+pub(super) fn describe_source(source: &CompiledSource) -> String {
     let mut parts = Vec::new();
     if !source.identities.is_empty() {
         let identities: Vec<&str> = source.identities.iter().map(|i| i.as_str()).collect();
@@ -66,7 +66,7 @@ pub(super) fn source(source: &CompiledSource) -> String {
     if parts.is_empty() { "everybody".into() } else { parts.join(" ") }
 }
 
-fn operation(operation: &AccessOperation) -> String {
+fn describe_operation(operation: &AccessOperation) -> String {
     let methods = operation.methods.join(" or ");
     let paths = operation.paths.join(" or ");
     match (methods.is_empty(), paths.is_empty()) {

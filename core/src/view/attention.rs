@@ -12,18 +12,18 @@ use rialto_types::view::services::ServiceRow;
 use rialto_types::view::{Level, Ref};
 
 use super::level::{is_connected, urgency};
-use super::services::{descending, name};
+use super::services::{descending, service_name};
 use super::{FederationView, LevelHistory};
 use crate::saturate::millis;
 
 impl FederationView {
     /// All items, ordered by urgency, then by the number of affected services, then by traffic.
-    pub(super) fn attention(&self, since: &LevelHistory) -> Vec<Attention> {
+    pub(super) fn attention_items(&self, since: &LevelHistory) -> Vec<Attention> {
         let mut items: Vec<Attention> = self.member_items();
         for (cluster, card) in &self.cards {
             items.extend(self.cluster_item(cluster, card, since));
             items.extend(component_items(cluster, card));
-            let faults = self.problems(cluster).into_iter();
+            let faults = self.cluster_problems(cluster).into_iter();
             items.extend(faults.map(|fault| finding_item(cluster, fault)));
         }
         let disconnected = self.disconnected_pairs().into_iter();
@@ -42,7 +42,7 @@ impl FederationView {
     }
 
     /// The agents' findings about a service's endpoints, one for each cluster.
-    pub(super) fn reasons_of(&self, subject: &Ref) -> Vec<String> {
+    pub(super) fn unhealthy_reasons(&self, subject: &Ref) -> Vec<String> {
         let is_service = subject.kind == Kind::Service.as_str();
         let namespace = subject.namespace.clone().filter(|_| is_service);
         let Some((namespace, name)) = namespace.zip(subject.name.parse().ok()) else {
@@ -57,8 +57,8 @@ impl FederationView {
     }
 
     fn service_item(&self, row: &ServiceRow, since: &LevelHistory) -> Attention {
-        let service = name(row);
-        let since = since.service(&service);
+        let service = service_name(row);
+        let since = since.service_since(&service);
         Attention {
             since,
             since_ms: since.map(|since| self.age_ms(since)),
@@ -83,7 +83,7 @@ impl FederationView {
         if matches!(level, Level::Healthy | Level::Idle) {
             return None;
         }
-        let since = since.cluster(cluster);
+        let since = since.cluster_since(cluster);
         let name = cluster.as_str().parse().ok()?;
         let command = if *level == Level::Draining {
             command::drain(cluster, false, None)

@@ -23,7 +23,7 @@ impl FederationView {
         service: &ServiceName,
         query: &ServicePageQuery,
     ) -> ServiceTraffic {
-        let over = over(query);
+        let over = rate_window(query);
         let over_ms = millis(over);
         let Some(window) = &self.stats.window else {
             return ServiceTraffic { over_ms, ..ServiceTraffic::default() };
@@ -33,9 +33,9 @@ impl FederationView {
             .rates_by(over, |flow| filter(flow).then(|| (flow.from.clone(), flow.to.cloned())));
         let flow = |((from, to), rates)| ServiceFlow { from, to, rates };
         let mut flows: Vec<ServiceFlow> = pairs.into_iter().map(flow).collect();
-        flows.sort_by(|a, b| descending(requests(&a.rates), requests(&b.rates)));
+        flows.sort_by(|a, b| descending(request_rate(&a.rates), request_rate(&b.rates)));
         let series = window.series(filter);
-        let series = query.over.map_or(series.clone(), |over| series.last(over));
+        let series = query.over.map_or(series.clone(), |over| series.keep_last(over));
         ServiceTraffic { now: window.rates(over, filter), over_ms, series, flows }
     }
 
@@ -45,7 +45,7 @@ impl FederationView {
         query: &ServicePageQuery,
     ) -> Vec<CallerLine> {
         let Some(window) = &self.stats.window else { return Vec::new() };
-        let all = window.rates_by(over(query), |flow| {
+        let all = window.rates_by(rate_window(query), |flow| {
             let key = || (flow.caller.cloned(), flow.from.clone(), flow.to.cloned());
             matches_query(flow, service, query).then(key)
         });
@@ -55,7 +55,7 @@ impl FederationView {
             CallerLine { text, identity, cluster, destination, rates }
         };
         let mut lines: Vec<CallerLine> = all.into_iter().map(line).collect();
-        lines.sort_by(|a, b| descending(requests(&a.rates), requests(&b.rates)));
+        lines.sort_by(|a, b| descending(request_rate(&a.rates), request_rate(&b.rates)));
         lines.truncate(limits::VIEW_CALLERS_MAX);
         lines
     }
@@ -66,7 +66,7 @@ impl FederationView {
         query: &ServicePageQuery,
     ) -> Vec<RefusalLine> {
         let Some(window) = &self.stats.window else { return Vec::new() };
-        let all = window.refusals_by(over(query), |flow| {
+        let all = window.refusals_by(rate_window(query), |flow| {
             matches_query(flow, service, query).then(|| (flow.caller.cloned(), flow.from.clone()))
         });
         let line = |(((identity, cluster), code), (count, per_second))| RefusalLine {
@@ -86,7 +86,7 @@ impl FederationView {
 }
 
 /// The time span over which rates are computed.
-fn over(query: &ServicePageQuery) -> Duration {
+fn rate_window(query: &ServicePageQuery) -> Duration {
     query.over.unwrap_or(limits::TRAFFIC_WINDOW_DEFAULT)
 }
 
@@ -96,7 +96,7 @@ fn matches_query(flow: &FlowSelector<'_>, service: &ServiceName, query: &Service
     involves(flow, service) && query.cluster.as_ref().is_none_or(|from| from == flow.from)
 }
 
-fn requests(rates: &Option<Rates>) -> Option<f64> {
+fn request_rate(rates: &Option<Rates>) -> Option<f64> {
     rates.as_ref().map(|rates| rates.requests_per_second)
 }
 

@@ -28,14 +28,14 @@ pub(super) struct CardInput<'a> {
 pub(super) type Assessment = (Level, String);
 
 /// Returns the card, and the health of the cluster's agent and gateways alone.
-pub(super) fn card(input: CardInput<'_>) -> (ClusterCard, Assessment) {
+pub(super) fn build_card(input: CardInput<'_>) -> (ClusterCard, Assessment) {
     let unknown = ComponentContact { state: ContactState::Unknown, age_ms: None };
     let agent = input.agent.cloned().unwrap_or(unknown);
-    let lines = |role| lines(&input, role);
+    let lines = |role| component_lines(&input, role);
     let gateways = lines(Role::Gateway);
     let dns = lines(Role::Dns);
-    let own = assess(&input, &agent, &gateways);
-    let (level, text) = with_services(own.clone(), &input);
+    let own = assess_components(&input, &agent, &gateways);
+    let (level, text) = downgrade_if_failing(own.clone(), &input);
     let card = ClusterCard {
         name: input.name.clone(),
         level,
@@ -52,13 +52,13 @@ pub(super) fn card(input: CardInput<'_>) -> (ClusterCard, Assessment) {
 }
 
 /// Downgrades a healthy cluster that has failing services, failing calls or failed diagnostics.
-fn with_services(own: Assessment, input: &CardInput<'_>) -> Assessment {
+fn downgrade_if_failing(own: Assessment, input: &CardInput<'_>) -> Assessment {
     let services = &input.services;
     let failing = group_level(services).map(|level| {
-        let all = text::count(services.total() as usize, "service", "services");
+        let all = text::pluralize(services.total() as usize, "service", "services");
         (level, format!("{} of {all} failing", text::with_commas(services.failing as usize)))
     });
-    let calls = || CallCounts::of(input.rates.as_ref()).problem();
+    let calls = || CallCounts::from_rates(input.rates.as_ref()).error_level();
     let faults = || {
         let faults = input.failures.join(", ");
         (!faults.is_empty())
@@ -71,14 +71,14 @@ fn with_services(own: Assessment, input: &CardInput<'_>) -> Assessment {
 }
 
 /// One line per component of a role: its subscribers, plus reported gateways that were never seen.
-fn lines(input: &CardInput<'_>, role: Role) -> Vec<ComponentLine> {
+fn component_lines(input: &CardInput<'_>, role: Role) -> Vec<ComponentLine> {
     let subscribed = input.subscribers.iter().filter(|subscriber| subscriber.role == role);
     let mut lines: Vec<ComponentLine> =
-        subscribed.map(|subscriber| line(input, subscriber)).collect();
+        subscribed.map(|subscriber| component_line(input, subscriber)).collect();
     if role == Role::Gateway {
         for gateway in &input.cluster.gateways {
             if !lines.iter().any(|line| line.id == gateway.id) {
-                lines.push(line(input, &unseen_gateway(input.name, &gateway.id)));
+                lines.push(component_line(input, &unseen_gateway(input.name, &gateway.id)));
             }
         }
         lines.sort_by(|a, b| a.id.cmp(&b.id));
@@ -86,7 +86,7 @@ fn lines(input: &CardInput<'_>, role: Role) -> Vec<ComponentLine> {
     lines
 }
 
-fn line(input: &CardInput<'_>, subscriber: &SubscriberStatus) -> ComponentLine {
+fn component_line(input: &CardInput<'_>, subscriber: &SubscriberStatus) -> ComponentLine {
     let SubscriberStatus { role, id, contact, acked, refused, .. } = subscriber;
     let (level, text) = match contact.state {
         ContactState::Unknown => (Level::Unknown, "not seen yet".to_string()),
@@ -111,7 +111,7 @@ fn line(input: &CardInput<'_>, subscriber: &SubscriberStatus) -> ComponentLine {
     }
 }
 
-fn assess(
+fn assess_components(
     input: &CardInput<'_>,
     agent: &ComponentContact,
     gateways: &[ComponentLine],
@@ -141,7 +141,7 @@ fn assess(
         return (Level::Degraded, text);
     }
     if live < gateways.len() {
-        let gateways = text::count(gateways.len(), "gateway", "gateways");
+        let gateways = text::pluralize(gateways.len(), "gateway", "gateways");
         return (Level::Degraded, format!("{live} of {gateways} connected"));
     }
     if let Some(line) = gateways.iter().find(|line| line.refused.is_some()) {
@@ -149,6 +149,8 @@ fn assess(
     }
     match live {
         0 => (Level::Healthy, "agent connected, no gateway yet".into()),
-        live => (Level::Healthy, format!("{live} of {}", text::count(live, "gateway", "gateways"))),
+        live => {
+            (Level::Healthy, format!("{live} of {}", text::pluralize(live, "gateway", "gateways")))
+        }
     }
 }

@@ -59,7 +59,7 @@ impl Catalog {
             false => diff.services,
         };
         for name in changed {
-            match service(state, &name) {
+            match catalog_service(state, &name) {
                 Some(service) => services.insert(name, service),
                 None => services.remove(&name),
             };
@@ -70,7 +70,7 @@ impl Catalog {
                 is_drained: view.spec.drained,
                 gateways: view.gateways.to_vec(),
                 exports: 0,
-                has_joined: view.position.is_some(),
+                has_joined: view.report_revision.is_some(),
             };
             (view.name.clone(), cluster)
         });
@@ -92,7 +92,7 @@ impl Catalog {
 }
 
 /// `None` if no cluster has it.
-fn service(state: &State, name: &ServiceName) -> Option<CatalogService> {
+fn catalog_service(state: &State, name: &ServiceName) -> Option<CatalogService> {
     let (owners, definition) = state.clusters_and_definition(name);
     if owners.is_empty() {
         return None;

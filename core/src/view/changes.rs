@@ -35,14 +35,14 @@ pub fn changes(
             && (query.by == ActorFilter::All || entry.is_user_initiated())
             && subject.as_ref().is_none_or(|subject| subjects(entry).contains(subject))
     };
-    let mut entries = state.entries().filter(matches).take(limit + 1);
+    let mut entries = state.history_entries().filter(matches).take(limit + 1);
     let mut items = Vec::new();
     while items.len() < limit
         && let Some(entry) = entries.next()
     {
         let text: String = entry.changes.iter().map(&diff).collect();
         let diff = (!text.is_empty()).then(|| truncate_diff(text));
-        items.push(ChangeLine { diff, ..line(state, entry, now) });
+        items.push(ChangeLine { diff, ..change_line(state, entry, now) });
     }
     let more = entries.next().is_some();
     Ok(ChangesView { items, more, oldest: state.oldest_revision(), revision: state.revision() })
@@ -55,25 +55,25 @@ pub(super) fn newest(
     now: Timestamp,
     wanted: impl Fn(&HistoryEntry) -> bool,
 ) -> Vec<ChangeLine> {
-    let entries = state.entries().take(limits::VIEW_CHANGES_LOOK_BACK);
+    let entries = state.history_entries().take(limits::VIEW_CHANGES_LOOK_BACK);
     let wanted = entries.filter(|entry| wanted(entry)).take(count);
-    wanted.map(|entry| line(state, entry, now)).collect()
+    wanted.map(|entry| change_line(state, entry, now)).collect()
 }
 
 /// The newest entry that affects each subject, found in a single pass over the history.
-pub(super) fn newest_of(
+pub(super) fn newest_by_subject(
     state: &State,
     mut wanted: BTreeSet<&Ref>,
     now: Timestamp,
 ) -> BTreeMap<Ref, ChangeLine> {
     let mut found = BTreeMap::new();
-    for entry in state.entries().take(limits::VIEW_CHANGES_LOOK_BACK) {
+    for entry in state.history_entries().take(limits::VIEW_CHANGES_LOOK_BACK) {
         if wanted.is_empty() {
             break;
         }
         for subject in subjects(entry) {
             if wanted.remove(&subject) {
-                found.insert(subject, line(state, entry, now));
+                found.insert(subject, change_line(state, entry, now));
             }
         }
     }
@@ -84,7 +84,7 @@ pub(super) fn touches(entry: &HistoryEntry, subject: &Ref) -> bool {
     subjects(entry).contains(subject)
 }
 
-pub(super) fn line(state: &State, entry: &HistoryEntry, now: Timestamp) -> ChangeLine {
+pub(super) fn change_line(state: &State, entry: &HistoryEntry, now: Timestamp) -> ChangeLine {
     let HistoryEntry { revision, time, actor, reason, summary, refused, .. } = entry;
     ChangeLine {
         revision: *revision,
@@ -124,7 +124,7 @@ pub(super) fn subjects(entry: &HistoryEntry) -> BTreeSet<Ref> {
 fn add_service_refs(document: &Document, kind: Kind, subjects: &mut BTreeSet<Ref>) {
     let Some(namespace) = &document.metadata.namespace else { return };
     let mut add = |name: &str| {
-        subjects.insert(reference(Kind::Service, namespace, name));
+        subjects.insert(object_ref(Kind::Service, namespace, name));
     };
     if kind == Kind::ServiceExport {
         add(document.metadata.name.as_str());
@@ -141,7 +141,7 @@ fn add_service_refs(document: &Document, kind: Kind, subjects: &mut BTreeSet<Ref
 }
 
 /// A reference to a namespaced object.
-pub(super) fn reference(kind: Kind, namespace: &Namespace, name: &str) -> Ref {
+pub(super) fn object_ref(kind: Kind, namespace: &Namespace, name: &str) -> Ref {
     let namespace = Some(namespace.clone());
     Ref { kind: kind.to_string(), namespace, name: name.into(), cluster: None }
 }

@@ -23,13 +23,13 @@ pub struct ClusterPageQuery<'a> {
 }
 
 impl FederationView {
-    pub fn cluster(
+    pub fn cluster_page(
         &self,
         state: &State,
         query: ClusterPageQuery<'_>,
     ) -> Result<ClusterPage, Problem> {
         let ClusterPageQuery { name, anchor_fingerprint, over } = query;
-        let federation = self.over(over)?;
+        let federation = self.with_rate_window(over)?;
         let card = federation.cards.get(name).ok_or_else(|| unknown_cluster(name))?;
         let has = |row: &&rialto_types::view::services::ServiceRow| {
             row.clusters.iter().any(|cell| cell.name == *name)

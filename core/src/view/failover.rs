@@ -8,12 +8,12 @@ use rialto_types::view::Level;
 use rialto_types::view::service::{FailoverFrom, FailoverStep};
 
 use super::FederationView;
-use crate::choose::{RankedCluster, order};
+use crate::choose::{RankedCluster, failover_order};
 use crate::health::HealthCounts;
 
 impl FederationView {
     /// The failover order for callers in `from`, based on the service's first port.
-    pub(super) fn failover(
+    pub(super) fn failover_order(
         &self,
         snapshot: &Snapshot,
         entry: &ServiceEntry,
@@ -28,14 +28,14 @@ impl FederationView {
             if !self.is_agent_connected(cluster) {
                 return None;
             }
-            let (healthy, total, _) = self.endpoints(&entry.name, cluster, port)?;
+            let (healthy, total, _) = self.endpoint_counts(&entry.name, cluster, port)?;
             Some(HealthCounts { usable: healthy.min(total), total })
         };
-        let ranked = order(snapshot, entry, from, (transport, port), known);
+        let ranked = failover_order(snapshot, entry, from, (transport, port), known);
         let step = |ranked: RankedCluster<'_>| FailoverStep {
             cluster: ranked.cluster.clone(),
             level: self.level_in(&entry.name, &ranked),
-            why: why(&ranked, from, entry),
+            why: rank_reason(&ranked, from, entry),
             share: ranked.share,
         };
         FailoverFrom { from: from.clone(), order: ranked.into_iter().map(step).collect() }
@@ -53,7 +53,7 @@ impl FederationView {
     }
 }
 
-fn why(ranked: &RankedCluster<'_>, from: &ClusterName, entry: &ServiceEntry) -> String {
+fn rank_reason(ranked: &RankedCluster<'_>, from: &ClusterName, entry: &ServiceEntry) -> String {
     let named = entry.failover.order.iter().position(|named| named == ranked.cluster);
     let place = match (&entry.failover.policy, named) {
         (Some(policy), Some(at)) => format!("number {} of FailoverPolicy {policy}", at + 1),

@@ -49,11 +49,11 @@ impl FederationView {
     ) -> Self {
         let health: BTreeMap<&ClusterName, AgentHealth<'_>> =
             liveness.agents.iter().map(|agent| (&agent.cluster, AgentHealth::new(agent))).collect();
-        let served = ServedCalls::of(&stats.flows);
+        let served = ServedCalls::from_flows(&stats.flows);
         let services = catalog.services.iter();
         let row = |(name, service): (&ServiceName, &catalog::CatalogService)| {
-            let cells = cells(name, service, &catalog, &health, &served);
-            (name.clone(), row(name, service, &cells, &health, &stats))
+            let cells = cluster_cells(name, service, &catalog, &health, &served);
+            (name.clone(), service_row(name, service, &cells, &health, &stats))
         };
         let rows: BTreeMap<ServiceName, ServiceRow> = services.map(row).collect();
         let mut proportions: BTreeMap<&ClusterName, LevelCounts> = BTreeMap::new();
@@ -70,11 +70,11 @@ impl FederationView {
                 agent: health.get(name).map(|health| &health.agent.contact),
                 subscribers: of_cluster.collect(),
                 services: proportions.get(name).copied().unwrap_or_default(),
-                rates: stats.of_cluster(name),
+                rates: stats.cluster_rates(name),
                 revision: catalog.revision,
                 failures: health.get(name).map(|it| failed_subjects(it.agent)).unwrap_or_default(),
             };
-            let (card, assessment) = card::card(input);
+            let (card, assessment) = card::build_card(input);
             cards.insert(name.clone(), card);
             component_health.insert(name.clone(), assessment);
         }
@@ -83,19 +83,23 @@ impl FederationView {
 
     /// The same view with rates over a different time span. Levels do not change, because they are
     /// always based on the last 30 seconds.
-    pub(super) fn over(&self, over: Option<Duration>) -> Result<Cow<'_, Self>, Problem> {
-        let over = over.map(check_window).transpose()?.filter(|over| *over != self.stats.over);
+    pub(super) fn with_rate_window(
+        &self,
+        over: Option<Duration>,
+    ) -> Result<Cow<'_, Self>, Problem> {
+        let over =
+            over.map(check_window).transpose()?.filter(|over| *over != self.stats.rate_window);
         let (Some(over), Some(window)) = (over, self.stats.window.clone()) else {
             return Ok(Cow::Borrowed(self));
         };
         let mut view = self.clone();
-        let stats = ViewMetrics::over(window, &self.catalog, over);
+        let stats = ViewMetrics::aggregate(window, &self.catalog, over);
         for (name, row) in &mut view.rows {
-            row.rates = stats.of_service(name);
+            row.rates = stats.service_rates(name);
             row.remote_share = stats.remote_share(name);
         }
         for (name, card) in &mut view.cards {
-            card.rates = stats.of_cluster(name);
+            card.rates = stats.cluster_rates(name);
         }
         view.stats = stats;
         Ok(Cow::Owned(view))
@@ -111,7 +115,7 @@ impl FederationView {
     }
 
     pub fn clusters(&self, query: &ClustersQuery) -> Result<Clusters, Problem> {
-        let view = self.over(query.over)?;
+        let view = self.with_rate_window(query.over)?;
         let items = view.cards.values().cloned().collect();
         let over_ms = view.stats.over_ms();
         Ok(Clusters { items, over_ms, revision: self.revision(), gaps: self.gaps() })
@@ -128,13 +132,13 @@ impl FederationView {
     }
 
     /// The levels of all services.
-    pub(super) fn services_proportions(&self) -> LevelCounts {
-        LevelCounts::of(self.rows.values().map(|row| row.level))
+    pub(super) fn service_level_counts(&self) -> LevelCounts {
+        LevelCounts::from_levels(self.rows.values().map(|row| row.level))
     }
 
     /// A port's healthy and total endpoints as the cluster's agent reported them, and the report's
     /// age.
-    pub(super) fn endpoints(
+    pub(super) fn endpoint_counts(
         &self,
         service: &ServiceName,
         cluster: &ClusterName,
@@ -165,7 +169,7 @@ impl<'a> AgentHealth<'a> {
     }
 
     /// The healthy and total endpoints of the service's least healthy port.
-    fn endpoints(
+    fn endpoint_counts(
         &self,
         service: &ServiceName,
         presence: &catalog::ServicePresence,
@@ -179,7 +183,7 @@ impl<'a> AgentHealth<'a> {
 }
 
 /// One cell for each cluster that has the service.
-fn cells<'a>(
+fn cluster_cells<'a>(
     name: &ServiceName,
     service: &'a catalog::CatalogService,
     catalog: &Catalog,
@@ -193,22 +197,22 @@ fn cells<'a>(
             is_exported: presence.exported_by.is_some(),
             is_drained: catalog.clusters.get(cluster).is_some_and(|cluster| cluster.is_drained),
             is_agent_connected: health.is_some_and(|health| is_connected(&health.agent.contact)),
-            endpoints: health.and_then(|health| health.endpoints(name, presence)),
+            endpoints: health.and_then(|health| health.endpoint_counts(name, presence)),
             calls: served.get(name, cluster),
         }
     };
     service.clusters.iter().map(cell).collect()
 }
 
-fn row(
+fn service_row(
     name: &ServiceName,
     service: &catalog::CatalogService,
     cells: &[ClusterCell<'_>],
     health: &BTreeMap<&ClusterName, AgentHealth<'_>>,
     stats: &ViewMetrics,
 ) -> ServiceRow {
-    let rates = stats.of_service(name);
-    let (level, text) = level::service(cells, &service.conflicts, rates.as_ref());
+    let rates = stats.service_rates(name);
+    let (level, text) = level::service_level(cells, &service.conflicts, rates.as_ref());
     let shown = cells.iter().map(|cell| ServiceInClusterCell {
         name: cell.cluster.clone(),
         level: cell.level(),
@@ -226,7 +230,7 @@ fn row(
         text,
         failing_requests: level::failing_requests(cells, rates.as_ref()),
         clusters: shown.collect(),
-        ports: text::ports(&service.ports),
+        ports: text::format_ports(&service.ports),
         rates,
         remote_share: stats.remote_share(name),
     }

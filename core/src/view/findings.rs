@@ -36,7 +36,7 @@ impl FederationView {
     }
 
     /// The warnings and failures that an operator must fix, other than those about services.
-    pub(super) fn problems(&self, cluster: &ClusterName) -> Vec<Finding> {
+    pub(super) fn cluster_problems(&self, cluster: &ClusterName) -> Vec<Finding> {
         let findings = self.diagnosis(cluster).map(|diagnosis| diagnosis.findings);
         let mut findings = findings.unwrap_or_default();
         let is_bad = |level| matches!(level, FindingLevel::Failed | FindingLevel::Warning);
@@ -74,7 +74,7 @@ pub fn clock_skew(ahead_ms: i64) -> Option<Finding> {
         _ => return None,
     };
     let direction = if ahead_ms > 0 { "ahead of" } else { "behind" };
-    let skew = text::age(ahead_ms.unsigned_abs());
+    let skew = text::format_age_ms(ahead_ms.unsigned_abs());
     let max = limits::CLOCK_SKEW_MAX.as_secs() / 60;
     let fix = format!(
         "synchronise the clocks: certificates are not renewed if they differ by more than {max} \

@@ -33,14 +33,14 @@ impl ClusterCell<'_> {
     /// The health level, ignoring whether the cluster is drained.
     fn health(&self) -> Level {
         let endpoints = self.endpoints_level();
-        let calls = self.calls.problem();
+        let calls = self.calls.error_level();
         calls.map_or(endpoints, |(calls, _)| worse(endpoints, calls))
     }
 
     /// A short description of what is wrong, if anything is.
     pub(super) fn problem(&self) -> Option<String> {
         let endpoints = if self.is_agent_connected { shortfall(self.endpoints) } else { None };
-        let calls = self.calls.problem().map(|(_, text)| text);
+        let calls = self.calls.error_level().map(|(_, text)| text);
         let problems: Vec<String> = endpoints.into_iter().chain(calls).collect();
         (self.is_exported && !problems.is_empty()).then(|| problems.join("; "))
     }
@@ -65,7 +65,7 @@ pub(super) struct CallCounts {
 }
 
 impl CallCounts {
-    pub(super) fn of(rates: Option<&Rates>) -> Self {
+    pub(super) fn from_rates(rates: Option<&Rates>) -> Self {
         let Some(rates) = rates else { return Self::default() };
         Self { requests: rates.requests, errors: rates.errors }
     }
@@ -78,10 +78,10 @@ impl CallCounts {
     /// The error rate rule that all views share; `None` if the calls are healthy. With few
     /// requests, errors count only if most requests fail, and a single failed request is only
     /// `Degraded`.
-    pub(super) fn problem(self) -> Option<(Level, String)> {
+    pub(super) fn error_level(self) -> Option<(Level, String)> {
         let Self { requests, errors } = self;
         let share = if requests == 0 { 0.0 } else { errors as f64 / requests as f64 };
-        let is_many = requests >= limits::VIEW_JUDGED_REQUESTS_MIN;
+        let is_many = requests >= limits::VIEW_SAMPLE_REQUESTS_MIN;
         let is_most = share >= limits::VIEW_FAILING_ERROR_SHARE;
         let level = if is_most && (is_many || (errors == requests && errors > 1)) {
             Level::Failing
@@ -110,16 +110,17 @@ pub(super) fn group_level(services: &LevelCounts) -> Option<Level> {
 }
 
 /// A service's health level with a short reason.
-pub(super) fn service(
+pub(super) fn service_level(
     cells: &[ClusterCell<'_>],
     conflicts: &[String],
     rates: Option<&Rates>,
 ) -> (Level, String) {
-    let (level, text) = by_endpoints(cells);
+    let (level, text) = level_by_endpoints(cells);
     if matches!(level, Level::Idle | Level::Failing) {
         return (level, text);
     }
-    if let Some((calls, errors)) = CallCounts::of(rates).problem().or_else(|| in_one_cluster(cells))
+    if let Some((calls, errors)) =
+        CallCounts::from_rates(rates).error_level().or_else(|| cluster_error_level(cells))
     {
         // Unhealthy endpoints may be the cause, so mention them too.
         let text = if level == Level::Healthy { errors } else { format!("{errors}; {text}") };
@@ -134,9 +135,9 @@ pub(super) fn service(
 /// Describes how many of a service's requests fail, and where. `None` if below the threshold.
 pub(super) fn failing_requests(cells: &[ClusterCell<'_>], rates: Option<&Rates>) -> Option<String> {
     let in_cluster =
-        |cell: &ClusterCell<'_>| Some(format!("{}: {}", cell.cluster, cell.calls.problem()?.1));
+        |cell: &ClusterCell<'_>| Some(format!("{}: {}", cell.cluster, cell.calls.error_level()?.1));
     let clusters: Vec<String> = cells.iter().filter_map(in_cluster).collect();
-    let Some((_, overall)) = CallCounts::of(rates).problem() else {
+    let Some((_, overall)) = CallCounts::from_rates(rates).error_level() else {
         return (!clusters.is_empty()).then(|| clusters.join("; "));
     };
     let says_more = cells.len() > 1 && !clusters.is_empty();
@@ -144,16 +145,16 @@ pub(super) fn failing_requests(cells: &[ClusterCell<'_>], rates: Option<&Rates>)
 }
 
 /// Finds a cluster whose error rate is high although the service's overall rate is not.
-fn in_one_cluster(cells: &[ClusterCell<'_>]) -> Option<(Level, String)> {
+fn cluster_error_level(cells: &[ClusterCell<'_>]) -> Option<(Level, String)> {
     cells.iter().filter(|cell| cell.is_exported).find_map(|cell| {
-        let (_, errors) = cell.calls.problem()?;
+        let (_, errors) = cell.calls.error_level()?;
         Some((Level::Degraded, format!("{}: {errors}", cell.cluster)))
     })
 }
 
 /// The level from endpoint health alone. As in load balancing, drained clusters count only if no
 /// other cluster exports the service.
-fn by_endpoints(cells: &[ClusterCell<'_>]) -> (Level, String) {
+fn level_by_endpoints(cells: &[ClusterCell<'_>]) -> (Level, String) {
     let exporters: Vec<&ClusterCell<'_>> = cells.iter().filter(|cell| cell.is_exported).collect();
     if exporters.is_empty() {
         return (Level::Idle, "no cluster exports it".into());
@@ -180,8 +181,8 @@ fn by_endpoints(cells: &[ClusterCell<'_>]) -> (Level, String) {
     }
     let endpoints: u64 = known.iter().filter_map(|c| c.endpoints).map(|e| u64::from(e.1)).sum();
     let endpoints =
-        text::count(usize::try_from(endpoints).unwrap_or(usize::MAX), "endpoint", "endpoints");
-    let clusters = text::count(known.len(), "cluster", "clusters");
+        text::pluralize(usize::try_from(endpoints).unwrap_or(usize::MAX), "endpoint", "endpoints");
+    let clusters = text::pluralize(known.len(), "cluster", "clusters");
     (Level::Healthy, format!("{endpoints} in {clusters}"))
 }
 
@@ -219,7 +220,7 @@ pub(super) fn contact_text(contact: &ComponentContact) -> String {
     match (contact.state, contact.age_ms) {
         (ContactState::Unknown, _) | (ContactState::Silent, None) => "not seen yet".into(),
         (ContactState::Silent | ContactState::Connected, Some(age)) => {
-            format!("unreachable for {}", text::age(age))
+            format!("unreachable for {}", text::format_age_ms(age))
         }
         (ContactState::Connected, None) => "connected".into(),
     }

@@ -58,15 +58,15 @@ impl LevelHistory {
         self.has_observed = true;
     }
 
-    pub(super) fn overall(&self) -> Option<Timestamp> {
+    pub(super) fn overall_since(&self) -> Option<Timestamp> {
         self.overall.and_then(|timed| timed.since)
     }
 
-    pub(super) fn service(&self, service: &ServiceName) -> Option<Timestamp> {
+    pub(super) fn service_since(&self, service: &ServiceName) -> Option<Timestamp> {
         self.services.get(service).and_then(|service| service.overall.since)
     }
 
-    pub(super) fn service_in(
+    pub(super) fn service_since_in(
         &self,
         service: &ServiceName,
         cluster: &ClusterName,
@@ -75,7 +75,7 @@ impl LevelHistory {
     }
 
     /// When the level of the cluster's agent and gateways last changed.
-    pub(super) fn cluster(&self, cluster: &ClusterName) -> Option<Timestamp> {
+    pub(super) fn cluster_since(&self, cluster: &ClusterName) -> Option<Timestamp> {
         self.clusters.get(cluster).and_then(|timed| timed.since)
     }
 }

@@ -27,7 +27,7 @@ impl FederationView {
     /// One link for each ordered pair of clusters, as the source's gateways measure it. Gateways
     /// connect to all known peers, so a link that reporting gateways do not mention is down.
     pub(super) fn links(&self) -> Vec<ClusterLink> {
-        let reporting = self.reporting();
+        let reporting = self.reporting_clusters();
         let with_gateways = self.catalog.clusters.iter().filter(|(_, of)| !of.gateways.is_empty());
         let names: Vec<&ClusterName> = with_gateways.map(|(name, _)| name).collect();
         let mut pairs: BTreeMap<ClusterPair<'_>, Vec<&LinkRates>> = BTreeMap::new();
@@ -43,12 +43,16 @@ impl FederationView {
             if let (Some(to), Some(rates)) = (&flow.to, &flow.rates) {
                 let traffic = traffic.entry((&flow.from, to)).or_default();
                 add_rates(traffic.rates.get_or_insert_default(), rates);
-                traffic.services.entry(&flow.service).or_default().add(CallCounts::of(Some(rates)));
+                traffic
+                    .services
+                    .entry(&flow.service)
+                    .or_default()
+                    .add(CallCounts::from_rates(Some(rates)));
             }
         }
         let links = pairs.into_iter().map(|(pair, gateways)| {
             let traffic = traffic.remove(&pair).unwrap_or_default();
-            link(pair, &gateways, traffic, reporting.contains(pair.0))
+            cluster_link(pair, &gateways, traffic, reporting.contains(pair.0))
         });
         links.collect()
     }
@@ -59,7 +63,7 @@ impl FederationView {
         let links = self.stats.links.iter().filter(|link| link.connections > 0);
         let connected: BTreeSet<ClusterPair<'_>> =
             links.flat_map(|link| [(&link.from, &link.to), (&link.to, &link.from)]).collect();
-        let reporting = self.reporting();
+        let reporting = self.reporting_clusters();
         let pairs = reporting.iter().flat_map(|left| {
             let others = reporting.iter().filter(move |right| left < right);
             others.map(move |right| (*left, *right))
@@ -68,7 +72,7 @@ impl FederationView {
     }
 
     /// Clusters that have a connected gateway which reports metrics.
-    fn reporting(&self) -> BTreeSet<&ClusterName> {
+    fn reporting_clusters(&self) -> BTreeSet<&ClusterName> {
         let is_reporting = |part: &&SubscriberStatus| {
             let cluster = self.catalog.clusters.get(&part.cluster);
             let is_missed = self.stats.gaps.iter().any(|gap| {
@@ -84,7 +88,7 @@ impl FederationView {
     }
 }
 
-fn link(
+fn cluster_link(
     pair: ClusterPair<'_>,
     gateways: &[&LinkRates],
     traffic: LinkTraffic<'_>,
@@ -139,7 +143,7 @@ impl LinkTraffic<'_> {
     /// Reports failing calls, which can occur even if the link loses no packets.
     fn problem(&self) -> Option<(Level, String)> {
         let failing = self.services.iter().filter_map(|(service, calls)| {
-            let (level, _) = calls.problem()?;
+            let (level, _) = calls.error_level()?;
             Some((level, service.to_string()))
         });
         let (levels, names): (Vec<Level>, Vec<String>) = failing.unzip();

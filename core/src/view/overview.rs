@@ -23,15 +23,15 @@ impl FederationView {
         query: &OverviewQuery,
     ) -> Result<Overview, Problem> {
         let traffic = self.total_traffic(query)?;
-        let cards = self.over(query.over)?.cards.clone();
-        let mut attention = self.attention(since);
+        let cards = self.with_rate_window(query.over)?.cards.clone();
+        let mut attention = self.attention_items(since);
         let omitted = attention.len().saturating_sub(limits::VIEW_ATTENTION_MAX);
         attention.truncate(limits::VIEW_ATTENTION_MAX);
         let subjects = attention.iter().map(|item| &item.subject).collect();
-        let mut changed = changes::newest_of(state, subjects, self.now);
+        let mut changed = changes::newest_by_subject(state, subjects, self.now);
         for item in &mut attention {
             item.last_change = changed.remove(&item.subject);
-            item.why = self.reasons_of(&item.subject);
+            item.why = self.unhealthy_reasons(&item.subject);
         }
         let by_users = HistoryEntry::is_user_initiated;
         let last = changes::newest(state, limits::VIEW_LAST_CHANGES, self.now, by_users);
@@ -39,9 +39,9 @@ impl FederationView {
             revision: self.revision(),
             sentence: self.headline(),
             level: self.overall_level(),
-            since: since.overall(),
-            since_ms: since.overall().map(|since| self.age_ms(since)),
-            services: self.services_proportions(),
+            since: since.overall_since(),
+            since_ms: since.overall_since().map(|since| self.age_ms(since)),
+            services: self.service_level_counts(),
             clusters: cards.into_values().collect(),
             attention,
             attention_omitted: u32::try_from(omitted).unwrap_or(u32::MAX),
@@ -66,7 +66,7 @@ impl FederationView {
                 let remote_share = parts.and_then(|(leaving, all)| {
                     share(leaving.requests_per_second, all.requests_per_second)
                 });
-                let series = stats.series.clone().last(over);
+                let series = stats.series.clone().keep_last(over);
                 OverviewTraffic { now, over_ms, series, remote_share }
             }
             (None, _) | (_, None) => OverviewTraffic {
@@ -103,10 +103,10 @@ impl FederationView {
         if self.cards.is_empty() {
             return "No cluster has joined yet".into();
         }
-        let services = self.services_proportions();
+        let services = self.service_level_counts();
         // Unexported services do not count.
         let exported = self.rows.len() - services.idle as usize;
-        let all = text::count(exported, "service", "services");
+        let all = text::pluralize(exported, "service", "services");
         let mut parts = Vec::new();
         let counts = [
             (services.failing, "failing"),
@@ -119,7 +119,7 @@ impl FederationView {
             .map(|(count, word)| format!("{} {word}", text::with_commas(*count as usize)))
             .collect();
         if unhealthy.is_empty() {
-            let clusters = text::count(self.cards.len(), "cluster", "clusters");
+            let clusters = text::pluralize(self.cards.len(), "cluster", "clusters");
             parts.push(match exported {
                 0 => format!("No service is exported yet in {clusters}"),
                 1 => format!("1 service, healthy, in {clusters}"),
@@ -179,7 +179,7 @@ impl FederationView {
             return Some("the control plane has no leader: nothing can be changed".into());
         }
         let unreachable = members.iter().filter(|member| !is_member_connected(member)).count();
-        let all = text::count(members.len(), "member", "members");
+        let all = text::pluralize(members.len(), "member", "members");
         (unreachable > 0)
             .then(|| format!("{unreachable} of {all} of the control plane unreachable"))
     }

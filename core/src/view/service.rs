@@ -17,16 +17,16 @@ use rialto_types::view::service::{
 use rialto_types::view::services::ServiceInClusterCell;
 use rialto_types::view::{Level, Ref};
 
-use super::access::access;
+use super::access::access_view;
 use super::cluster::unknown_cluster;
-use super::faults::faults;
+use super::faults::fault_lines;
 use super::level::{CallCounts, ClusterCell};
 use super::{FederationView, LevelHistory, changes};
 use crate::compile::Compilation;
 use crate::state::State;
 
 impl FederationView {
-    pub fn service(
+    pub fn service_page(
         &self,
         state: &State,
         since: &LevelHistory,
@@ -37,12 +37,12 @@ impl FederationView {
             Problem::new(Code::NotFound, format!("no cluster has a service {service}"))
                 .with_hint("compare the name with `rialto get services`")
         };
-        let federation = self.over(query.over)?;
+        let federation = self.with_rate_window(query.over)?;
         let row = federation.rows.get(service).ok_or_else(unknown)?;
         let status = state.service_status(service).ok_or_else(unknown)?;
         let caller_clusters = caller_clusters(state, service, query)?;
         let snapshot = match caller_clusters.first() {
-            Some(viewer) => self.snapshot(state, viewer, service),
+            Some(viewer) => self.compile_snapshot(state, viewer, service),
             None => Snapshot::default(),
         };
         let entry = snapshot.services.get(service);
@@ -55,20 +55,20 @@ impl FederationView {
         });
         Ok(ServicePage {
             row: row.clone(),
-            since_ms: since.service(service).map(|since| self.age_ms(since)),
-            reasons: self.reasons(since, service),
+            since_ms: since.service_since(service).map(|since| self.age_ms(since)),
+            reasons: self.health_reasons(since, service),
             dns_name: status.dns_name.clone(),
             virtual_ips: virtual_ips.collect(),
             endpoints: self.endpoint_lines(service, &status),
             routes: federation.routes(&snapshot, service, entry),
             shift: state.default_backends(service).map(|backends| {
-                shift(service, &backends, self.cluster_weights(state, service, &backends))
+                shift_view(service, &backends, self.cluster_weights(state, service, &backends))
             }),
-            failover: self.failovers(&snapshot, entry, &caller_clusters),
-            faults: faults(&snapshot, service, self.now),
+            failover: self.failover_view(&snapshot, entry, &caller_clusters),
+            faults: fault_lines(&snapshot, service, self.now),
             callers: self.callers(service, query),
             refusals: self.refusals(service, query),
-            access: access(&snapshot, service),
+            access: access_view(&snapshot, service),
             traffic: self.service_traffic(service, query),
             not_carried: status.not_carried.iter().map(ToString::to_string).collect(),
             conflicts: status.conflicts,
@@ -79,10 +79,10 @@ impl FederationView {
     }
 
     /// The clusters in which the service is unhealthy, with their agents' findings.
-    fn reasons(&self, since: &LevelHistory, service: &ServiceName) -> Vec<HealthReason> {
+    fn health_reasons(&self, since: &LevelHistory, service: &ServiceName) -> Vec<HealthReason> {
         let cells = self.rows.get(service).into_iter().flat_map(|row| &row.clusters);
         let reason = |cell: &ServiceInClusterCell| {
-            let since = since.service_in(service, &cell.name);
+            let since = since.service_since_in(service, &cell.name);
             Some(HealthReason {
                 cluster: cell.name.clone(),
                 level: cell.level,
@@ -102,7 +102,7 @@ impl FederationView {
         backends: &[BackendRef],
     ) -> BTreeMap<ResourceName, u32> {
         let is_split = is_by_cluster(backends);
-        let current = |name: &ResourceName| backends.iter().find(|one| one.share_name() == *name);
+        let current = |name: &ResourceName| backends.iter().find(|one| one.shift_name() == *name);
         let cells = self.rows.get(service).into_iter().flat_map(|row| &row.clusters);
         let exporters = cells.filter(|cell| cell.exported);
         let weights = exporters.filter_map(|cell| {
@@ -112,13 +112,19 @@ impl FederationView {
             Some((name, weight))
         });
         let weights: BTreeMap<ResourceName, u32> = weights.collect();
-        let can_split = (weights.len() > 1 || is_split) && state.names_clusters(service, &weights);
+        let can_split =
+            (weights.len() > 1 || is_split) && state.is_cluster_split(service, &weights);
         if can_split { weights } else { BTreeMap::new() }
     }
 
     /// Compiles the entries that a cluster's gateways would get for one service from the current
     /// state.
-    fn snapshot(&self, state: &State, viewer: &ClusterName, service: &ServiceName) -> Snapshot {
+    fn compile_snapshot(
+        &self,
+        state: &State,
+        viewer: &ClusterName,
+        service: &ServiceName,
+    ) -> Snapshot {
         let entries = Compilation::new(state, &self.catalog.compiled).entries_for(viewer, service);
         Snapshot::from_entries(state.revision(), entries)
     }
@@ -130,7 +136,7 @@ impl FederationView {
         for (cluster, in_cluster) in &status.clusters {
             let cluster_of = self.catalog.clusters.get(cluster);
             for &port in &ports {
-                let reported = self.endpoints(service, cluster, port);
+                let reported = self.endpoint_counts(service, cluster, port);
                 let cell = ClusterCell {
                     cluster,
                     is_exported: in_cluster.exported,
@@ -179,7 +185,7 @@ impl FederationView {
     fn route(&self, rule: &RouteRule) -> RouteView {
         RouteView {
             source: Some(rule.source.clone()),
-            matches: rule.condition.iter().flat_map(matches).collect(),
+            matches: rule.condition.iter().flat_map(describe_match).collect(),
             port: rule.port,
             backends: self.backends(&rule.backends),
         }
@@ -193,12 +199,12 @@ impl FederationView {
             weight: backend.weight,
             share: share(backend.weight, total),
             level: self.rows.get(&backend.service).map_or(Level::Unknown, |row| row.level),
-            rates: self.stats.of_service(&backend.service),
+            rates: self.stats.service_rates(&backend.service),
         };
         backends.iter().map(view).collect()
     }
 
-    fn failovers(
+    fn failover_view(
         &self,
         snapshot: &Snapshot,
         entry: Option<&ServiceEntry>,
@@ -209,8 +215,9 @@ impl FederationView {
         };
         let policy = entry.failover.policy.as_ref().map(|name| name.as_str());
         let policy =
-            policy.map(|it| changes::reference(Kind::FailoverPolicy, &entry.name.namespace, it));
-        let per_cluster = caller_clusters.iter().map(|from| self.failover(snapshot, entry, from));
+            policy.map(|it| changes::object_ref(Kind::FailoverPolicy, &entry.name.namespace, it));
+        let per_cluster =
+            caller_clusters.iter().map(|from| self.failover_order(snapshot, entry, from));
         FailoverView { policy, per_cluster: per_cluster.collect() }
     }
 }
@@ -230,14 +237,14 @@ fn caller_clusters(
     Ok(all.map(|cluster| cluster.name.clone()).collect())
 }
 
-fn shift(
+fn shift_view(
     service: &ServiceName,
     backends: &[BackendRef],
     clusters: BTreeMap<ResourceName, u32>,
 ) -> ShiftView {
     let weights: BTreeMap<_, _> =
-        backends.iter().map(|backend| (backend.share_name(), backend.weight)).collect();
-    let current = backends.iter().map(|backend| (backend.share_name(), backend.weight));
+        backends.iter().map(|backend| (backend.shift_name(), backend.weight)).collect();
+    let current = backends.iter().map(|backend| (backend.shift_name(), backend.weight));
     ShiftView {
         backends: shares(current.collect()),
         by_cluster: is_by_cluster(backends),
@@ -261,7 +268,7 @@ fn share(weight: u32, total: u64) -> f64 {
 }
 
 /// Describes each condition of a match in a few words.
-fn matches(condition: &HttpMatch) -> Vec<String> {
+fn describe_match(condition: &HttpMatch) -> Vec<String> {
     let mut words = Vec::new();
     words.extend(condition.method.clone());
     words.extend(condition.path.as_ref().map(|path| match path.kind {

@@ -23,7 +23,7 @@ impl FederationView {
             return Err(problem.with_field("limit").with_expected(expected));
         }
         check_search(&query.search)?;
-        let federation = self.over(query.over)?;
+        let federation = self.with_rate_window(query.over)?;
         let found: Vec<&ServiceRow> =
             federation.rows.values().filter(|row| matches_search(row, &query.search)).collect();
         let facets = facets(&found, query);
@@ -40,7 +40,7 @@ impl FederationView {
             matching[start..end].iter().map(|row| (*row).clone()).collect();
         let last = items.last().filter(|_| end < matching.len());
         Ok(ServicesView {
-            continue_token: last.map(|row| name(row).to_string()),
+            continue_token: last.map(|row| service_name(row).to_string()),
             total: count(self.rows.len()),
             matched: count(matching.len()),
             items,
@@ -121,17 +121,17 @@ fn facets(found: &[&ServiceRow], query: &ServicesQuery) -> Facets {
 fn sort(rows: &mut [&ServiceRow], by: Sort) {
     match by {
         Sort::Name => {}
-        Sort::Errors => rows.sort_by(|a, b| descending(errors(a), errors(b))),
-        Sort::Requests => rows.sort_by(|a, b| descending(requests(a), requests(b))),
+        Sort::Errors => rows.sort_by(|a, b| descending(error_rate(a), error_rate(b))),
+        Sort::Requests => rows.sort_by(|a, b| descending(request_rate(a), request_rate(b))),
         Sort::Health => rows.sort_by_key(|row| std::cmp::Reverse(urgency(row.level))),
     }
 }
 
-fn errors(row: &ServiceRow) -> Option<f64> {
+fn error_rate(row: &ServiceRow) -> Option<f64> {
     row.rates.as_ref().map(|rates| rates.errors_per_second)
 }
 
-fn requests(row: &ServiceRow) -> Option<f64> {
+fn request_rate(row: &ServiceRow) -> Option<f64> {
     row.rates.as_ref().map(|rates| rates.requests_per_second)
 }
 
@@ -142,7 +142,7 @@ pub(super) fn descending(a: Option<f64>, b: Option<f64>) -> Ordering {
 
 fn index_after(rows: &[&ServiceRow], token: &str) -> Result<usize, Problem> {
     let last: Option<ServiceName> = token.parse().ok();
-    let place = last.and_then(|last| rows.iter().position(|row| name(row) == last));
+    let place = last.and_then(|last| rows.iter().position(|row| service_name(row) == last));
     place.map(|place| place + 1).ok_or_else(|| {
         let text = "`continue` is not from a page of this list, or its service is gone";
         Problem::new(Code::BadQuery, text)
@@ -151,6 +151,6 @@ fn index_after(rows: &[&ServiceRow], token: &str) -> Result<usize, Problem> {
     })
 }
 
-pub(super) fn name(row: &ServiceRow) -> ServiceName {
+pub(super) fn service_name(row: &ServiceRow) -> ServiceName {
     ServiceName::new(row.namespace.clone(), row.name.clone())
 }

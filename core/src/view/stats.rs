@@ -18,17 +18,17 @@ use crate::traffic::{self, MetricsWindow};
 /// value is unknown.
 #[derive(Debug, Clone, Default)]
 pub struct ViewMetrics {
-    pub(crate) over: Duration,
+    pub(crate) rate_window: Duration,
     pub(crate) total: Option<Rates>,
     pub(crate) series: Series,
     /// By the service that was called.
-    pub(crate) called: BTreeMap<ServiceName, Option<Rates>>,
+    pub(crate) by_service: BTreeMap<ServiceName, Option<Rates>>,
     /// By the backend that a route chose, if that is a different service.
-    pub(crate) routed: BTreeMap<ServiceName, Option<Rates>>,
+    pub(crate) by_backend: BTreeMap<ServiceName, Option<Rates>>,
     /// Requests per second that leave their cluster, by the service that was called.
-    pub(crate) remote: BTreeMap<ServiceName, f64>,
+    pub(crate) remote_rps: BTreeMap<ServiceName, f64>,
     /// By the cluster that served.
-    pub(crate) served: BTreeMap<ClusterName, Option<Rates>>,
+    pub(crate) by_cluster: BTreeMap<ClusterName, Option<Rates>>,
     pub(crate) flows: Vec<FlowStats>,
     pub(crate) links: Vec<LinkRates>,
     pub(crate) gaps: Vec<ReportingGap>,
@@ -53,11 +53,11 @@ pub(crate) struct FlowStats {
 impl ViewMetrics {
     /// Aggregates a window for a catalog's services and clusters, over the last 30 seconds.
     pub fn new(window: Arc<MetricsWindow>, catalog: &Catalog) -> Self {
-        Self::over(window, catalog, limits::TRAFFIC_WINDOW_DEFAULT)
+        Self::aggregate(window, catalog, limits::TRAFFIC_WINDOW_DEFAULT)
     }
 
-    pub(super) fn over(window: Arc<MetricsWindow>, catalog: &Catalog, over: Duration) -> Self {
-        let names = NameInterner::of(catalog);
+    pub(super) fn aggregate(window: Arc<MetricsWindow>, catalog: &Catalog, over: Duration) -> Self {
+        let names = NameInterner::new(catalog);
         let called = window.rates_by(over, |flow| names.service(flow.service));
         let routed = window.rates_by(over, |flow| {
             names.service(flow.backend.filter(|backend| Some(*backend) != flow.service))
@@ -70,7 +70,7 @@ impl ViewMetrics {
         let flows = window.rates_by(over, |flow| {
             let service = names.service(flow.backend.or(flow.service))?;
             let from = names.cluster(Some(flow.from))?;
-            Some((from, service, names.cluster(flow.to), names.caller(flow.caller)))
+            Some((from, service, names.cluster(flow.to), names.intern_caller(flow.caller)))
         });
         let callers = names.callers();
         // A gateway's unlabelled overflow counts could belong to any service.
@@ -85,17 +85,17 @@ impl ViewMetrics {
         };
         let per_second = |rates: Option<Rates>| rates.map(|rates| rates.requests_per_second);
         Self {
-            over,
+            rate_window: over,
             is_complete: total.is_some() && rest.is_empty() && window.gaps().is_empty(),
             total,
             series: window.series(|_| true),
-            called: named(&names.services, called),
-            routed: named(&names.services, routed),
-            remote: named(&names.services, remote)
+            by_service: resolve_names(&names.services, called),
+            by_backend: resolve_names(&names.services, routed),
+            remote_rps: resolve_names(&names.services, remote)
                 .into_iter()
                 .filter_map(|(service, rates)| Some((service, per_second(rates)?)))
                 .collect(),
-            served: named(&names.clusters, served),
+            by_cluster: resolve_names(&names.clusters, served),
             flows: flows.into_iter().map(flow).collect(),
             links: window.links(over),
             gaps: window.gaps().to_vec(),
@@ -104,13 +104,13 @@ impl ViewMetrics {
     }
 
     pub(super) fn over_ms(&self) -> u64 {
-        millis(self.over)
+        millis(self.rate_window)
     }
 
     /// A service's rates as a called service or as a route's backend, whichever has more requests.
-    pub(super) fn of_service(&self, service: &ServiceName) -> Option<Rates> {
-        let called = self.called.get(service);
-        let routed = self.routed.get(service);
+    pub(super) fn service_rates(&self, service: &ServiceName) -> Option<Rates> {
+        let called = self.by_service.get(service);
+        let routed = self.by_backend.get(service);
         if called.is_none() && routed.is_none() {
             return self.idle_rates();
         }
@@ -122,8 +122,8 @@ impl ViewMetrics {
     }
 
     /// The rates of the calls that a cluster serves.
-    pub(super) fn of_cluster(&self, cluster: &ClusterName) -> Option<Rates> {
-        self.served.get(cluster).cloned().unwrap_or_else(|| self.idle_rates())
+    pub(super) fn cluster_rates(&self, cluster: &ClusterName) -> Option<Rates> {
+        self.by_cluster.get(cluster).cloned().unwrap_or_else(|| self.idle_rates())
     }
 
     /// The rates of something that had no traffic: zero if the metrics are complete, otherwise
@@ -133,15 +133,15 @@ impl ViewMetrics {
     }
 
     pub(super) fn remote_share(&self, service: &ServiceName) -> Option<f64> {
-        let called = self.called.get(service)?.as_ref()?;
-        let remote = self.remote.get(service).copied().unwrap_or_default();
+        let called = self.by_service.get(service)?.as_ref()?;
+        let remote = self.remote_rps.get(service).copied().unwrap_or_default();
         share(remote, called.requests_per_second)
     }
 
     /// The share of all requests that leave their cluster.
     pub(super) fn remote_share_of_all(&self) -> Option<f64> {
         let total = self.total.as_ref()?;
-        share(self.remote.values().sum(), total.requests_per_second)
+        share(self.remote_rps.values().sum(), total.requests_per_second)
     }
 }
 
@@ -152,11 +152,11 @@ pub(super) struct ServedCalls<'a>(
 );
 
 impl<'a> ServedCalls<'a> {
-    pub(super) fn of(flows: &'a [FlowStats]) -> Self {
+    pub(super) fn from_flows(flows: &'a [FlowStats]) -> Self {
         let mut served = Self::default();
         for flow in flows {
             let of_service = served.0.entry(&flow.service).or_default();
-            let calls = CallCounts::of(flow.rates.as_ref());
+            let calls = CallCounts::from_rates(flow.rates.as_ref());
             of_service.entry(flow.to.as_ref()).or_default().add(calls);
         }
         served
@@ -203,7 +203,7 @@ struct NameInterner<'a> {
 }
 
 impl<'a> NameInterner<'a> {
-    fn of(catalog: &'a Catalog) -> Self {
+    fn new(catalog: &'a Catalog) -> Self {
         let services = catalog.services.keys().collect();
         Self { services, clusters: catalog.clusters.keys().collect(), callers: RefCell::default() }
     }
@@ -216,7 +216,7 @@ impl<'a> NameInterner<'a> {
         self.clusters.binary_search(&cluster?).ok()
     }
 
-    fn caller(&self, caller: Option<&SpiffeId>) -> Option<usize> {
+    fn intern_caller(&self, caller: Option<&SpiffeId>) -> Option<usize> {
         let caller = caller?;
         let mut callers = self.callers.borrow_mut();
         if let Some(known) = callers.get(caller) {
@@ -233,7 +233,7 @@ impl<'a> NameInterner<'a> {
     }
 }
 
-fn named<N: Clone + Ord>(
+fn resolve_names<N: Clone + Ord>(
     names: &[&N],
     numbered: BTreeMap<usize, Option<Rates>>,
 ) -> BTreeMap<N, Option<Rates>> {

@@ -3,7 +3,7 @@
 use rialto_types::service::ServicePort;
 
 /// `1 service`, `2 services`.
-pub(super) fn count(number: usize, one: &str, many: &str) -> String {
+pub(super) fn pluralize(number: usize, one: &str, many: &str) -> String {
     format!("{} {}", with_commas(number), if number == 1 { one } else { many })
 }
 
@@ -21,7 +21,7 @@ pub(super) fn with_commas(number: usize) -> String {
 }
 
 /// `12 s`, `4 min`, `3 h`.
-pub(super) fn age(milliseconds: u64) -> String {
+pub(super) fn format_age_ms(milliseconds: u64) -> String {
     match milliseconds / 1000 {
         seconds @ 0..120 => format!("{seconds} s"),
         seconds @ 120..7200 => format!("{} min", seconds / 60),
@@ -40,7 +40,7 @@ pub(super) fn percent(share: f64) -> String {
 }
 
 /// `9080/http, 5432/tcp`
-pub(super) fn ports(ports: &[ServicePort]) -> String {
+pub(super) fn format_ports(ports: &[ServicePort]) -> String {
     let port = |port: &ServicePort| format!("{}/{}", port.port, port.app_protocol.as_str());
     ports.iter().map(port).collect::<Vec<_>>().join(", ")
 }

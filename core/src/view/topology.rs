@@ -14,7 +14,7 @@ use rialto_types::view::{Level, LevelCounts};
 
 use super::federation::most_common_level;
 use super::level::{CallCounts, group_level};
-use super::services::{check_search, descending, matches_search, name};
+use super::services::{check_search, descending, matches_search, service_name};
 use super::stats::{FlowStats, add_rates};
 use super::{FederationView, text};
 
@@ -34,7 +34,7 @@ enum Zoom {
 impl FederationView {
     pub fn topology(&self, query: &TopologyQuery) -> Result<Topology, Problem> {
         check_search(&query.search)?;
-        let federation = self.over(query.over)?;
+        let federation = self.with_rate_window(query.over)?;
         let matched: Vec<&ServiceRow> =
             federation.rows.values().filter(|row| matches_query(row, query)).collect();
         let zoom = match query.group {
@@ -84,7 +84,7 @@ impl FederationView {
                 proportions.entry(&cell.name).or_default().add(cell.level);
                 let id = node_id(&cell.name, row, zoom);
                 let of_cluster = nodes.entry(&cell.name).or_default();
-                let node = of_cluster.entry(id.clone()).or_insert_with(|| node(id, row, zoom));
+                let node = of_cluster.entry(id.clone()).or_insert_with(|| new_node(id, row, zoom));
                 node.services.add(cell.level);
             }
         }
@@ -130,8 +130,8 @@ impl FederationView {
         let nodes: BTreeSet<&str> = nodes.map(|node| node.id.as_str()).collect();
         let mut sums: BTreeMap<EdgeKey, EdgeTotals> = BTreeMap::new();
         for flow in &self.stats.flows {
-            let Some((to_cluster, to)) = self.destination(flow, zoom) else { continue };
-            let from = self.origin(flow, zoom, &nodes);
+            let Some((to_cluster, to)) = self.destination_node(flow, zoom) else { continue };
+            let from = self.source_node(flow, zoom, &nodes);
             if !nodes.contains(to.as_str()) || !areas.contains(&flow.from) {
                 continue;
             }
@@ -160,7 +160,7 @@ impl FederationView {
     }
 
     /// The node that served a flow. Unserved calls are drawn to the first exporting cluster.
-    fn destination(&self, flow: &FlowStats, zoom: Zoom) -> Option<(ClusterName, String)> {
+    fn destination_node(&self, flow: &FlowStats, zoom: Zoom) -> Option<(ClusterName, String)> {
         let row = self.rows.get(&flow.service)?;
         let exporter = || row.clusters.iter().find(|cell| cell.exported).map(|cell| &cell.name);
         let to = flow.to.as_ref().or_else(exporter)?;
@@ -169,7 +169,7 @@ impl FederationView {
 
     /// The caller's node, guessed from its service account, which often has the service's name.
     /// Falls back to the caller's cluster.
-    fn origin(&self, flow: &FlowStats, zoom: Zoom, nodes: &BTreeSet<&str>) -> String {
+    fn source_node(&self, flow: &FlowStats, zoom: Zoom, nodes: &BTreeSet<&str>) -> String {
         let workload = flow.caller.as_ref().and_then(|caller| caller.as_workload());
         let service = workload.and_then(|(namespace, account)| {
             Some(ServiceName::new(namespace, account.as_str().parse().ok()?))
@@ -192,10 +192,10 @@ fn matches_query(row: &ServiceRow, query: &TopologyQuery) -> bool {
 }
 
 fn caption(groups: usize, shown: usize, matched: usize, all: usize, zoom: Zoom) -> String {
-    let matched_text = text::count(matched, "service", "services");
+    let matched_text = text::pluralize(matched, "service", "services");
     let mut sentence = match zoom {
         Zoom::Workspaces => {
-            format!("{} of {matched_text}", text::count(groups, "group", "groups"))
+            format!("{} of {matched_text}", text::pluralize(groups, "group", "groups"))
         }
         Zoom::Services if shown < matched => {
             let shown = text::with_commas(shown);
@@ -217,7 +217,7 @@ fn node_level(services: &LevelCounts) -> Level {
 
 fn node_id(cluster: &ClusterName, row: &ServiceRow, zoom: Zoom) -> String {
     match zoom {
-        Zoom::Services => format!("{cluster}/{}", name(row)),
+        Zoom::Services => format!("{cluster}/{}", service_name(row)),
         Zoom::Workspaces => {
             let workspace = row.workspace.as_ref().map_or("-", |workspace| workspace.as_str());
             format!("{cluster}/@{workspace}")
@@ -225,7 +225,7 @@ fn node_id(cluster: &ClusterName, row: &ServiceRow, zoom: Zoom) -> String {
     }
 }
 
-fn node(id: String, row: &ServiceRow, zoom: Zoom) -> TopologyNode {
+fn new_node(id: String, row: &ServiceRow, zoom: Zoom) -> TopologyNode {
     let (kind, label, namespace, name) = match zoom {
         Zoom::Services => {
             let namespace = row.namespace.clone();
@@ -253,7 +253,9 @@ fn node(id: String, row: &ServiceRow, zoom: Zoom) -> TopologyNode {
 fn edge_level(rates: Option<&Rates>) -> Level {
     match rates {
         None => Level::Unknown,
-        some => CallCounts::of(some).problem().map_or(Level::Healthy, |(level, _)| level),
+        some => {
+            CallCounts::from_rates(some).error_level().map_or(Level::Healthy, |(level, _)| level)
+        }
     }
 }
 

@@ -14,13 +14,13 @@ fn every_server_accepts_its_configuration() -> anyhow::Result<()> {
         files.write_agent(plan, DemoSite::East, "east")?;
         files.write_gateway(plan, DemoSite::East, 11)?;
         files.write_dns(plan, DemoSite::East)?;
-        let text = fs::read_to_string(files.config("bridge-2"))?;
+        let text = fs::read_to_string(files.config_path("bridge-2"))?;
         serde_saphyr::from_str::<rialto_bridge::Config>(&text)?;
-        let text = fs::read_to_string(files.config("east.agent"))?;
+        let text = fs::read_to_string(files.config_path("east.agent"))?;
         serde_saphyr::from_str::<rialto_agent::Config>(&text)?.check()?;
-        let text = fs::read_to_string(files.config("east.gateway-1"))?;
+        let text = fs::read_to_string(files.config_path("east.gateway-1"))?;
         serde_saphyr::from_str::<rialto_gateway::Config>(&text)?.check()?;
-        let text = fs::read_to_string(files.config("east.dns"))?;
+        let text = fs::read_to_string(files.config_path("east.dns"))?;
         serde_saphyr::from_str::<rialto_dns::Config>(&text)?.check()?;
     }
     Ok(())

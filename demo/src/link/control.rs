@@ -1,4 +1,5 @@
-//! `rialto demo link`: shows or changes the links of the running switch.
+//! Implements `rialto demo link`, the command that shows or changes the simulated links between the
+//! demo's sites. It sends each request to the running switch over a Unix socket.
 
 use std::fmt::Write as _;
 use std::os::unix::net::UnixDatagram;

@@ -98,7 +98,7 @@ impl<P: AsRef<[u8]>> Shaper<P> {
             self.counters.lost += 1;
             return Err(packet);
         }
-        self.leave_wire(now);
+        self.drain_transmitted(now);
         if self.waiting_bytes + size > limits::LINK_QUEUE_BYTES_MAX
             || self.in_flight_bytes + size > limits::LINK_IN_FLIGHT_BYTES_MAX
         {
@@ -120,12 +120,12 @@ impl<P: AsRef<[u8]>> Shaper<P> {
     }
 
     /// Counts a packet that the caller dropped because of its protocol.
-    pub(crate) fn handle_dropped(&mut self) {
+    pub(crate) fn count_dropped(&mut self) {
         self.counters.lost += 1;
     }
 
     /// Counts a packet that was too large, or that the kernel did not accept.
-    pub(crate) fn handle_overflow(&mut self) {
+    pub(crate) fn count_overflow(&mut self) {
         self.counters.overflowed += 1;
     }
 
@@ -143,7 +143,7 @@ impl<P: AsRef<[u8]>> Shaper<P> {
         Some(packet)
     }
 
-    fn leave_wire(&mut self, now: Instant) {
+    fn drain_transmitted(&mut self, now: Instant) {
         while let Some((at, size)) = self.waiting_for_wire.front().copied()
             && at <= now
         {

@@ -4,16 +4,16 @@ use super::*;
 fn a_frame_goes_to_the_site_of_its_link_layer_address() {
     let mut frame = vec![0; VNET_HEADER_BYTES];
     frame.extend([0x02, 0, 0, 0, 0x58, DemoSite::West.number()]);
-    assert_eq!(receiver(&frame), Some(2));
+    assert_eq!(destination_port(&frame), Some(2));
     assert!(mac(DemoSite::West).ends_with(":02"));
     frame.truncate(12);
-    assert_eq!(receiver(&frame), None);
+    assert_eq!(destination_port(&frame), None);
 }
 
 #[test]
 fn a_broadcast_is_dropped() {
     let frame = vec![0xff; VNET_HEADER_BYTES + 14];
-    assert!(receiver(&frame).is_some_and(|to| to >= DemoSite::ALL.len()));
+    assert!(destination_port(&frame).is_some_and(|to| to >= DemoSite::ALL.len()));
 }
 
 #[test]
@@ -42,14 +42,14 @@ fn frames_that_the_switch_cannot_forward_are_counted() -> anyhow::Result<()> {
     let line = |_| Shaper::new(Shape::default(), 1, Instant::now());
     let lines = vec![(0..2).map(line).collect()];
     let commands = UnixDatagram::unbound()?;
-    let mut switch = LinkSwitch { ports, commands, lines, free: Vec::new() };
+    let mut switch = LinkSwitch { ports, commands, shapers: lines, free: Vec::new() };
     for size in [FRAME_BYTES_MAX + 1, FRAME_BYTES_MAX] {
         // Every byte is 1, so the frame is addressed to the second port.
         peer.send(&vec![1; size])?;
     }
     assert!(switch.receive(0));
-    assert_eq!(switch.lines[0][1].counters().overflowed, 1, "too large");
+    assert_eq!(switch.shapers[0][1].counters().overflowed, 1, "too large");
     assert!(switch.deliver(0, 1, Instant::now() + limits::LINK_DELAY));
-    assert_eq!(switch.lines[0][1].counters().overflowed, 2, "refused by the kernel");
+    assert_eq!(switch.shapers[0][1].counters().overflowed, 2, "refused by the kernel");
     Ok(())
 }

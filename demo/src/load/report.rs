@@ -13,7 +13,7 @@ use crate::limits;
 pub(crate) struct Observation {
     /// When the request finished, relative to the start of the run.
     pub(crate) at: Duration,
-    pub(crate) took: Duration,
+    pub(crate) latency: Duration,
     pub(crate) outcome: RequestOutcome,
 }
 
@@ -84,7 +84,7 @@ pub(crate) struct Quantiles {
 }
 
 impl Quantiles {
-    fn of(histogram: &LoadHistogram) -> Self {
+    fn from_histogram(histogram: &LoadHistogram) -> Self {
         Self {
             p50_ms: milliseconds(histogram.quantile(0.5)),
             p90_ms: milliseconds(histogram.quantile(0.9)),
@@ -104,14 +104,14 @@ impl LoadReport {
                 let instance = format!("{}.{}", responder.cluster, responder.instance);
                 *self.clusters.entry(responder.cluster).or_default() += 1;
                 *self.instances.entry(instance).or_default() += 1;
-                self.histogram.record(observation.took);
+                self.histogram.record(observation.latency);
                 self.record_gap(observation.at);
                 self.last_good = observation.at;
                 return;
             }
             RequestOutcome::Refused { status, reason } => {
                 self.note_reason(reason);
-                self.refusals.record(observation.took);
+                self.refusals.record(observation.latency);
                 format!("status-{status}")
             }
             RequestOutcome::Failed(failure) => {
@@ -124,8 +124,8 @@ impl LoadReport {
     pub(crate) fn finish(&mut self, elapsed: Duration) {
         self.record_gap(elapsed);
         self.seconds = elapsed.as_secs_f64();
-        self.latency = Quantiles::of(&self.histogram);
-        self.refusal_latency = Quantiles::of(&self.refusals);
+        self.latency = Quantiles::from_histogram(&self.histogram);
+        self.refusal_latency = Quantiles::from_histogram(&self.refusals);
     }
 
     pub(crate) fn failures(&self) -> u64 {

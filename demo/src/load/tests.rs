@@ -47,7 +47,7 @@ async fn every_outcome_is_counted_under_its_kind() -> anyhow::Result<()> {
         "HTTP/1.1 200 OK\r\ncontent-length: 2\r\nx-checksum: 0\r\n\r\nok",
     ])
     .await?;
-    let report = measure(arguments(url, 6, ConnectionMode::Fresh), pending()).await?;
+    let report = generate_load(arguments(url, 6, ConnectionMode::Fresh), pending()).await?;
     assert_eq!(report.good, 1);
     let kinds: Vec<_> = report.failed.iter().map(|(kind, count)| (kind.as_str(), *count)).collect();
     let expected =
@@ -59,7 +59,7 @@ async fn every_outcome_is_counted_under_its_kind() -> anyhow::Result<()> {
 #[tokio::test]
 async fn an_interrupted_load_still_reports() -> anyhow::Result<()> {
     let url = served(&[GOOD]).await?;
-    let report = measure(arguments(url, 100, ConnectionMode::Fresh), async {}).await?;
+    let report = generate_load(arguments(url, 100, ConnectionMode::Fresh), async {}).await?;
     assert!(report.good <= 1);
     Ok(())
 }

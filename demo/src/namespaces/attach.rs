@@ -36,11 +36,11 @@ pub(crate) struct Arguments {
 /// Runs the command to its end and returns its exit code.
 pub(crate) fn run(dir: &Path, arguments: &Arguments) -> anyhow::Result<u8> {
     let running = RunningDemo::find(dir)?;
-    let place = place(arguments)?;
+    let place = target_location(arguments)?;
     let mut command = Command::new(crate::current_exe()?);
     command.args(["demo", "enter", "--folder"]).arg(dir);
     if running.network == Network::Namespaces {
-        join(running.process)?;
+        join_namespaces(running.process)?;
         command.args(["--network", &place.to_string()]);
         command.args(["--resolver-of", place.site.name()]);
         if let (Some(user), false) = (running.user, arguments.root) {
@@ -62,7 +62,7 @@ pub(crate) fn run(dir: &Path, arguments: &Arguments) -> anyhow::Result<u8> {
     })
 }
 
-fn place(arguments: &Arguments) -> anyhow::Result<NetworkLocation> {
+fn target_location(arguments: &Arguments) -> anyhow::Result<NetworkLocation> {
     let site = arguments.cluster;
     let default = if site == DemoSite::Control { NODE } else { CONSOLE };
     let name = arguments.workload.as_deref().unwrap_or(default);
@@ -80,7 +80,7 @@ fn place(arguments: &Arguments) -> anyhow::Result<NetworkLocation> {
 const NODE: &str = "node";
 
 /// Joins the namespaces of the demo's inner process; children are in its PID namespace.
-fn join(process: u32) -> anyhow::Result<()> {
+fn join_namespaces(process: u32) -> anyhow::Result<()> {
     let here = std::env::current_dir();
     let mut namespaces = Vec::new();
     let kinds = [

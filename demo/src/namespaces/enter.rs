@@ -101,21 +101,21 @@ pub(super) fn write_resolver_files(
 fn use_resolver_of(dir: &Path, site: DemoSite) -> anyhow::Result<()> {
     unshare_mounts()?;
     let etc = etc(dir, site);
-    bind(&etc.join("resolv.conf"), "/etc/resolv.conf")
+    bind_mount(&etc.join("resolv.conf"), "/etc/resolv.conf")
         .context("`/etc/resolv.conf` must exist for the program to get a resolver of its own")?;
     if Path::new("/etc/nsswitch.conf").exists() {
-        bind(&etc.join("nsswitch.conf"), "/etc/nsswitch.conf")?;
+        bind_mount(&etc.join("nsswitch.conf"), "/etc/nsswitch.conf")?;
     }
     for cache in ["/run/nscd", "/var/run/nscd"] {
         if Path::new(cache).is_dir() {
             let empty = dir.join("netns");
-            bind(&empty, cache)?;
+            bind_mount(&empty, cache)?;
         }
     }
     Ok(())
 }
 
-fn bind(from: &Path, over: &str) -> anyhow::Result<()> {
+fn bind_mount(from: &Path, over: &str) -> anyhow::Result<()> {
     mount(Some(from), over, None::<&str>, MsFlags::MS_BIND, None::<&str>)
         .with_context(|| format!("could not put `{}` over `{over}`", from.display()))
 }

@@ -33,7 +33,7 @@ async fn a_process_is_started_killed_and_started_again() -> anyhow::Result<()> {
     assert!(!supervisor.is_running("one"));
     assert!(supervisor.kill("one").await.is_err());
     supervisor.restart("one").await?;
-    assert_eq!(supervisor.log_of("one")?, "ready\n", "the log of this run alone");
+    assert_eq!(supervisor.read_log("one")?, "ready\n", "the log of this run alone");
     supervisor.kill_all().await;
     assert!(!supervisor.is_running("one"));
     Ok(())

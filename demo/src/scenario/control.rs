@@ -6,14 +6,14 @@ use anyhow::{Context as _, ensure};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::traffic::{STEADY, ensure_no_failure};
+use super::traffic::{STEADY_LOAD, ensure_no_failure};
 use crate::config_files::bridge_name;
 use crate::federation::{DemoFederation, url};
 use crate::limits;
 use crate::plan::{BRIDGE_HOSTS, DemoSite};
 use crate::process::ReadinessProbe;
 
-pub(super) async fn joined(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn verify_joined(federation: &mut DemoFederation) -> anyhow::Result<String> {
     let begun = Instant::now();
     let (leader, age) = loop {
         let status = status(federation).await?;
@@ -46,13 +46,13 @@ async fn reuse_token(federation: &mut DemoFederation) -> anyhow::Result<String> 
     let used = federation.files.join_token(DemoSite::East.name());
     std::fs::copy(&used, federation.files.join_token("thief")).context("no token to use again")?;
     federation.files.write_agent(federation.plan, DemoSite::East, "thief")?;
-    let spec = federation.server("agent", NAME, DemoSite::Control, ReadinessProbe::Immediate);
+    let spec = federation.server_spec("agent", NAME, DemoSite::Control, ReadinessProbe::Immediate);
     federation.supervisor.launch(spec)?;
     let begun = Instant::now();
     let code = loop {
         // Check before reading the log: it may log the error and exit between the two.
         let ended = !federation.supervisor.is_running(NAME);
-        let log = federation.supervisor.log_of(NAME)?;
+        let log = federation.supervisor.read_log(NAME)?;
         if let Some(code) = error_code(&log) {
             break Ok(code);
         }
@@ -86,7 +86,7 @@ async fn current_leader(federation: &mut DemoFederation) -> anyhow::Result<Strin
     }
 }
 
-pub(super) async fn members_killed(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn kill_nodes(federation: &mut DemoFederation) -> anyhow::Result<String> {
     let before = desired_state(federation).await?;
     let leader = current_leader(federation).await?;
     federation.supervisor.kill(&leader).await?;
@@ -123,7 +123,7 @@ async fn start_bridges(federation: &mut DemoFederation) -> anyhow::Result<()> {
         federation.supervisor.relaunch(name)?;
     }
     for name in &names {
-        federation.supervisor.ready(name).await?;
+        federation.supervisor.wait_ready(name).await?;
     }
     Ok(())
 }
@@ -142,14 +142,18 @@ async fn desired_state(federation: &DemoFederation) -> anyhow::Result<String> {
     Ok(text)
 }
 
-pub(super) async fn without_bridges(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn control_plane_down(federation: &mut DemoFederation) -> anyhow::Result<String> {
     for host in BRIDGE_HOSTS {
         federation.supervisor.stop(&bridge_name(host)).await?;
     }
     let details =
-        federation.begin_load(DemoSite::East, "client", &url("details", "/about"), STEADY)?;
-    let reviews =
-        federation.begin_load(DemoSite::Vms, "client", &url("reviews-v2", "/about"), STEADY)?;
+        federation.begin_load(DemoSite::East, "client", &url("details", "/about"), STEADY_LOAD)?;
+    let reviews = federation.begin_load(
+        DemoSite::Vms,
+        "client",
+        &url("reviews-v2", "/about"),
+        STEADY_LOAD,
+    )?;
     sleep(limits::BEFORE_FAILURE).await;
     federation.supervisor.kill("east.details-1").await?;
     federation.supervisor.stop("west.gateway-2").await?;

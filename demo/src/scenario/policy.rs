@@ -3,7 +3,7 @@
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
-use super::traffic::{STEADY, ensure_all_ok, ensure_no_failure, wait_for_cluster};
+use super::traffic::{STEADY_LOAD, ensure_all_ok, ensure_no_failure, wait_for_cluster};
 use crate::config_files::NAMESPACE;
 use crate::federation::{DemoFederation, REVIEWS_POLICY, reviews_policy, url};
 use crate::plan::DemoSite;
@@ -15,7 +15,7 @@ pub(super) async fn shift(federation: &mut DemoFederation) -> anyhow::Result<Str
     federation.cli.run_ok(&tenth).await?;
     let reviews = url("reviews", "/about");
     let many = ["--count", "10000", "--parallel", "16"];
-    let report = federation.load(DemoSite::East, "client", &reviews, &many).await?;
+    let report = federation.run_load(DemoSite::East, "client", &reviews, &many).await?;
     ensure_all_ok(&report, COUNT as u64)?;
     let shifted = report.versions.get("v3").copied().unwrap_or_default();
     let deviation = (COUNT * SHARE * (1.0 - SHARE)).sqrt();
@@ -24,7 +24,7 @@ pub(super) async fn shift(federation: &mut DemoFederation) -> anyhow::Result<Str
     federation.cli.run_ok(&["shift", "books/reviews", "reviews-v3=100", "--wait"]).await?;
     for site in DemoSite::CLUSTERS {
         let few = ["--count", "40", "--parallel", "4", "--connections", "fresh"];
-        let report = federation.load(site, "client", &reviews, &few).await?;
+        let report = federation.run_load(site, "client", &reviews, &few).await?;
         ensure_all_ok(&report, 40)?;
         let by_v3 = report.versions.get("v3").copied().unwrap_or_default();
         ensure!(by_v3 == 40, "`{site}` still sees others after `--wait`: {:?}", report.versions);
@@ -40,8 +40,8 @@ pub(super) async fn access(federation: &mut DemoFederation) -> anyhow::Result<St
     federation.apply(REVIEWS_POLICY, &reviews_policy(), &["--wait"]).await?;
     let reviews = url("reviews", "/about");
     let count = ["--count", "50"];
-    let allowed = federation.load(DemoSite::East, "productpage-1", &reviews, &count).await?;
-    let refused = federation.load(DemoSite::East, "console", &reviews, &count).await?;
+    let allowed = federation.run_load(DemoSite::East, "productpage-1", &reviews, &count).await?;
+    let refused = federation.run_load(DemoSite::East, "console", &reviews, &count).await?;
     let verbs = &federation.cli;
     let why_allowed = verbs.explain("books/productpage@east", "books/reviews").await?;
     let why_refused = verbs.explain("books/console@east", "books/reviews").await?;
@@ -75,11 +75,15 @@ const REFUSED: &str = "RIA2002";
 pub(super) async fn drain(federation: &mut DemoFederation) -> anyhow::Result<String> {
     let details = url("details", "/about");
     wait_for_cluster(federation, DemoSite::West, &details, DemoSite::West).await?;
-    let shared = federation.begin_load(DemoSite::West, "client", &details, STEADY)?;
-    let only_west =
-        federation.begin_load(DemoSite::East, "client", &url("reviews-v2", "/about"), STEADY)?;
+    let shared = federation.begin_load(DemoSite::West, "client", &details, STEADY_LOAD)?;
+    let only_west = federation.begin_load(
+        DemoSite::East,
+        "client",
+        &url("reviews-v2", "/about"),
+        STEADY_LOAD,
+    )?;
     let drained: Value = federation.cli.run_json(&["drain", "west", "--wait"]).await?;
-    let left = federation.load(DemoSite::West, "client", &details, &["--count", "50"]).await?;
+    let left = federation.run_load(DemoSite::West, "client", &details, &["--count", "50"]).await?;
     let undrained = federation.cli.run_ok(&["undrain", "west", "--wait"]).await;
     let back = wait_for_cluster(federation, DemoSite::West, &details, DemoSite::West).await?;
     let shared = federation.end_load(&shared).await?;
@@ -114,7 +118,7 @@ pub(super) async fn revert(federation: &mut DemoFederation) -> anyhow::Result<St
     let actor = first["actor"].as_str().context("nobody did it")?.to_owned();
     federation.cli.run_ok(&["revert", &revision, "--reason", REASON, "--wait"]).await?;
     let report = federation
-        .load(DemoSite::East, "client", &url("reviews", "/about"), &["--count", "40"])
+        .run_load(DemoSite::East, "client", &url("reviews", "/about"), &["--count", "40"])
         .await?;
     ensure_all_ok(&report, 40)?;
     ensure!(report.versions.get("v1") == Some(&40), "not v1 again: {:?}", report.versions);

@@ -12,7 +12,7 @@ use crate::limits;
 use crate::load::report::LoadReport;
 use crate::plan::{CONSOLE, DemoSite, Network, NetworkLocation};
 
-pub(super) async fn names(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn resolve_names(federation: &mut DemoFederation) -> anyhow::Result<String> {
     let range = federation.plan.vip_range(DemoSite::East);
     let mut shown = Vec::new();
     for service in ["reviews-v2", "ratings"] {
@@ -43,14 +43,14 @@ async fn dig(federation: &DemoFederation, question: &[&str]) -> anyhow::Result<S
     federation.run_at(&place, &command).await.context("`dig` is of the package `bind9-dnsutils`")
 }
 
-pub(super) async fn across(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn cross_cluster_calls(federation: &mut DemoFederation) -> anyhow::Result<String> {
     let there = url("reviews-v2", "/about");
     let many = ["--count", "1000", "--parallel", "4"];
-    let requests = federation.load(DemoSite::East, "client", &there, &many).await?;
+    let requests = federation.run_load(DemoSite::East, "client", &there, &many).await?;
     ensure_all_ok(&requests, 1_000)?;
     ensure!(requests.clusters.get("west") == Some(&1_000), "not all from west: {requests:?}");
     let parallel = ["--count", "1000", "--parallel", "1000", "--connections", "hold"];
-    let concurrent = federation.load(DemoSite::East, "client", &there, &parallel).await?;
+    let concurrent = federation.run_load(DemoSite::East, "client", &there, &parallel).await?;
     ensure_all_ok(&concurrent, 1_000)?;
     Ok(format!(
         "all good, median {:.1} ms; 1,000 open at once in {:.1} s",
@@ -66,15 +66,16 @@ pub(super) async fn download(federation: &mut DemoFederation) -> anyhow::Result<
 /// Downloads `bytes` from west to east, and returns the throughput in Mbit/s.
 pub(super) async fn download_rate(federation: &DemoFederation, bytes: u64) -> anyhow::Result<f64> {
     let download = url("reviews-v2", &format!("/bytes/{bytes}"));
-    let report = federation.load(DemoSite::East, "client", &download, &["--count", "1"]).await?;
+    let report =
+        federation.run_load(DemoSite::East, "client", &download, &["--count", "1"]).await?;
     ensure_all_ok(&report, 1)?;
     ensure!(report.bytes == bytes, "{} bytes came", report.bytes);
     Ok(bytes as f64 * 8.0 / 1e6 / report.seconds)
 }
 
-pub(super) async fn last_endpoint(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn kill_last_endpoint(federation: &mut DemoFederation) -> anyhow::Result<String> {
     let details = url("details", "/about");
-    let load = federation.begin_load(DemoSite::East, "client", &details, STEADY)?;
+    let load = federation.begin_load(DemoSite::East, "client", &details, STEADY_LOAD)?;
     sleep(limits::BEFORE_FAILURE).await;
     federation.supervisor.kill("east.details-1").await?;
     sleep(limits::AFTER_FAILURE).await;
@@ -95,7 +96,7 @@ pub(super) async fn last_endpoint(federation: &mut DemoFederation) -> anyhow::Re
 
 pub(super) async fn gateway_killed(federation: &mut DemoFederation) -> anyhow::Result<String> {
     let there = url("reviews-v2", "/about");
-    let load = federation.begin_load(DemoSite::East, "client", &there, STEADY)?;
+    let load = federation.begin_load(DemoSite::East, "client", &there, STEADY_LOAD)?;
     sleep(limits::BEFORE_FAILURE).await;
     federation.supervisor.kill("west.gateway-1").await?;
     sleep(limits::AFTER_FAILURE).await;
@@ -119,7 +120,7 @@ pub(super) async fn gateway_killed(federation: &mut DemoFederation) -> anyhow::R
 pub(super) async fn grpc_calls(federation: &mut DemoFederation) -> anyhow::Result<String> {
     let stock = url(GRPC_SERVICE, "/books.Stock/Count");
     let report =
-        federation.load(DemoSite::Vms, "client", &stock, &["--count", "300", "--grpc"]).await?;
+        federation.run_load(DemoSite::Vms, "client", &stock, &["--count", "300", "--grpc"]).await?;
     ensure_all_ok(&report, 300)?;
     ensure!(report.instances.len() > 1, "one endpoint got all: {:?}", report.instances);
     let shares = report.instances.iter().map(|(instance, count)| format!("{instance} {count}"));
@@ -131,7 +132,8 @@ pub(super) async fn messages(federation: &mut DemoFederation) -> anyhow::Result<
     let mut results = Vec::new();
     for (service, by) in [("ratings", "--websocket"), (DATAGRAM_SERVICE, "--udp")] {
         let options = ["--count", "200", "--parallel", "8", by];
-        let report = federation.load(DemoSite::Vms, "client", &url(service, "/"), &options).await?;
+        let report =
+            federation.run_load(DemoSite::Vms, "client", &url(service, "/"), &options).await?;
         ensure_all_ok(&report, 200)?;
         let clusters: Vec<&str> = report.clusters.keys().map(String::as_str).collect();
         results.push(format!("200 {} by {}", by.trim_start_matches('-'), clusters.join(" and ")));
@@ -140,7 +142,7 @@ pub(super) async fn messages(federation: &mut DemoFederation) -> anyhow::Result<
 }
 
 /// 100 requests a second, with at most four in flight.
-pub(super) const STEADY: &[&str] = &["--rate", "100", "--parallel", "4"];
+pub(super) const STEADY_LOAD: &[&str] = &["--rate", "100", "--parallel", "4"];
 
 /// Waits until the cluster `by` serves the URL.
 pub(super) async fn wait_for_cluster(
@@ -151,7 +153,7 @@ pub(super) async fn wait_for_cluster(
 ) -> anyhow::Result<Duration> {
     let begun = Instant::now();
     loop {
-        let report = federation.load(from, "client", url, &["--count", "4"]).await?;
+        let report = federation.run_load(from, "client", url, &["--count", "4"]).await?;
         if report.clusters.get(by.name()) == Some(&4) {
             return Ok(begun.elapsed());
         }

@@ -20,13 +20,13 @@ pub(super) async fn udp_blocked(federation: &mut DemoFederation) -> anyhow::Resu
     let target = url("reviews-v2", "/about");
     federation.change_link((DemoSite::East, DemoSite::West), udp(Udp::Dropped))?;
     let begun = Instant::now();
-    let first = federation.load(DemoSite::East, "client", &target, &["--count", "1"]).await?;
+    let first = federation.run_load(DemoSite::East, "client", &target, &["--count", "1"]).await?;
     ensure_all_ok(&first, 1)?;
     let fallback_time = begun.elapsed();
     wait_for_transport(federation, "tcp", "udpBlocked").await?;
     federation.change_link((DemoSite::East, DemoSite::West), udp(Udp::Passes))?;
     let back = wait_for_transport(federation, "quic", "longPath").await?;
-    let again = federation.load(DemoSite::East, "client", &target, &["--count", "100"]).await?;
+    let again = federation.run_load(DemoSite::East, "client", &target, &["--count", "100"]).await?;
     ensure_all_ok(&again, 100)?;
     Ok(format!(
         "served over TCP after {:.1} s, as `rialto status` shows; over QUIC {:.1} s after UDP is \
@@ -36,7 +36,7 @@ pub(super) async fn udp_blocked(federation: &mut DemoFederation) -> anyhow::Resu
     ))
 }
 
-pub(super) async fn lossy(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn lossy_download(federation: &mut DemoFederation) -> anyhow::Result<String> {
     const LOSS_PPM: u32 = 5_000;
     if federation.plan.network == Network::Loopback {
         return Ok("skipped: there is no link on loopback".to_owned());

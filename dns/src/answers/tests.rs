@@ -7,13 +7,13 @@ use crate::convert;
 use crate::testing::{query, snapshot};
 
 fn parsed_query(name: &str, kind: u16) -> DnsQuery {
-    convert::read(&query(name, kind)).expect("a good query")
+    convert::parse_query(&query(name, kind)).expect("a good query")
 }
 
 /// The number of records that a client gets; `None` if the name is outside our zone or not known
 /// yet.
 fn records(answers: &mut AnswerCache, names: &DnsZone, query: &DnsQuery) -> Option<u16> {
-    let ZoneLookup::InZone(found) = answers.find(names, query) else { return None };
+    let ZoneLookup::InZone(found) = answers.get_or_resolve(names, query) else { return None };
     let reply = found.reply(query, 65_535, 0);
     Some(packet::header(&reply).expect("a header").counts[1])
 }
@@ -24,8 +24,11 @@ fn changes_are_visible_immediately() {
     let mut answers = AnswerCache::default();
     let address = parsed_query("details.books.svc.clusterset.local", 28);
     let headless = parsed_query("names.books.svc.clusterset.local", 1);
-    assert!(matches!(answers.find(&names, &address), ZoneLookup::NotReady));
-    assert!(matches!(answers.find(&names, &parsed_query("example.com", 1)), ZoneLookup::OutOfZone));
+    assert!(matches!(answers.get_or_resolve(&names, &address), ZoneLookup::NotReady));
+    assert!(matches!(
+        answers.get_or_resolve(&names, &parsed_query("example.com", 1)),
+        ZoneLookup::OutOfZone
+    ));
     names.set_snapshot(Arc::new(snapshot()));
     assert_eq!(records(&mut answers, &names, &address), Some(1));
     assert_eq!(records(&mut answers, &names, &headless), Some(2));
@@ -71,11 +74,11 @@ fn the_answer_cache_is_bounded() {
         records(&mut answers, &names, &parsed_query("db.books.svc.clusterset.local", 1)),
         Some(60)
     );
-    answers.bytes = limits::DNS_ANSWERS_BYTES_MAX;
+    answers.bytes = limits::DNS_ZONE_CACHE_BYTES_MAX;
     assert_eq!(
         records(&mut answers, &names, &parsed_query("db.books.svc.clusterset.local", 33)),
         Some(60)
     );
     assert_eq!(answers.answers.len(), 1, "those before made room");
-    assert!(answers.bytes < limits::DNS_ANSWERS_BYTES_MAX);
+    assert!(answers.bytes < limits::DNS_ZONE_CACHE_BYTES_MAX);
 }

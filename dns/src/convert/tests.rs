@@ -2,7 +2,7 @@ use super::*;
 use crate::testing::{packet as packet_of, query, query_edns, question, record};
 
 fn read_good(bytes: &[u8]) -> DnsQuery {
-    read(bytes).expect("a good query")
+    parse_query(bytes).expect("a good query")
 }
 
 #[test]
@@ -14,7 +14,7 @@ fn an_upstream_answer_is_rewritten_for_the_client() {
         [1, 1, 0, 0],
         &[&question("example.com", 1, 1), &record(&[0xc0, 12], 1, 60, &[192, 0, 2, 1])],
     );
-    let answer = client.forwarded(&upstream, 512);
+    let answer = client.relay_response(&upstream, 512);
     let header = packet::header(&answer).expect("a header");
     assert_eq!(header.id, 0xabcd);
     assert_eq!(answer[2..4], [0x81, 0x80], "neither AA nor AD, recursion offered");
@@ -30,11 +30,11 @@ fn a_long_upstream_answer_is_truncated() {
     let question = question("example.com", 16, 1);
     let parts: Vec<&[u8]> = [&question[..]].into_iter().chain(parts).collect();
     let upstream = packet_of(0x8180, [1, 10, 0, 0], &parts);
-    let answer = client.forwarded(&upstream, client.udp_limit());
+    let answer = client.relay_response(&upstream, client.udp_limit());
     let header = packet::header(&answer).expect("a header");
     assert!(header.is_truncated);
     assert_eq!(header.counts, [1, 0, 0, 1]);
-    assert_eq!(client.forwarded(&upstream, 65_535).len(), upstream.len());
+    assert_eq!(client.relay_response(&upstream, 65_535).len(), upstream.len());
 }
 
 #[test]
@@ -43,8 +43,8 @@ fn only_the_clients_question_is_sent_upstream() {
     let bytes = upstream_query(7, &client);
     let header = packet::header(&bytes).expect("a header");
     assert_eq!((header.id, header.recursion_desired, header.counts), (7, true, [1, 0, 0, 1]));
-    assert!(packet::layout(&bytes).is_some() && crate::testing::ends_with_opt(&bytes));
-    assert!(read(&bytes).is_ok());
+    assert!(packet::parse_layout(&bytes).is_some() && crate::testing::ends_with_opt(&bytes));
+    assert!(parse_query(&bytes).is_ok());
     let plain = upstream_query(7, &read_good(&query("example.com", 1)));
     assert_eq!(packet::header(&plain).expect("a header").counts, [1, 0, 0, 0]);
 }

@@ -12,7 +12,7 @@ fn record(name: &str, data: RecordData) -> DnsRecord {
 }
 
 fn reply(bytes: &[u8], answer: &DnsAnswer, limit: usize, draw: u64) -> (Vec<u8>, Message) {
-    let query = convert::read(bytes).expect("a good query");
+    let query = convert::parse_query(bytes).expect("a good query");
     let encoded = EncodedAnswer::new(answer, query.name()).expect("ours");
     let reply = encoded.reply(&query, limit, draw);
     let message = Message::from_vec(&reply).expect("a message");
@@ -86,7 +86,7 @@ fn name_compression_respects_label_boundaries() {
         answers: vec![record("oo.", RecordData::Txt("y".into()))],
         additional: vec![],
     };
-    let query = convert::read(&query(name, 16)).expect("a good query");
+    let query = convert::parse_query(&query(name, 16)).expect("a good query");
     let encoded =
         EncodedAnswer::new(&DnsAnswer::Records(vec![answer]), query.name()).expect("ours");
     let message = Message::from_vec(&encoded.reply(&query, 512, 0)).expect("a message");

@@ -59,8 +59,8 @@ impl Cache {
         if answer.len() > limits::DNS_CACHE_ENTRY_BYTES_MAX {
             return;
         }
-        let Some(layout) = packet::layout(answer) else { return };
-        let Some(lifetime) = lifetime(answer, &layout).filter(|it| !it.is_zero()) else { return };
+        let Some(layout) = packet::parse_layout(answer) else { return };
+        let Some(lifetime) = cache_ttl(answer, &layout).filter(|it| !it.is_zero()) else { return };
         let answer = Arc::clone(answer);
         let layout = Arc::new(layout);
         self.put(key, CachedResponse { answer, layout, stored: now, expires: now + lifetime });
@@ -75,7 +75,7 @@ impl Cache {
 }
 
 /// How long a response may be cached; `None` if it is not cacheable.
-fn lifetime(answer: &[u8], layout: &Layout) -> Option<Duration> {
+fn cache_ttl(answer: &[u8], layout: &Layout) -> Option<Duration> {
     let header = packet::header(answer)?;
     let is_positive = header.code == code::NO_ERROR && header.counts[1] > 0;
     let is_negative = header.code == code::NXDOMAIN || header.code == code::NO_ERROR;

@@ -18,7 +18,7 @@ fn forwarder(upstreams: &[SocketAddr]) -> Forwarder {
 }
 
 fn parsed_query(name: &str) -> DnsQuery {
-    convert::read(&query(name, 1)).expect("a good query")
+    convert::parse_query(&query(name, 1)).expect("a good query")
 }
 
 /// The answer to a packet: the same id and question, one address.

@@ -29,7 +29,7 @@ pub(super) struct DotClient {
     /// Created on first use.
     config: OnceLock<ClientConfig>,
     /// The lock is held while connecting, so that concurrent queries share one new connection.
-    open: Mutex<HashMap<Upstream, DotConnection>>,
+    connections: Mutex<HashMap<Upstream, DotConnection>>,
     /// Counts connection attempts, to number the connections.
     next_number: AtomicU64,
     /// Runs the connections, and ends them when it is dropped.
@@ -54,36 +54,36 @@ impl DotClient {
         name: &ServerName<'static>,
         query: &DnsQuery,
     ) -> Result<Vec<u8>, Error> {
-        let existing = self.connection(upstream, name, None).await?;
+        let existing = self.get_or_connect(upstream, name, None).await?;
         let mut pending = pin!(existing.query(query));
         let timed_out = match timeout(limits::DNS_TLS_HEDGE_DELAY, &mut pending).await {
-            Ok(Ok(answer)) => return check(answer, query),
+            Ok(Ok(answer)) => return verify_response(answer, query),
             // The resolver may have closed an idle connection.
             Ok(Err(_)) => false,
             // A firewall may have silently dropped the connection.
             Err(_) => true,
         };
         let again = async {
-            let fresh = self.connection(upstream, name, Some(existing.number)).await?;
+            let fresh = self.get_or_connect(upstream, name, Some(existing.number)).await?;
             fresh.query(query).await.map_err(connection_error)
         };
         let answer = tokio::select! {
             Ok(answer) = pending, if timed_out => answer,
             answer = again => answer?,
         };
-        check(answer, query)
+        verify_response(answer, query)
     }
 
     /// Returns the connection to this resolver. Reconnects if there is none, or if it is connection
-    /// number `broke`.
-    async fn connection(
+    /// number `broken_number`.
+    async fn get_or_connect(
         &self,
         upstream: &Upstream,
         name: &ServerName<'static>,
-        broke: Option<u64>,
+        broken_number: Option<u64>,
     ) -> Result<DotConnection, Error> {
-        let mut open = self.open.lock().await;
-        if let Some(connection) = open.get(upstream).filter(|it| Some(it.number) != broke) {
+        let mut open = self.connections.lock().await;
+        if let Some(connection) = open.get(upstream).filter(|it| Some(it.number) != broken_number) {
             return Ok(connection.clone());
         }
         open.remove(upstream);
@@ -123,7 +123,7 @@ fn connection_error(error: NetError) -> Error {
     Error::Connection(std::io::Error::other(error))
 }
 
-fn check(answer: Vec<u8>, query: &DnsQuery) -> Result<Vec<u8>, Error> {
+fn verify_response(answer: Vec<u8>, query: &DnsQuery) -> Result<Vec<u8>, Error> {
     let id = packet::header(&answer).ok_or(Error::Malformed)?.id;
     verify(answer, id, query)
 }

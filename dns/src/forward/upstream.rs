@@ -76,7 +76,7 @@ async fn exchange_udp(
             return Ok(None);
         }
         // The address and id are right but the message is malformed, so a retry would not help.
-        packet::layout(bytes).ok_or(Error::Malformed)?;
+        packet::parse_layout(bytes).ok_or(Error::Malformed)?;
         return Ok(Some(bytes.to_vec()));
     }
 }
@@ -96,7 +96,7 @@ async fn exchange_tcp(upstream: SocketAddr, query: &DnsQuery) -> Result<Vec<u8>,
 
 /// Accepts only a complete response to this query.
 pub(super) fn verify(bytes: Vec<u8>, id: u16, query: &DnsQuery) -> Result<Vec<u8>, Error> {
-    let is_complete = packet::layout(&bytes).is_some();
+    let is_complete = packet::parse_layout(&bytes).is_some();
     if is_complete && is_response_to(&bytes, id, query) { Ok(bytes) } else { Err(Error::Malformed) }
 }
 

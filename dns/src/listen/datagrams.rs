@@ -58,7 +58,7 @@ impl DnsUdpSocket {
 
     /// Warns if the kernel granted a smaller receive buffer than requested.
     pub(crate) fn check_receive_buffer(&self) -> io::Result<()> {
-        let wanted = limits::DNS_SOCKET_BYTES;
+        let wanted = limits::DNS_RECV_BUFFER_BYTES;
         // The kernel reports twice what was asked for, because it counts its own overhead.
         let granted = SockRef::from(&self.socket).recv_buffer_size()? / 2;
         if granted < wanted {
@@ -104,7 +104,7 @@ impl DnsUdpSocket {
     }
 
     /// Interrupts current and future blocking reads; responses can still be sent.
-    pub(crate) fn wake(&self) {
+    pub(crate) fn shutdown_read(&self) {
         // The kernel returns ENOTCONN, but still wakes the reader.
         let _ = SockRef::from(&self.socket).shutdown(Shutdown::Read);
     }

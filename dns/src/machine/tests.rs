@@ -23,20 +23,25 @@ fn kernel_routes_determine_which_addresses_are_local() {
     let judge = |routes: &[&str]| check_route(address, &local_ranges(&routes.concat()));
     assert_eq!(judge(&[LOOPBACK, OWN, VIRTUAL]), None);
     // Two hosts without the route: one has an IPv6 network, and the other does not need the route.
-    assert_eq!(judge(&[LOOPBACK, OWN]), Some(Unrouted { address, host_has_ipv6: true }));
-    assert_eq!(judge(&[LOOPBACK]), Some(Unrouted { address, host_has_ipv6: false }));
-    assert_eq!(judge(&["", "nonsense\n"]), Some(Unrouted { address, host_has_ipv6: false }));
+    assert_eq!(judge(&[LOOPBACK, OWN]), Some(UnroutedV6 { address, host_has_ipv6: true }));
+    assert_eq!(judge(&[LOOPBACK]), Some(UnroutedV6 { address, host_has_ipv6: false }));
+    assert_eq!(judge(&["", "nonsense\n"]), Some(UnroutedV6 { address, host_has_ipv6: false }));
 }
 
 #[test]
 fn findings_include_a_fix() {
     let id: InstanceId = "one".parse().expect("an id");
     let address = "fd52:6961:6c74:6f00::7".parse().expect("an address");
-    let unrouted = |is_missed| Some(Unrouted { address, host_has_ipv6: is_missed });
+    let unrouted = |is_missed| Some(UnroutedV6 { address, host_has_ipv6: is_missed });
     let found = |resolvers, unrouted| {
         let found = findings(
             &id,
-            &HostStatus { resolvers, unrouted, unrouted_v4: None, unreachable: Vec::new() },
+            &HostStatus {
+                resolvers,
+                unrouted_v6: unrouted,
+                unrouted_v4: None,
+                unreachable: Vec::new(),
+            },
         );
         found.into_iter().map(|f| (f.about, f.fix.unwrap_or_default())).collect::<Vec<_>>()
     };
@@ -47,7 +52,7 @@ fn findings_include_a_fix() {
         &id,
         &HostStatus {
             resolvers: None,
-            unrouted: None,
+            unrouted_v6: None,
             unrouted_v4: unreached,
             unreachable: Vec::new(),
         },
@@ -65,7 +70,7 @@ fn unresponsive_resolvers_are_reported() {
     let silent = silent.map(|it| Upstream::from(it.parse::<SocketAddr>().expect("an address")));
     let seen = HostStatus {
         resolvers: None,
-        unrouted: None,
+        unrouted_v6: None,
         unrouted_v4: None,
         unreachable: silent.into(),
     };

@@ -17,7 +17,7 @@ fn the_records_of_an_answer_are_scanned() {
             &opt(1_232, 0, 0, &[]),
         ],
     );
-    let layout = layout(&bytes).expect("a whole answer");
+    let layout = parse_layout(&bytes).expect("a whole answer");
     assert_eq!(super::question(&bytes).expect("a question").end, 12 + 13 + 4);
     assert_eq!(layout.ttls.iter().map(|(_, ttl)| *ttl).collect::<Vec<_>>(), [300, 60]);
     for (at, ttl) in &layout.ttls {
@@ -27,7 +27,7 @@ fn the_records_of_an_answer_are_scanned() {
     assert_eq!(layout.ttl_min(), Some(60));
     assert!(ends_with_opt(&bytes));
     for length in 0..bytes.len() {
-        assert_eq!(super::layout(&bytes[..length]), None, "{length} bytes");
+        assert_eq!(super::parse_layout(&bytes[..length]), None, "{length} bytes");
     }
 }
 
@@ -46,7 +46,7 @@ fn a_ttl_with_the_high_bit_set_is_zero() {
     let owner = [0xc0, 12];
     let record = record(&owner, 1, 0x8000_0001, &[192, 0, 2, 1]);
     let bytes = packet(0x8180, [1, 1, 0, 0], &[&question("example.com", 1, 1), &record]);
-    assert_eq!(layout(&bytes).expect("whole").ttl_min(), Some(0));
+    assert_eq!(parse_layout(&bytes).expect("whole").ttl_min(), Some(0));
 }
 
 proptest! {
@@ -54,7 +54,7 @@ proptest! {
     fn scanning_arbitrary_bytes_does_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..2_000)) {
         let _ = header(&bytes);
         let _ = super::question(&bytes);
-        if let Some(layout) = layout(&bytes) {
+        if let Some(layout) = parse_layout(&bytes) {
             for (at, _) in layout.ttls {
                 prop_assert!(at + 4 <= bytes.len());
             }

@@ -25,9 +25,9 @@ fn resolv_conf_is_parsed_like_libc() {
         ("options ndots:5", None),
     ] {
         let expected: Vec<SocketAddr> = expected.iter().flat_map(|one| addresses([one])).collect();
-        assert_eq!(read(line), expected, "{line:?}");
+        assert_eq!(parse_resolv_conf(line), expected, "{line:?}");
     }
-    let loopback = read("nameserver fe80::1%lo");
+    let loopback = parse_resolv_conf("nameserver fe80::1%lo");
     assert!(matches!(loopback[..], [SocketAddr::V6(one)] if one.scope_id() == 1), "{loopback:?}");
 }
 
@@ -40,21 +40,21 @@ fn earlier_resolvers_are_retained_if_the_file_names_only_the_proxy() {
     let own = addresses(["127.0.0.1:53"]);
     let places =
         ResolverDiscovery::with_files(vec![path("system"), path("platform")], dir.path(), own);
-    assert_eq!(places.find(), [], "there is nobody but this proxy");
+    assert_eq!(places.discover_and_persist(), [], "there is nobody but this proxy");
 
     put("system", "nameserver 192.0.2.1\nnameserver fe80::1%7\n");
     let first = addresses(["192.0.2.1:53", "[fe80::1%7]:53"]);
-    assert_eq!(places.find(), first);
+    assert_eq!(places.discover_and_persist(), first);
     put("system", "nameserver 127.0.0.1\n");
-    assert_eq!(places.find(), first, "those of before");
+    assert_eq!(places.discover_and_persist(), first, "those of before");
     put("system", "");
-    assert_eq!(places.find(), first, "the file is being written");
+    assert_eq!(places.discover_and_persist(), first, "the file is being written");
 
     // The platform's current resolvers take precedence over the saved ones.
     put("platform", "nameserver 192.0.2.2\n");
-    assert_eq!(places.find(), addresses(["192.0.2.2:53"]));
+    assert_eq!(places.discover_and_persist(), addresses(["192.0.2.2:53"]));
     put("system", "nameserver 127.0.0.1\nnameserver 192.0.2.3\n");
-    assert_eq!(places.find(), addresses(["192.0.2.3:53"]));
+    assert_eq!(places.discover_and_persist(), addresses(["192.0.2.3:53"]));
 }
 
 #[test]
@@ -62,14 +62,14 @@ fn a_missing_file_falls_back_to_localhost() {
     let dir = tempfile::tempdir().expect("a folder");
     let own = addresses(["192.0.2.9:53"]);
     let places = ResolverDiscovery::with_files(vec![dir.path().join("none")], dir.path(), own);
-    assert_eq!(places.find(), addresses(["127.0.0.1:53"]));
+    assert_eq!(places.discover_and_persist(), addresses(["127.0.0.1:53"]));
 }
 
 #[test]
 fn our_own_addresses_are_not_used_as_resolvers() {
     let all = ["127.0.0.1:53", "127.0.0.2:53", "127.0.0.1:5353", "192.0.2.1:53"];
     let all = addresses(all);
-    let others = |own: &str| others(all.clone(), &addresses([own]));
+    let others = |own: &str| without_self(all.clone(), &addresses([own]));
     assert_eq!(others("127.0.0.1:53"), all[1..]);
     assert_eq!(others("[::ffff:127.0.0.1]:53"), all[1..]);
     assert_eq!(others("0.0.0.0:53"), all[2..], "every local address is ours");

@@ -38,8 +38,8 @@ fn format_action(action: &QueryAction) -> String {
     let codes = ["NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED"];
     let mut code = codes[usize::from(header.code)].to_owned();
     let [_, answers, authorities, additionals] = header.counts;
-    if bytes.len() > packet::HEADER {
-        packet::layout(bytes).expect("our answers are whole");
+    if bytes.len() > packet::HEADER_LEN {
+        packet::parse_layout(bytes).expect("our answers are whole");
         let end = bytes.len();
         // BADVERS is 16: its high bits are in the OPT record, which is last.
         if ends_with_opt(bytes) && bytes[end - 6] == 1 {
@@ -98,7 +98,7 @@ fn good_queries() {
 #[test]
 fn hostile_headers() {
     let valid = query(OURS, A);
-    for length in 0..packet::HEADER {
+    for length in 0..packet::HEADER_LEN {
         assert_eq!(action_for(&valid[..length]), "silence", "{length} bytes");
     }
     // A response packet, with every opcode and response code.
@@ -200,7 +200,7 @@ fn hostile_names() {
     assert_eq!(action_for(&named(&odd)), "NXDOMAIN aa 0 1 0", "strange bytes in our zone");
     // A query that ends inside its question, at every byte.
     let valid = query(OURS, A);
-    for length in packet::HEADER..valid.len() {
+    for length in packet::HEADER_LEN..valid.len() {
         assert_eq!(action_for(&valid[..length]), "FORMERR 0 0 0", "{length} bytes");
     }
 }
@@ -284,7 +284,7 @@ fn clients_outside_the_allowed_ranges_are_refused() {
     else {
         panic!("no answer")
     };
-    assert_eq!(refused[packet::HEADER..], in_zone_question(A)[..]);
+    assert_eq!(refused[packet::HEADER_LEN..], in_zone_question(A)[..]);
 }
 
 #[test]
@@ -324,7 +324,7 @@ fn the_case_of_the_query_name_is_preserved() {
         panic!("no answer")
     };
     let wire = name(text);
-    assert_eq!(bytes[packet::HEADER..packet::HEADER + wire.len()], wire[..]);
+    assert_eq!(bytes[packet::HEADER_LEN..packet::HEADER_LEN + wire.len()], wire[..]);
 }
 
 #[test]

@@ -35,7 +35,7 @@ impl DnsServer {
             // Check `stop` first, because it also ends the thread.
             biased;
             () = stop.cancelled() => {
-                socket.wake();
+                socket.shutdown_read();
                 let _ = ended.await;
             }
             _ = &mut ended => return Err(std::io::Error::other("a UDP thread panicked")),

@@ -17,7 +17,7 @@ impl Write for OtlpSink {
     /// Expects whole lines, which is how the access log writes.
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
         let lines_of = lines.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
-        let logs: Vec<OtlpLog> = lines_of.filter_map(record).collect();
+        let logs: Vec<OtlpLog> = lines_of.filter_map(to_otlp_log).collect();
         self.0.send(Records::Logs(logs));
         Ok(lines.len())
     }
@@ -28,7 +28,7 @@ impl Write for OtlpSink {
 }
 
 /// Maps the JSON keys of a line to the attribute names that spans use.
-const NAMES: [(&str, &str); 21] = [
+const ATTRIBUTE_NAMES: [(&str, &str); 21] = [
     ("/side", "rialto.side"),
     ("/flow", "rialto.flow"),
     ("/caller", "rialto.caller"),
@@ -52,11 +52,11 @@ const NAMES: [(&str, &str); 21] = [
     ("/transport", "network.transport"),
 ];
 
-pub(crate) fn record(line: &[u8]) -> Option<OtlpLog> {
+pub(crate) fn to_otlp_log(line: &[u8]) -> Option<OtlpLog> {
     let line: Json = serde_json::from_slice(line).ok()?;
     let text = |key: &str| line.pointer(key).and_then(Json::as_str);
-    let mut attributes: Attributes = Vec::with_capacity(NAMES.len());
-    for (key, name) in NAMES {
+    let mut attributes: Attributes = Vec::with_capacity(ATTRIBUTE_NAMES.len());
+    for (key, name) in ATTRIBUTE_NAMES {
         let value = match line.pointer(key) {
             Some(Json::String(text)) => text.as_str().into(),
             Some(Json::Number(number)) => Value::Number(number.as_i64().unwrap_or(i64::MAX)),
@@ -66,7 +66,7 @@ pub(crate) fn record(line: &[u8]) -> Option<OtlpLog> {
     }
     if let Some(status) = line.pointer("/http/grpcStatus").and_then(Json::as_u64) {
         let status = u16::try_from(status).unwrap_or(u16::MAX);
-        attributes.push(("rpc.response.status_code", grpc::name(status).into()));
+        attributes.push(("rpc.response.status_code", grpc::status_name(status).into()));
     }
     if text("/transport").is_none() {
         attributes.push(("network.transport", "tcp".into()));
@@ -92,12 +92,12 @@ pub(crate) fn record(line: &[u8]) -> Option<OtlpLog> {
         event: "rialto.access",
         text: otlp::truncate(&summary).to_owned() + &result,
         attributes,
-        context: text("/http/traceparent").and_then(context),
+        context: text("/http/traceparent").and_then(parse_traceparent),
     })
 }
 
 /// Parses the trace id and span id from a `traceparent` value.
-fn context(traceparent: &str) -> Option<(u128, u64)> {
+fn parse_traceparent(traceparent: &str) -> Option<(u128, u64)> {
     let mut parts = traceparent.split('-').skip(1);
     let trace = u128::from_str_radix(parts.next()?, 16).ok()?;
     Some((trace, u64::from_str_radix(parts.next()?, 16).ok()?))

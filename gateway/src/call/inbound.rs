@@ -32,7 +32,7 @@ impl Inbound<'_> {
         // The source gateway enforces the deadline of a queued request.
         let call = &as_call(flow, request);
         let admission = AdmissionRequest { shared, call, transport };
-        let CheckedPermit { permit, checked, .. } =
+        let CheckedPermit { permit, checked_version, .. } =
             admission.admit(protocol, RateLimitCharge::Due, None).await?;
         // The low bits of a UDP flow's id hash its client, so a client returns to the same
         // endpoint.
@@ -49,8 +49,8 @@ impl Inbound<'_> {
             let attempt =
                 EndpointAttempt { address, port, flow, permit: &permit, tables, retry: None };
             let admission = AdmissionRequest { shared, call, transport };
-            let served = pin!(protocol.to_endpoint(&attempt));
-            let served = admission.while_permitted(checked, port, served).await?;
+            let served = pin!(protocol.proxy_to_endpoint(&attempt));
+            let served = admission.while_permitted(checked_version, port, served).await?;
             let AttemptError { failure, reason, rejection, can_replay } = match served {
                 Ok(done) => return Ok(done),
                 Err(failed) => failed,
@@ -91,7 +91,7 @@ fn choose(
     };
     let excluded = retries.excluded();
     let endpoints = || tables.local.services.get(backend).map_or(&[][..], |held| &**held);
-    let failed = tables.runtime.failures().of(open.flow, endpoints, port);
+    let failed = tables.runtime.failures().failed_endpoints(open.flow, endpoints, port);
     if !failed.is_empty() {
         let failed = failed.into_iter().map(TriedTarget::Endpoint);
         let avoided: Vec<TriedTarget> = excluded.iter().cloned().chain(failed).collect();
@@ -101,7 +101,7 @@ fn choose(
     }
     choose_without(excluded).map_err(|refusal| {
         CallAbort::Rejected(if excluded.is_empty() {
-            Rejection::of_code(RefusalCode::of(refusal.code), refusal.text)
+            Rejection::from_refusal(RefusalCode::from_code(refusal.code), refusal.text)
         } else {
             connect_failed(open)
         })
@@ -111,5 +111,5 @@ fn choose(
 fn connect_failed(open: &OpenHeader) -> Rejection {
     let (backend, port) = open.target();
     let text = format!("no endpoint of `{backend}` port {port} accepted the connection");
-    Rejection::of_code(RefusalCode::ConnectFailed, text)
+    Rejection::from_refusal(RefusalCode::ConnectFailed, text)
 }

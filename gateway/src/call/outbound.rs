@@ -33,7 +33,10 @@ use crate::tunnel::{RecvStream, TunnelConnection};
 /// The additional step that the outbound loop needs from a [`CallProtocol`].
 pub(crate) trait PeerProtocol: CallProtocol {
     /// Sends the call to a peer gateway and proxies it until it ends.
-    async fn to_peer(&mut self, attempt: &PeerAttempt<'_>) -> Result<Self::Done, AttemptError>;
+    async fn proxy_to_peer(
+        &mut self,
+        attempt: &PeerAttempt<'_>,
+    ) -> Result<Self::Done, AttemptError>;
 }
 
 /// A call from a local workload.
@@ -74,7 +77,7 @@ struct OutboundState {
     deadline: Option<Instant>,
     /// Reused while attempts stay in the local cluster.
     admitted: Option<CheckedPermit>,
-    tokens: RateLimitCharge,
+    rate_charge: RateLimitCharge,
     /// The error for the caller if no other target is left.
     last_error: Option<Rejection>,
 }
@@ -87,18 +90,19 @@ impl Outbound<'_> {
         let mut state = OutboundState {
             deadline: None,
             admitted: None,
-            tokens: RateLimitCharge::Due,
+            rate_charge: RateLimitCharge::Due,
             last_error: None,
         };
         let mut is_first = true;
         loop {
-            let tables = &self.tables(is_first);
+            let tables = &self.attempt_tables(is_first);
             let chosen = &self.choose(tables, &mut state).await?;
             if std::mem::take(&mut is_first) {
-                self.begin(protocol, tables, chosen, &mut state).await?;
+                self.set_deadline_and_fault(protocol, tables, chosen, &mut state).await?;
             }
             let result = match &chosen.target {
-                CallTarget::Local(address) => match self.admit(protocol, &mut state).await {
+                CallTarget::Local(address) => match self.admit_or_queue(protocol, &mut state).await
+                {
                     Ok(true) => continue,
                     Ok(false) => {
                         let endpoint = (*address, chosen.port);
@@ -118,7 +122,7 @@ impl Outbound<'_> {
                     let Self { shared, flow, query, retries, .. } = &self;
                     let retry = RetryContext { retries, deadline: state.deadline };
                     let attempt = PeerAttempt { shared, peer, chosen, flow, tables, retry, query };
-                    protocol.to_peer(&attempt).await
+                    protocol.proxy_to_peer(&attempt).await
                 }
             };
             match result {
@@ -128,7 +132,7 @@ impl Outbound<'_> {
         }
     }
 
-    fn tables(&self, is_first: bool) -> Rc<Tables> {
+    fn attempt_tables(&self, is_first: bool) -> Rc<Tables> {
         let current = self.shared.tables.current();
         match self.routed_by {
             Some(routed_by) if is_first => Rc::clone(routed_by),
@@ -150,7 +154,7 @@ impl Outbound<'_> {
                 if self.flow.backend.as_ref() != Some(&chosen.backend) {
                     // A permit is valid for one backend only.
                     state.admitted = None;
-                    state.tokens = RateLimitCharge::Due;
+                    state.rate_charge = RateLimitCharge::Due;
                     self.flow.backend = Some(chosen.backend.clone());
                 }
                 self.flow.route.clone_from(&chosen.route);
@@ -162,7 +166,7 @@ impl Outbound<'_> {
                 let reason = if has_tried { "all_tried" } else { "no_choice" };
                 // The last attempt's error is more useful than "no target left".
                 let last = state.last_error.take();
-                let rejection = last.unwrap_or_else(|| Rejection::of(refusal, reason));
+                let rejection = last.unwrap_or_else(|| Rejection::from_error(refusal, reason));
                 Err(CallAbort::Rejected(
                     self.access_denial(tables, &rejection).unwrap_or(rejection),
                 ))
@@ -180,7 +184,7 @@ impl Outbound<'_> {
     }
 
     /// Sets the deadline and injects a fault, once for all attempts.
-    async fn begin(
+    async fn set_deadline_and_fault(
         &mut self,
         protocol: &mut impl CallProtocol,
         tables: &Tables,
@@ -213,7 +217,7 @@ impl Outbound<'_> {
             // A connection's connect timeout starts after the delay.
             deadline = state.deadline.or(deadline.map(|deadline| deadline + delay));
         }
-        self.retries.handle_deadline(deadline.map(Instant::into_std));
+        self.retries.set_deadline(deadline.map(Instant::into_std));
         Ok(())
     }
 
@@ -230,7 +234,7 @@ impl Outbound<'_> {
 
     /// Acquires a permit unless the call has one. Returns `true` if the call was queued, in which
     /// case the target must be chosen again.
-    async fn admit(
+    async fn admit_or_queue(
         &self,
         protocol: &mut impl CallProtocol,
         state: &mut OutboundState,
@@ -241,8 +245,8 @@ impl Outbound<'_> {
         let call = &as_call(self.flow, self.request);
         let request =
             AdmissionRequest { shared: self.shared, call, transport: self.query.flow.transport() };
-        let admitted = request.admit(protocol, state.tokens, state.deadline).await?;
-        state.tokens = RateLimitCharge::Paid;
+        let admitted = request.admit(protocol, state.rate_charge, state.deadline).await?;
+        state.rate_charge = RateLimitCharge::Paid;
         Ok(state.admitted.insert(admitted).has_waited)
     }
 
@@ -253,7 +257,7 @@ impl Outbound<'_> {
         (address, port): (SocketAddr, u16),
         state: &OutboundState,
     ) -> Result<Result<P::Done, AttemptError>, CallAbort> {
-        let CheckedPermit { permit, checked, .. } =
+        let CheckedPermit { permit, checked_version, .. } =
             state.admitted.as_ref().expect("admitted before");
         self.flow.start_endpoint_attempt(tables, port, address);
         self.observe_attempt(tables);
@@ -262,19 +266,19 @@ impl Outbound<'_> {
         let call = &as_call(self.flow, self.request);
         let request =
             AdmissionRequest { shared: self.shared, call, transport: self.query.flow.transport() };
-        let served = pin!(protocol.to_endpoint(&attempt));
-        request.while_permitted(*checked, port, served).await
+        let served = pin!(protocol.proxy_to_endpoint(&attempt));
+        request.while_permitted(*checked_version, port, served).await
     }
 
     /// Counts an HTTP request as pending, and adds the routing decision to a sampled trace.
     fn observe_attempt(&self, tables: &Tables) {
         if matches!(self.query.flow, rialto_core::choose::FlowKind::Http(_)) {
-            self.flow.await_response(&self.shared.telemetry.traffic);
+            self.flow.mark_pending(&self.shared.telemetry.traffic);
         }
         self.flow.with_trace(|trace| {
             if trace.is_sampled() {
                 let selector = TargetSelector { shared: self.shared, tables, query: &self.query };
-                trace.explain(selector.reasons(self.retries.excluded()));
+                trace.record_decision(selector.explain_choice(self.retries.excluded()));
             }
         });
     }
@@ -307,13 +311,13 @@ impl Outbound<'_> {
             RetryDecision::GiveUp(obstacle) => {
                 tracing::debug!(%obstacle, reason, "call not retried");
                 let last = state.last_error.take();
-                Err(CallAbort::Rejected(last.unwrap_or_else(|| self.unreachable(obstacle))))
+                Err(CallAbort::Rejected(last.unwrap_or_else(|| self.give_up_error(obstacle))))
             }
         }
     }
 
     /// The error for a call whose attempts all failed without a more specific one.
-    fn unreachable(&self, obstacle: GiveUpReason) -> Rejection {
+    fn give_up_error(&self, obstacle: GiveUpReason) -> Rejection {
         let text = format!(
             "could not connect to any endpoint or gateway of `{}`, and {obstacle}; `rialto \
              explain` shows their state",
@@ -358,7 +362,7 @@ impl PeerAttempt<'_> {
     /// target can serve the call, it keeps waiting, because the peer may only be slow.
     pub(crate) fn on_accept_timeout(&self) -> bool {
         // Other calls then avoid this peer.
-        self.shared.pool.suspect(self.peer);
+        self.shared.pool.mark_suspect(self.peer);
         let retries = self.retry.retries;
         let peer = TriedTarget::Gateway(self.peer.clone());
         let tried: Vec<TriedTarget> = retries.tried().cloned().chain([peer]).collect();
@@ -368,7 +372,7 @@ impl PeerAttempt<'_> {
     }
 
     /// Waits until the peer accepts a TCP connection or a UDP flow.
-    pub(crate) async fn accepted(
+    pub(crate) async fn wait_accepted(
         &self,
         recv: &mut RecvStream,
         connection: &TunnelConnection,

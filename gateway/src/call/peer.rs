@@ -50,12 +50,12 @@ pub(crate) fn verify_caller(
     open: &OpenHeader,
 ) -> Result<CallerInfo, StreamRefusal> {
     let claimed = open.caller.clone();
-    authorize::check_caller(&tables.snapshot, &peer.cluster, claimed).map_err(|refusal| {
+    authorize::verify_peer_caller(&tables.snapshot, &peer.cluster, claimed).map_err(|refusal| {
         // An authenticated gateway claims a false identity; an operator should investigate that
         // cluster.
         tracing::warn!(%peer, reason = %refusal, "caller identity claimed by a peer is not \
              trusted");
-        StreamRefusal::new(RefusalCode::of(refusal.code), refusal.text)
+        StreamRefusal::new(RefusalCode::from_code(refusal.code), refusal.text)
     })
 }
 
@@ -79,7 +79,7 @@ pub(crate) async fn refuse_flow(
     recv: &mut RecvStream,
     rejection: Rejection,
 ) {
-    flow.fail(rejection.refusal.code(), rejection.refusal.label());
+    flow.record_failure(rejection.refusal.code(), rejection.refusal.label());
     refuse(send, recv, rejection.into()).await;
 }
 

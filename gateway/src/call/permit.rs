@@ -18,7 +18,7 @@ use crate::shared::WorkerState;
 /// A permit, with the snapshot under which it was last checked.
 pub(super) struct CheckedPermit {
     pub(super) permit: Permit,
-    pub(super) checked: u64,
+    pub(super) checked_version: u64,
     /// Whether the call was queued. Endpoints may have changed in the meantime.
     pub(super) has_waited: bool,
 }
@@ -45,15 +45,17 @@ impl AdmissionRequest<'_> {
         let admission =
             shared.tables.with(|it| admission::admit(it.view(), call, transport, tokens, now));
         // Read before any wait, so that an export removed during the wait is noticed.
-        let checked = shared.tables.snapshots.count();
+        let checked_version = shared.tables.snapshots.count();
         match admission {
-            Admission::Permit(permit) => Ok(CheckedPermit { permit, checked, has_waited: false }),
+            Admission::Permit(permit) => {
+                Ok(CheckedPermit { permit, checked_version, has_waited: false })
+            }
             Admission::Refused(rejection) => Err(CallAbort::Rejected(rejection)),
             Admission::Wait(wait) => {
                 // Boxed, so that the futures of calls that never wait do not contain timers.
-                let queued = hold(protocol, HoldReason::Queue, deadline, self.wait(wait));
+                let queued = hold(protocol, HoldReason::Queue, deadline, self.wait_in_queue(wait));
                 let permit = Box::pin(queued).await?.map_err(CallAbort::Rejected)?;
-                Ok(CheckedPermit { permit, checked, has_waited: true })
+                Ok(CheckedPermit { permit, checked_version, has_waited: true })
             }
         }
     }
@@ -61,16 +63,16 @@ impl AdmissionRequest<'_> {
     /// Runs an endpoint attempt until it ends or its permit is revoked.
     pub(super) fn while_permitted<F: Future>(
         self,
-        checked: u64,
+        checked_version: u64,
         port: u16,
         attempt: Pin<&mut F>,
     ) -> impl Future<Output = Result<F::Output, CallAbort>> {
         let recheck =
             move |view: GatewayView<'_>| admission::recheck(view, self.call, self.transport, port);
-        until_revoked(self.shared, checked, recheck, attempt)
+        until_revoked(self.shared, checked_version, recheck, attempt)
     }
 
-    async fn wait(self, mut wait: Box<QueuedRequest>) -> Result<Permit, Rejection> {
+    async fn wait_in_queue(self, mut wait: Box<QueuedRequest>) -> Result<Permit, Rejection> {
         let expiry = sleep(wait.timeout());
         let snapshots = &self.shared.tables.snapshots;
         let mut watch = snapshots.watch(snapshots.count());
@@ -88,15 +90,15 @@ impl AdmissionRequest<'_> {
     }
 }
 
-/// Runs `work` until it ends, or until a snapshot newer than `checked` fails `check`. The caller
-/// pins `work` because the future is large.
+/// Runs `work` until it ends, or until a snapshot newer than `checked_version` fails `check`. The
+/// caller pins `work` because the future is large.
 pub(crate) fn until_revoked<F: Future>(
     shared: &WorkerState,
-    checked: u64,
+    checked_version: u64,
     check: impl Fn(GatewayView<'_>) -> Result<(), Rejection>,
     mut work: Pin<&mut F>,
 ) -> impl Future<Output = Result<F::Output, CallAbort>> {
-    let mut watch = shared.tables.snapshots.watch(checked);
+    let mut watch = shared.tables.snapshots.watch(checked_version);
     poll_fn(move |context| {
         while watch.poll_changed(context).is_ready() {
             if let Err(rejection) = shared.tables.with(|tables| check(tables.view())) {
@@ -119,7 +121,7 @@ pub(super) async fn hold<T>(
     let end = deadline.unwrap_or_else(tokio::time::Instant::now);
     tokio::select! {
         biased;
-        stopped = protocol.hold(why) => Err(stopped),
+        stopped = protocol.aborted_while_held(why) => Err(stopped),
         () = sleep_until(end), if deadline.is_some() => {
             let reason = if why == HoldReason::Queue { "pending" } else { "fault" };
             let text = "a TrafficPolicy delayed the request beyond the timeout of its route or \

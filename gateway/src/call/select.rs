@@ -60,7 +60,7 @@ impl From<Choice<'_>> for SelectedTarget {
     }
 }
 
-/// The input for selecting an outbound flow's target; see [`choose::Request`].
+/// The input for selecting an outbound flow's target; see [`RouteRequest`].
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TargetQuery<'a> {
     pub(crate) service: &'a ServiceName,
@@ -127,7 +127,7 @@ impl<'a> TargetSelector<'a> {
                     let Some(until) = pool.wait_deadline(peer) else { return Ok(chosen) };
                     until
                 }
-                Err(_) if retries.handle_no_target() => continue,
+                Err(_) if retries.readmit_targets() => continue,
                 Err(refusal) => {
                     let is_nobody_up = refusal.code == Code::NoHealthyEndpoint;
                     let lost = is_nobody_up.then(|| pool.reconnect_deadline()).flatten();
@@ -141,7 +141,7 @@ impl<'a> TargetSelector<'a> {
     }
 
     /// The reasons for the selected cluster, as `rialto explain` prints them.
-    pub(super) fn reasons(self, tried: &[TriedTarget]) -> String {
+    pub(super) fn explain_choice(self, tried: &[TriedTarget]) -> String {
         let mut reasons = ReasonCollector::default();
         // The target is already selected; this run only collects the reasons.
         let _ = self.choose_without(tried, &self.suspects(), &mut reasons);
@@ -170,7 +170,7 @@ impl<'a> TargetSelector<'a> {
         let TargetQuery { service, port, flow, caller, draw } = *self.query;
         let request = RouteRequest { service, port, flow, caller: Some(caller), excluded };
         let Tables { snapshot, local, .. } = self.tables;
-        let now = self.shared.health.active_now();
+        let now = self.shared.health.now_capped();
         let health = self.shared.health.state.borrow();
         choose::choose_traced(snapshot, local, &health, &request, now, draw, trace)
     }

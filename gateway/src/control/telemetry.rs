@@ -38,7 +38,7 @@ pub(super) fn start(
     let exporter = config.otlp.as_ref().map(start).transpose();
     let exporter = exporter.context("the collector configured in `otlp` cannot be used")?;
     let sender = exporter.as_ref().map(Exporter::sender);
-    let (access_log, log) = match output(&config.access_log, sender.as_ref())? {
+    let (access_log, log) = match open_log_output(&config.access_log, sender.as_ref())? {
         Some(output) => {
             let (access_log, thread) =
                 AccessLog::start(output).context("cannot start the access log")?;
@@ -52,7 +52,7 @@ pub(super) fn start(
 
 type LogOutput = Box<dyn Write + Send>;
 
-fn output(
+fn open_log_output(
     target: &AccessLogTarget,
     collector: Option<&OtlpSender>,
 ) -> anyhow::Result<Option<LogOutput>> {
@@ -85,7 +85,7 @@ impl Telemetry {
             }
         }
         if let Some(exporter) = self.exporter {
-            exporter.finish().await;
+            exporter.flush_and_stop().await;
         }
     }
 }

@@ -213,7 +213,7 @@ impl World {
             }),
             bridge: bridge_address,
             address: agent_address,
-            table: grpc::Table::of(&table(east, origin)),
+            table: grpc::Table::from_table(&table(east, origin)),
         };
         let routes = Routes::new(LocalServer::new(service.clone()));
         let part = identity(&east_issuer, Role::Agent);

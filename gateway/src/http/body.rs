@@ -111,7 +111,7 @@ impl BodyDecoder {
     }
 
     /// A decoder for a request or response body that was already validated.
-    pub(crate) fn verified(framing: Framing, output: BodyOutput) -> Self {
+    pub(crate) fn prevalidated(framing: Framing, output: BodyOutput) -> Self {
         Self::for_response(framing, output, &HeaderLimits::NONE)
     }
 
@@ -204,7 +204,7 @@ impl BodyDecoder {
         let mut position = 0;
         let mut is_complete = false;
         while position < input.len() && !is_complete {
-            let (part, count) = reader.next(&input[position..])?;
+            let (part, count) = reader.decode_part(&input[position..])?;
             let range = position..position + count;
             position += count;
             match part {
@@ -241,7 +241,7 @@ impl BodyDecoder {
             return Err(CodecError::Truncated);
         }
         trailers::check_neutral(&self.trailers)?;
-        self.complete();
+        self.mark_complete();
         self.reset_code = reset_code;
         if self.output == BodyOutput::Chunked && reset_code.is_none() {
             let mut last = BytesMut::from(&b"0\r\n"[..]);
@@ -256,7 +256,7 @@ impl BodyDecoder {
         Ok(())
     }
 
-    fn complete(&mut self) {
+    fn mark_complete(&mut self) {
         self.state = BodyState::Complete;
         let status = self.trailers().find(|(name, _)| name.eq_ignore_ascii_case(b"grpc-status"));
         self.grpc_status = status.and_then(|(_, value)| parse_status(value));
@@ -270,7 +270,7 @@ impl BodyDecoder {
                 position += length;
                 self.state = after_data(left);
             } else {
-                self.step(input[position])?;
+                self.decode_framing_byte(input[position])?;
                 position += 1;
             }
         }
@@ -291,7 +291,7 @@ impl BodyDecoder {
                 self.state = after_data(left);
                 return Ok(part);
             }
-            self.step(input[position])?;
+            self.decode_framing_byte(input[position])?;
             position += 1;
         }
         input.advance(position);
@@ -300,7 +300,7 @@ impl BodyDecoder {
 
     /// Consumes one byte of chunk framing. A size is plain hexadecimal digits, directly followed by
     /// CR LF or an extension. Extensions are forwarded unparsed, up to a size limit.
-    fn step(&mut self, byte: u8) -> Result<(), CodecError> {
+    fn decode_framing_byte(&mut self, byte: u8) -> Result<(), CodecError> {
         self.state = match (self.state, byte) {
             (BodyState::ChunkSize { size, digits: 1.. }, b'\r') => BodyState::ChunkSizeLf { size },
             (BodyState::ChunkSize { size, digits: 1.. }, b';') => {
@@ -351,7 +351,7 @@ impl BodyDecoder {
             taken += 1;
             self.trailers.extend_from_slice(&[byte]);
             if trailers::is_complete(&self.trailers, is_forbidden)? {
-                self.complete();
+                self.mark_complete();
                 break;
             }
             if self.trailers.len() >= self.trailer_bytes_max {

@@ -102,7 +102,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
     /// the next request is unknown.
     pub(super) async fn reject_head(&mut self, reply: &LocalResponse) -> CloseMode {
         let (_, mut flow) = self.start_flow(None);
-        flow.fail(reply.code, reply.reason);
+        flow.record_failure(reply.code, reply.reason);
         let is_sent = self.write(reply.encode(ClientConnection::Close, None)).await;
         let record = HttpRecord { status: Some(reply.status), ..HttpRecord::default() };
         flow.end_http(record, &self.http.shared);
@@ -168,7 +168,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                 ((!is_reusable).then(|| CloseMode::after_response(head, is_consumed)), status)
             }
             Err(RequestAbort::Local(reply)) => {
-                flow.fail(reply.code, reply.reason);
+                flow.record_failure(reply.code, reply.reason);
                 let is_sent = self.write(reply.encode(connection, Some(head))).await;
                 (after(is_sent), reply.status.into())
             }
@@ -176,11 +176,11 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                 (after(self.write(reply.encode(connection)).await), reply.status.into())
             }
             Err(RequestAbort::Revoked(rejection)) => {
-                flow.fail(rejection.code, rejection.reason);
+                flow.record_failure(rejection.code, rejection.reason);
                 (Some(CloseMode::Reset), ResponseStatus::default())
             }
             Err(RequestAbort::Interrupted { status, truncation }) => {
-                flow.fail(Code::UpstreamFailed, "interrupted");
+                flow.record_failure(Code::UpstreamFailed, "interrupted");
                 let close = match truncation {
                     Truncation::Detectable => CloseMode::Linger,
                     Truncation::NeedsReset => CloseMode::Reset,
@@ -188,16 +188,16 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                 (Some(close), status.into())
             }
             Err(RequestAbort::Reset) => {
-                flow.fail(Code::FaultOnDemand, "fault");
+                flow.record_failure(Code::FaultOnDemand, "fault");
                 (Some(CloseMode::Reset), ResponseStatus::default())
             }
             Err(RequestAbort::ClientGone) => {
                 // A gRPC client cancels its call when the deadline passes.
                 let elapsed = flow.started.elapsed() + limits::DEADLINE_SKEW;
                 if head.grpc_timeout().is_some_and(|time_max| elapsed >= time_max) {
-                    flow.fail(Code::UpstreamTimeout, "timed_out");
+                    flow.record_failure(Code::UpstreamTimeout, "timed_out");
                 }
-                flow.abandon();
+                flow.mark_abandoned();
                 (Some(CloseMode::Reset), ResponseStatus::default())
             }
         }
@@ -213,7 +213,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         let ClientInfo { address, service, port, .. } = self.downstream;
         let caller = self.caller.clone();
         let mut flow = FlowInfo::outbound(caller, address, service.clone(), port, rand::random());
-        propagation::begin(&self.http.shared, &mut flow, head);
+        propagation::start_span(&self.http.shared, &mut flow, head);
         (tables, flow)
     }
 
@@ -221,7 +221,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
     async fn write(&mut self, response: Bytes) -> bool {
         let mut out = Chunks::from(response);
         let write = self.sink.write(&mut out);
-        matches!(timeout(self.limits.idle, write).await, Ok(Ok(())))
+        matches!(timeout(self.limits.body_idle_timeout, write).await, Ok(Ok(())))
     }
 }
 
@@ -232,7 +232,7 @@ pub(super) fn http_record(head: &RequestHead, status: ResponseStatus) -> HttpRec
         path: head.path(),
         status: status.http,
         traceparent: head.trace_parent(),
-        grpc_status: status.grpc.or(refused.map(grpc::status_of)),
+        grpc_status: status.grpc.or(refused.map(grpc::status_from_http)),
     }
 }
 

@@ -49,7 +49,7 @@ impl<'a> EndpointCall<'a> {
             self.http.upstreams.connect(address, self.upstream.protocol, self.head, time_max);
         let connected = connected.await.inspect_err(|error| {
             tracing::debug!(endpoint = %address, error = %Chain(error), "endpoint not connected");
-            self.observe(Outcome::Failed(Cause::ConnectFailure));
+            self.report_health(Outcome::Failed(Cause::ConnectFailure));
         });
         connected.ok()
     }
@@ -66,7 +66,7 @@ impl<'a> EndpointCall<'a> {
         let Self { http, attempt, head, .. } = *self;
         let shared = &http.shared;
         let observer = attempt.flow.observer(Some(attempt.permit.adaptive()));
-        let call = call::as_call(attempt.flow, Some(policy::view(head)));
+        let call = call::as_call(attempt.flow, Some(policy::request_view(head)));
         let options = ExchangeOptions {
             observer: Some(&observer),
             idle_max: attempt.permit.idle_timeout(),
@@ -96,7 +96,7 @@ impl<'a> EndpointCall<'a> {
         let now = Instant::now();
         let outcome = self.outcome(result, options, now);
         observer.on_end(outcome, now);
-        if let Some(took) = flow.timing.waited(now) {
+        if let Some(took) = flow.timing.response_wait(now) {
             let mut health = shared.health.state.borrow_mut();
             health.observe(HealthEvent::Latency { address, took }, now);
             if let Some((_, at)) = flow.timing.response()
@@ -110,7 +110,7 @@ impl<'a> EndpointCall<'a> {
             tables.runtime.failures().record(flow.id, address);
         }
         match outcome {
-            Some(outcome) => self.observe(outcome),
+            Some(outcome) => self.report_health(outcome),
             None => shared.health.dispatch_notices(),
         }
     }
@@ -138,7 +138,7 @@ impl<'a> EndpointCall<'a> {
                 | ExchangeError::Interrupted { .. },
             ) => Outcome::Failed(Cause::BrokenResponse),
             Err(ExchangeError::ClientGone) if timing.response().is_none() => {
-                return Some(Outcome::from_abandoned(timing.waited(now)?));
+                return Some(Outcome::from_abandoned(timing.response_wait(now)?));
             }
             Err(
                 ExchangeError::Refused(_)
@@ -154,10 +154,10 @@ impl<'a> EndpointCall<'a> {
         if self.head.grpc_timeout().is_none() || !options.deadline.is_some_and(is_over) {
             return Some(outcome);
         }
-        Some(outcome.past_callers_deadline(timing.waited(now).unwrap_or_default()))
+        Some(outcome.past_callers_deadline(timing.response_wait(now).unwrap_or_default()))
     }
 
-    fn observe(&self, outcome: Outcome) {
+    fn report_health(&self, outcome: Outcome) {
         let shared = &self.http.shared;
         shared.health.observe(HealthEvent::Call { address: self.attempt.address, outcome });
         shared.health.dispatch_notices();

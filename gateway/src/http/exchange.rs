@@ -116,7 +116,7 @@ impl RequestOptions<'_> {
         }
     }
 
-    pub(crate) fn attempt(&self, deadline: Option<Instant>) -> ExchangeOptions<'_> {
+    pub(crate) fn for_attempt(&self, deadline: Option<Instant>) -> ExchangeOptions<'_> {
         ExchangeOptions {
             request: self,
             deadline,
@@ -134,25 +134,25 @@ impl RequestOptions<'_> {
 /// The configured limits that apply to one request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RequestLimits {
-    pub(crate) client_idle: Duration,
-    pub(crate) head: Duration,
+    pub(crate) keep_alive_timeout: Duration,
+    pub(crate) header_timeout: Duration,
     /// How long an HTTP/1.1 client may pause its request body.
-    pub(crate) idle: Duration,
-    pub(crate) connect: Duration,
-    pub(crate) half_close: Duration,
-    pub(crate) interim_responses: u32,
+    pub(crate) body_idle_timeout: Duration,
+    pub(crate) connect_timeout: Duration,
+    pub(crate) half_close_timeout: Duration,
+    pub(crate) interim_responses_max: u32,
     pub(crate) headers: HeaderLimits,
 }
 
 impl From<&config::HttpConfig> for RequestLimits {
     fn from(config: &config::HttpConfig) -> Self {
         Self {
-            client_idle: config.idle_time_max,
-            head: config.header_time_max,
-            idle: config.http1.body_idle_time_max,
-            connect: config.connect_time_max,
-            half_close: config.http1.half_close_time_max,
-            interim_responses: config.interim_responses_max,
+            keep_alive_timeout: config.idle_time_max,
+            header_timeout: config.header_time_max,
+            body_idle_timeout: config.http1.body_idle_time_max,
+            connect_timeout: config.connect_time_max,
+            half_close_timeout: config.http1.half_close_time_max,
+            interim_responses_max: config.interim_responses_max,
             headers: config.into(),
         }
     }
@@ -316,7 +316,7 @@ async fn upload<C: ChunkSource>(
 ) -> Result<(), UploadError> {
     let mut inbox = Chunks::default();
     let mut out = Chunks::default();
-    let needs_http1 = Flags::of(&request.head).is_some() && !sink.accepts_neutral();
+    let needs_http1 = Flags::parse(&request.head).is_some() && !sink.accepts_neutral();
     let mut http1 = needs_http1.then(Box::<Http1Request>::default);
     let mut defers_accept = options.is_accept_deferred;
     out.push(request.head.clone());
@@ -332,7 +332,7 @@ async fn upload<C: ChunkSource>(
                 progress.awaits_body.set(false);
                 arrived
             } else {
-                match read_more(request.source, &mut inbox, &out) {
+                match try_read_more(request.source, &mut inbox, &out) {
                     Some(arrived) => arrived,
                     None => break,
                 }
@@ -368,12 +368,12 @@ async fn upload<C: ChunkSource>(
                 return Err(UploadError::Client);
             }
             // Bytes after the head belong to the next request, unless the service upgrades.
-            progress.upgrade.notified().await;
+            progress.on_upgrade.notified().await;
             request.is_upgraded = true;
             return upload_upgraded(request, sink, progress).await;
         }
         if must_wait(&request.replay) {
-            progress.acceptance.notified().await;
+            progress.on_accept.notified().await;
         }
     }
 }
@@ -414,7 +414,7 @@ async fn upload_upgraded<C: ChunkSource>(
 
 /// Reads without waiting, so that more data can join the next write. Returns `None` if nothing has
 /// arrived or `ready` is large enough.
-fn read_more(
+fn try_read_more(
     source: &mut impl ChunkSource,
     inbox: &mut Chunks,
     ready: &Chunks,
@@ -431,13 +431,13 @@ async fn download(
     progress: &ExchangeProgress,
     options: &ExchangeOptions<'_>,
 ) -> Result<Response, ExchangeError> {
-    source.accepted().await?;
-    progress.accept();
+    source.wait_accepted().await?;
+    progress.mark_accepted();
     let mut inbox = Chunks::default();
     let head = read_head(source, &mut inbox, client, progress, options).await?;
     options.observer.inspect(|observer| observer.on_response(head.status()));
     if head.is_upgrade() {
-        progress.upgrade();
+        progress.mark_upgraded();
     }
     // A gRPC call that fails before its first message has its status in the headers.
     let status = head.grpc_status().map_or(head.status(), http_status_of_grpc);
@@ -453,21 +453,21 @@ async fn download(
         && progress.uploaded.get()
         && client_framing != Framing::UntilClose;
     let connection = if keep_alive { ClientConnection::KeepAlive } else { ClientConnection::Close };
-    let out = convert::response_head(&head, client_framing, connection, options);
+    let out = convert::encode_response_head(&head, client_framing, connection, options);
 
     let needs_reset = client_framing == Framing::UntilClose;
     let truncation = if needs_reset { Truncation::NeedsReset } else { Truncation::Detectable };
     if let Some(flows) = options.request.flows.filter(|_| head.upgrade() == Some(WEBSOCKET)) {
-        progress.started.set(Some((head.status(), truncation)));
+        progress.response_started.set(Some((head.status(), truncation)));
         let sides = ((source, inbox), (&mut *client, out));
-        let shutdown = websocket::should_close(progress, flows, options.idle_max);
+        let shutdown = websocket::wait_drain_or_idle(progress, flows, options.idle_max);
         let body_bytes = websocket::relay(sides, progress, shutdown).await?;
         client.finish();
         let status = head.status();
         return Ok(Response { status, body_bytes, ..Response::default() });
     }
     let mut transfer = BodyRelay {
-        body: convert::response_body(framing, client_framing, options.request),
+        body: convert::response_decoder(framing, client_framing, options.request),
         started: (head.status(), truncation),
         inbox,
         out,
@@ -501,7 +501,7 @@ async fn read_head(
     progress: &ExchangeProgress,
     options: &ExchangeOptions<'_>,
 ) -> Result<ResponseHead, ExchangeError> {
-    for _ in 0..=options.request.limits.interim_responses {
+    for _ in 0..=options.request.limits.interim_responses_max {
         let mut reader = HeadReader::for_response().with_limits(options.request.limits.headers);
         if source.sends_neutral() {
             reader = reader.allow_neutral();
@@ -533,8 +533,12 @@ async fn read_head(
             return Ok(head);
         }
         if options.request.client_version != HttpVersion::Http10 {
-            let mut out =
-                convert::response_head(&head, Framing::None, ClientConnection::KeepAlive, options);
+            let mut out = convert::encode_response_head(
+                &head,
+                Framing::None,
+                ClientConnection::KeepAlive,
+                options,
+            );
             client.write(&mut out).await.map_err(|_| ExchangeError::ClientGone)?;
         }
     }

@@ -70,7 +70,7 @@ impl FrameDecoder {
     }
 
     /// Classifies the first bytes of `input`, which must not be empty, and returns how many.
-    pub(crate) fn next(&mut self, input: &[u8]) -> Result<(FramePart, usize), CodecError> {
+    pub(crate) fn decode_part(&mut self, input: &[u8]) -> Result<(FramePart, usize), CodecError> {
         match self.state {
             FrameState::Data { left } => {
                 let count = left.min(input.len());
@@ -144,7 +144,7 @@ pub(crate) struct FrameEncoder {
 }
 
 impl FrameEncoder {
-    pub(crate) fn data(&mut self, data: Bytes) {
+    pub(crate) fn push_data(&mut self, data: Bytes) {
         if data.len() > limits::READ_COPIED_BYTES_MAX {
             self.close_tail();
             put_header(DATA, data.len(), &mut self.tail);
@@ -168,7 +168,7 @@ impl FrameEncoder {
     }
 
     /// Queues bytes without a frame around them.
-    pub(crate) fn raw(&mut self, bytes: &[u8]) {
+    pub(crate) fn push_raw(&mut self, bytes: &[u8]) {
         if self.tail.len() > limits::READ_COPIED_BYTES_MAX {
             self.close_tail();
         }
@@ -176,7 +176,7 @@ impl FrameEncoder {
         self.tail.put_slice(bytes);
     }
 
-    pub(crate) fn end<'a>(&mut self, trailers: impl Iterator<Item = (&'a [u8], &'a [u8])>) {
+    pub(crate) fn push_end<'a>(&mut self, trailers: impl Iterator<Item = (&'a [u8], &'a [u8])>) {
         self.is_tail_open = false;
         let start = self.tail.len();
         put_header(END, 0, &mut self.tail);
@@ -187,7 +187,7 @@ impl FrameEncoder {
         put_header(END, length, &mut &mut self.tail[start..start + HEADER_BYTES]);
     }
 
-    pub(crate) fn reset(&mut self, code: u32) {
+    pub(crate) fn push_reset(&mut self, code: u32) {
         self.is_tail_open = false;
         put_header(RESET, 4, &mut self.tail);
         self.tail.put_u32(code);

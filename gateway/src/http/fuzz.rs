@@ -13,17 +13,17 @@ use super::head_reader::HeadReader;
 pub fn messages(bytes: &[u8]) {
     let Some((&split, message)) = bytes.split_first() else { return };
     let (first, second) = message.split_at(usize::from(split).min(message.len()));
-    assert_eq!(request(&[first, second]), request(&[message]));
-    assert_eq!(response(&[first, second]), response(&[message]));
+    assert_eq!(decode_request(&[first, second]), decode_request(&[message]));
+    assert_eq!(decode_response(&[first, second]), decode_response(&[message]));
 }
 
-fn request(pieces: &[&[u8]]) -> Result<Vec<u8>, CodecError> {
+fn decode_request(pieces: &[&[u8]]) -> Result<Vec<u8>, CodecError> {
     read(pieces, HeadReader::for_request().allow_neutral(), |head| {
         Ok(BodyDecoder::new(RequestHead::parse(head)?.framing(), BodyOutput::AsReceived))
     })
 }
 
-fn response(pieces: &[&[u8]]) -> Result<Vec<u8>, CodecError> {
+fn decode_response(pieces: &[&[u8]]) -> Result<Vec<u8>, CodecError> {
     read(pieces, HeadReader::for_response().allow_neutral(), |head| {
         Ok(BodyDecoder::new(ResponseHead::parse(head)?.framing(false), BodyOutput::DataOnly))
     })

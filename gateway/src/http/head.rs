@@ -27,7 +27,7 @@ pub(crate) struct ByteRange {
 
 impl ByteRange {
     /// `part` must be a slice of `whole`, or empty.
-    fn of(part: &[u8], whole: &[u8]) -> Self {
+    fn locate(part: &[u8], whole: &[u8]) -> Self {
         if part.is_empty() {
             return Self::default();
         }

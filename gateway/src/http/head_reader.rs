@@ -167,7 +167,7 @@ impl HeadReader {
             (HeadState::Line, b'\r') => self.state = HeadState::LineCr,
             (HeadState::HeaderStart, b'\r') => self.state = HeadState::LastCr,
             (HeadState::HeaderStart, b' ' | b'\t') => return Err(CodecError::FoldedHeader),
-            (HeadState::Start, byte) if self.neutral_allowed && Flags::of(&[byte]).is_some() => {
+            (HeadState::Start, byte) if self.neutral_allowed && Flags::parse(&[byte]).is_some() => {
                 self.is_neutral = true;
                 self.state = HeadState::Line;
             }

@@ -198,7 +198,7 @@ fn write_headers(
             write_header(name, value, out);
         }
     }
-    for header in changes.into_iter().flat_map(HeaderModifier::written) {
+    for header in changes.into_iter().flat_map(HeaderModifier::headers_to_write) {
         write_header(header.name.as_bytes(), header.value.as_bytes(), out);
     }
     out.put_slice(b"\r\n");

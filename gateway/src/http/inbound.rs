@@ -53,11 +53,11 @@ pub(crate) async fn serve(
     let AdmittedStream { guard, open, caller } = admitted;
     let limits = http.limits.get();
     let timer = pin!(LazyAlarm::timer());
-    let names_endpoint = open.affinity.is_some()
+    let sends_endpoint_header = open.affinity.is_some()
         && http.shared.pool.supports(peer, Format::EIGHTH)
         && http.shared.tables.with(|tables| choose::pins_sessions(&tables.snapshot, &open.service));
     let mut stream = InboundHttpStream {
-        names_endpoint,
+        sends_endpoint_header,
         peer,
         http,
         tables: http.shared.tables.current(),
@@ -68,7 +68,7 @@ pub(crate) async fn serve(
         alarm: LazyAlarm::new(timer),
         limits,
     };
-    let mut draining = pin!(http.shared.flows.draining());
+    let mut draining = pin!(http.shared.flows.drain_started());
     let mut guard = Some(guard);
     while stream.serve_request().await == StreamAction::Reuse {
         drop(guard.take());
@@ -119,7 +119,7 @@ struct InboundHttpStream<'a> {
     limits: RequestLimits,
     peer: &'a PeerId,
     /// Whether the peer expects responses to name their endpoint, and removes that header.
-    names_endpoint: bool,
+    sends_endpoint_header: bool,
 }
 
 impl InboundHttpStream<'_> {
@@ -141,11 +141,11 @@ impl InboundHttpStream<'_> {
             let Self { source, limits, alarm, .. } = self;
             let mut inbox = Chunks::default();
             let head = pin!(exchange::read_request_head(source, &mut inbox, limits.headers));
-            alarm.timeout(limits.head, head).await
+            alarm.timeout(limits.header_timeout, head).await
         };
         let refusal = match head {
             Some(Ok(Some(head))) => {
-                propagation::begin(&self.http.shared, &mut flow, Some(&head));
+                propagation::start_span(&self.http.shared, &mut flow, Some(&head));
                 return self.serve_head(flow, &head).await;
             }
             Some(Ok(None)) => return StreamAction::Close,
@@ -174,14 +174,14 @@ impl InboundHttpStream<'_> {
             http,
             head,
             mode: open.mode,
-            names_endpoint: self.names_endpoint,
-            options: options.attempt(deadline),
+            sends_endpoint_header: self.sends_endpoint_header,
+            options: options.for_attempt(deadline),
             request,
             sink,
             alarm,
             is_accepted: false,
         };
-        let request = Some(policy::view(head));
+        let request = Some(policy::request_view(head));
         let inbound = Inbound { shared: &http.shared, flow: &mut flow, open, request };
         let served = inbound.run(&mut serving).await;
         flow.bytes.from_client = serving.request.body_bytes();
@@ -212,7 +212,7 @@ impl InboundHttpStream<'_> {
     ) {
         let Self { http, peer, source, sink, .. } = self;
         if matches!(abort, CallAbort::CallerClosed) {
-            flow.abandon();
+            flow.mark_abandoned();
             return end_flow(http, flow, Some(head), ResponseStatus::default());
         }
         let rejection = abort.into_rejection();
@@ -224,7 +224,7 @@ impl InboundHttpStream<'_> {
         }
         source.stream.stop(ResetCode::Cancelled);
         if flow.timing.response().is_some() {
-            flow.fail(rejection.code, rejection.reason);
+            flow.record_failure(rejection.code, rejection.reason);
             sink.stream.reset(ResetCode::Revoked);
             return end_flow(http, flow, Some(head), ResponseStatus::default());
         }
@@ -241,7 +241,7 @@ struct InboundRequest<'a, 't> {
     http: &'a HttpContext,
     head: &'a RequestHead,
     mode: StreamMode,
-    names_endpoint: bool,
+    sends_endpoint_header: bool,
     options: ExchangeOptions<'a>,
     request: ProxyRequest<'a, TunnelSource>,
     sink: &'a mut TunnelSink,
@@ -251,7 +251,7 @@ struct InboundRequest<'a, 't> {
 
 impl InboundRequest<'_, '_> {
     /// Queues the acceptance for the next write, unless that was done before.
-    fn accept(&mut self) {
+    fn queue_accept(&mut self) {
         if !std::mem::replace(&mut self.is_accepted, true) {
             let reply = if self.mode.is_reusable() {
                 OpenResponse::Reusable
@@ -266,7 +266,7 @@ impl InboundRequest<'_, '_> {
 impl CallProtocol for InboundRequest<'_, '_> {
     type Done = Result<Response, ExchangeError>;
 
-    async fn to_endpoint(
+    async fn proxy_to_endpoint(
         &mut self,
         attempt: &EndpointAttempt<'_>,
     ) -> Result<Self::Done, AttemptError> {
@@ -274,10 +274,12 @@ impl CallProtocol for InboundRequest<'_, '_> {
             || AttemptError::new(retry::AttemptFailure::NotConnected, "connect_failed");
         let is_http2 = self.mode == StreamMode::Http2Reusable;
         let call = EndpointCall::new(self.http, attempt, self.head, is_http2);
-        let connection =
-            call.connect(self.options.request.limits.connect).await.ok_or_else(not_connected)?;
-        self.accept();
-        let is_accept_deferred = is_small(self.head) && connection.is_reused;
+        let connection = call
+            .connect(self.options.request.limits.connect_timeout)
+            .await
+            .ok_or_else(not_connected)?;
+        self.queue_accept();
+        let is_accept_deferred = can_defer_accept(self.head) && connection.is_reused;
         // Do not forward a cancelled request: the peer may have retried it elsewhere.
         let is_cancelled = if is_accept_deferred {
             self.request.source.is_reset()
@@ -288,8 +290,8 @@ impl CallProtocol for InboundRequest<'_, '_> {
             return Ok(Err(ExchangeError::ClientGone));
         }
         let session = self
-            .names_endpoint
-            .then(|| SessionHeaders::NameEndpoint(EndpointId::of(attempt.address)));
+            .sends_endpoint_header
+            .then(|| SessionHeaders::ReportEndpoint(EndpointId::of(attempt.address)));
         let options =
             ExchangeOptions { is_accept_deferred, session: session.as_ref(), ..self.options };
         match call.exchange(connection, &mut self.request, self.sink, &options, self.alarm).await {
@@ -299,9 +301,9 @@ impl CallProtocol for InboundRequest<'_, '_> {
         }
     }
 
-    async fn hold(&mut self, _: HoldReason) -> CallAbort {
+    async fn aborted_while_held(&mut self, _: HoldReason) -> CallAbort {
         // Accept now, or the peer would mistake the wait for a dead gateway.
-        self.accept();
+        self.queue_accept();
         if self.sink.flush_deferred().await.is_err() {
             return CallAbort::CallerClosed;
         }
@@ -341,7 +343,7 @@ async fn buffer_queued_body(
 
 /// Whether the acceptance can be deferred. The source gateway only sends more than it can replay
 /// after the request is accepted.
-fn is_small(head: &RequestHead) -> bool {
+fn can_defer_accept(head: &RequestHead) -> bool {
     match head.framing() {
         Framing::None => true,
         // The exchange sends the acceptance early if the body turns out to be large.
@@ -390,12 +392,12 @@ async fn finish_request(
         | ExchangeError::AcceptTimedOut
         | ExchangeError::RetriableStatus(_)
         | ExchangeError::Refused(_) => {
-            flow.fail(Code::UpstreamFailed, "unanswered");
+            flow.record_failure(Code::UpstreamFailed, "unanswered");
             sink.stream.reset(ResetCode::Reset);
             return ResponseStatus::default();
         }
         ExchangeError::Interrupted { status, truncation } => {
-            flow.fail(Code::UpstreamFailed, "interrupted");
+            flow.record_failure(Code::UpstreamFailed, "interrupted");
             match truncation {
                 // A reset would discard data that is still in flight.
                 Truncation::Detectable => sink.finish(),
@@ -405,12 +407,12 @@ async fn finish_request(
         }
         ExchangeError::BadRequest(error) => LocalResponse::from_error(error),
         ExchangeError::SlowRequest => {
-            flow.fail(Code::RequestMalformed, "slow_request");
+            flow.record_failure(Code::RequestMalformed, "slow_request");
             sink.stream.reset(ResetCode::TimedOut);
             return ResponseStatus::default();
         }
         ExchangeError::ClientGone => {
-            flow.abandon();
+            flow.mark_abandoned();
             return ResponseStatus::default();
         }
     };
@@ -423,7 +425,7 @@ async fn send_local_response(
     sink: &mut TunnelSink,
     reply: &LocalResponse,
 ) -> ResponseStatus {
-    flow.fail(reply.code, reply.reason);
+    flow.record_failure(reply.code, reply.reason);
     let mut out = Chunks::from(reply.encode(ClientConnection::Close, Some(head)));
     if sink.write(&mut out).await.is_err() {
         return ResponseStatus::default();
@@ -441,7 +443,7 @@ async fn refuse(
     refusal: StreamRefusal,
 ) {
     tracing::debug!(%refusal, "refused a request from a peer gateway");
-    flow.fail(refusal.code.code(), refusal.code.label());
+    flow.record_failure(refusal.code.code(), refusal.code.label());
     source.stream.stop(ResetCode::Cancelled);
     let mut out = Chunks::from(OpenResponse::Refused(refusal).encode());
     // A write error means that the peer no longer waits for the reply.

@@ -100,7 +100,7 @@ impl LocalResponse {
     /// Encodes a trailers-only gRPC response.
     fn encode_for_grpc(&self, closing: &str, call: &RequestHead) -> Bytes {
         let text = grpc::encode_message(&format!("{} {}", self.code, self.text));
-        let status = grpc::status_of(self.status);
+        let status = grpc::status_from_http(self.status);
         // gRPC-Web clients reject a response whose content type differs from their request's.
         let mut headers = call.headers().end_to_end();
         let kind = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-type"));

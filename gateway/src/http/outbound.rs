@@ -26,7 +26,7 @@ use super::local_response::LocalResponse;
 use super::transport::{ChunkSource, TcpSource};
 use crate::ingress::Downstream;
 use crate::shared::FlowTracker;
-use crate::socket::reset;
+use crate::socket::reset_on_drop;
 
 /// Serves a local workload's connection until it closes, and hands it over if it turns out to be
 /// HTTP/2.
@@ -38,13 +38,13 @@ pub(crate) async fn serve(http: &Rc<HttpContext>, mut incoming: Downstream) {
         let service = &incoming.service;
         let port = incoming.port;
         let downstream = ClientInfo { address, service, port, is_http2: false };
-        let sink = ClientSink::new(writer, http.limits.get().half_close);
+        let sink = ClientSink::new(writer, http.limits.get().half_close_timeout);
         serve_requests(ClientHandler::new(http, downstream, source, sink)).await
     };
     match action {
         ConnectionAction::Close(CloseMode::Clean) => {}
         ConnectionAction::Close(CloseMode::Linger) => linger(incoming.stream, http).await,
-        ConnectionAction::Close(CloseMode::Reset) => reset(&incoming.stream),
+        ConnectionAction::Close(CloseMode::Reset) => reset_on_drop(&incoming.stream),
         ConnectionAction::ServeHttp2(prefix) => http2::server::serve(http, incoming, prefix).await,
     }
 }
@@ -93,7 +93,7 @@ impl<D: FusedFuture<Output = ()>> IdleTimer<'_, D> {
 async fn serve_requests(mut client: TcpClient<'_>) -> ConnectionAction {
     let flows = &*client.http.shared.flows;
     let timer = pin!(LazyAlarm::timer());
-    let draining = pin!(flows.draining().fuse());
+    let draining = pin!(flows.drain_started().fuse());
     let mut idle = IdleTimer { alarm: LazyAlarm::new(timer), flows, draining, is_watching: false };
     loop {
         client.sink.expect_response();
@@ -115,7 +115,7 @@ async fn next_request(
     idle: &mut IdleTimer<'_, impl FusedFuture<Output = ()>>,
 ) -> Result<ClientInput, LocalResponse> {
     let mut inbox = Chunks::default();
-    let mut deadline = Instant::now() + client.limits.client_idle;
+    let mut deadline = Instant::now() + client.limits.keep_alive_timeout;
     let has_begun = {
         let mut begin = pin!(client.source.read(&mut inbox));
         poll_fn(|context| match begin.as_mut().poll(context) {
@@ -130,7 +130,7 @@ async fn next_request(
     let head = {
         let ClientHandler { source, limits, .. } = client;
         let head = pin!(exchange::read_request_head(source, &mut inbox, limits.headers));
-        idle.alarm.timeout(limits.head, head).await
+        idle.alarm.timeout(limits.header_timeout, head).await
     };
     match head {
         Some(Ok(head)) => Ok(head.map_or(ClientInput::Closed, ClientInput::Request)),

@@ -7,7 +7,7 @@ use super::head::RequestHead;
 use crate::call::RequestView;
 
 /// The request as admission evaluates it.
-pub(super) fn view(head: &RequestHead) -> RequestView<'_> {
+pub(super) fn request_view(head: &RequestHead) -> RequestView<'_> {
     RequestView { http: http_request(head, &[]), headers: head }
 }
 

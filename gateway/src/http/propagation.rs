@@ -9,7 +9,7 @@ use crate::shared::WorkerState;
 use crate::trace::RequestTrace;
 
 /// Starts the request's span. Without a parsed head there is no incoming trace context.
-pub(super) fn begin(shared: &WorkerState, flow: &mut FlowInfo, head: Option<&RequestHead>) {
+pub(super) fn start_span(shared: &WorkerState, flow: &mut FlowInfo, head: Option<&RequestHead>) {
     let Some(tracer) = &shared.telemetry.tracer else { return };
     let headers = head.into_iter().flat_map(|head| head.headers().iter());
     let mut trace =
@@ -17,7 +17,7 @@ pub(super) fn begin(shared: &WorkerState, flow: &mut FlowInfo, head: Option<&Req
     if let Some(head) = head {
         // The path of a gRPC call is its method name.
         let call = head.is_grpc().then(|| head.path().trim_start_matches('/'));
-        trace.describe(head.host(), call);
+        trace.set_host_and_rpc(head.host(), call);
     }
     flow.begin_trace(trace);
 }
@@ -26,13 +26,13 @@ pub(super) fn begin(shared: &WorkerState, flow: &mut FlowInfo, head: Option<&Req
 pub(super) fn inject<C>(flow: &FlowInfo, request: &mut ProxyRequest<'_, C>) {
     flow.with_trace(|trace| {
         trace.set_head(&request.head());
-        request.replace_head(trace.head());
+        request.replace_head(trace.next_hop_head());
     });
 }
 
 /// Injects the span of the current attempt as the parent.
 pub(super) fn inject_attempt<C>(flow: &FlowInfo, request: &mut ProxyRequest<'_, C>) {
-    flow.with_trace(|trace| request.replace_head(trace.head()));
+    flow.with_trace(|trace| request.replace_head(trace.next_hop_head()));
 }
 
 /// Records the result of the current attempt.

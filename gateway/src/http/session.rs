@@ -20,10 +20,10 @@ const ENDPOINT_HEADER: &str = "rialto-endpoint";
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum SessionHeaders<'a> {
     /// At the destination gateway.
-    NameEndpoint(EndpointId),
+    ReportEndpoint(EndpointId),
     /// At the source gateway. `session` is `None` for other requests with an affinity key, whose
     /// responses name their endpoint too.
-    Issue { session: Option<&'a StickySession<'a>>, service_port: u16, served: ServedBy<'a> },
+    IssueToken { session: Option<&'a StickySession<'a>>, service_port: u16, served: ServedBy<'a> },
 }
 
 impl<'a> SessionHeaders<'a> {
@@ -38,7 +38,7 @@ impl<'a> SessionHeaders<'a> {
             cluster: &attempt.tables.local.cluster,
             endpoint: Some(EndpointId::of(attempt.address)),
         };
-        Self::Issue { session: Some(session), service_port, served }
+        Self::IssueToken { session: Some(session), service_port, served }
     }
 
     pub(super) fn for_peer(
@@ -50,20 +50,22 @@ impl<'a> SessionHeaders<'a> {
         let cluster = &peer.cluster;
         let served =
             ServedBy { backend: &chosen.backend, port: chosen.port, cluster, endpoint: None };
-        chosen.affinity.map(|_| Self::Issue { session, service_port, served })
+        chosen.affinity.map(|_| Self::IssueToken { session, service_port, served })
     }
 
     fn apply(&self, response: &ResponseHead, changes: &mut HeaderModifier) {
         match *self {
-            Self::NameEndpoint(endpoint) => {
+            Self::ReportEndpoint(endpoint) => {
                 let value = format!("{:x}", endpoint.number());
                 changes.set.push(HeaderField { name: ENDPOINT_HEADER.into(), value });
             }
-            Self::Issue { session, service_port, served } => {
+            Self::IssueToken { session, service_port, served } => {
                 changes.remove.push(ENDPOINT_HEADER.into());
                 let Some(session) = session else { return };
                 let endpoint = served.endpoint.or_else(|| named_endpoint(response));
-                session.pinned_to(&ServedBy { endpoint, ..served }, service_port).apply(changes);
+                session
+                    .pinned_to(&ServedBy { endpoint, ..served }, service_port)
+                    .write_token(changes);
             }
         }
     }

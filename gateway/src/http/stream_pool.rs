@@ -49,7 +49,7 @@ pub(crate) struct StreamPools {
 }
 
 impl StreamPools {
-    pub(super) fn pool(&self, key: PoolKey) -> Rc<StreamPool> {
+    pub(super) fn get_or_create(&self, key: PoolKey) -> Rc<StreamPool> {
         let mut pools = self.pools.borrow_mut();
         if let Some(pool) = pools.get(&key) {
             return Rc::clone(pool);
@@ -74,7 +74,7 @@ impl StreamPools {
     }
 
     /// Returns a stream to the pool. Its last response must have been read completely.
-    pub(super) fn put(&self, pool: &StreamPool, opened: OpenedStream, opened_at: Instant) {
+    pub(super) fn checkin(&self, pool: &StreamPool, opened: OpenedStream, opened_at: Instant) {
         // A migrated stream may share its connection with bulk traffic.
         let is_expired = self.is_closed.get()
             || opened.send.has_migrated()

@@ -199,7 +199,7 @@ async fn requests_are_counted_by_outcome_at_the_source_gateway() {
         let report = |cluster: &str| {
             let gateway = &world.gateways[cluster];
             let now = std::time::Instant::now();
-            gateway.worker.shared.telemetry.traffic.report(&[], &gateway.metrics.traffic, now)
+            gateway.worker.shared.telemetry.traffic.take_report(&[], &gateway.metrics.traffic, now)
         };
         // The client may get the last response before the gateway has finished the request.
         let mut entries = Vec::new();
@@ -557,7 +557,12 @@ async fn a_slow_client_gets_408_and_an_idle_one_is_disconnected() {
         let short = Duration::from_millis(20);
         let http = &world.gateways["east"].worker.http;
         let limits = http.limits.get();
-        http.limits.set(RequestLimits { head: short, client_idle: short, idle: short, ..limits });
+        http.limits.set(RequestLimits {
+            header_timeout: short,
+            keep_alive_timeout: short,
+            body_idle_timeout: short,
+            ..limits
+        });
 
         let mut idle = Client::of(&world).await;
         assert_eq!(read_all(&mut idle.stream).await.expect("an end").len(), 0);

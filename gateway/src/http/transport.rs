@@ -56,7 +56,7 @@ pub(crate) trait ChunkSource {
     }
 
     /// Waits until the other side accepts the request, or refuses it without delivering it.
-    async fn accepted(&mut self) -> Result<(), AcceptError> {
+    async fn wait_accepted(&mut self) -> Result<(), AcceptError> {
         Ok(())
     }
 }
@@ -144,7 +144,7 @@ impl<'a> TcpSource<'a> {
 
     /// Sets whether to abandon the connection early if the peer's host does not acknowledge the
     /// request.
-    pub(crate) fn may_be_stale(self, may_be_stale: bool) -> Self {
+    pub(crate) fn with_stale_check(self, may_be_stale: bool) -> Self {
         Self { may_be_stale, ..self }
     }
 
@@ -182,7 +182,7 @@ impl ChunkSource for TcpSource<'_> {
         let is_silent = |info: TcpStats| {
             info.awaits_ack && info.since_last_ack >= limits::HTTP_POOLED_ACK_TIME_MAX
         };
-        self.may_be_stale && TcpStats::of(self.half.as_ref()).is_some_and(is_silent)
+        self.may_be_stale && TcpStats::from_socket(self.half.as_ref()).is_some_and(is_silent)
     }
 }
 
@@ -294,7 +294,7 @@ impl ChunkSource for TunnelSource {
         std::future::pending().await
     }
 
-    async fn accepted(&mut self) -> Result<(), AcceptError> {
+    async fn wait_accepted(&mut self) -> Result<(), AcceptError> {
         match header::read_response(&mut self.stream).await {
             Ok(OpenResponse::Accepted) => Ok(()),
             Ok(OpenResponse::Reusable) => {

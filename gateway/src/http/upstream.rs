@@ -26,7 +26,7 @@ use crate::config;
 use crate::limits::{self, ENDPOINT_ACK_TIME_MAX};
 use crate::memory::MemoryBudget;
 use crate::scratch::ScratchBuffer;
-use crate::socket::prepare;
+use crate::socket::configure;
 
 mod sink;
 
@@ -124,7 +124,7 @@ impl UpstreamPool {
                 let text = "the endpoint did not accept a connection within `http.connectTimeMax`";
                 return Err(io::Error::new(io::ErrorKind::TimedOut, text));
             };
-            stream.inspect(prepare)
+            stream.inspect(configure)
         };
         let transport = if protocol == AppProtocol::Http2 {
             UpstreamTransport::Http2(self.http2.dial(endpoint, connect).await?)
@@ -151,7 +151,7 @@ impl UpstreamPool {
         None
     }
 
-    fn put(&self, endpoint: SocketAddr, stream: TcpStream) {
+    fn checkin(&self, endpoint: SocketAddr, stream: TcpStream) {
         if self.count.get() >= limits::HTTP_UPSTREAM_IDLE_MAX {
             return;
         }
@@ -210,7 +210,7 @@ pub(crate) async fn serve<C: ChunkSource>(
                     let (reader, writer) = stream.split();
                     let may_be_stale = is_reused && replay::is_replayable(head);
                     let upstream = (
-                        &mut TcpSource::new(reader, scratch).may_be_stale(may_be_stale),
+                        &mut TcpSource::new(reader, scratch).with_stale_check(may_be_stale),
                         &mut EndpointSink::new(writer, ENDPOINT_ACK_TIME_MAX),
                     );
                     exchange::run(request, upstream, client, options, alarm).await
@@ -218,7 +218,7 @@ pub(crate) async fn serve<C: ChunkSource>(
                 match result {
                     Ok(response) => {
                         if response.is_reusable && !head.has_connection_auth() {
-                            pool.put(endpoint, stream);
+                            pool.checkin(endpoint, stream);
                         }
                         return Ok(response);
                     }
@@ -245,9 +245,10 @@ pub(crate) async fn serve<C: ChunkSource>(
         if !is_reused {
             return Err(failure);
         }
-        connection = Box::pin(pool.connect_new(endpoint, protocol, options.request.limits.connect))
-            .await
-            .map_err(|_| failure)?;
+        connection =
+            Box::pin(pool.connect_new(endpoint, protocol, options.request.limits.connect_timeout))
+                .await
+                .map_err(|_| failure)?;
     }
 }
 

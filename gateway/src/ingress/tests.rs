@@ -44,10 +44,10 @@ fn the_host_address_is_the_caller_address_that_is_local() {
 fn a_caller_with_the_virtual_ip_as_its_source_is_the_local_host() {
     let [own, other, dialled] = [[10, 0, 0, 1], [10, 0, 0, 2], [246, 0, 0, 5]].map(IpAddr::from);
     let callers = HostAddress::default();
-    assert_eq!(callers.source(dialled, dialled), dialled, "the registry does not name it");
+    assert_eq!(callers.caller_ip(dialled, dialled), dialled, "the registry does not name it");
     callers.0.set(Some(own));
-    assert_eq!(callers.source(dialled, dialled), own);
-    assert_eq!(callers.source(other, dialled), other);
+    assert_eq!(callers.caller_ip(dialled, dialled), own);
+    assert_eq!(callers.caller_ip(other, dialled), other);
 }
 
 #[test]

@@ -29,19 +29,21 @@ fn limit_files(mount: &str, memberships: &str) -> Option<Vec<PathBuf>> {
     // Version 2 has one hierarchy, which names no controller.
     let (controller, file) = match filesystem.next()? {
         "cgroup2" => ("", "memory.max"),
-        "cgroup" if lists(filesystem.nth(1)?, "memory") => ("memory", "memory.limit_in_bytes"),
+        "cgroup" if list_contains(filesystem.nth(1)?, "memory") => {
+            ("memory", "memory.limit_in_bytes")
+        }
         _ => return None,
     };
     let group = memberships.lines().find_map(|line| {
         let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
-        lists(controllers, controller).then_some(Path::new(group))
+        list_contains(controllers, controller).then_some(Path::new(group))
     })?;
     // A container sees only its own part of the hierarchy, mounted at the top.
     let below = group.strip_prefix(root).ok()?;
     Some(below.ancestors().map(|group| mount_point.join(group).join(file)).collect())
 }
 
-fn lists(list: &str, name: &str) -> bool {
+fn list_contains(list: &str, name: &str) -> bool {
     list.split(',').any(|entry| entry == name)
 }
 

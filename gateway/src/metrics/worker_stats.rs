@@ -69,25 +69,32 @@ impl WorkerStatsMap {
 impl Collector for WorkerStatsMap {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let total = self.total();
-        gauge(&mut encoder, "listeners", "open local listeners", total.listeners as u64)?;
+        encode_gauge(&mut encoder, "listeners", "open local listeners", total.listeners as u64)?;
         let help = "access log lines dropped because the output was too slow";
-        gauge(&mut encoder, "access_log_dropped", help, total.access_log_dropped)?;
+        encode_gauge(&mut encoder, "access_log_dropped", help, total.access_log_dropped)?;
         let connections = |peer: &PeerStats| peer.connections;
         let help = "connections to a peer gateway";
-        peers(&mut encoder, ("peer_connections", help, None), &total, connections)?;
+        encode_per_peer(&mut encoder, ("peer_connections", help, None), &total, connections)?;
         let help = "packets lost on current connections";
-        peers(&mut encoder, ("peer_lost_packets", help, None), &total, |peer| peer.packets_lost)?;
+        encode_per_peer(&mut encoder, ("peer_lost_packets", help, None), &total, |peer| {
+            peer.packets_lost
+        })?;
         let help = "smoothed round-trip time to a peer gateway";
         let round_trip = ("peer_round_trip", help, Some(Unit::Seconds));
-        peers(&mut encoder, round_trip, &total, |peer| peer.round_trip.as_secs_f64())
+        encode_per_peer(&mut encoder, round_trip, &total, |peer| peer.round_trip.as_secs_f64())
     }
 }
 
-fn gauge(encoder: &mut DescriptorEncoder<'_>, name: &str, help: &str, value: u64) -> fmt::Result {
+fn encode_gauge(
+    encoder: &mut DescriptorEncoder<'_>,
+    name: &str,
+    help: &str,
+    value: u64,
+) -> fmt::Result {
     ConstGauge::new(value).encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)
 }
 
-fn peers<V: EncodeGaugeValue>(
+fn encode_per_peer<V: EncodeGaugeValue>(
     encoder: &mut DescriptorEncoder<'_>,
     (name, help, unit): (&str, &str, Option<Unit>),
     total: &WorkerStats,

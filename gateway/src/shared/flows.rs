@@ -83,7 +83,7 @@ impl FlowTracker {
     }
 
     /// Resolves when the drain starts.
-    pub(crate) fn draining(&self) -> impl Future<Output = ()> {
+    pub(crate) fn drain_started(&self) -> impl Future<Output = ()> {
         wait_until(&self.changed, || self.is_draining())
     }
 

@@ -53,7 +53,7 @@ impl HealthTracker {
 
     /// The current time, capped shortly after the last tick. After the process was suspended, the
     /// first flow must not mistake the pause for unresponsive peers.
-    pub(crate) fn active_now(&self) -> Instant {
+    pub(crate) fn now_capped(&self) -> Instant {
         Instant::now().min(self.last_tick.get() + 2 * limits::WORKER_TICK)
     }
 }

@@ -38,7 +38,7 @@ pub(crate) struct TcpStats {
     /// The minimum over the last five minutes.
     pub(crate) round_trip_min: Duration,
     /// The retransmission timeout, without backoff.
-    pub(crate) timeout: Duration,
+    pub(crate) rto: Duration,
     pub(crate) segments_sent: u64,
     pub(crate) segments_retransmitted: u64,
     pub(crate) mtu: u16,
@@ -71,7 +71,7 @@ impl AckTimer {
 
 impl TcpStats {
     /// `None` if the kernel does not provide them.
-    pub(crate) fn of(socket: &impl AsFd) -> Option<Self> {
+    pub(crate) fn from_socket(socket: &impl AsFd) -> Option<Self> {
         let words = getsockopt(socket, TcpInfo).ok()?;
         // The first byte of the second word counts how often the timeout was doubled.
         let doubled = u32::from(words[FLAGS].to_ne_bytes()[0]).min(31);
@@ -81,7 +81,7 @@ impl TcpStats {
         Some(Self {
             round_trip: Duration::from_micros(words[ROUND_TRIP_US].into()),
             round_trip_min: Duration::from_micros(words[ROUND_TRIP_MIN_US].into()),
-            timeout: Duration::from_micros((words[TIMEOUT_US] >> doubled).into()),
+            rto: Duration::from_micros((words[TIMEOUT_US] >> doubled).into()),
             segments_sent: words[SENT].into(),
             segments_retransmitted: words[RETRANSMITTED].into(),
             mtu: u16::try_from(words[PATH_MTU]).unwrap_or(u16::MAX),

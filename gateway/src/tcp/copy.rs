@@ -16,14 +16,14 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::time::sleep;
 
 use crate::scratch::ScratchBuffer;
-use crate::socket::{poll_send, reset};
+use crate::socket::{poll_send, reset_on_drop};
 use crate::throttle::Throttle;
 use crate::traffic::TrafficCounter;
 use crate::tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
 
 mod resets;
 
-use resets::{RelaySocket, WrapError, socket_error, stream_reset, unless_sender_reset};
+use resets::{RelaySocket, WrapError, unless_sender_reset, wait_socket_error, wait_stream_reset};
 
 /// The bytes that a relay has read from and written to its first socket. They are counted as they
 /// pass, because a flow may last for days or be interrupted.
@@ -114,7 +114,7 @@ impl TcpRelayError {
         }
     }
 
-    fn code(&self) -> ResetCode {
+    fn reset_code(&self) -> ResetCode {
         match self {
             Self::Client(_) | Self::Endpoint(_) | Self::Idle => ResetCode::Reset,
             Self::Tunnel(error) => error.reset_code(),
@@ -137,12 +137,12 @@ pub(crate) async fn relay_tunnel(
     let both = async {
         tokio::try_join!(
             async {
-                to_tunnel(scratch, (&mut read, end), send, meter).await?;
+                copy_to_tunnel(scratch, (&mut read, end), send, meter).await?;
                 socket_ended.set(true);
                 Ok::<_, TcpRelayError>(())
             },
             async {
-                to_socket(recv, (&mut write, end), meter).await?;
+                copy_to_socket(recv, (&mut write, end), meter).await?;
                 tunnel_ended.set(true);
                 Ok(())
             },
@@ -156,11 +156,11 @@ pub(crate) async fn relay_tunnel(
     let Err(error) = outcome else { return Ok(()) };
     // A direction that ended cleanly was handed over completely, and its data must still arrive.
     if !socket_ended.get() {
-        send.reset(error.code());
+        send.reset(error.reset_code());
     }
     if !tunnel_ended.get() {
-        recv.stop(error.code());
-        reset(socket);
+        recv.stop(error.reset_code());
+        reset_on_drop(socket);
     }
     Err(error)
 }
@@ -200,13 +200,13 @@ pub(crate) async fn relay_sockets(
         idle = meter.idle_timeout(), if meter.idle_max.is_some() => Err(idle),
     };
     if outcome.is_err() {
-        reset(client);
-        reset(endpoint);
+        reset_on_drop(client);
+        reset_on_drop(endpoint);
     }
     outcome
 }
 
-async fn to_tunnel(
+async fn copy_to_tunnel(
     scratch: &ScratchBuffer,
     (socket, end): (&mut ReadHalf<'_>, &RelaySocket),
     send: &mut SendStream,
@@ -220,13 +220,13 @@ async fn to_tunnel(
         while !chunk.is_empty() {
             let piece = meter.next_piece(&mut chunk, Direction::Read).await;
             let written = pin!(send.write_chunk(piece));
-            let written = unless_sender_reset(written, || socket_error(socket.as_ref())).await;
+            let written = unless_sender_reset(written, || wait_socket_error(socket.as_ref())).await;
             written.map_err(end.wrap_error)?.map_err(TcpRelayError::Tunnel)?;
         }
     }
 }
 
-async fn to_socket(
+async fn copy_to_socket(
     recv: &mut RecvStream,
     (socket, end): (&mut WriteHalf<'_>, &RelaySocket),
     meter: &RelayMeter<'_>,
@@ -241,20 +241,20 @@ async fn to_socket(
             while !all.is_empty() {
                 let piece = meter.next_piece(&mut all, Direction::Written).await;
                 let written = pin!(socket.write_all(&piece));
-                let written = unless_sender_reset(written, || stream_reset(recv)).await;
-                end.check_write(written.map_err(TcpRelayError::Tunnel)?).await?;
+                let written = unless_sender_reset(written, || wait_stream_reset(recv)).await;
+                end.delay_write_error(written.map_err(TcpRelayError::Tunnel)?).await?;
             }
         } else {
             meter.count(Direction::Written, chunks.iter().map(Bytes::len).sum());
             let written = pin!(write_all(socket.as_ref(), chunks));
-            let written = unless_sender_reset(written, || stream_reset(recv)).await;
-            end.check_write(written.map_err(TcpRelayError::Tunnel)?).await?;
+            let written = unless_sender_reset(written, || wait_stream_reset(recv)).await;
+            end.delay_write_error(written.map_err(TcpRelayError::Tunnel)?).await?;
         }
         if count == batch.len() && count < CHUNKS_PER_READ {
             batch.resize(2 * count, Bytes::new());
         }
     }
-    end.check_write(socket.shutdown().await).await
+    end.delay_write_error(socket.shutdown().await).await
 }
 
 /// Uses vectored writes; writing each chunk separately would cost a system call per packet.
@@ -286,13 +286,13 @@ async fn copy_socket(
     loop {
         let mut chunk = sender.read(scratch, &mut from).await?;
         if chunk.is_empty() {
-            return reader.check_write(to.shutdown().await).await;
+            return reader.delay_write_error(to.shutdown().await).await;
         }
         while !chunk.is_empty() {
             let piece = meter.next_piece(&mut chunk, direction).await;
             let written = pin!(to.write_all(&piece));
-            let written = unless_sender_reset(written, || socket_error(from.as_ref())).await;
-            reader.check_write(written.map_err(sender.wrap_error)?).await?;
+            let written = unless_sender_reset(written, || wait_socket_error(from.as_ref())).await;
+            reader.delay_write_error(written.map_err(sender.wrap_error)?).await?;
         }
     }
 }

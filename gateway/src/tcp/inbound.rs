@@ -9,7 +9,7 @@ use crate::call::peer::{self, AdmittedStream};
 use crate::call::{AttemptError, CallProtocol, EndpointAttempt};
 use crate::observe::{ByteCounts, FlowInfo};
 use crate::shared::WorkerState;
-use crate::socket::reset;
+use crate::socket::reset_on_drop;
 use crate::throttle::Throttle;
 use crate::tunnel::header::OpenResponse;
 use crate::tunnel::{RecvStream, ResetCode, SendStream, StreamError};
@@ -27,13 +27,13 @@ pub(crate) async fn serve(
     let mut stream = InboundTcp { shared, send, recv, endpoint: None, bytes: &bytes };
     let inbound = Inbound { shared, flow: &mut flow, open: &open, request: None };
     match inbound.run(&mut stream).await {
-        Ok(relayed) => super::record(&mut flow, relayed),
+        Ok(relayed) => super::record_relay_result(&mut flow, relayed),
         Err(abort) => {
             let rejection = abort.into_rejection();
             match &stream.endpoint {
                 Some(endpoint) => {
-                    flow.fail(rejection.code, rejection.reason);
-                    reset(endpoint);
+                    flow.record_failure(rejection.code, rejection.reason);
+                    reset_on_drop(endpoint);
                     stream.send.reset(ResetCode::Revoked);
                     stream.recv.stop(ResetCode::Revoked);
                 }
@@ -60,7 +60,7 @@ struct InboundTcp<'a> {
 impl CallProtocol for InboundTcp<'_> {
     type Done = RelayResult;
 
-    async fn to_endpoint(
+    async fn proxy_to_endpoint(
         &mut self,
         attempt: &EndpointAttempt<'_>,
     ) -> Result<RelayResult, AttemptError> {

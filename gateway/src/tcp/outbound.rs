@@ -16,7 +16,7 @@ use crate::ingress::Downstream;
 use crate::limits;
 use crate::observe::{ByteCounts, FlowInfo};
 use crate::shared::WorkerState;
-use crate::socket::reset;
+use crate::socket::reset_on_drop;
 use crate::throttle::Throttle;
 use crate::tunnel::header::StreamMode;
 use crate::tunnel::pool::OpenedStream;
@@ -38,7 +38,7 @@ pub(crate) async fn serve(
     };
     drop(tables);
     let draw = rand::random();
-    let kind = choose::FlowKind::Tcp { server_name: hello.name.as_deref() };
+    let kind = choose::FlowKind::Tcp { server_name: hello.server_name.as_deref() };
     let outbound = Outbound {
         shared,
         flow: &mut flow,
@@ -54,13 +54,13 @@ pub(crate) async fn serve(
     let may_be_http = match outbound.run(&mut client).await {
         Ok(None) => true,
         Ok(Some(relayed)) => {
-            super::record(&mut flow, relayed);
+            super::record_relay_result(&mut flow, relayed);
             false
         }
         Err(abort) => {
             let rejection = abort.into_rejection();
-            flow.fail(rejection.code, rejection.reason);
-            client.endpoint.iter().for_each(reset);
+            flow.record_failure(rejection.code, rejection.reason);
+            client.endpoint.iter().for_each(reset_on_drop);
             // A policy that refuses a connection may allow the requests on it.
             let is_policy = matches!(
                 rejection.code,
@@ -69,7 +69,7 @@ pub(crate) async fn serve(
             let may_be_http =
                 is_policy && client.endpoint.is_none() && client.may_be_http(None).await;
             if !may_be_http {
-                reset(&client.stream);
+                reset_on_drop(&client.stream);
             }
             may_be_http
         }
@@ -101,7 +101,7 @@ impl CallProtocol for OutboundTcp<'_> {
     /// `None` if the connection turns out to carry HTTP.
     type Done = Option<RelayResult>;
 
-    async fn to_endpoint(
+    async fn proxy_to_endpoint(
         &mut self,
         attempt: &EndpointAttempt<'_>,
     ) -> Result<Self::Done, AttemptError> {
@@ -110,7 +110,7 @@ impl CallProtocol for OutboundTcp<'_> {
         if self.may_be_http(Some(ServerStream::Endpoint(&endpoint))).await {
             return Ok(None);
         }
-        let counter = attempt.flow.counter(&shared.telemetry.traffic);
+        let counter = attempt.flow.traffic_counter(&shared.telemetry.traffic);
         let meter = RelayMeter {
             idle_max: attempt.permit.idle_timeout(),
             throttle: Some(Throttle { shared, call: attempt.flow.as_call() }),
@@ -118,7 +118,7 @@ impl CallProtocol for OutboundTcp<'_> {
             traffic: Some(&counter),
         };
         let endpoint = self.endpoint.insert(endpoint);
-        if let Err(error) = self.hello.replay(endpoint).await {
+        if let Err(error) = self.hello.replay_ssl_request(endpoint).await {
             return Ok(Some(Err(TcpRelayError::Endpoint(error))));
         }
         Ok(Some(copy::relay_sockets(&shared.scratch, &mut self.stream, endpoint, &meter).await))
@@ -126,7 +126,7 @@ impl CallProtocol for OutboundTcp<'_> {
 
     /// Reads and discards only for an injected loss. The bytes of a delayed connection wait in the
     /// kernel.
-    async fn hold(&mut self, reason: HoldReason) -> CallAbort {
+    async fn aborted_while_held(&mut self, reason: HoldReason) -> CallAbort {
         if reason != HoldReason::Loss {
             return std::future::pending().await;
         }
@@ -136,17 +136,20 @@ impl CallProtocol for OutboundTcp<'_> {
 }
 
 impl PeerProtocol for OutboundTcp<'_> {
-    async fn to_peer(&mut self, attempt: &PeerAttempt<'_>) -> Result<Self::Done, AttemptError> {
+    async fn proxy_to_peer(
+        &mut self,
+        attempt: &PeerAttempt<'_>,
+    ) -> Result<Self::Done, AttemptError> {
         let opened = attempt.open(StreamMode::Tcp, None).await?;
         let OpenedStream { mut send, mut recv, connection } = opened;
-        attempt.accepted(&mut recv, &connection).await?;
+        attempt.wait_accepted(&mut recv, &connection).await?;
         if self.may_be_http(Some(ServerStream::Peer(&mut recv))).await {
             return Ok(None);
         }
-        if let Err(error) = self.hello.replay_to_peer(&mut send, &mut recv).await {
+        if let Err(error) = self.hello.replay_ssl_request_to_peer(&mut send, &mut recv).await {
             return Ok(Some(Err(TcpRelayError::Endpoint(error))));
         }
-        let counter = attempt.flow.counter(&self.shared.telemetry.traffic);
+        let counter = attempt.flow.traffic_counter(&self.shared.telemetry.traffic);
         let meter = RelayMeter {
             bytes: self.bytes,
             traffic: Some(&counter),

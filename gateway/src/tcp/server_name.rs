@@ -23,7 +23,7 @@ const POSTGRES_AGREED: u8 = b'S';
 pub(super) struct TlsPreread {
     /// `None` if the client sends no SNI, does not use TLS, or sends nothing in time because it
     /// expects the server to speak first.
-    pub(super) name: Option<String>,
+    pub(super) server_name: Option<String>,
     /// The gateway accepted a PostgreSQL SSLRequest, and has to replay it to the server.
     is_postgres: bool,
 }
@@ -39,9 +39,10 @@ impl TlsPreread {
                 stream.write_all(&[POSTGRES_AGREED]).await?;
                 hello.is_postgres = true;
             }
-            hello.name = peek_until(stream, limits::SERVER_NAME_BYTES_MAX, parse_server_name)
-                .await?
-                .flatten();
+            hello.server_name =
+                peek_until(stream, limits::SERVER_NAME_BYTES_MAX, parse_server_name)
+                    .await?
+                    .flatten();
             io::Result::Ok(())
         };
         // The relay will hit the same error and report it.
@@ -50,7 +51,7 @@ impl TlsPreread {
     }
 
     /// Replays the client's SSLRequest to the endpoint, if there was one.
-    pub(super) async fn replay(&self, endpoint: &mut TcpStream) -> io::Result<()> {
+    pub(super) async fn replay_ssl_request(&self, endpoint: &mut TcpStream) -> io::Result<()> {
         if !self.is_postgres {
             return Ok(());
         }
@@ -58,8 +59,8 @@ impl TlsPreread {
         check_postgres_reply(endpoint.read_u8().await?)
     }
 
-    /// Like [`Self::replay`], through a peer gateway.
-    pub(super) async fn replay_to_peer(
+    /// Like [`Self::replay_ssl_request`], through a peer gateway.
+    pub(super) async fn replay_ssl_request_to_peer(
         &self,
         send: &mut SendStream,
         recv: &mut RecvStream,

@@ -16,14 +16,14 @@ use crate::tunnel::pool::PeerId;
 const METHODS: [&str; 10] =
     ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE", "CONNECT", "QUERY"];
 
-pub(crate) fn of_peer(peer: &PeerId) -> Attributes {
+pub(crate) fn peer_attributes(peer: &PeerId) -> Attributes {
     vec![
         ("rialto.destination.cluster", peer.cluster.as_str().into()),
         ("rialto.destination.gateway", peer.gateway.as_str().into()),
     ]
 }
 
-pub(crate) fn of_endpoint(cluster: &ClusterName, endpoint: SocketAddr) -> Attributes {
+pub(crate) fn endpoint_attributes(cluster: &ClusterName, endpoint: SocketAddr) -> Attributes {
     vec![
         ("rialto.destination.cluster", cluster.as_str().into()),
         ("network.peer.address", endpoint.ip().to_string().into()),
@@ -32,20 +32,20 @@ pub(crate) fn of_endpoint(cluster: &ClusterName, endpoint: SocketAddr) -> Attrib
 }
 
 /// A low-cardinality span name, without the HTTP path.
-pub(super) fn name(record: &AccessRecord<'_>, rpc: Option<&str>) -> String {
-    let method = || record.http.as_ref().and_then(|http| known(http.method));
+pub(super) fn span_name(record: &AccessRecord<'_>, rpc: Option<&str>) -> String {
+    let method = || record.http.as_ref().and_then(|http| known_method(http.method));
     match rpc {
         Some(rpc) => otlp::truncate(rpc).to_owned(),
         None => format!("{} {}", method().unwrap_or("HTTP"), record.service),
     }
 }
 
-fn known(method: &str) -> Option<&str> {
+fn known_method(method: &str) -> Option<&str> {
     METHODS.contains(&method).then_some(method)
 }
 
 /// The error of a server span. Client errors do not count as failures of the service.
-pub(super) fn failure(record: &AccessRecord<'_>) -> Option<String> {
+pub(super) fn span_error(record: &AccessRecord<'_>) -> Option<String> {
     if let Some(code) = record.code {
         let text = || format!("{code} {}", record.reason.unwrap_or_default());
         return (code.status() >= 500).then(text);
@@ -53,24 +53,24 @@ pub(super) fn failure(record: &AccessRecord<'_>) -> Option<String> {
     let http = record.http.as_ref()?;
     let status = http.status.filter(|status| *status >= 500).map(|status| status.to_string());
     let rpc = http.grpc_status.filter(|status| rialto_core::outcome::is_grpc_failure(*status));
-    status.or_else(|| rpc.map(|status| grpc::name(status).to_owned()))
+    status.or_else(|| rpc.map(|status| grpc::status_name(status).to_owned()))
 }
 
-pub(super) fn of_request(
+pub(super) fn for_request(
     record: &AccessRecord<'_>,
     host: Option<&str>,
     rpc: Option<&str>,
 ) -> Attributes {
-    let mut out = of_flow(record);
+    let mut out = flow_attributes(record);
     if let Some(http) = &record.http {
-        of_http(http, rpc, &mut out);
+        push_http_attributes(http, rpc, &mut out);
     }
     if let Some(host) = host {
         out.push(("server.address", host_name(host).into()));
     }
     if let Some(code) = record.code {
         out.push(("error.type", code.to_string().into()));
-    } else if let Some(failure) = failure(record) {
+    } else if let Some(failure) = span_error(record) {
         out.push(("error.type", failure.into()));
     }
     out
@@ -85,7 +85,7 @@ fn host_name(host: &str) -> &str {
 }
 
 /// The attributes of an access log record, except for times and HTTP.
-fn of_flow(record: &AccessRecord<'_>) -> Attributes {
+fn flow_attributes(record: &AccessRecord<'_>) -> Attributes {
     let transport = match record.transport {
         Transport::Tcp => "tcp",
         Transport::Udp => "udp",
@@ -114,11 +114,11 @@ fn of_flow(record: &AccessRecord<'_>) -> Attributes {
     out
 }
 
-fn of_http(http: &HttpRecord<'_>, rpc: Option<&str>, out: &mut Attributes) {
+fn push_http_attributes(http: &HttpRecord<'_>, rpc: Option<&str>, out: &mut Attributes) {
     if http.method.is_empty() {
         return;
     }
-    match known(http.method) {
+    match known_method(http.method) {
         Some(method) => out.push(("http.request.method", method.into())),
         None => {
             out.push(("http.request.method", "_OTHER".into()));
@@ -132,12 +132,12 @@ fn of_http(http: &HttpRecord<'_>, rpc: Option<&str>, out: &mut Attributes) {
         out.push(("rpc.system.name", "grpc".into()));
         out.push(("rpc.method", rpc.into()));
     }
-    let status = http.grpc_status.map(|status| grpc::name(status).into());
+    let status = http.grpc_status.map(|status| grpc::status_name(status).into());
     out.extend(status.map(|status| ("rpc.response.status_code", status)));
 }
 
 /// The request attributes of an attempt's span.
-pub(super) fn of_attempt(
+pub(super) fn for_attempt(
     record: &AccessRecord<'_>,
     (host, rpc): (Option<&str>, Option<&str>),
     status: Option<u16>,
@@ -145,7 +145,7 @@ pub(super) fn of_attempt(
     let mut out: Attributes = Vec::new();
     if let Some(http) = &record.http {
         // Use this attempt's status, not the final one.
-        of_http(&HttpRecord { status, grpc_status: None, ..*http }, rpc, &mut out);
+        push_http_attributes(&HttpRecord { status, grpc_status: None, ..*http }, rpc, &mut out);
     }
     if let Some(host) = host {
         out.push(("server.address", host_name(host).into()));

@@ -46,13 +46,13 @@ fn the_otlp_access_log_uses_the_same_attribute_names_as_spans() {
         bytes_from_client: 0,
         bytes_to_client: 24,
     };
-    let log = otlp_sink::record(&line_of(&record)).expect("a line of ours");
+    let log = otlp_sink::to_otlp_log(&line_of(&record)).expect("a line of ours");
     assert_eq!(log.context, Some((0xff, 0xaa)));
     assert_eq!(log.text, "GET /reviews/1 503");
     assert_eq!(log.unix_ns, 1_700_000_000_007_000_000);
 
     let of_span: BTreeMap<&str, Value> =
-        attributes::of_request(&record, None, None).into_iter().collect();
+        attributes::for_request(&record, None, None).into_iter().collect();
     let of_log: BTreeMap<&str, Value> = log.attributes.into_iter().collect();
     // A span has its own timestamps instead of a duration attribute, and no body sizes.
     let of_log_alone = ["rialto.duration_us", "http.request.body.size", "http.response.body.size"];

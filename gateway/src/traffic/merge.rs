@@ -23,7 +23,7 @@ pub(crate) fn merge(reports: Vec<TrafficReport>) -> TrafficReport {
         }
         for (key, link) in report.links.into_iter().map(of_link) {
             match links.entry(key) {
-                Place::Occupied(mut known) => add(known.get_mut(), &link),
+                Place::Occupied(mut known) => merge_link(known.get_mut(), &link),
                 Place::Vacant(place) => drop(place.insert(link)),
             }
         }
@@ -41,7 +41,7 @@ pub(crate) fn merge(reports: Vec<TrafficReport>) -> TrafficReport {
     merged
 }
 
-fn add(known: &mut LinkReport, more: &LinkReport) {
+fn merge_link(known: &mut LinkReport, more: &LinkReport) {
     known.connections = known.connections.saturating_add(more.connections);
     known.round_trip_us = known.round_trip_us.min(more.round_trip_us);
     known.packets_sent = known.packets_sent.saturating_add(more.packets_sent);

@@ -30,7 +30,7 @@ pub(crate) struct PendingRequestGuard {
 impl PendingGauge {
     /// Ends the current interval. Returns the minimum ages of the pending requests that started
     /// before it.
-    pub(super) fn ages(&self, now: Instant) -> Histogram {
+    pub(super) fn end_interval(&self, now: Instant) -> Histogram {
         let mut older = self.older.borrow_mut();
         let mut ages = [0; BUCKETS];
         for (since, count) in older.values() {

@@ -39,7 +39,7 @@ fn count(
 }
 
 fn report(traffic: &TrafficCounters, after: Duration) -> TrafficReport {
-    traffic.report(&[], &Totals::default(), traffic.began + after)
+    traffic.take_report(&[], &Totals::default(), traffic.began + after)
 }
 
 /// Service, requests, errors, refused, bytes to the client; sorted.
@@ -143,7 +143,7 @@ fn links_report_packet_counts_per_interval() {
     };
     let links = |connections: &[ConnectionReport], seconds| {
         let now = traffic.began + Duration::from_secs(seconds);
-        traffic.report(connections, &Totals::default(), now).links
+        traffic.take_report(connections, &Totals::default(), now).links
     };
     let link = |connections, round_trip_us, packets_sent, packets_lost| LinkReport {
         cluster: west(),
@@ -168,7 +168,7 @@ fn totals_show_counters_and_a_histogram() {
     let owners = serde_json::json!({ "owners": { "workspaces": { "books": "shop" } } });
     let owners = serde_json::from_value(owners).expect("an entry");
     let snapshot = Snapshot::from_entries(Default::default(), [owners]);
-    totals.set_callers(&"east".parse().expect("a name"), &snapshot);
+    totals.set_caller_labels(&"east".parse().expect("a name"), &snapshot);
     count(&traffic, "reviews", Outcome::Served, 3);
     count(&traffic, "ledger", Outcome::Refused(Code::AccessDenied), 1);
     let failed = count(&traffic, "reviews", Outcome::Failed(Cause::BrokenResponse), 90);
@@ -177,7 +177,7 @@ fn totals_show_counters_and_a_histogram() {
         TraceExemplar { id: 0xabc, latency: Duration::from_millis(90) },
     );
     for seconds in [2, 4] {
-        traffic.report(&[], &totals, traffic.began + Duration::from_secs(seconds));
+        traffic.take_report(&[], &totals, traffic.began + Duration::from_secs(seconds));
     }
     let mut registry = prometheus_client::registry::Registry::default();
     registry.register_collector(Box::new(std::sync::Arc::clone(&totals)));
@@ -212,7 +212,7 @@ fn metrics_have_a_bounded_number_of_series() {
     for number in 0..limits::TRAFFIC_METRICS_MAX + 5 {
         count(&traffic, &format!("s{number}"), Outcome::Served, 3);
     }
-    traffic.report(&[], &totals, traffic.began + Duration::from_secs(2));
+    traffic.take_report(&[], &totals, traffic.began + Duration::from_secs(2));
     assert_eq!(
         totals.by_labels.lock().len(),
         limits::TRAFFIC_METRICS_MAX + 1,
@@ -250,7 +250,7 @@ fn pending_requests_are_reported_with_their_age_until_they_get_a_response() {
     let waiting_for = |at_s: u64, age_s: u64| {
         let entries = report(&traffic, Duration::from_secs(at_s)).entries;
         let age = Duration::from_secs(age_s);
-        entries.iter().map(|entry| entry.counts.unanswered.count_from(age)).sum::<u64>()
+        entries.iter().map(|entry| entry.counts.unanswered.count_at_least(age)).sum::<u64>()
     };
     let [first, second, quick] = [(); 3].map(|()| PendingRequestGuard::new(Rc::clone(&counter)));
     drop(quick);

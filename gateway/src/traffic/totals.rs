@@ -17,7 +17,7 @@ use rialto_types::id::{ClusterName, Namespace, ResourceName};
 use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::{Histogram, LinkReport, TrafficCounts, TrafficKey};
 
-use super::{CounterDelta, RESULTS, TraceExemplar};
+use super::{CounterDelta, OUTCOME_KINDS, TraceExemplar};
 
 /// Totals by service, backend, destination and the caller's workspace. The caller is not a label,
 /// because callers come and go and each would add a permanent series.
@@ -86,13 +86,13 @@ pub(super) struct Total {
     latency_sum: Duration,
     /// One exemplar for each result, with its latency in seconds. It is stored as a counter only
     /// because the library has no other way to build an exemplar.
-    exemplars: [ExemplarSlot; RESULTS],
+    exemplars: [ExemplarSlot; OUTCOME_KINDS],
 }
 
 type ExemplarSlot = CounterWithExemplar<ExemplarLabels, f64, AtomicU64>;
 
 impl TrafficLabels {
-    fn of(key: &TrafficKey, callers: &CallerWorkspaces) -> Self {
+    fn for_key(key: &TrafficKey, callers: &CallerWorkspaces) -> Self {
         let text = |name: Option<String>| name.unwrap_or_default();
         let namespace = key.caller.as_ref().and_then(authorize::namespace_of);
         let owner = namespace.and_then(|namespace| callers.owners.get(namespace));
@@ -114,7 +114,7 @@ impl TrafficLabels {
 
 impl Totals {
     /// Updates the cluster and workspaces that label callers from now on.
-    pub(crate) fn set_callers(&self, cluster: &ClusterName, snapshot: &Snapshot) {
+    pub(crate) fn set_caller_labels(&self, cluster: &ClusterName, snapshot: &Snapshot) {
         let owners = snapshot.owners.as_ref().map(|entry| entry.workspaces.clone());
         let callers =
             CallerWorkspaces { cluster: cluster.to_string(), owners: owners.unwrap_or_default() };
@@ -128,8 +128,10 @@ impl Totals {
         }
         let callers = self.callers.lock();
         let mut by_labels = self.by_labels.lock();
-        let mut labels = key
-            .map_or_else(|| TrafficLabels::other(&callers), |key| TrafficLabels::of(key, &callers));
+        let mut labels = key.map_or_else(
+            || TrafficLabels::other(&callers),
+            |key| TrafficLabels::for_key(key, &callers),
+        );
         if by_labels.len() >= limits::TRAFFIC_METRICS_MAX && !by_labels.contains_key(&labels) {
             labels = TrafficLabels::other(&callers);
         }
@@ -144,7 +146,7 @@ impl Totals {
         }
     }
 
-    pub(super) fn set_links(&self, links: &[LinkReport]) {
+    pub(super) fn set_transports(&self, links: &[LinkReport]) {
         let labels = links.iter().filter_map(|link| {
             let carried = link.carried?;
             Some(PeerTransportLabels {
@@ -170,7 +172,7 @@ impl Totals {
 
 /// Converts a latency histogram to Prometheus buckets. It keeps every second boundary, so they
 /// double from 0.1 ms.
-fn buckets(latency: &Histogram) -> Vec<(f64, u64)> {
+fn prometheus_buckets(latency: &Histogram) -> Vec<(f64, u64)> {
     let mut buckets = Vec::with_capacity(Histogram::BOUNDS_US.len() / 2 + 1);
     let mut sum = 0;
     for (index, count) in latency.counts().iter().enumerate() {
@@ -245,7 +247,7 @@ impl Collector for Totals {
                 continue;
             }
             let sum = latency_sum.as_secs_f64();
-            let buckets = buckets(&counts.latency);
+            let buckets = prometheus_buckets(&counts.latency);
             durations
                 .encode_family(labels)?
                 .encode_histogram::<NoLabelSet>(sum, count, &buckets, None)?;

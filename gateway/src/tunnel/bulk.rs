@@ -29,7 +29,7 @@ impl BulkDetector {
 
     /// Counts transferred bytes and returns whether the flow was re-evaluated. `was_blocked` means
     /// that the sender had more data than the path accepted.
-    pub(super) fn add(
+    pub(super) fn record_bytes(
         &mut self,
         bytes: usize,
         was_blocked: bool,

@@ -27,7 +27,7 @@ use rate::DeliveryRate;
 use rtt::RttTracker;
 
 /// Maximum factor that compensates for late timers: about 5 ms with bursts of 2 ms.
-const SLACK: f64 = 4.0;
+const SLACK_MAX: f64 = 4.0;
 /// Packets added to the BDP, so aggregated acknowledgements do not leave the link idle.
 const SPARE_PACKETS: f64 = 8.0;
 /// Fraction of the competing traffic's queue that counts as path. Below 1, or a lone sender would
@@ -57,7 +57,7 @@ pub(crate) struct CongestionController {
     losses: LossTracker,
     ceiling: Option<WindowCeiling>,
     /// The last RTT probe found a queue of competing traffic.
-    is_suspected: bool,
+    may_be_contested: bool,
     is_contested: bool,
     next_probe: Instant,
     random: u64,
@@ -145,7 +145,7 @@ impl CongestionController {
             rtt: RttTracker::default(),
             losses: LossTracker::default(),
             ceiling: None,
-            is_suspected: false,
+            may_be_contested: false,
             is_contested: false,
             next_probe: now + limits::CONGESTION_PROBE_INTERVAL,
             random: seed | 1,
@@ -195,9 +195,9 @@ impl CongestionController {
             && self.rtt.is_queue_growing()
             && !self.round.is_app_limited()
         {
-            self.phase = CongestionPhase::Drain { best: self.rate.best() };
+            self.phase = CongestionPhase::Drain { best: self.rate.max_rate() };
         }
-        self.set_window();
+        self.update_window();
     }
 
     pub(crate) fn on_lost(&mut self, bytes: u64, sent: Instant, now: Instant) {
@@ -212,7 +212,7 @@ impl CongestionController {
     }
 
     /// Handles an ECN congestion mark.
-    pub(crate) fn on_marked(&mut self, sent: Instant, now: Instant) {
+    pub(crate) fn on_ecn_mark(&mut self, sent: Instant, now: Instant) {
         self.reduce_window(0.0, sent, now);
     }
 
@@ -232,16 +232,16 @@ impl CongestionController {
         // Startup may have overshot the measured capacity by far.
         let known = (1.25 * self.bdp()).clamp(self.window / 2.0, self.window);
         let top = if self.is_contested { self.window } else { known };
-        self.ceiling = Some(WindowCeiling::below(top, now));
+        self.ceiling = Some(WindowCeiling::after_loss(top, now));
         if self.is_contested && now >= self.next_probe {
             // All senders see the queue overflow together. If they all use this controller, they
             // now probe together and find it empty.
             self.phase = CongestionPhase::ProbeRtt { rtt: self.rtt.last() };
         }
         if let CongestionPhase::Startup { .. } = self.phase {
-            self.phase = CongestionPhase::Drain { best: self.rate.best() };
+            self.phase = CongestionPhase::Drain { best: self.rate.max_rate() };
         }
-        self.set_window();
+        self.update_window();
     }
 
     fn end_round(&mut self, now: Instant) {
@@ -256,7 +256,7 @@ impl CongestionController {
         self.rtt.end_round();
         if !self.round.is_app_limited() {
             self.slack = match self.round.fill {
-                fill if fill < 0.9 => (self.slack * 1.25).min(SLACK),
+                fill if fill < 0.9 => (self.slack * 1.25).min(SLACK_MAX),
                 fill if fill > 1.0 => (self.slack / 1.25).max(1.0),
                 _ => self.slack,
             };
@@ -279,21 +279,21 @@ impl CongestionController {
         }
         match self.phase {
             CongestionPhase::Startup { best: before, stalls } => {
-                let best = self.rate.best();
+                let best = self.rate.max_rate();
                 if self.rtt.shows_queue(self.round.min_rtt) {
-                    CongestionPhase::Drain { best: self.rate.best() }
+                    CongestionPhase::Drain { best: self.rate.max_rate() }
                 } else if best > before * 1.25 {
                     CongestionPhase::Startup { best, stalls: 0 }
                 } else if stalls < 2 {
                     CongestionPhase::Startup { best: before, stalls: stalls + 1 }
                 } else {
-                    CongestionPhase::Drain { best: self.rate.best() }
+                    CongestionPhase::Drain { best: self.rate.max_rate() }
                 }
             }
             CongestionPhase::ProbeBandwidth { best } => CongestionPhase::Drain { best },
             CongestionPhase::Drain { best: before } => {
                 // The probe's effect shows one round later.
-                let best = self.rate.best();
+                let best = self.rate.max_rate();
                 if best > before * PROBE_GROWTH && !self.rtt.shows_queue(self.round.min_rtt) {
                     CongestionPhase::ProbeBandwidth { best }
                 } else {
@@ -306,13 +306,13 @@ impl CongestionController {
                 CongestionPhase::ProbeRtt { rtt: self.rtt.last() }
             }
             CongestionPhase::Cruise { rounds: 0 } => {
-                CongestionPhase::ProbeBandwidth { best: self.rate.best() }
+                CongestionPhase::ProbeBandwidth { best: self.rate.max_rate() }
             }
             CongestionPhase::Cruise { rounds } => CongestionPhase::Cruise { rounds: rounds - 1 },
             CongestionPhase::ProbeRtt { rtt } => CongestionPhase::CheckRtt { rtt },
             CongestionPhase::CheckRtt { rtt } => {
                 self.evaluate_probe(rtt, now);
-                CongestionPhase::Drain { best: self.rate.best() }
+                CongestionPhase::Drain { best: self.rate.max_rate() }
             }
         }
     }
@@ -328,8 +328,8 @@ impl CongestionController {
         let was_contested = self.is_contested;
         let min_rtt = self.round.min_rtt;
         let queue_persists = self.rtt.shows_queue(min_rtt) && min_rtt > before.mul_f64(OWN_QUEUE);
-        let is_first = queue_persists && !self.is_suspected;
-        self.is_suspected = queue_persists;
+        let is_first = queue_persists && !self.may_be_contested;
+        self.may_be_contested = queue_persists;
         if is_first && !was_contested {
             // It may only be another flow's startup, so probe again soon.
             self.next_probe = now + limits::CONGESTION_REPROBE_DELAY;
@@ -337,19 +337,19 @@ impl CongestionController {
         }
         self.is_contested = queue_persists;
         if !self.is_contested {
-            self.rtt.rotate();
+            self.rtt.rotate_minima();
             self.next_probe = now + limits::CONGESTION_PROBE_INTERVAL;
             return;
         }
         self.next_probe = now + limits::CONGESTION_CONTESTED_PROBE_INTERVAL;
         if !was_contested {
-            let in_flight = self.rate.best() * self.rtt.last().as_secs_f64();
+            let in_flight = self.rate.max_rate() * self.rtt.last().as_secs_f64();
             self.ceiling = Some(WindowCeiling::at(in_flight, now));
         }
     }
 
-    fn set_window(&mut self) {
-        let best = self.rate.best();
+    fn update_window(&mut self) {
+        let best = self.rate.max_rate();
         if best == 0.0 {
             return;
         }
@@ -388,7 +388,7 @@ impl CongestionController {
 
     /// The bandwidth-delay product, including the target queue.
     fn bdp(&self) -> f64 {
-        self.rate.best() * (self.rtt.min_rtt() + limits::CONGESTION_QUEUE_TARGET).as_secs_f64()
+        self.rate.max_rate() * (self.rtt.min_rtt() + limits::CONGESTION_QUEUE_TARGET).as_secs_f64()
     }
 
     /// Xorshift, which is random enough to desynchronize controllers.

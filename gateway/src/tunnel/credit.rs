@@ -95,7 +95,7 @@ pub(super) struct StreamCredit {
     /// This stream's part of the connection's reservation.
     reserved: usize,
     /// Bytes of the last read. They count as buffered until the reader reads again.
-    taken: usize,
+    last_read: usize,
     is_closed: bool,
 }
 
@@ -108,11 +108,11 @@ impl StreamCredit {
 
     /// How many bytes the reader should take at once.
     pub(super) fn read_size(&self) -> usize {
-        self.window.step().max(limits::TUNNEL_READ_BYTES_MIN)
+        self.window.read_size().max(limits::TUNNEL_READ_BYTES_MIN)
     }
 
-    pub(super) fn handle_read(&mut self, bytes: usize) {
-        self.taken += bytes;
+    pub(super) fn record_read(&mut self, bytes: usize) {
+        self.last_read += bytes;
     }
 }
 
@@ -158,26 +158,26 @@ impl FlowControl {
     }
 
     /// Borrows spare credit if the stream cannot send `wanted` bytes otherwise.
-    pub(super) fn borrow(&mut self, id: u64, stream: &mut StreamCredit, wanted: usize) {
+    pub(super) fn borrow_spare(&mut self, id: u64, stream: &mut StreamCredit, wanted: usize) {
         let loan = stream.send.borrow(wanted, self.spare);
         self.spare -= loan;
-        self.push(CreditKind::Borrow, id, loan);
+        self.queue_update(CreditKind::Borrow, id, loan);
     }
 
     /// Called on each read: the reader has forwarded the previous one, so its credit can be
     /// granted.
-    pub(super) fn handle_reader(&mut self, id: u64, stream: &mut StreamCredit) {
-        if stream.window.consume(std::mem::take(&mut stream.taken)) && !stream.is_closed {
+    pub(super) fn grant_consumed(&mut self, id: u64, stream: &mut StreamCredit) {
+        if stream.window.consume(std::mem::take(&mut stream.last_read)) && !stream.is_closed {
             let grant = stream.window.update(self.path, self.usage(), Instant::now());
-            self.push(CreditKind::Grant, id, grant);
-            self.charge(stream);
+            self.queue_update(CreditKind::Grant, id, grant);
+            self.sync_reservation(stream);
         }
     }
 
     /// Nothing more will be read from the stream.
-    pub(super) fn close(&mut self, stream: &mut StreamCredit) {
+    pub(super) fn close_stream(&mut self, stream: &mut StreamCredit) {
         stream.is_closed = true;
-        self.charge(stream);
+        self.sync_reservation(stream);
     }
 
     /// The connection is lost. Its streams keep their reservations until their readers are dropped.
@@ -186,7 +186,7 @@ impl FlowControl {
     }
 
     /// Applies an update from the peer. `stream` is `None` if it has already ended locally.
-    pub(super) fn handle(
+    pub(super) fn apply_update(
         &mut self,
         update: CreditUpdate,
         stream: Option<&mut StreamCredit>,
@@ -199,12 +199,12 @@ impl FlowControl {
             (CreditKind::Grant, Some(stream)) => stream.send.handle_grant(bytes),
             (CreditKind::Borrow, Some(stream)) => {
                 stream.window.handle_borrowed(bytes);
-                self.charge(stream);
+                self.sync_reservation(stream);
                 self.refill_spare();
             }
             (CreditKind::Return, Some(stream)) => {
                 stream.window.handle_returned(bytes);
-                self.charge(stream);
+                self.sync_reservation(stream);
             }
             (CreditKind::GrantSpare, _) => self.spare = self.spare.saturating_add(bytes),
             (CreditKind::ReturnSpare, _)
@@ -226,7 +226,7 @@ impl FlowControl {
         }
         self.next_sweep = Some(now + limits::CREDIT_SWEEP_INTERVAL);
         for (id, stream) in streams {
-            self.push(CreditKind::Return, id, stream.send.release_unused());
+            self.queue_update(CreditKind::Return, id, stream.send.release_unused());
         }
         if has_flows {
             self.handle_opened();
@@ -234,14 +234,14 @@ impl FlowControl {
             self.idle_sweeps += 1;
         } else {
             let spare = std::mem::take(&mut self.spare);
-            self.push(CreditKind::ReturnSpare, 0, spare);
+            self.queue_update(CreditKind::ReturnSpare, 0, spare);
         }
     }
 
     fn refill_spare(&mut self) {
         let wanted = self.path.spare_credit(self.spare_granted, self.usage());
         if self.version > TunnelVersion::V1 && self.spare_granted < wanted / 4 * 3 {
-            self.push(CreditKind::GrantSpare, 0, wanted - self.spare_granted);
+            self.queue_update(CreditKind::GrantSpare, 0, wanted - self.spare_granted);
             self.set_spare_granted(wanted);
         }
     }
@@ -251,13 +251,13 @@ impl FlowControl {
         self.spare_granted = bytes;
     }
 
-    fn charge(&mut self, stream: &mut StreamCredit) {
-        let bytes = if stream.is_closed { 0 } else { stream.window.reserved() };
+    fn sync_reservation(&mut self, stream: &mut StreamCredit) {
+        let bytes = if stream.is_closed { 0 } else { stream.window.reserved_bytes() };
         self.reservation.resize(self.reservation.bytes() - stream.reserved + bytes);
         stream.reserved = bytes;
     }
 
-    fn push(&mut self, kind: CreditKind, stream: u64, bytes: usize) {
+    fn queue_update(&mut self, kind: CreditKind, stream: u64, bytes: usize) {
         if bytes > 0 {
             // Overflows only if the peer granted an absurd amount.
             let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);

@@ -36,7 +36,7 @@ impl DatagramSender {
             if self.poll_flush(context)?.is_pending() {
                 break;
             }
-            self.partial = framed(std::slice::from_ref(datagram));
+            self.partial = encode_frames(std::slice::from_ref(datagram));
         }
         self.poll_flush(context).map(|_| ())
     }
@@ -44,7 +44,7 @@ impl DatagramSender {
     /// Sends the datagrams that precede the peer's acceptance. They all use the stream, so none
     /// overtakes the header.
     pub(crate) async fn send_first(&mut self, datagrams: &[Bytes]) -> Result<(), StreamError> {
-        self.stream.write_chunk(framed(datagrams)).await
+        self.stream.write_chunk(encode_frames(datagrams)).await
     }
 
     /// Writes the rest of a partially written frame.
@@ -119,7 +119,7 @@ impl DatagramReceiver {
     }
 }
 
-fn framed(datagrams: &[Bytes]) -> Bytes {
+fn encode_frames(datagrams: &[Bytes]) -> Bytes {
     let length = datagrams.iter().map(|datagram| LENGTH_BYTES + datagram.len()).sum();
     let mut frames = BytesMut::with_capacity(length);
     for datagram in datagrams {

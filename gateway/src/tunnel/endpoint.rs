@@ -83,8 +83,10 @@ impl TunnelEndpoint {
     }
 
     /// How many connections to keep to each peer gateway.
-    pub fn peer_connections(&self) -> usize {
-        self.quic.as_ref().map_or(limits::PEER_CONNECTIONS, quic::QuicEndpoint::peer_connections)
+    pub fn connections_per_peer(&self) -> usize {
+        self.quic
+            .as_ref()
+            .map_or(limits::PEER_CONNECTIONS, quic::QuicEndpoint::connections_per_peer)
     }
 
     pub fn supports(&self, transport: TransportKind) -> bool {
@@ -146,7 +148,7 @@ pub fn bind_worker_sockets(
     loop {
         attempts -= 1;
         let sockets = quic::bind_worker_sockets(listen, workers)?;
-        if attempts == 0 || tls::is_free(sockets[0].local_address()?) {
+        if attempts == 0 || tls::is_port_free(sockets[0].local_address()?) {
             return Ok(sockets);
         }
     }

@@ -52,7 +52,7 @@ const FIELD_FLOW: u8 = 8;
 const FIELD_TRACE: u8 = 9;
 const FIELD_DEADLINE: u8 = 10;
 const FIELD_AFFINITY: u8 = 11;
-const FIELD_KEEP: u8 = 12;
+const FIELD_KEEP_ALIVE: u8 = 12;
 const FIELD_HTTP2: u8 = 13;
 
 const FIELD_CODE: u8 = 1 | CRITICAL;
@@ -158,7 +158,7 @@ impl OpenHeader {
             writer.field(FIELD_AFFINITY, &affinity.to_be_bytes());
         }
         if self.mode.is_reusable() {
-            writer.field(FIELD_KEEP, &[]);
+            writer.field(FIELD_KEEP_ALIVE, &[]);
         }
         if self.mode == StreamMode::Http2Reusable {
             writer.field(FIELD_HTTP2, &[]);
@@ -183,21 +183,25 @@ impl OpenHeader {
         while let Some((field, value)) = next_field(&mut fields, &mut seen)? {
             match field {
                 FIELD_MODE => mode = Some(parse_mode(u8_value("mode", value)?)?),
-                FIELD_KEEP => is_reusable = true,
+                FIELD_KEEP_ALIVE => is_reusable = true,
                 FIELD_HTTP2 => is_http2 = true,
                 FIELD_SERVICE => service = Some(name_value("service", value)?),
                 FIELD_PORT => port = Some(port_value("port", value)?),
                 FIELD_BACKEND => backend = Some(parse_backend(value)?),
                 FIELD_CALLER => caller = Some(name_value("caller", value)?),
                 FIELD_HOPS => hops = u8_value("hops", value)?,
-                FIELD_FLOW => flow = u128::from_be_bytes(exact("flow", value)?),
+                FIELD_FLOW => flow = u128::from_be_bytes(fixed_value("flow", value)?),
                 FIELD_DEADLINE => {
-                    deadline_ms = Some(u32::from_be_bytes(exact("deadline", value)?));
+                    deadline_ms = Some(u32::from_be_bytes(fixed_value("deadline", value)?));
                 }
-                FIELD_AFFINITY => affinity = Some(u64::from_be_bytes(exact("affinity", value)?)),
+                FIELD_AFFINITY => {
+                    affinity = Some(u64::from_be_bytes(fixed_value("affinity", value)?))
+                }
                 // Earlier releases may send these two. They are validated, but nothing reads them.
-                FIELD_OFFSET => _ = exact::<8>("offset", value)?,
-                FIELD_TRACE if !is_trace(text_value("trace", value)?) => return Err(Error::Trace),
+                FIELD_OFFSET => _ = fixed_value::<8>("offset", value)?,
+                FIELD_TRACE if !is_traceparent(text_value("trace", value)?) => {
+                    return Err(Error::Trace);
+                }
                 unknown if unknown & CRITICAL != 0 => return Err(Error::NotUnderstood(unknown)),
                 _ => {}
             }
@@ -262,13 +266,13 @@ impl OpenResponse {
         while let Some((field, value)) = next_field(&mut fields, &mut seen)? {
             match field {
                 FIELD_CODE if kind == KIND_REFUSED => {
-                    code = Some(u16::from_be_bytes(exact("code", value)?));
+                    code = Some(u16::from_be_bytes(fixed_value("code", value)?));
                 }
                 FIELD_REASON if kind == KIND_REFUSED => {
                     reason = truncate(text_value("reason", value)?).to_owned();
                 }
                 FIELD_RETRY_AFTER if kind == KIND_REFUSED => {
-                    retry_after_ms = Some(u32::from_be_bytes(exact("retry after", value)?));
+                    retry_after_ms = Some(u32::from_be_bytes(fixed_value("retry after", value)?));
                 }
                 FIELD_REUSABLE if kind == KIND_ACCEPTED => is_reusable = true,
                 unknown if unknown & CRITICAL != 0 => return Err(Error::NotUnderstood(unknown)),
@@ -446,16 +450,16 @@ fn next_field<'a>(bytes: &mut &'a [u8], seen: &mut u128) -> Result<Option<(u8, &
     Ok(Some((field, value)))
 }
 
-fn exact<const N: usize>(field: &'static str, value: &[u8]) -> Result<[u8; N], Error> {
+fn fixed_value<const N: usize>(field: &'static str, value: &[u8]) -> Result<[u8; N], Error> {
     value.try_into().map_err(|_| Error::Length { field, length: value.len() })
 }
 
 fn u8_value(field: &'static str, value: &[u8]) -> Result<u8, Error> {
-    Ok(exact::<1>(field, value)?[0])
+    Ok(fixed_value::<1>(field, value)?[0])
 }
 
 fn port_value(field: &'static str, value: &[u8]) -> Result<u16, Error> {
-    match u16::from_be_bytes(exact(field, value)?) {
+    match u16::from_be_bytes(fixed_value(field, value)?) {
         0 => Err(Error::PortZero(field)),
         port => Ok(port),
     }
@@ -489,7 +493,7 @@ fn parse_backend(value: &[u8]) -> Result<Backend, Error> {
 }
 
 /// W3C Trace Context 3.2: lower-case hex in groups; later versions may be longer.
-fn is_trace(text: &str) -> bool {
+fn is_traceparent(text: &str) -> bool {
     (55..=128).contains(&text.len())
         && text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f' | b'-'))
 }

@@ -84,15 +84,15 @@ impl HalfGuard {
 
     /// Returns the previous value.
     pub(super) fn set_blocked(&mut self, blocked: bool) -> bool {
-        set(&mut self.blocked, blocked, &self.load.blocked)
+        set_counted(&mut self.blocked, blocked, &self.load.blocked)
     }
 
     pub(super) fn set_bulk(&mut self, bulk: bool) -> bool {
-        set(&mut self.bulk, bulk, &self.load.bulk)
+        set_counted(&mut self.bulk, bulk, &self.load.bulk)
     }
 }
 
-fn set(state: &mut bool, value: bool, count: &AtomicUsize) -> bool {
+fn set_counted(state: &mut bool, value: bool, count: &AtomicUsize) -> bool {
     let before = std::mem::replace(state, value);
     if value && !before {
         count.fetch_add(1, Ordering::Relaxed);

@@ -114,7 +114,7 @@ struct PeerState {
     /// Until when flows wait for a connection. `None` once a dial has finished.
     dial_deadline: Option<Instant>,
     /// Whether the peer was connected before, as opposed to newly added.
-    is_lost: bool,
+    was_connected: bool,
     preference: TransportPreference,
 }
 
@@ -126,7 +126,7 @@ impl PeerState {
             connections: Vec::new(),
             draining: false,
             dial_deadline: None,
-            is_lost: false,
+            was_connected: false,
             preference: TransportPreference::new(transport),
         }
     }
@@ -154,9 +154,9 @@ struct PeerConnection {
     outbox: mpsc::Sender<PeerMessage>,
     /// Bytes received when a flow timed out on this connection. Receiving more clears the
     /// suspicion.
-    suspected_at: Option<u64>,
+    bytes_at_timeout: Option<u64>,
     /// Packets sent and lost as of the last path sample.
-    packets: (u64, u64),
+    sampled_packets: (u64, u64),
 }
 
 impl PeerConnection {
@@ -165,7 +165,8 @@ impl PeerConnection {
     }
 
     fn is_suspect(&self) -> bool {
-        self.suspected_at.is_some_and(|received| self.connection.stats().bytes_received <= received)
+        self.bytes_at_timeout
+            .is_some_and(|received| self.connection.stats().bytes_received <= received)
     }
 
     fn retire(&self) {
@@ -231,7 +232,7 @@ impl TunnelPool {
                 tasks: RefCell::default(),
             }),
         };
-        pool.spawn(pool.clone().accept());
+        pool.spawn(pool.clone().accept_loop());
         pool.spawn(pool.clone().run_migrations(requests));
         if TRANSPORTS.into_iter().all(|transport| pool.endpoint().supports(transport)) {
             pool.spawn(pool.clone().run_transport_checks());
@@ -263,7 +264,7 @@ impl TunnelPool {
             if peer.address.is_none() {
                 peer.address = Some(address);
                 peer.dial_deadline = Some(Instant::now() + limits::DIAL_WAIT_MAX);
-                peer.slots = (0..self.inner.endpoint.peer_connections())
+                peer.slots = (0..self.inner.endpoint.connections_per_peer())
                     .map(|number| self.start_slot(number, id.clone(), address))
                     .collect();
             }
@@ -283,7 +284,7 @@ impl TunnelPool {
             let mut usable = peer.connections.iter().filter(|entry| entry.is_usable()).peekable();
             match usable.peek() {
                 Some(_) => usable.all(PeerConnection::is_suspect),
-                None => peer.is_lost && peer.wait_deadline(now).is_some(),
+                None => peer.was_connected && peer.wait_deadline(now).is_some(),
             }
         };
         let suspects: Vec<_> =
@@ -301,7 +302,11 @@ impl TunnelPool {
     pub fn reconnect_deadline(&self) -> Option<Instant> {
         let now = Instant::now();
         let peers = self.inner.peers.borrow();
-        peers.values().filter(|peer| peer.is_lost).filter_map(|peer| peer.wait_deadline(now)).max()
+        peers
+            .values()
+            .filter(|peer| peer.was_connected)
+            .filter_map(|peer| peer.wait_deadline(now))
+            .max()
     }
 
     /// Resolves at the next peer event that may change a target selection.
@@ -318,14 +323,14 @@ impl TunnelPool {
 
     /// Whether a connection of the peer can take a flow.
     pub fn is_connected(&self, peer: &PeerId) -> bool {
-        self.inner.peers.borrow().get(peer).and_then(best).is_some()
+        self.inner.peers.borrow().get(peer).and_then(best_connection).is_some()
     }
 
     /// Opens a stream to a gateway. Write its header immediately.
     pub async fn open(&self, peer: &PeerId) -> Result<OpenedStream, OpenError> {
         let connection = {
             let peers = self.inner.peers.borrow();
-            let best = peers.get(peer).and_then(best);
+            let best = peers.get(peer).and_then(best_connection);
             best.map(|entry| entry.connection.clone())
         };
         let connection = connection.ok_or_else(|| OpenError::NotConnected(peer.clone()))?;
@@ -336,7 +341,7 @@ impl TunnelPool {
     }
 
     /// Opens a stream and writes its header. The caller reads the response within
-    /// `connection.response_timeout()` and reports a timeout with `suspect`.
+    /// `connection.response_timeout()` and reports a timeout with `mark_suspect`.
     pub(crate) async fn open_flow(
         &self,
         peer: &PeerId,
@@ -353,11 +358,11 @@ impl TunnelPool {
     }
 
     /// Marks a peer after a flow timed out. Other peers are preferred until it sends something.
-    pub fn suspect(&self, peer: &PeerId) {
+    pub fn mark_suspect(&self, peer: &PeerId) {
         if let Some(peer) = self.inner.peers.borrow_mut().get_mut(peer) {
             self.inner.has_suspects.set(true);
             for entry in &mut peer.connections {
-                entry.suspected_at = Some(entry.connection.stats().bytes_received);
+                entry.bytes_at_timeout = Some(entry.connection.stats().bytes_received);
                 entry.connection.ping();
             }
         }
@@ -379,7 +384,7 @@ impl TunnelPool {
 
     /// Replaces all connections after a certificate renewal. Both sides redial, and the old
     /// connections close when their flows have ended.
-    pub fn renew(&self) {
+    pub fn renew_connections(&self) {
         let peers = self.inner.peers.borrow();
         for peer in peers.values() {
             peer.slots.iter().for_each(|slot| slot.signals.renew.notify_one());
@@ -503,7 +508,7 @@ impl TunnelPool {
 }
 
 /// The peer's best connection for a new flow.
-fn best(peer: &PeerState) -> Option<&PeerConnection> {
+fn best_connection(peer: &PeerState) -> Option<&PeerConnection> {
     let usable = peer.connections.iter().filter(|entry| entry.is_usable());
     usable.min_by_key(|entry| rank(entry, peer.preference.transport()))
 }

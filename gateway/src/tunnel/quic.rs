@@ -86,13 +86,13 @@ impl QuicConnection {
     }
 
     pub(super) async fn open(self: &Arc<Self>) -> Result<(SendStream, RecvStream), ConnectionLost> {
-        Ok(self.wrap(self.shared.open(Dir::Bi).await?))
+        Ok(self.stream_pair(self.shared.open(Dir::Bi).await?))
     }
 
     pub(super) async fn accept(
         self: &Arc<Self>,
     ) -> Result<(SendStream, RecvStream), ConnectionLost> {
-        Ok(self.wrap(self.shared.accept(Dir::Bi).await?))
+        Ok(self.stream_pair(self.shared.accept(Dir::Bi).await?))
     }
 
     pub(super) async fn open_control(self: &Arc<Self>) -> Result<SendStream, ConnectionLost> {
@@ -112,7 +112,7 @@ impl QuicConnection {
         ))
     }
 
-    fn wrap(self: &Arc<Self>, id: StreamId) -> (SendStream, RecvStream) {
+    fn stream_pair(self: &Arc<Self>, id: StreamId) -> (SendStream, RecvStream) {
         let send = ByTransport::Quic(QuicSendStream::new(id, Arc::clone(self)));
         let recv = ByTransport::Quic(QuicRecvStream::new(id, Arc::clone(self)));
         (SendStream::new(send, &self.load), RecvStream::new(recv, &self.load))
@@ -182,7 +182,7 @@ fn idle_timeout(round_trip: Duration) -> Duration {
     limits::PEER_SILENCE_MIN.max(limits::PEER_SILENCE_PTOS * probe_timeout(round_trip))
 }
 
-fn convert_lost(error: &ConnectionError) -> ConnectionLost {
+fn to_connection_lost(error: &ConnectionError) -> ConnectionLost {
     match error {
         ConnectionError::LocallyClosed => ConnectionLost::ClosedLocally,
         ConnectionError::ApplicationClosed(close) => {

@@ -65,7 +65,7 @@ impl SendStream {
         let poll = dispatch!(&mut self.inner, stream => stream.poll_write_chunks(context, chunks));
         let was_blocked = self.half.set_blocked(poll.is_pending());
         if let Poll::Ready(Ok(written)) = &poll
-            && self.bulk.add(written.bytes, was_blocked, Instant::now)
+            && self.bulk.record_bytes(written.bytes, was_blocked, Instant::now)
         {
             self.request_migration();
         }
@@ -223,7 +223,7 @@ impl RecvStream {
 
     fn record_read(&mut self, chunks: &[Bytes]) {
         let bytes = chunks.iter().map(Bytes::len).sum();
-        let was_evaluated = self.bulk.add(bytes, false, Instant::now);
+        let was_evaluated = self.bulk.record_bytes(bytes, false, Instant::now);
         if was_evaluated {
             self.half.set_bulk(self.bulk.is_bulk());
         }
@@ -291,7 +291,7 @@ impl RecvStream {
 
     /// Pushes bytes back, so the next read returns them first.
     pub fn unread(&mut self, chunk: Bytes) {
-        self.unread = join(chunk, std::mem::take(&mut self.unread));
+        self.unread = concat_chunks(chunk, std::mem::take(&mut self.unread));
     }
 
     /// Reads one more chunk into the buffer. Returns `false` at the end of the stream.
@@ -300,7 +300,7 @@ impl RecvStream {
         let count = poll_fn(|context| self.poll_transport(context, &mut chunk));
         let is_open = count.await?.is_some();
         let [chunk] = chunk;
-        self.unread = join(std::mem::take(&mut self.unread), chunk);
+        self.unread = concat_chunks(std::mem::take(&mut self.unread), chunk);
         Ok(is_open)
     }
 
@@ -315,7 +315,7 @@ impl RecvStream {
 }
 
 /// Concatenates two chunks. Copying is cheap, because headers are small and rarely split.
-fn join(first: Bytes, second: Bytes) -> Bytes {
+fn concat_chunks(first: Bytes, second: Bytes) -> Bytes {
     if second.is_empty() {
         return first;
     }

@@ -33,7 +33,7 @@ mod record;
 mod session;
 mod stream;
 
-pub use endpoint::{TlsEndpoint, TlsIncoming, is_free};
+pub use endpoint::{TlsEndpoint, TlsIncoming, is_port_free};
 pub(super) use frame::fuzz_decode;
 pub(super) use stream::{TlsRecvStream, TlsSendStream};
 
@@ -59,7 +59,7 @@ struct TlsShared {
     changed: Notify,
     /// The reason sent to the peer in the `Close` frame.
     close_reason: Mutex<String>,
-    received: AtomicU64,
+    bytes_received: AtomicU64,
     idle_us: AtomicU64,
     tcp_stats: Mutex<TcpStats>,
     #[cfg(test)]
@@ -75,14 +75,14 @@ impl TlsConnection {
         drivers: &TaskTracker,
         #[cfg(test)] frozen: &Arc<std::sync::atomic::AtomicBool>,
     ) -> Arc<Self> {
-        let stats = TcpStats::of(&socket).unwrap_or_default();
-        mux.handle_tick(path(&stats), Instant::now());
+        let stats = TcpStats::from_socket(&socket).unwrap_or_default();
+        mux.handle_tick(path_rtt(&stats), Instant::now());
         let certificates = session.tls().peer_certificates().unwrap_or_default().to_vec();
         let shared = Arc::new(TlsShared {
             mux: Mutex::new(mux),
             changed: Notify::new(),
             close_reason: Mutex::default(),
-            received: AtomicU64::new(0),
+            bytes_received: AtomicU64::new(0),
             idle_us: AtomicU64::new(0),
             tcp_stats: Mutex::new(stats),
             #[cfg(test)]
@@ -104,14 +104,14 @@ impl TlsConnection {
 
     pub(super) async fn open(self: &Arc<Self>) -> Result<(SendStream, RecvStream), ConnectionLost> {
         let id = std::future::poll_fn(|context| self.mux().poll_open(context)).await?;
-        Ok(self.wrap(id))
+        Ok(self.stream_pair(id))
     }
 
     pub(super) async fn accept(
         self: &Arc<Self>,
     ) -> Result<(SendStream, RecvStream), ConnectionLost> {
         let id = std::future::poll_fn(|context| self.mux().poll_accept(context)).await?;
-        Ok(self.wrap(id))
+        Ok(self.stream_pair(id))
     }
 
     pub(super) fn open_control(self: &Arc<Self>) -> SendStream {
@@ -125,7 +125,7 @@ impl TlsConnection {
         RecvStream::new(stream, &Arc::default())
     }
 
-    fn wrap(self: &Arc<Self>, id: u32) -> (SendStream, RecvStream) {
+    fn stream_pair(self: &Arc<Self>, id: u32) -> (SendStream, RecvStream) {
         let send = ByTransport::Tls(TlsSendStream::new(id, Arc::clone(self)));
         let recv = ByTransport::Tls(TlsRecvStream::new(id, Arc::clone(self)));
         (SendStream::new(send, &self.load), RecvStream::new(recv, &self.load))
@@ -162,10 +162,10 @@ impl TlsConnection {
         ConnectionStats {
             round_trip: stats.round_trip,
             round_trip_min: stats.round_trip_min,
-            probe_timeout: stats.timeout,
+            probe_timeout: stats.rto,
             packets_sent: stats.segments_sent,
             packets_lost: stats.segments_retransmitted,
-            bytes_received: self.shared.received.load(Ordering::Relaxed),
+            bytes_received: self.shared.bytes_received.load(Ordering::Relaxed),
             mtu: stats.mtu,
         }
     }
@@ -187,7 +187,7 @@ impl TlsConnection {
 
     /// Resolves when the peer has received everything queued so far, or the connection is lost.
     async fn delivered(&self) {
-        self.mux().drain();
+        self.mux().send_drain_ping();
         let is_done = |mux: &Mux| mux.is_drained() || mux.lost().is_some();
         wait_until(&self.shared.changed, || is_done(&self.mux())).await;
     }
@@ -224,8 +224,8 @@ impl TlsShared {
         if let Some(latest) = latest {
             *stats = latest;
         }
-        self.mux().handle_tick(path(&stats), Instant::now());
-        stats.timeout
+        self.mux().handle_tick(path_rtt(&stats), Instant::now());
+        stats.rto
     }
 
     #[cfg(test)]
@@ -234,7 +234,7 @@ impl TlsShared {
     }
 }
 
-fn path(stats: &TcpStats) -> PathRtt {
+fn path_rtt(stats: &TcpStats) -> PathRtt {
     PathRtt { round_trip: stats.round_trip, round_trip_min: stats.round_trip_min }
 }
 

@@ -26,7 +26,7 @@ pub(crate) struct UdpDispatcher {
     socket: Rc<UdpSocket>,
     service: ServiceName,
     port: u16,
-    callers: HostAddress,
+    host_address: HostAddress,
     inboxes: Rc<Inboxes>,
 }
 
@@ -59,14 +59,21 @@ pub(crate) struct UdpClient {
 impl UdpDispatcher {
     pub(crate) fn new(shared: Rc<WorkerState>, port: UdpListener) -> Self {
         let UdpListener { socket, service, port, host_address: callers } = port;
-        Self { shared, socket: Rc::new(socket), service, port, callers, inboxes: Rc::default() }
+        Self {
+            shared,
+            socket: Rc::new(socket),
+            service,
+            port,
+            host_address: callers,
+            inboxes: Rc::default(),
+        }
     }
 
     /// Calls `start` for each new client. Dropping this future closes all its clients.
     pub(crate) async fn run(self, start: impl Fn(UdpClient)) {
         loop {
             let read = poll_fn(|context| {
-                self.shared.batches.poll_receive(&self.socket, context, |peer, datagram| {
+                self.shared.udp_batcher.poll_receive(&self.socket, context, |peer, datagram| {
                     if let Some(client) = self.dispatch(peer, datagram) {
                         start(client);
                     }
@@ -91,8 +98,9 @@ impl UdpDispatcher {
     }
 
     fn add_client(&self, peer: UdpPeer) -> Option<UdpClient> {
-        let source =
-            self.callers.source(peer.address.ip(), peer.local_ip.unwrap_or(peer.address.ip()));
+        let source = self
+            .host_address
+            .caller_ip(peer.address.ip(), peer.local_ip.unwrap_or(peer.address.ip()));
         let slot = self.shared.udp_flows.add_outbound(source, Instant::now());
         self.shared.metrics.arrivals.set();
         let Some((slot, guard)) = slot.zip(self.shared.flows.track(Side::Near)) else {
@@ -161,7 +169,7 @@ impl UdpClient {
     }
 
     /// Discards the client's datagrams until the listener closes.
-    pub(super) async fn discard(&mut self) {
+    pub(super) async fn discard_until_closed(&mut self) {
         let mut dropped = Vec::new();
         poll_fn(|context| {
             while let Poll::Ready(received) = self.poll_receive(context, &mut dropped) {
@@ -200,7 +208,7 @@ impl DatagramIo for UdpClient {
 
     fn send(&mut self, _: &mut Context<'_>, datagrams: &[Bytes]) -> Result<(), UdpRelayError> {
         // All clients share the socket, so an error may concern another client.
-        if let Err(error) = self.shared.batches.send(&self.socket, self.peer, datagrams) {
+        if let Err(error) = self.shared.udp_batcher.send(&self.socket, self.peer, datagrams) {
             tracing::debug!(%error, client = %self.peer.address, "cannot send a UDP response");
         }
         Ok(())

@@ -42,7 +42,7 @@ impl<'a> UdpEndpoint<'a> {
         socket.connect(&address.into())?;
         let socket = UdpSocket::from_std(socket.into())?;
         let peer = UdpPeer { address, local_ip: None };
-        shared.batches.send(&socket, peer, first)?;
+        shared.udp_batcher.send(&socket, peer, first)?;
         Ok(Self { shared, socket, peer, has_responded: false })
     }
 
@@ -63,12 +63,12 @@ impl<'a> UdpEndpoint<'a> {
         Ok(())
     }
 
-    fn observe(&self, outcome: EndpointOutcome) {
+    fn report_health(&self, outcome: EndpointOutcome) {
         self.shared.health.observe_endpoint(Transport::Udp, self.peer.address, outcome);
     }
 
-    fn refused(&self, error: io::Error) -> UdpRelayError {
-        self.observe(EndpointOutcome::ConnectFailure);
+    fn report_unreachable(&self, error: io::Error) -> UdpRelayError {
+        self.report_health(EndpointOutcome::ConnectFailure);
         UdpRelayError::Endpoint(error)
     }
 }
@@ -80,21 +80,21 @@ impl DatagramIo for UdpEndpoint<'_> {
         into: &mut Vec<Bytes>,
     ) -> Poll<Result<bool, UdpRelayError>> {
         if !self.has_responded {
-            self.check_icmp_error(context).map_err(|error| self.refused(error))?;
+            self.check_icmp_error(context).map_err(|error| self.report_unreachable(error))?;
         }
-        let batches = &self.shared.batches;
+        let batches = &self.shared.udp_batcher;
         let received =
             batches.poll_receive(&self.socket, context, |_, datagram| into.push(datagram));
-        let received = received.map_err(|error| self.refused(error))?;
+        let received = received.map_err(|error| self.report_unreachable(error))?;
         if received.is_ready() && !self.has_responded {
             self.has_responded = true;
-            self.observe(EndpointOutcome::Success);
+            self.report_health(EndpointOutcome::Success);
         }
         received.map(|()| Ok(true))
     }
 
     fn send(&mut self, _: &mut Context<'_>, datagrams: &[Bytes]) -> Result<(), UdpRelayError> {
-        let sent = self.shared.batches.send(&self.socket, self.peer, datagrams);
-        sent.map_err(|error| self.refused(error))
+        let sent = self.shared.udp_batcher.send(&self.socket, self.peer, datagrams);
+        sent.map_err(|error| self.report_unreachable(error))
     }
 }

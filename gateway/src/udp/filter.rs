@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use rialto_core::fault;
-use rialto_core::rate::bytes::{DatagramLimiter, Towards};
+use rialto_core::rate::bytes::{DatagramDirection, DatagramLimiter};
 use rialto_wire::identity;
 
 use crate::metrics::{Side, SideReason};
@@ -38,16 +38,21 @@ impl<'a> DatagramFilter<'a> {
         if self.position != RelayPosition::PeerAndEndpoint {
             self.inject_loss(datagrams);
         }
-        self.police(limiter, datagrams, Towards::Service);
+        self.enforce_limits(limiter, datagrams, DatagramDirection::Service);
     }
 
     pub(super) fn filter_responses(&self, limiter: &DatagramLimiter, datagrams: &mut Vec<Bytes>) {
-        self.police(limiter, datagrams, Towards::Caller);
+        self.enforce_limits(limiter, datagrams, DatagramDirection::Caller);
     }
 
-    fn police(&self, limiter: &DatagramLimiter, datagrams: &mut Vec<Bytes>, towards: Towards) {
+    fn enforce_limits(
+        &self,
+        limiter: &DatagramLimiter,
+        datagrams: &mut Vec<Bytes>,
+        towards: DatagramDirection,
+    ) {
         if self.position != RelayPosition::ClientAndPeer {
-            self.throttle.police(limiter, datagrams, towards);
+            self.throttle.drop_over_limit(limiter, datagrams, towards);
         }
     }
 

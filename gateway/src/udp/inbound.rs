@@ -41,7 +41,7 @@ pub(crate) async fn serve(
             let rejection = abort.into_rejection();
             match &mut peer.unaccepted {
                 Some((send, recv)) => peer::refuse_flow(&mut flow, send, recv, rejection).await,
-                None => flow.fail(rejection.code, rejection.reason),
+                None => flow.record_failure(rejection.code, rejection.reason),
             }
         }
     }
@@ -60,7 +60,10 @@ struct InboundUdp<'a> {
 impl CallProtocol for InboundUdp<'_> {
     type Done = ();
 
-    async fn to_endpoint(&mut self, attempt: &EndpointAttempt<'_>) -> Result<(), AttemptError> {
+    async fn proxy_to_endpoint(
+        &mut self,
+        attempt: &EndpointAttempt<'_>,
+    ) -> Result<(), AttemptError> {
         let shared = self.shared;
         let mut endpoint = UdpEndpoint::connect(shared, attempt.address, &self.state.replay)?;
         if let Some((mut send, recv)) = self.unaccepted.take()
@@ -70,7 +73,7 @@ impl CallProtocol for InboundUdp<'_> {
         }
         let Some(stream) = &mut self.stream else { return Ok(()) };
         let filter = DatagramFilter::new(shared, attempt.flow, RelayPosition::PeerAndEndpoint);
-        let is_current = || super::is_current(shared, attempt);
+        let is_current = || super::is_endpoint_current(shared, attempt);
         let ended = tokio::select! {
             ended = relay(stream, &mut endpoint, &mut self.state, &filter, is_current) => ended,
             () = drained(shared) => RelayEnd::Idle,
@@ -82,6 +85,6 @@ impl CallProtocol for InboundUdp<'_> {
 /// Resolves once the gateway has drained long enough that further datagrams should go to another
 /// gateway.
 async fn drained(shared: &WorkerState) {
-    shared.flows.draining().await;
+    shared.flows.drain_started().await;
     sleep(limits::UDP_DRAIN_TIME).await;
 }

@@ -52,12 +52,12 @@ pub(crate) async fn serve(shared: &WorkerState, mut client: UdpClient) {
     let mut sender = OutboundUdp { shared, client, state };
     let stopped = outbound.run(&mut sender).await.err().map(|stopped| stopped.into_rejection());
     if let Some(rejection) = &stopped {
-        flow.fail(rejection.code, rejection.reason);
+        flow.record_failure(rejection.code, rejection.reason);
     }
     flow.bytes = sender.state.bytes;
     flow.end(shared);
     if stopped.is_some() {
-        let _ = timeout(limits::UDP_REFUSED_TIME, sender.client.discard()).await;
+        let _ = timeout(limits::UDP_REFUSED_TIME, sender.client.discard_until_closed()).await;
     }
 }
 
@@ -77,7 +77,11 @@ struct OutboundUdp<'a> {
 impl<'a> OutboundUdp<'a> {
     /// Creates the attempt's filter. The first attempt also applies it to the flow's initial
     /// datagrams; the relay filters later ones.
-    fn filter<'s>(&mut self, flow: &'s FlowInfo, position: RelayPosition) -> DatagramFilter<'s>
+    fn start_filter<'s>(
+        &mut self,
+        flow: &'s FlowInfo,
+        position: RelayPosition,
+    ) -> DatagramFilter<'s>
     where
         'a: 's,
     {
@@ -92,12 +96,15 @@ impl<'a> OutboundUdp<'a> {
 impl CallProtocol for OutboundUdp<'_> {
     type Done = ();
 
-    async fn to_endpoint(&mut self, attempt: &EndpointAttempt<'_>) -> Result<(), AttemptError> {
+    async fn proxy_to_endpoint(
+        &mut self,
+        attempt: &EndpointAttempt<'_>,
+    ) -> Result<(), AttemptError> {
         let shared = self.shared;
-        let filter = self.filter(attempt.flow, RelayPosition::ClientAndEndpoint);
+        let filter = self.start_filter(attempt.flow, RelayPosition::ClientAndEndpoint);
         let mut endpoint = UdpEndpoint::connect(shared, attempt.address, &self.state.replay)?;
-        self.state.counter = Some(attempt.flow.counter(&shared.telemetry.traffic));
-        let is_current = || super::is_current(shared, attempt);
+        self.state.counter = Some(attempt.flow.traffic_counter(&shared.telemetry.traffic));
+        let is_current = || super::is_endpoint_current(shared, attempt);
         let ended =
             relay(&mut self.client, &mut endpoint, &mut self.state, &filter, is_current).await;
         super::finish_attempt(ended, &mut self.state)
@@ -105,8 +112,8 @@ impl CallProtocol for OutboundUdp<'_> {
 }
 
 impl PeerProtocol for OutboundUdp<'_> {
-    async fn to_peer(&mut self, attempt: &PeerAttempt<'_>) -> Result<(), AttemptError> {
-        let filter = self.filter(attempt.flow, RelayPosition::ClientAndPeer);
+    async fn proxy_to_peer(&mut self, attempt: &PeerAttempt<'_>) -> Result<(), AttemptError> {
+        let filter = self.start_filter(attempt.flow, RelayPosition::ClientAndPeer);
         if !self.shared.pool.supports(attempt.peer, Format::FIFTH) {
             return Err(AttemptError::new(
                 AttemptFailure::Refused(RefusalCode::NotUnderstood),
@@ -114,10 +121,10 @@ impl PeerProtocol for OutboundUdp<'_> {
             ));
         }
         let mut stream = tokio::select! {
-            opened = open(attempt, &self.state) => opened?,
+            opened = open_peer_flow(attempt, &self.state) => opened?,
             () = self.client.closed() => return Ok(()),
         };
-        self.state.counter = Some(attempt.flow.counter(&self.shared.telemetry.traffic));
+        self.state.counter = Some(attempt.flow.traffic_counter(&self.shared.telemetry.traffic));
         let ended = relay(&mut self.client, &mut stream, &mut self.state, &filter, || true).await;
         stream.finish();
         super::finish_attempt(ended, &mut self.state)
@@ -125,7 +132,7 @@ impl PeerProtocol for OutboundUdp<'_> {
 }
 
 /// Opens the flow at the peer and sends the datagrams that have no response yet.
-async fn open(
+async fn open_peer_flow(
     attempt: &PeerAttempt<'_>,
     state: &UdpFlowState,
 ) -> Result<UdpTunnelStream, AttemptError> {
@@ -136,6 +143,6 @@ async fn open(
     if sender.send_first(&state.replay).await.is_err() {
         return Err(AttemptError::new(AttemptFailure::NotAccepted, "broken"));
     }
-    attempt.accepted(&mut recv, &connection).await?;
+    attempt.wait_accepted(&mut recv, &connection).await?;
     Ok(UdpTunnelStream::new(sender, recv))
 }

@@ -40,9 +40,9 @@ pub(crate) enum WorkerCommand {
         done: oneshot::Sender<()>,
     },
     /// The gateway has a new certificate.
-    Renew,
+    RenewConnections,
     /// The trust anchors have changed.
-    Recheck {
+    RecheckTrust {
         /// CAs replaced by rotation. Connections that they authenticated may stay open.
         rotated: Arc<TrustBundle>,
     },
@@ -57,7 +57,7 @@ pub(crate) enum WorkerCommand {
         duration: Duration,
     },
     /// Report the traffic since the last report.
-    Traffic {
+    ReportTraffic {
         reply: oneshot::Sender<TrafficReport>,
     },
     /// Report the worker's state for the debug endpoint.

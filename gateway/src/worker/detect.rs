@@ -55,13 +55,13 @@ impl ProtocolDetector {
             AppProtocol::Tcp | AppProtocol::Udp => DetectedProtocol::Tcp,
             AppProtocol::Http => DetectedProtocol::Http,
             AppProtocol::Http2 | AppProtocol::Auto if is_known_to_peers && !needs_requests() => {
-                guess(shared, client).await
+                sniff_protocol(shared, client).await
             }
             _ if !needs_requests() => DetectedProtocol::Tcp,
             _ if !is_known_to_peers => self.pass_uninspected(shared, client, OLD_PEER),
             AppProtocol::Http2 | AppProtocol::Auto => self.wait_for_client(shared, client).await,
             AppProtocol::Detect => {
-                let detection = self.detection(client);
+                let detection = self.detection_for(client);
                 let wait_time = match detection.server_speaks_first() {
                     true => Duration::ZERO,
                     false => limits::DETECT_TIME_MAX,
@@ -83,11 +83,11 @@ impl ProtocolDetector {
         let sniffing = timeout(limits::HTTP_CLIENT_IDLE, client_sends_http(&client.stream));
         let is_http = tokio::select! {
             is_http = sniffing => is_http,
-            () = shared.flows.draining() => return DetectedProtocol::Http,
+            () = shared.flows.drain_started() => return DetectedProtocol::Http,
         };
         match is_http {
             Ok(Some(true)) => {
-                let mut first = [0; http::FIRST_BYTES];
+                let mut first = [0; http::SNIFF_BYTES];
                 let count = client.stream.peek(&mut first).await.unwrap_or(0);
                 if is_http2_for_old_peer(shared, client, &first[..count]) {
                     return self.pass_uninspected(shared, client, OLD_PEER);
@@ -106,11 +106,11 @@ impl ProtocolDetector {
         client: &Downstream,
         reason: &'static str,
     ) -> DetectedProtocol {
-        self.detection(client).report_uninspected(shared, reason);
+        self.detection_for(client).report_uninspected(shared, reason);
         DetectedProtocol::Tcp
     }
 
-    fn detection(&self, client: &Downstream) -> Rc<Detection> {
+    fn detection_for(&self, client: &Downstream) -> Rc<Detection> {
         let mut ports = self.ports.borrow_mut();
         let key = (client.service.clone(), client.port);
         let known = ports.get(&key).filter(|it| it.since.elapsed() < limits::DETECT_PORT_TTL);
@@ -129,16 +129,16 @@ impl ProtocolDetector {
 fn protocol_of(shared: &WorkerState, client: &Downstream) -> AppProtocol {
     shared
         .tables
-        .with(|it| choose::protocol(&it.snapshot, &client.service, client.port))
+        .with(|it| choose::port_protocol(&it.snapshot, &client.service, client.port))
         .unwrap_or_default()
 }
 
 /// For ports on which no rule needs requests: anything unusual is carried as TCP.
-async fn guess(shared: &WorkerState, client: &Downstream) -> DetectedProtocol {
-    let mut first = [0; http::FIRST_BYTES];
+async fn sniff_protocol(shared: &WorkerState, client: &Downstream) -> DetectedProtocol {
+    let mut first = [0; http::SNIFF_BYTES];
     let peeked = tokio::select! {
         peeked = timeout(limits::HTTP_CLIENT_IDLE, client.stream.peek(&mut first)) => peeked,
-        () = shared.flows.draining() => return DetectedProtocol::Http,
+        () = shared.flows.drain_started() => return DetectedProtocol::Http,
     };
     let Ok(Ok(count)) = peeked else { return DetectedProtocol::Http };
     let first = &first[..count];

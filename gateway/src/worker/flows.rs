@@ -14,7 +14,7 @@ use crate::http;
 use crate::ingress::{Downstream, UdpListener};
 use crate::metrics::Side;
 use crate::shared::WorkerState;
-use crate::socket::reset;
+use crate::socket::reset_on_drop;
 use crate::tcp;
 use crate::tunnel::header::{self, FirstHeader, RefusalCode, StreamMode, StreamRefusal};
 use crate::tunnel::pool::PeerId;
@@ -36,7 +36,7 @@ impl Worker {
         shared.metrics.arrivals.set();
         let Some(guard) = shared.flows.track(Side::Near) else {
             shared.metrics.count_refusal(Side::Near, "too_many_flows");
-            reset(&client.stream);
+            reset_on_drop(&client.stream);
             return;
         };
         let worker = Rc::clone(self);

@@ -51,9 +51,9 @@ pub(crate) fn to_json(workers: &[WorkerDump]) -> Value {
     let sum = |of: fn(&WorkerDump) -> usize| workers.iter().map(of).sum::<usize>();
     let listeners: BTreeSet<_> = workers.iter().flat_map(|w| &w.listeners).collect();
     let failed: BTreeMap<_, _> = workers.iter().flat_map(|w| &w.failed_listeners).collect();
-    let connections = workers
-        .iter()
-        .flat_map(|dump| dump.connections.iter().map(|report| connection(dump.worker, report)));
+    let connections = workers.iter().flat_map(|dump| {
+        dump.connections.iter().map(|report| connection_json(dump.worker, report))
+    });
     json!({
         "workers": workers.iter().map(|dump| dump.worker).collect::<BTreeSet<_>>(),
         "revision": snapshot.revision,
@@ -67,7 +67,7 @@ pub(crate) fn to_json(workers: &[WorkerDump]) -> Value {
     })
 }
 
-fn connection(worker: usize, report: &ConnectionReport) -> Value {
+fn connection_json(worker: usize, report: &ConnectionReport) -> Value {
     json!({
         "peer": report.peer.to_string(),
         "worker": worker,

@@ -62,15 +62,15 @@ impl Worker {
                 self.apply_tables(Tables { local: table, ..tables() });
                 let _ = done.send(());
             }
-            WorkerCommand::Renew => self.shared.pool.renew(),
-            WorkerCommand::Recheck { rotated } => self.recheck_identities(&rotated),
+            WorkerCommand::RenewConnections => self.shared.pool.renew_connections(),
+            WorkerCommand::RecheckTrust { rotated } => self.recheck_identities(&rotated),
             WorkerCommand::Explain { request, reply } => drop(reply.send(self.explain(&request))),
             WorkerCommand::Ejected { transport, address, duration } => {
                 let event = HealthEvent::EjectedElsewhere { transport, address, duration };
                 self.shared.health.observe(event);
                 self.summary_due.notify_one();
             }
-            WorkerCommand::Traffic { reply } => drop(reply.send(self.report_traffic())),
+            WorkerCommand::ReportTraffic { reply } => drop(reply.send(self.report_traffic())),
             WorkerCommand::Inspect { reply } => drop(reply.try_send(self.inspect())),
             WorkerCommand::Stop { within } => return ControlFlow::Break(within),
         }
@@ -84,7 +84,7 @@ impl Worker {
             self.shared.health.state.borrow_mut().handle_policies(snapshot, local);
         }
         if self.is_first() {
-            self.shared.metrics.traffic.set_callers(&local.cluster, snapshot);
+            self.shared.metrics.traffic.set_caller_labels(&local.cluster, snapshot);
         }
         if !std::sync::Arc::ptr_eq(&before.local, local) {
             let tables = (&*before.local, &**local);
@@ -109,17 +109,17 @@ impl Worker {
             .collect();
         self.shared.health.state.borrow_mut().handle_snapshot(snapshot);
         self.shared.pool.set_peers(&peers);
-        self.reconcile();
+        self.reconcile_listeners();
         self.publish_summary();
     }
 
     /// Opens and closes listeners, and updates the findings.
-    fn reconcile(&self) {
+    fn reconcile_listeners(&self) {
         self.listeners.borrow_mut().reconcile(&self.shared, self.group.index);
         if self.is_first() {
             let mut findings = self.listeners.borrow().findings();
             let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
-            findings.extend(unmeasured(rate::unmeasured(&snapshot, &local)));
+            findings.extend(missing_load_finding(rate::services_without_usage(&snapshot, &local)));
             self.shared.metrics.set_findings(findings);
         }
     }
@@ -131,21 +131,21 @@ impl Worker {
         let connections = self.shared.pool.connections();
         for report in connections.iter().filter(|report| report.idle_time < limits::WORKER_TICK) {
             let path = super::path_stats(&report.stats);
-            let peer = super::as_ref(&report.peer);
+            let peer = super::peer_ref(&report.peer);
             self.shared.health.observe(HealthEvent::PeerSeen { peer, path });
         }
         self.shared.health.state.borrow_mut().handle_timeout(now);
         self.shared.health.dispatch_notices();
         self.shared.telemetry.flush();
-        if is_due(&mut timers.summary, limits::SUMMARY_INTERVAL) {
+        if reset_if_due(&mut timers.summary, limits::SUMMARY_INTERVAL) {
             self.publish_summary();
             self.export_stats(&connections);
         }
-        self.listeners.borrow_mut().reopen(&self.shared, self.group.index);
-        if is_due(&mut timers.listen, limits::LISTEN_RETRY) {
-            self.reconcile();
+        self.listeners.borrow_mut().reopen_recovered(&self.shared, self.group.index);
+        if reset_if_due(&mut timers.listen, limits::LISTEN_RETRY) {
+            self.reconcile_listeners();
         }
-        if is_due(&mut timers.certificates, limits::CERTIFICATE_CHECK_INTERVAL) {
+        if reset_if_due(&mut timers.certificates, limits::CERTIFICATE_CHECK_INTERVAL) {
             self.close_expired();
         }
     }
@@ -171,13 +171,13 @@ impl Worker {
     fn report_traffic(&self) -> rialto_types::traffic::TrafficReport {
         let connections = self.shared.pool.connections();
         let totals = &self.shared.metrics.traffic;
-        self.shared.telemetry.traffic.report(&connections, totals, std::time::Instant::now())
+        self.shared.telemetry.traffic.take_report(&connections, totals, std::time::Instant::now())
     }
 
     fn publish_summary(&self) {
         let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
         let now = std::time::Instant::now();
-        let summaries = self.shared.health.state.borrow().summaries(&snapshot, &local, now);
+        let summaries = self.shared.health.state.borrow().local_summaries(&snapshot, &local, now);
         self.shared.pool.publish_summary(summaries, health::dead_ports(&snapshot, &local));
     }
 
@@ -186,7 +186,7 @@ impl Worker {
         self.shared.pool.close_if("trust was withdrawn", |certificates| {
             // An old connection may outlive its certificate, so only the issuing CA is checked.
             let Ok(validity) = identity::peer::validity(certificates) else { return true };
-            let now = validity.verified_at(identity::now(), Duration::MAX);
+            let now = validity.verification_time(identity::now(), Duration::MAX);
             let expected = ExpectedPeer::Role(GATEWAY);
             let refuses =
                 |bundle| identity::peer::verify(certificates, bundle, &expected, now).is_err();
@@ -241,7 +241,9 @@ impl Worker {
 }
 
 /// The finding for services whose rate limits depend on endpoint load that is not reported.
-fn unmeasured<'a>(mut services: impl Iterator<Item = &'a ServiceName>) -> Option<Finding> {
+fn missing_load_finding<'a>(
+    mut services: impl Iterator<Item = &'a ServiceName>,
+) -> Option<Finding> {
     let first = services.next()?;
     let others = match services.count() {
         0 => String::new(),
@@ -263,7 +265,7 @@ struct PeriodicTimers {
     certificates: Instant,
 }
 
-fn is_due(last: &mut Instant, every: Duration) -> bool {
+fn reset_if_due(last: &mut Instant, every: Duration) -> bool {
     let is_due = last.elapsed() >= every;
     if is_due {
         *last = Instant::now();

@@ -226,7 +226,7 @@ async fn an_endpoint_ejected_by_one_worker_is_avoided_by_all() {
         let is_out = |worker: &Worker| {
             let now = std::time::Instant::now();
             let health = worker.shared.health.state.borrow();
-            health.endpoints(Transport::Tcp).ejected_until(address, now).is_some()
+            health.outliers(Transport::Tcp).ejected_until(address, now).is_some()
         };
         while !is_out(first) {
             first.shared.health.observe_endpoint(
@@ -381,7 +381,7 @@ async fn bytes_are_counted_as_they_pass_and_a_flow_when_it_ends() {
         let counted = || {
             let now = std::time::Instant::now();
             let report =
-                east.worker.shared.telemetry.traffic.report(&[], &east.metrics.traffic, now);
+                east.worker.shared.telemetry.traffic.take_report(&[], &east.metrics.traffic, now);
             let mut counts = rialto_types::traffic::TrafficCounts::default();
             report.entries.iter().for_each(|entry| counts.merge(&entry.counts));
             (counts.requests, counts.bytes_from_client, counts.bytes_to_client)
@@ -500,7 +500,7 @@ impl Origin {
         Self::start(async |mut stream| {
             let mut byte = [0];
             stream.read_exact(&mut byte).await.expect("reads");
-            crate::socket::reset(&stream);
+            crate::socket::reset_on_drop(&stream);
         })
         .await
     }
@@ -662,7 +662,7 @@ impl World {
         let now = std::time::Instant::now();
         self.endpoints.keys().all(|cluster| {
             let cluster = name(cluster);
-            cluster == own || health.summary(&cluster, &service(), PORT, now).is_some()
+            cluster == own || health.peer_summary(&cluster, &service(), PORT, now).is_some()
         })
     }
 

@@ -152,7 +152,9 @@ impl ClusterFixture {
             callers: Default::default(),
             usage: Default::default(),
         };
-        DiskCache::new(data, "local").store(&Table::of(&table).encode_to_vec()).expect("kept");
+        DiskCache::new(data, "local")
+            .store(&Table::from_table(&table).encode_to_vec())
+            .expect("kept");
     }
 }
 

@@ -204,7 +204,7 @@ impl Cluster {
         let replaces = match without {
             DisabledFix::CertificateValidity => now >= held.renew_at(),
             DisabledFix::Nothing | DisabledFix::AgentEpochs | DisabledFix::RestoredAddresses => {
-                held.is_due(now) && held.accepts_replacement(offered, now)
+                held.needs_renewal(now) && held.accepts_replacement(offered, now)
             }
         };
         if replaces {
@@ -224,11 +224,13 @@ impl Agent {
         self.uplink.handle_disconnected();
         let node = &mut control_plane.nodes[at];
         let view = node.state.as_ref().and_then(|it| it.cluster(cluster)).expect("it exists");
-        if join::check_current(&view, &self.joined_by, Format::CURRENT).is_err() {
+        if join::check_not_replaced(&view, &self.joined_by, Format::CURRENT).is_err() {
             return;
         }
-        let position =
-            view.position.filter(|_| without != DisabledFix::AgentEpochs).unwrap_or_default();
+        let position = view
+            .report_revision
+            .filter(|_| without != DisabledFix::AgentEpochs)
+            .unwrap_or_default();
         self.uplink.handle_format(Format::CURRENT);
         self.uplink.handle_position(position.epoch, position.index);
         let id = node.heard.agent_opened(cluster, time.instant());
@@ -239,7 +241,7 @@ impl Agent {
         let (Some(stream), now) = (self.stream, time.instant()) else { return };
         let heard = &mut control_plane.nodes[stream.node].heard;
         heard.agent_seen(cluster, stream.id, now);
-        heard.agent_health(cluster, stream.id, self.fold.summaries().to_vec(), now);
+        heard.set_agent_health(cluster, stream.id, self.fold.summaries().to_vec(), now);
         let UplinkAction::Send(change) = self.uplink.poll(self.fold.report(), now) else { return };
         let revision = change.revision;
         let applied = control_plane.commit(stream.node, Action::ApplyReport(change.into()), time);
@@ -248,7 +250,7 @@ impl Agent {
                 self.uplink.handle_committed(revision);
                 self.has_committed = true;
             }
-            Some(Err(refused)) if refused.needs_full() => self.uplink.handle_need_full(),
+            Some(Err(refused)) if refused.needs_full_report() => self.uplink.handle_need_full(),
             Some(Err(_)) => {
                 self.uplink.handle_refused(false, now);
                 self.stream = self.stream.filter(|_| self.has_committed);
@@ -263,7 +265,7 @@ impl Gateway {
         let certificate = peer.certificate;
         let now = time.wall(self.clock);
         let is_early = now < certificate.not_before && without == DisabledFix::CertificateValidity;
-        !is_early && certificate.contains(certificate.verified_at(now, CERTIFICATE_GRACE))
+        !is_early && certificate.contains(certificate.verification_time(now, CERTIFICATE_GRACE))
     }
 
     /// `node` is a reachable control plane node, if there is one.
@@ -277,7 +279,7 @@ impl Gateway {
         self.subscription.take_if(|(stream, ..)| node.is_none() || !stream.is_open(control_plane));
         let (None, Some(at)) = (&self.subscription, node) else { return };
         let held = self.assembly.revision();
-        let has_lost = control_plane.newest().has_lost(held);
+        let has_lost = control_plane.newest().has_lost_revision(held);
         if has_lost && self.format == Format::CURRENT && without != DisabledFix::RestoredAddresses {
             let addresses = self.assembly.snapshot().assigned_addresses();
             let adopt = Action::AdoptAddresses { cluster: key.cluster.clone(), addresses };

@@ -182,8 +182,8 @@ impl ControlPlane {
         let state = self.nodes[node].state.as_ref().expect("it runs");
         let held =
             self.published.get(cluster).filter(|(revision, _)| *revision == state.revision());
-        let published =
-            held.map_or_else(|| Rc::new(PublishedSnapshot::of(state, cluster)), |it| it.1.clone());
+        let published = held
+            .map_or_else(|| Rc::new(PublishedSnapshot::compile(state, cluster)), |it| it.1.clone());
         self.published.insert(cluster.clone(), (state.revision(), published.clone()));
         published
     }

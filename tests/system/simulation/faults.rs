@@ -140,7 +140,9 @@ impl World {
         let cluster = &mut self.clusters[at];
         let name = cluster.name.clone();
         let waited = Duration::from_secs(2);
-        if join::vacancy(&heard.agent(&name), waited, !unsettled.is_empty()) != Vacancy::Vacant {
+        if join::vacancy(&heard.agent_contact(&name), waited, !unsettled.is_empty())
+            != Vacancy::Vacant
+        {
             return Some(format!("a second agent of {name} is refused"));
         }
         let token = format!("token-{}", self.time.seconds);

@@ -102,7 +102,7 @@ export function Filters({
         label="Cluster"
         value={cluster ?? ''}
         onChange={(event) => set({ cluster: event.currentTarget.value || undefined })}
-        data={[{ value: '', label: 'All clusters' }, ...choices(facets?.clusters, cluster, name)]}
+        data={[{ value: '', label: 'All clusters' }, ...facetOptions(facets?.clusters, cluster, name)]}
       />
       <NativeSelect
         label="Workspace"
@@ -110,7 +110,7 @@ export function Filters({
         onChange={(event) => set({ workspace: event.currentTarget.value || undefined })}
         data={[
           { value: '', label: 'All workspaces' },
-          ...choices(facets?.workspaces, workspace, name),
+          ...facetOptions(facets?.workspaces, workspace, name),
         ]}
       />
       <NativeSelect
@@ -131,7 +131,7 @@ export function Filters({
 }
 
 /** Options from the API's facets. The selected value stays listed even if nothing matches it. */
-function choices(
+function facetOptions(
   facets: { name: string; count: number }[] | undefined,
   chosen: string | undefined,
   name: (text: string, counted: number | undefined) => string,

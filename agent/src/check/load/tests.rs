@@ -14,6 +14,6 @@ fn endpoint_load_is_parsed_in_two_formats() {
         ("JSON [", EndpointUsage::default()),
         ("", EndpointUsage::default()),
     ] {
-        assert_eq!(usage(value.as_bytes()), logged, "{value}");
+        assert_eq!(parse_usage(value.as_bytes()), logged, "{value}");
     }
 }

@@ -31,9 +31,9 @@ pub(super) struct ClusterFacts {
     pub(super) secret: String,
     pub(super) lease: String,
     pub(super) rules: Result<Vec<RbacRule>, Unchecked>,
-    pub(super) exports: Result<Vec<String>, Unchecked>,
+    pub(super) mcs_versions: Result<Vec<String>, Unchecked>,
     /// `None` if pods are not meant to reach other clusters by name.
-    pub(super) names: Option<Result<ForwardingStatus, Unchecked>>,
+    pub(super) dns_forwarding: Option<Result<ForwardingStatus, Unchecked>>,
     /// `None` if this cluster's traffic is not captured.
     pub(super) sources: Option<Result<Vec<SourceAddresses>, Unchecked>>,
     pub(super) unaddressed: Vec<InstanceId>,
@@ -52,8 +52,8 @@ pub(super) struct RbacRule {
     resource_names: Vec<String>,
 }
 
-/// The permissions that the chart grants the agent. Only mode `Control` needs `WRITE`.
-const READ: &[(&str, &str, &[&str])] = &[
+/// The permissions that the chart grants the agent. Only mode `Control` needs `WRITE_RULES`.
+const READ_RULES: &[(&str, &str, &[&str])] = &[
     ("", "namespaces", &["list", "watch"]),
     ("", "services", &["list", "watch"]),
     ("", "pods", &["list", "watch"]),
@@ -61,7 +61,7 @@ const READ: &[(&str, &str, &[&str])] = &[
     ("multicluster.x-k8s.io", "serviceexports", &["list", "watch"]),
     ("authentication.k8s.io", "tokenreviews", &["create"]),
 ];
-const WRITE: &[(&str, &str, &[&str])] = &[
+const WRITE_RULES: &[(&str, &str, &[&str])] = &[
     ("", "services", &["list", "create", "patch", "delete"]),
     ("", "events", &["create"]),
     ("discovery.k8s.io", "endpointslices", &["create", "patch", "delete"]),
@@ -71,24 +71,25 @@ const WRITE: &[(&str, &str, &[&str])] = &[
 ];
 
 pub(super) fn evaluate(facts: &ClusterFacts) -> Vec<Finding> {
-    let mut findings = vec![permissions(facts), exports(&facts.exports), gateways(facts)];
-    findings.extend(facts.names.as_ref().map(names));
-    findings.extend(facts.sources.as_ref().map(sources));
+    let mut findings =
+        vec![check_rbac(facts), check_export_crd(&facts.mcs_versions), check_gateways(facts)];
+    findings.extend(facts.dns_forwarding.as_ref().map(check_dns));
+    findings.extend(facts.sources.as_ref().map(check_source_nat));
     if let Some(status) = &facts.imports {
-        findings.push(imports(status));
-        findings.extend(headless(status, &facts.unreached));
+        findings.push(check_imports(status));
+        findings.extend(check_headless(status, &facts.unreached));
     }
     findings
 }
 
-fn permissions(facts: &ClusterFacts) -> Finding {
+fn check_rbac(facts: &ClusterFacts) -> Finding {
     const ABOUT: &str = "permissions";
     let rules = match &facts.rules {
         Ok(rules) => rules,
         Err(why) => return unknown(ABOUT, why),
     };
     let controls = facts.mode == AgentMode::Control;
-    let needs = READ.iter().chain(WRITE.iter().filter(|_| controls));
+    let needs = READ_RULES.iter().chain(WRITE_RULES.iter().filter(|_| controls));
     let mut missing: Vec<String> = needs
         .filter_map(|(group, resource, verbs)| {
             let lacks = |verb: &&&str| !allows(rules, group, resource, "", verb);
@@ -124,7 +125,7 @@ fn allows(rules: &[RbacRule], group: &str, resource: &str, name: &str, verb: &st
     })
 }
 
-fn exports(versions: &Result<Vec<String>, Unchecked>) -> Finding {
+fn check_export_crd(versions: &Result<Vec<String>, Unchecked>) -> Finding {
     const ABOUT: &str = "ServiceExports";
     let versions = match versions {
         Ok(versions) => versions,
@@ -146,9 +147,9 @@ fn exports(versions: &Result<Vec<String>, Unchecked>) -> Finding {
     Finding::new(ABOUT, FindingLevel::Failed, text).with_fix(fix)
 }
 
-fn imports(status: &ImportHealth) -> Finding {
+fn check_imports(status: &ImportHealth) -> Finding {
     const ABOUT: &str = "ServiceImports";
-    if let Some(why) = &status.stopped {
+    if let Some(why) = &status.stop_reason {
         let text = format!("{why}, so the agent writes none");
         return Finding::new(ABOUT, FindingLevel::Failed, text).with_fix(
             "remove the other controller and its ServiceImports, or install the chart with `mode: \
@@ -173,9 +174,12 @@ fn imports(status: &ImportHealth) -> Finding {
 }
 
 /// Returns `None` if no other cluster has pods that are dialled directly.
-fn headless(status: &ImportHealth, unreached: &[(ClusterName, SocketAddr)]) -> Option<Finding> {
+fn check_headless(
+    status: &ImportHealth,
+    unreached: &[(ClusterName, SocketAddr)],
+) -> Option<Finding> {
     const ABOUT: &str = "headless services";
-    if status.pods.is_empty() {
+    if status.sample_pods.is_empty() {
         return None;
     }
     if unreached.is_empty() {
@@ -201,7 +205,7 @@ fn join_truncated(texts: &[String]) -> String {
     }
 }
 
-fn gateways(facts: &ClusterFacts) -> Finding {
+fn check_gateways(facts: &ClusterFacts) -> Finding {
     const ABOUT: &str = "gateway addresses";
     if facts.unaddressed.is_empty() {
         return good(ABOUT, "every gateway has an address to advertise to other clusters");
@@ -215,7 +219,7 @@ fn gateways(facts: &ClusterFacts) -> Finding {
     )
 }
 
-fn names(result: &Result<ForwardingStatus, Unchecked>) -> Finding {
+fn check_dns(result: &Result<ForwardingStatus, Unchecked>) -> Finding {
     const ABOUT: &str = "names";
     let fix = "`rialto install dns` configures the cluster's DNS to forward them";
     match result {
@@ -239,7 +243,7 @@ fn names(result: &Result<ForwardingStatus, Unchecked>) -> Finding {
     }
 }
 
-fn sources(seen: &Result<Vec<SourceAddresses>, Unchecked>) -> Finding {
+fn check_source_nat(seen: &Result<Vec<SourceAddresses>, Unchecked>) -> Finding {
     const ABOUT: &str = "source addresses";
     let seen = match seen {
         Ok(seen) => seen,

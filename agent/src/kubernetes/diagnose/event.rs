@@ -4,10 +4,10 @@ use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::Timestamp;
 use serde_json::{Value, json};
 
-use crate::kubernetes::object::seconds;
+use crate::kubernetes::object::format_time;
 
 /// Returns the findings that deserve an Event: new problems and resolved ones.
-pub(super) fn changed<'a>(before: &[Finding], after: &'a [Finding]) -> Vec<&'a Finding> {
+pub(super) fn changed_findings<'a>(before: &[Finding], after: &'a [Finding]) -> Vec<&'a Finding> {
     let previous = |about: &str| before.iter().find(|finding| finding.about == about);
     let is_news = |finding: &&Finding| match finding.level {
         FindingLevel::Failed | FindingLevel::Warning => previous(&finding.about) != Some(*finding),
@@ -21,7 +21,7 @@ pub(super) fn changed<'a>(before: &[Finding], after: &'a [Finding]) -> Vec<&'a F
 }
 
 /// Returns the baseline for the next comparison. An `Unknown` finding keeps its previous value.
-pub(super) fn baseline(before: Vec<Finding>, after: &[Finding]) -> Vec<Finding> {
+pub(super) fn next_baseline(before: Vec<Finding>, after: &[Finding]) -> Vec<Finding> {
     let known = |finding: &Finding| match finding.level {
         FindingLevel::Unknown => {
             before.iter().find(|previous| previous.about == finding.about).cloned()
@@ -56,8 +56,8 @@ pub(super) fn manifest(finding: &Finding, namespace: &str, lease: &str, now: Tim
         "message": message,
         "type": kind,
         "source": {"component": "rialto-agent"},
-        "firstTimestamp": seconds(now),
-        "lastTimestamp": seconds(now),
+        "firstTimestamp": format_time(now),
+        "lastTimestamp": format_time(now),
         "count": 1,
     })
 }

@@ -41,7 +41,7 @@ pub async fn query(resolver_file: &Path) -> Result<ForwardingStatus, Error> {
     let server = first_server(&text).ok_or_else(|| Error::NoServer(resolver_file.into()))?;
     let mut failed = Error::Timeout(server);
     for _ in 0..limits::DIAGNOSE_ATTEMPTS {
-        failed = match timeout(limits::DIAGNOSE_TIMEOUT, exchange(server)).await {
+        failed = match timeout(limits::DIAGNOSE_TIMEOUT, query_server(server)).await {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(error)) => Error::Exchange(server, error),
             Err(_) => Error::Timeout(server),
@@ -51,7 +51,7 @@ pub async fn query(resolver_file: &Path) -> Result<ForwardingStatus, Error> {
 }
 
 /// An empty answer comes from a server that uses the name for something else, not from Rialto.
-async fn exchange(server: SocketAddr) -> io::Result<ForwardingStatus> {
+async fn query_server(server: SocketAddr) -> io::Result<ForwardingStatus> {
     let answer = dns_query::query(server, VERSION_NAME, LookupType::Txt).await?;
     Ok(match answer.code {
         0 if answer.records > 0 => ForwardingStatus::Forwarded,

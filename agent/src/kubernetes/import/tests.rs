@@ -140,7 +140,7 @@ fn a_deleted_service_is_recreated_with_its_address() {
     assert_eq!(object["metadata"]["ownerReferences"][0]["uid"], "7");
     // The written object parses back to the desired one.
     let held: LiveService = serde_json::from_value(object).expect("a Service");
-    assert_eq!(held.derived(&owner).as_ref(), Some(derived));
+    assert_eq!(held.to_derived(&owner).as_ref(), Some(derived));
     // In an earlier release the Lease was its owner.
-    assert_eq!(held.derived(&OwnerRef { uid: "8".into(), ..owner }), None);
+    assert_eq!(held.to_derived(&OwnerRef { uid: "8".into(), ..owner }), None);
 }

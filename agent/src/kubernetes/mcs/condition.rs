@@ -6,13 +6,13 @@ use rialto_types::import::{ConflictReason, ImportPort};
 use rialto_types::snapshot::ImportEntry;
 
 use super::{ExportState, ExportValidity};
-use crate::kubernetes::object::{Condition, seconds};
+use crate::kubernetes::object::{Condition, format_time};
 
 /// A condition without its transition time and generation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ConditionSpec {
     pub(super) kind: &'static str,
-    pub(super) holds: bool,
+    pub(super) is_true: bool,
     pub(super) reason: String,
     pub(super) message: String,
 }
@@ -20,7 +20,7 @@ pub(super) struct ConditionSpec {
 impl ConditionSpec {
     pub(super) fn new(kind: &'static str, holds: bool, reason: &str, message: String) -> Self {
         let message = message.chars().take(limits::KUBERNETES_MESSAGE_CHARS_MAX).collect();
-        Self { kind, holds, reason: reason.into(), message }
+        Self { kind, is_true: holds, reason: reason.into(), message }
     }
 }
 
@@ -32,7 +32,7 @@ pub(super) fn merge_conditions(
     now: Timestamp,
 ) -> Vec<Condition> {
     let condition = |spec: &ConditionSpec| {
-        let status = if spec.holds { "True" } else { "False" };
+        let status = if spec.is_true { "True" } else { "False" };
         let before =
             current.iter().find(|current| current.kind == spec.kind && current.status == status);
         Condition {
@@ -42,7 +42,7 @@ pub(super) fn merge_conditions(
             last_transition_time: before
                 .map(|before| before.last_transition_time.clone())
                 .filter(|time| !time.is_empty())
-                .unwrap_or_else(|| seconds(now)),
+                .unwrap_or_else(|| format_time(now)),
             reason: spec.reason.clone(),
             message: spec.message.clone(),
         }
@@ -85,10 +85,10 @@ pub(super) fn for_export(
         let message = "the control plane has not confirmed the export yet".into();
         return vec![valid, ConditionSpec::new("Ready", false, "Pending", message)];
     };
-    vec![valid, ready(entry, served), conflict(entry)]
+    vec![valid, ready_condition(entry, served), conflict_condition(entry)]
 }
 
-fn ready(entry: &ImportEntry, served: &[ImportPort]) -> ConditionSpec {
+fn ready_condition(entry: &ImportEntry, served: &[ImportPort]) -> ConditionSpec {
     if served.is_empty() && !entry.conflicts.is_empty() {
         let message = "all of it conflicts with older exports: see the condition `Conflict`".into();
         return ConditionSpec::new("Ready", false, "Failed", message);
@@ -98,7 +98,7 @@ fn ready(entry: &ImportEntry, served: &[ImportPort]) -> ConditionSpec {
 
 /// The API recommends reporting conflicts to every exporting cluster, and its conformance suite
 /// requires it.
-fn conflict(entry: &ImportEntry) -> ConditionSpec {
+fn conflict_condition(entry: &ImportEntry) -> ConditionSpec {
     if entry.conflicts.is_empty() {
         return ConditionSpec::new("Conflict", false, "NoConflicts", String::new());
     }

@@ -38,7 +38,7 @@ pub(super) struct Desired {
     /// Services with unsupported ports, and those ports.
     pub(super) unsupported: Vec<String>,
     /// One sample pod of each other cluster whose pods are dialled directly.
-    pub(super) pods: BTreeMap<ClusterName, SocketAddr>,
+    pub(super) sample_pods: BTreeMap<ClusterName, SocketAddr>,
 }
 
 /// A ServiceImport.
@@ -58,15 +58,15 @@ pub(super) fn build(snapshot: &Snapshot, virtual_ips: &VirtualIps, exports: &Exp
     for (name, entry) in &snapshot.imports {
         let Some(service) = snapshot.services.get(name) else { continue };
         let addresses = virtual_ips.get(name).map(Vec::as_slice).unwrap_or_default();
-        desired.imports.insert(name.clone(), import(entry, service, addresses));
+        desired.imports.insert(name.clone(), build_import(entry, service, addresses));
         desired.slices.extend(slice::build(entry, service, addresses));
         let left = condition::unsupported_ports(entry);
         if !left.is_empty() {
             desired.unsupported.push(format!("{name} {}", left.join(", ")));
         }
-        for (cluster, address) in pods(service) {
+        for (cluster, address) in headless_pods(service) {
             if *cluster != names.cluster {
-                desired.pods.entry(cluster.clone()).or_insert(address);
+                desired.sample_pods.entry(cluster.clone()).or_insert(address);
             }
         }
     }
@@ -79,19 +79,19 @@ pub(super) fn build(snapshot: &Snapshot, virtual_ips: &VirtualIps, exports: &Exp
 }
 
 /// Where the pods of a headless service listen for its first port, by cluster.
-fn pods(service: &ServiceEntry) -> impl Iterator<Item = (&ClusterName, SocketAddr)> {
+fn headless_pods(service: &ServiceEntry) -> impl Iterator<Item = (&ClusterName, SocketAddr)> {
     service.headless.iter().flatten().filter_map(|endpoint| {
         let port = *service.clusters.get(&endpoint.cluster)?.first()?;
-        Some((&endpoint.cluster, SocketAddr::new(endpoint.address, endpoint.target(port))))
+        Some((&endpoint.cluster, SocketAddr::new(endpoint.address, endpoint.target_port(port))))
     })
 }
 
-fn import(entry: &ImportEntry, service: &ServiceEntry, addresses: &[IpAddr]) -> Import {
+fn build_import(entry: &ImportEntry, service: &ServiceEntry, addresses: &[IpAddr]) -> Import {
     let traits = &entry.traits;
     let kind = if entry.headless { "Headless" } else { "ClusterSetIP" };
     let mut spec = json!({
         "type": kind,
-        "ports": traits.ports.iter().map(port).collect::<Vec<_>>(),
+        "ports": traits.ports.iter().map(port_json).collect::<Vec<_>>(),
         "sessionAffinity": if traits.client_affinity_s.is_some() { "ClientIP" } else { "None" },
     });
     if let Some(seconds) = traits.client_affinity_s {
@@ -124,11 +124,11 @@ fn import(entry: &ImportEntry, service: &ServiceEntry, addresses: &[IpAddr]) -> 
         annotations: annotations.map(|(key, value)| (key.clone(), value.clone())).collect(),
         spec,
         clusters: entry.clusters.keys().map(ToString::to_string).collect(),
-        ready: ready(entry, service, addresses),
+        ready: ready_condition(entry, service, addresses),
     }
 }
 
-fn port(port: &ImportPort) -> Value {
+fn port_json(port: &ImportPort) -> Value {
     let mut value = json!({"port": port.port, "protocol": port.protocol});
     if let Some(name) = &port.name {
         value["name"] = json!(name);
@@ -139,7 +139,11 @@ fn port(port: &ImportPort) -> Value {
     value
 }
 
-fn ready(entry: &ImportEntry, service: &ServiceEntry, addresses: &[IpAddr]) -> ConditionSpec {
+fn ready_condition(
+    entry: &ImportEntry,
+    service: &ServiceEntry,
+    addresses: &[IpAddr],
+) -> ConditionSpec {
     if entry.headless {
         let message = "its name resolves to its pods' addresses, which are reachable if the \
              clusters' pod networks are routed to each other";
@@ -147,7 +151,7 @@ fn ready(entry: &ImportEntry, service: &ServiceEntry, addresses: &[IpAddr]) -> C
     }
     let left = condition::unsupported_message(entry);
     let without = |port: &&ImportPort| {
-        service.proxies(port) && !service.gateway_ports.contains_key(&port.port.get())
+        service.proxies_port(port) && !service.gateway_ports.contains_key(&port.port.get())
     };
     let starved = entry.traits.ports.iter().filter(without);
     let starved =

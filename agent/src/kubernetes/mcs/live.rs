@@ -11,7 +11,7 @@ use crate::kubernetes::object::Condition;
 use crate::kubernetes::owner::OwnerRef;
 
 /// The annotation with a hash of the applied manifest, used to detect changes.
-const DIGEST: &str = "rialto.dev/digest";
+const DIGEST_KEY: &str = "rialto.dev/digest";
 /// The label that names the tool which manages an object.
 pub(super) const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
@@ -92,8 +92,8 @@ impl LiveMetadata {
     }
 
     fn has_digest_of(&self, manifest: &Value) -> bool {
-        let digest = manifest["metadata"]["annotations"][DIGEST].as_str();
-        self.annotations.get(DIGEST).map(String::as_str) == digest
+        let digest = manifest["metadata"]["annotations"][DIGEST_KEY].as_str();
+        self.annotations.get(DIGEST_KEY).map(String::as_str) == digest
     }
 }
 
@@ -119,6 +119,6 @@ pub(super) fn with_digest(mut object: Value, owner: Option<&OwnerRef>) -> Value 
         object["metadata"]["ownerReferences"] = owner.references();
     }
     let bytes = serde_json::to_vec(&object).expect("objects have text keys");
-    object["metadata"]["annotations"][DIGEST] = json!(&hex(&sha256(&bytes))[..16]);
+    object["metadata"]["annotations"][DIGEST_KEY] = json!(&hex(&sha256(&bytes))[..16]);
     object
 }

@@ -20,13 +20,13 @@ use super::live::{LiveImport, LiveMetadata, LiveSlice};
 use super::slice::{self, SLICE_MANAGED_BY};
 use super::{Exports, MANAGER};
 use crate::kubernetes::api::{BodyKind, Error, KubeClient, allow_missing, concurrently};
-use crate::kubernetes::object::{Condition, ObjectList, seconds};
+use crate::kubernetes::object::{Condition, ObjectList, format_time};
 
 /// Both versions have the same schema.
 const VERSIONS: [&str; 2] = ["multicluster.x-k8s.io/v1beta1", "multicluster.x-k8s.io/v1alpha1"];
 
 /// We write slices for every import.
-const SLICES: &str = "Present";
+const SLICES_PRESENT: &str = "Present";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ReconcileOutcome {
@@ -96,14 +96,18 @@ impl<'a> Reconciler<'a> {
             Some(name) => Some(OwnerRef::cluster_role(self.api, name).await?),
             None => None,
         };
-        let written = self.imports(version, live, owner.as_ref()).await?;
-        self.slices(version, &written).await?;
-        self.export_statuses(version).await?;
+        let written = self.sync_imports(version, live, owner.as_ref()).await?;
+        self.sync_slices(version, &written).await?;
+        self.sync_export_statuses(version).await?;
         self.failed.map_or(Ok(ReconcileOutcome::Written), Err)
     }
 
     /// Records and skips an error about one object. Any other error ends the reconciliation.
-    fn progress<T>(&mut self, what: &str, done: Result<T, Error>) -> Result<Option<T>, Error> {
+    fn skip_object_error<T>(
+        &mut self,
+        what: &str,
+        done: Result<T, Error>,
+    ) -> Result<Option<T>, Error> {
         match done {
             Ok(done) => Ok(Some(done)),
             Err(error) if error.is_object_error() => {
@@ -117,7 +121,7 @@ impl<'a> Reconciler<'a> {
     }
 
     /// Reconciles the imports and returns their current state.
-    async fn imports(
+    async fn sync_imports(
         &mut self,
         version: &str,
         live: Vec<LiveImport>,
@@ -145,8 +149,8 @@ impl<'a> Reconciler<'a> {
         let mut written = BTreeMap::new();
         let mut steps = concurrently(steps.into_iter().map(|step| step.execute(api, version, crd)));
         while let Some((name, path, done)) = steps.next().await {
-            let Some((live, result)) = self.progress(&path, done)? else { continue };
-            self.progress(&path, result)?;
+            let Some((live, result)) = self.skip_object_error(&path, done)? else { continue };
+            self.skip_object_error(&path, result)?;
             written.insert(name, live);
         }
         let steps = known.into_values().map(|import| {
@@ -159,7 +163,7 @@ impl<'a> Reconciler<'a> {
         Ok(written)
     }
 
-    async fn slices(
+    async fn sync_slices(
         &mut self,
         version: &str,
         imports: &BTreeMap<ServiceName, LiveImport>,
@@ -206,14 +210,14 @@ impl<'a> Reconciler<'a> {
         let mut written = Vec::new();
         let mut steps = concurrently(steps);
         while let Some((path, done)) = steps.next().await {
-            if self.progress(&path, done)?.is_some() {
+            if self.skip_object_error(&path, done)?.is_some() {
                 written.push(path);
             }
         }
         Ok(written)
     }
 
-    async fn export_statuses(&mut self, version: &str) -> Result<(), Error> {
+    async fn sync_export_statuses(&mut self, version: &str) -> Result<(), Error> {
         let mut updates = Vec::new();
         for (service, claims) in &self.desired.exports {
             let Some(state) = self.exports.get(service) else { continue };
@@ -233,7 +237,7 @@ pub(super) async fn emit_event(
     message: &str,
 ) -> Result<(), Error> {
     let ForeignImport { namespace, name, version, uid, .. } = foreign;
-    let time = seconds(now());
+    let time = format_time(now());
     let event = json!({
         "apiVersion": "v1",
         "kind": "Event",
@@ -277,7 +281,7 @@ async fn list<T: DeserializeOwned>(api: &KubeClient, path: &str) -> Result<Vec<T
     let mut limit = limits::KUBERNETES_PAGE_OBJECTS;
     loop {
         let page: ObjectList<T> =
-            api.page(&format!("{path}{separator}"), &mut limit, &next).await?;
+            api.list_page(&format!("{path}{separator}"), &mut limit, &next).await?;
         items.extend(page.items.unwrap_or_default());
         let max = limits::KUBERNETES_OBJECTS_MAX;
         if items.len() > max {
@@ -377,7 +381,7 @@ impl ImportStatus {
         let path = format!("{path}/status?fieldManager={MANAGER}&force=true");
         loop {
             let form = crd.version();
-            let Some(status) = self.patch(version, form, live) else { return Ok(()) };
+            let Some(status) = self.build_patch(version, form, live) else { return Ok(()) };
             let result = api.send::<Value>(Method::PATCH, &path, BodyKind::Apply, &status).await;
             match (result, form) {
                 (Err(error), CrdVersion::Current) if error.is_undeclared() => {
@@ -392,7 +396,7 @@ impl ImportStatus {
     }
 
     /// Returns `None` if the status is up to date.
-    fn patch(&self, version: &str, form: CrdVersion, live: &LiveImport) -> Option<Value> {
+    fn build_patch(&self, version: &str, form: CrdVersion, live: &LiveImport) -> Option<Value> {
         let LiveImport { metadata, status: current, .. } = live;
         let claims = std::slice::from_ref(&self.ready);
         let conditions = merge_conditions(claims, &current.conditions, metadata.generation, now());
@@ -404,8 +408,8 @@ impl ImportStatus {
             status["conditions"] = json!(conditions);
         }
         if form < CrdVersion::Before0_5_2 {
-            is_same &= current.endpoint_slice_objects == SLICES;
-            status["endpointSliceObjects"] = json!(SLICES);
+            is_same &= current.endpoint_slice_objects == SLICES_PRESENT;
+            status["endpointSliceObjects"] = json!(SLICES_PRESENT);
         }
         (!is_same).then(|| {
             json!({

@@ -20,8 +20,8 @@ use super::live::{MANAGED_BY, with_digest};
 
 /// The label that names a slice's controller.
 pub(super) const SLICE_MANAGED_BY: &str = "endpointslice.kubernetes.io/managed-by";
-const SERVICE: &str = "multicluster.kubernetes.io/service-name";
-const CLUSTER: &str = "multicluster.kubernetes.io/source-cluster";
+const SERVICE_LABEL: &str = "multicluster.kubernetes.io/service-name";
+const CLUSTER_LABEL: &str = "multicluster.kubernetes.io/source-cluster";
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Slice {
@@ -42,10 +42,10 @@ pub(super) fn build(
     for (cluster, served) in &entry.clusters {
         for family in [IpFamily::V4, IpFamily::V6] {
             let groups = match &service.headless {
-                Some(endpoints) => headless(endpoints, cluster, family),
-                None => virtual_ip(addresses, family),
+                Some(endpoints) => headless_groups(endpoints, cluster, family),
+                None => virtual_ip_groups(addresses, family),
             };
-            let is_supported = |port: &&ImportPort| entry.headless || service.proxies(port);
+            let is_supported = |port: &&ImportPort| entry.headless || service.proxies_port(port);
             let supported: Vec<&ImportPort> = served.iter().filter(is_supported).collect();
             if supported.is_empty() && !entry.headless {
                 continue;
@@ -55,7 +55,7 @@ pub(super) fn build(
                 chunks.map(move |endpoints| (targets, endpoints))
             });
             for (at, (targets, endpoints)) in chunks.enumerate() {
-                let ports: Vec<Value> = supported.iter().map(|it| port(it, targets)).collect();
+                let ports: Vec<Value> = supported.iter().map(|it| port_json(it, targets)).collect();
                 let slice = Slice {
                     service: entry.service.clone(),
                     cluster: cluster.clone(),
@@ -64,7 +64,7 @@ pub(super) fn build(
                     ports: json!(ports),
                 };
                 let namespace = entry.service.namespace.to_string();
-                slices.insert((namespace, name(&slice, at)), slice);
+                slices.insert((namespace, slice_name(&slice, at)), slice);
             }
         }
     }
@@ -81,7 +81,7 @@ struct TargetPorts {
 /// Endpoints grouped by target ports, because a slice has one set of ports.
 type EndpointGroups = BTreeMap<TargetPorts, Vec<Value>>;
 
-fn virtual_ip(addresses: &[IpAddr], family: IpFamily) -> EndpointGroups {
+fn virtual_ip_groups(addresses: &[IpAddr], family: IpFamily) -> EndpointGroups {
     let address = addresses.iter().find(|address| IpFamily::of(**address) == family);
     // Only the gateways know whether the service has ready endpoints.
     let endpoint =
@@ -89,7 +89,7 @@ fn virtual_ip(addresses: &[IpAddr], family: IpFamily) -> EndpointGroups {
     address.map(endpoint).into_iter().collect()
 }
 
-fn headless(
+fn headless_groups(
     endpoints: &[HeadlessEndpoint],
     cluster: &ClusterName,
     family: IpFamily,
@@ -109,7 +109,7 @@ fn headless(
     groups
 }
 
-fn port(port: &ImportPort, targets: &TargetPorts) -> Value {
+fn port_json(port: &ImportPort, targets: &TargetPorts) -> Value {
     let name = port.name.as_ref().map(ToString::to_string).unwrap_or_default();
     let number = port.port.get();
     let target = match port.protocol {
@@ -127,7 +127,7 @@ fn port(port: &ImportPort, targets: &TargetPorts) -> Value {
 }
 
 /// Returns a readable name. The hash keeps truncated names unique.
-fn name(slice: &Slice, at: usize) -> String {
+fn slice_name(slice: &Slice, at: usize) -> String {
     let Slice { service, cluster, family, .. } = slice;
     let key = format!("{service} {cluster} {} {at}", family.as_str());
     let readable: String = service.name.as_str().chars().take(63).collect();
@@ -144,8 +144,8 @@ pub(super) fn manifest(name: &str, slice: &Slice, owner: &OwnerRef) -> Value {
             "name": name,
             "namespace": slice.service.namespace,
             "labels": {
-                SERVICE: slice.service.name,
-                CLUSTER: slice.cluster,
+                SERVICE_LABEL: slice.service.name,
+                CLUSTER_LABEL: slice.cluster,
                 SLICE_MANAGED_BY: MANAGER,
                 MANAGED_BY: MANAGER,
             },

@@ -51,6 +51,6 @@ fn pod_utilization_is_relative_to_limits_or_requests() {
     ];
     // CPU is at 90 % of a limit and 150 % of a request; only one pod declares its memory allowance.
     let both = EndpointUsage { cpu_percent: Some(120), memory_percent: Some(20) };
-    assert_eq!(usage(&pods, &measured), Some(both));
-    assert_eq!(usage(&pods[2..], &measured), None);
+    assert_eq!(mean_usage(&pods, &measured), Some(both));
+    assert_eq!(mean_usage(&pods[2..], &measured), None);
 }

@@ -18,11 +18,11 @@ pub(super) struct CallerIndex {
 }
 
 impl CallerIndex {
-    pub(super) fn known(&self) -> Arc<BTreeMap<IpAddr, LocalCaller>> {
+    pub(super) fn callers(&self) -> Arc<BTreeMap<IpAddr, LocalCaller>> {
         self.known.clone()
     }
 
-    pub(super) fn replace(&mut self, pods: &HashMap<ObjectKey, Pod>) {
+    pub(super) fn rebuild(&mut self, pods: &HashMap<ObjectKey, Pod>) {
         *self = Self::default();
         for (key, pod) in pods {
             for address in addresses(pod) {
@@ -34,7 +34,7 @@ impl CallerIndex {
     }
 
     /// Handles an added, changed or deleted pod. `pods` already reflects the change.
-    pub(super) fn handle(
+    pub(super) fn handle_pod(
         &mut self,
         key: &ObjectKey,
         before: Option<&Pod>,

@@ -23,7 +23,7 @@ pub(super) async fn resolve(
         let mut next = Hosts::new();
         for host in hosts {
             let found = lookup(&host).await;
-            if let Some(address) = pick(known.get(&host).copied(), &found) {
+            if let Some(address) = pick_address(known.get(&host).copied(), &found) {
                 next.insert(host, address);
             }
         }
@@ -59,7 +59,7 @@ async fn lookup(host: &str) -> BTreeSet<IpAddr> {
 
 /// Keeps the known address while the name still has it or resolves to nothing. DNS answers come in
 /// any order.
-fn pick(known: Option<IpAddr>, found: &BTreeSet<IpAddr>) -> Option<IpAddr> {
+fn pick_address(known: Option<IpAddr>, found: &BTreeSet<IpAddr>) -> Option<IpAddr> {
     match known {
         Some(known) if found.is_empty() || found.contains(&known) => Some(known),
         _ => found.first().copied(),

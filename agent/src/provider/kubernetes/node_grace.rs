@@ -19,13 +19,13 @@ use crate::kubernetes::object::{ObjectKey, Pod};
 pub(super) struct NodeGrace {
     until: Option<Instant>,
     /// Whether the pods must be scanned for a wrongly lost one.
-    is_due: bool,
+    needs_scan: bool,
 }
 
 impl NodeGrace {
     /// Records that one pod changed, or with `None` that all did.
     pub(super) fn handle_pod(&mut self, pod: Option<&Pod>) {
-        self.is_due |= pod.is_none_or(is_marked_lost);
+        self.needs_scan |= pod.is_none_or(is_marked_lost);
     }
 
     /// Returns the addresses of pods with ready containers, during the grace period only. Excludes
@@ -43,7 +43,7 @@ impl NodeGrace {
             self.until = Some(now + limits::KUBERNETES_NODE_GRACE);
         }
         let is_over = self.until.is_some_and(|until| now >= until);
-        if self.is_due || is_over {
+        if self.needs_scan || is_over {
             let node = pods.get(own).map(|own| &own.spec.node_name);
             let is_wrong = |pod: &Pod| Some(&pod.spec.node_name) == node && is_marked_lost(pod);
             match pods.values().any(is_wrong) {
@@ -52,7 +52,7 @@ impl NodeGrace {
                 false => {}
             }
             // The agent's own pod may be listed last.
-            self.is_due = node.is_none();
+            self.needs_scan = node.is_none();
         }
         if self.until.is_none() {
             return BTreeSet::new();
@@ -62,7 +62,7 @@ impl NodeGrace {
     }
 
     /// When the grace period ends, if one is running.
-    pub(super) fn until(&self) -> Option<Instant> {
+    pub(super) fn deadline(&self) -> Option<Instant> {
         self.until
     }
 }

@@ -13,7 +13,7 @@ use rialto_types::report::{ReportedExport, VirtualIps};
 use rialto_types::service::AppProtocol;
 
 use crate::config::AgentMode;
-use crate::kubernetes::import::IMPORT;
+use crate::kubernetes::import::IMPORT_LABEL;
 use crate::kubernetes::mcs::{ExportState, ExportValidity, Exports};
 use crate::kubernetes::object::{
     EndpointSlice, Namespace, ObjectKey, Service as Object, ServiceExport, ServicePort,
@@ -23,7 +23,7 @@ use crate::provider::address::{self, Loopback};
 use crate::provider::{Registry, RegistryEndpoint, RegistryError, RegistryPort, RegistryService};
 
 /// The label by which the chart marks the Service of one gateway; its value is the gateway's id.
-pub(super) const GATEWAY: &str = "rialto.dev/gateway";
+pub(super) const GATEWAY_LABEL: &str = "rialto.dev/gateway";
 
 /// Resolved addresses by host name.
 pub(super) type Hosts = HashMap<Box<str>, IpAddr>;
@@ -31,7 +31,7 @@ pub(super) type Hosts = HashMap<Box<str>, IpAddr>;
 /// The inputs from which the registry is built.
 #[derive(Debug)]
 pub(super) struct RegistryInputs<'a> {
-    pub(super) home: &'a AgentContext,
+    pub(super) context: &'a AgentContext,
     pub(super) namespaces: &'a HashMap<ObjectKey, Namespace>,
     pub(super) services: &'a HashMap<ObjectKey, Object>,
     pub(super) slices: &'a HashMap<ObjectKey, EndpointSlice>,
@@ -54,7 +54,7 @@ pub struct AgentContext {
 }
 
 impl AgentContext {
-    pub(super) fn key(&self) -> ObjectKey {
+    pub(super) fn pod_key(&self) -> ObjectKey {
         (self.namespace.as_str().into(), self.pod.as_str().into())
     }
 }
@@ -91,11 +91,12 @@ impl ServiceCache {
         let convert = |key: &ObjectKey| {
             let object = sources.services.get(key)?;
             let is_known = sources.namespaces.contains_key(&(Box::default(), key.0.clone()));
-            if !is_known || is_ours(sources, object) {
+            if !is_known || targets_gateways(sources, object) {
                 return None;
             }
             let slices = slices.get(&(&*key.0, &*key.1)).map(Vec::as_slice).unwrap_or_default();
-            service(object, slices, sources.exports.get(key), sources.presumed_ready).map(Arc::new)
+            convert_service(object, slices, sources.exports.get(key), sources.presumed_ready)
+                .map(Arc::new)
         };
         if *dirty == Dirty::All {
             self.0.clear();
@@ -126,8 +127,8 @@ pub(super) fn build(
         namespaces: Some(namespaces.collect()),
         services: services.0.clone(),
         callers,
-        gateways: sources.services.values().filter_map(|it| gateway(sources, it)).collect(),
-        virtual_ips: (sources.home.mode == AgentMode::Control).then(|| virtual_ips(sources)),
+        gateways: sources.services.values().filter_map(|it| gateway_address(sources, it)).collect(),
+        virtual_ips: (sources.context.mode == AgentMode::Control).then(|| virtual_ips(sources)),
         ..Registry::default()
     };
     let endpoints = registry.services.values().map(|service| service.endpoints.len()).sum();
@@ -173,7 +174,7 @@ pub(super) fn service_of(slice: &EndpointSlice) -> Option<ObjectKey> {
 }
 
 /// The exports, for their status.
-pub(super) fn exports(
+pub(super) fn export_states(
     services: &HashMap<ObjectKey, Object>,
     exports: &HashMap<ObjectKey, ServiceExport>,
 ) -> Exports {
@@ -196,7 +197,7 @@ fn is_external(object: &Object) -> bool {
 
 /// Converts a Service. Returns `None` for an ExternalName, and for an unexported Service without
 /// TCP or UDP ports. An exported one stays, because imports list all ports.
-fn service(
+fn convert_service(
     object: &Object,
     slices: &[&EndpointSlice],
     export: Option<&ServiceExport>,
@@ -210,12 +211,13 @@ fn service(
     };
     let carried = of("TCP").chain(of("UDP"));
     let carried: Vec<&ServicePort> = carried.take(limits::PORTS_PER_SERVICE_MAX).collect();
-    let ports: Vec<RegistryPort> = carried.iter().filter_map(|port| self::port(port)).collect();
+    let ports: Vec<RegistryPort> =
+        carried.iter().filter_map(|port| self::convert_port(port)).collect();
     if ports.is_empty() && export.is_none() {
         return None;
     }
     let headless = &*object.spec.cluster_ip == "None";
-    let mut endpoints = endpoints(&carried, slices, headless, presumed_ready);
+    let mut endpoints = usable_endpoints(&carried, slices, headless, presumed_ready);
     if headless {
         endpoints.truncate(limits::HEADLESS_ENDPOINTS_MAX);
     }
@@ -270,7 +272,7 @@ fn import_port(port: &ServicePort) -> Option<import::ImportPort> {
     Some(import::ImportPort { name, protocol, port: port.port.try_into().ok()?, app_protocol })
 }
 
-fn port(port: &ServicePort) -> Option<RegistryPort> {
+fn convert_port(port: &ServicePort) -> Option<RegistryPort> {
     let name = (!port.name.is_empty()).then(|| port.name.parse().ok()).flatten();
     let protocol = match (protocol(&port.protocol), &*port.app_protocol) {
         ("UDP", _) => AppProtocol::Udp,
@@ -289,7 +291,7 @@ fn protocol(stated: &str) -> &str {
 /// Returns the ready endpoints. Falls back to terminating endpoints that still serve (like
 /// kube-proxy), and then to those presumed ready. A headless service gets both the ready and the
 /// presumed ready ones.
-fn endpoints(
+fn usable_endpoints(
     ports: &[&ServicePort],
     slices: &[&EndpointSlice],
     headless: bool,
@@ -306,19 +308,19 @@ fn endpoints(
         address.is_some_and(|address| presumed_ready.contains(&address)) && !is_ending
     };
     if headless {
-        return collect(ports, slices, headless, |it| ready(it) || is_presumed(it));
+        return collect_endpoints(ports, slices, headless, |it| ready(it) || is_presumed(it));
     }
-    let mut found = collect(ports, slices, headless, ready);
+    let mut found = collect_endpoints(ports, slices, headless, ready);
     if found.is_empty() {
-        found = collect(ports, slices, headless, serving);
+        found = collect_endpoints(ports, slices, headless, serving);
     }
     if found.is_empty() {
-        found = collect(ports, slices, headless, is_presumed);
+        found = collect_endpoints(ports, slices, headless, is_presumed);
     }
     found
 }
 
-fn collect(
+fn collect_endpoints(
     ports: &[&ServicePort],
     slices: &[&EndpointSlice],
     headless: bool,
@@ -327,8 +329,8 @@ fn collect(
     // An endpoint may appear in several slices, each with some of its ports.
     let mut found: BTreeMap<(IpAddr, Option<&str>), RegistryEndpoint> = BTreeMap::new();
     for slice in slices {
-        let udp_targets = targets(ports, slice, "UDP");
-        let targets = targets(ports, slice, "TCP");
+        let udp_targets = target_ports(ports, slice, "UDP");
+        let targets = target_ports(ports, slice, "TCP");
         let endpoints = slice.endpoints.iter().flatten().filter(|endpoint| is_usable(endpoint));
         for endpoint in endpoints {
             // Kubernetes defines an endpoint's addresses as interchangeable; use the first.
@@ -352,7 +354,7 @@ fn collect(
 }
 
 /// A slice's ports belong to the Service's ports of the same name.
-fn targets(ports: &[&ServicePort], slice: &EndpointSlice, of: &str) -> BTreeMap<u16, u16> {
+fn target_ports(ports: &[&ServicePort], slice: &EndpointSlice, of: &str) -> BTreeMap<u16, u16> {
     let mut targets = BTreeMap::new();
     for port in slice.ports.iter().flatten() {
         let name = port.name.as_deref().unwrap_or_default();
@@ -366,16 +368,16 @@ fn targets(ports: &[&ServicePort], slice: &EndpointSlice, of: &str) -> BTreeMap<
 }
 
 /// Whether the Service points at Rialto's gateways and so must not be exported.
-fn is_ours(sources: &RegistryInputs<'_>, object: &Object) -> bool {
-    let is_gateway = *object.metadata.namespace == *sources.home.namespace
-        && object.metadata.labels.contains_key(GATEWAY);
+fn targets_gateways(sources: &RegistryInputs<'_>, object: &Object) -> bool {
+    let is_gateway = *object.metadata.namespace == *sources.context.namespace
+        && object.metadata.labels.contains_key(GATEWAY_LABEL);
     is_gateway || is_import(sources, object)
 }
 
 /// Whether the agent created the Service for an import.
 pub(super) fn is_import(sources: &RegistryInputs<'_>, object: &Object) -> bool {
-    *object.metadata.namespace == *sources.home.namespace
-        && object.metadata.labels.contains_key(IMPORT)
+    *object.metadata.namespace == *sources.context.namespace
+        && object.metadata.labels.contains_key(IMPORT_LABEL)
 }
 
 /// The cluster IPs of the Services that we made for imports.
@@ -394,11 +396,14 @@ fn virtual_ips(sources: &RegistryInputs<'_>) -> VirtualIps {
 }
 
 /// Returns a gateway's external address, from its Service's annotation or load balancer.
-fn gateway(sources: &RegistryInputs<'_>, object: &Object) -> Option<(InstanceId, SocketAddr)> {
-    if *object.metadata.namespace != *sources.home.namespace {
+fn gateway_address(
+    sources: &RegistryInputs<'_>,
+    object: &Object,
+) -> Option<(InstanceId, SocketAddr)> {
+    if *object.metadata.namespace != *sources.context.namespace {
         return None;
     }
-    let id = object.metadata.labels.get(GATEWAY)?.parse().ok()?;
+    let id = object.metadata.labels.get(GATEWAY_LABEL)?.parse().ok()?;
     let (host, port) = external_address(object)?;
     let ip = match host {
         Host::Address(ip) => ip,
@@ -407,10 +412,13 @@ fn gateway(sources: &RegistryInputs<'_>, object: &Object) -> Option<(InstanceId,
     Some((id, SocketAddr::new(ip, port)))
 }
 
-pub(super) fn hosts(namespace: &str, services: &HashMap<ObjectKey, Object>) -> BTreeSet<Box<str>> {
+pub(super) fn gateway_hostnames(
+    namespace: &str,
+    services: &HashMap<ObjectKey, Object>,
+) -> BTreeSet<Box<str>> {
     let own = services.values().filter(|object| {
         let metadata = &object.metadata;
-        *metadata.namespace == *namespace && metadata.labels.contains_key(GATEWAY)
+        *metadata.namespace == *namespace && metadata.labels.contains_key(GATEWAY_LABEL)
     });
     let named = own.filter_map(|object| match external_address(object)?.0 {
         Host::Address(_) => None,

@@ -9,16 +9,16 @@ use std::net::IpAddr;
 use rialto_types::id::InstanceId;
 use rialto_wire::grpc::Routing;
 
-use super::registry::{self, GATEWAY, RegistryInputs};
+use super::registry::{self, GATEWAY_LABEL, RegistryInputs};
 use crate::kubernetes::object::{ObjectKey, Pod, SliceEndpoint};
 
 pub(super) fn for_terminating_gateways(
     sources: &RegistryInputs<'_>,
     pods: &HashMap<ObjectKey, Pod>,
 ) -> BTreeMap<InstanceId, Routing> {
-    let namespace = &*sources.home.namespace;
+    let namespace = &*sources.context.namespace;
     let own = sources.services.values().filter(|it| *it.metadata.namespace == *namespace);
-    let names = own.filter_map(|service| service.metadata.labels.get(GATEWAY));
+    let names = own.filter_map(|service| service.metadata.labels.get(GATEWAY_LABEL));
     let mut gateways = names.filter_map(|name| pods.get(&(namespace.into(), name.as_str().into())));
     let has_successor =
         gateways.any(|pod| pod.status.conditions.is_ready && !pod.metadata.is_terminating);

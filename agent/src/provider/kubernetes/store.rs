@@ -94,14 +94,14 @@ impl ObjectCache {
             }
             CacheUpdate::Services(delta) => {
                 self.unpublished = Unpublished { exports: true, hosts: true };
-                self.mark(&delta);
+                self.mark_dirty(&delta);
                 apply(&mut self.services, delta);
             }
             CacheUpdate::Slices(delta) => self.handle_slices(delta),
             CacheUpdate::Pods(delta) => self.handle_pods(delta),
             CacheUpdate::Exports(delta) => {
                 self.unpublished.exports = true;
-                self.mark(&delta);
+                self.mark_dirty(&delta);
                 apply(&mut self.exports, delta);
             }
             CacheUpdate::Hosts(hosts) => self.hosts = hosts,
@@ -123,7 +123,7 @@ impl ObjectCache {
     }
 
     /// Marks the Services with these names as dirty.
-    fn mark<T>(&mut self, delta: &Delta<T>) {
+    fn mark_dirty<T>(&mut self, delta: &Delta<T>) {
         match delta {
             Delta::All(_) => self.dirty = Dirty::All,
             Delta::Put(key, _) | Delta::Deleted(key) => self.dirty.insert(key.clone()),
@@ -160,8 +160,8 @@ impl ObjectCache {
         let before = key.as_ref().and_then(|key| self.pods.as_mut()?.remove(key));
         apply(&mut self.pods, delta);
         match (&key, &self.pods) {
-            (Some(key), Some(pods)) => self.callers.handle(key, before.as_ref(), pods),
-            (None, Some(pods)) => self.callers.replace(pods),
+            (Some(key), Some(pods)) => self.callers.handle_pod(key, before.as_ref(), pods),
+            (None, Some(pods)) => self.callers.rebuild(pods),
             (_, None) => {}
         }
     }
@@ -179,28 +179,28 @@ impl ObjectCache {
 
     /// Returns the cluster's exports if they may have changed since the last call, once Services
     /// and exports are listed.
-    pub(super) fn exports(&mut self) -> Option<Exports> {
+    pub(super) fn take_changed_exports(&mut self) -> Option<Exports> {
         let services = self.services.as_ref()?;
         let exports = self.exports.as_ref()?;
         let is_due = std::mem::take(&mut self.unpublished.exports);
-        is_due.then(|| registry::exports(services, exports))
+        is_due.then(|| registry::export_states(services, exports))
     }
 
     /// Returns the gateway host names if they may have changed since the last call.
-    pub(super) fn hosts_to_resolve(&mut self, namespace: &str) -> Option<BTreeSet<Box<str>>> {
+    pub(super) fn take_changed_hosts(&mut self, namespace: &str) -> Option<BTreeSet<Box<str>>> {
         let services = self.services.as_ref()?;
         let is_due = std::mem::take(&mut self.unpublished.hosts);
-        is_due.then(|| registry::hosts(namespace, services))
+        is_due.then(|| registry::gateway_hostnames(namespace, services))
     }
 
     /// When the registry may change without any update.
-    pub(super) fn due(&self) -> Option<Instant> {
-        self.node_grace.until()
+    pub(super) fn node_grace_deadline(&self) -> Option<Instant> {
+        self.node_grace.deadline()
     }
 
     /// Returns the registry once every kind is listed. A partial one would withdraw the missing
     /// services.
-    pub(super) fn registry(
+    pub(super) fn build_registry(
         &mut self,
         home: &AgentContext,
         now: Instant,
@@ -211,17 +211,24 @@ impl ObjectCache {
             return None;
         };
         let is_stale = !self.watch_errors.is_empty();
-        let presumed_ready = self.node_grace.presumed_ready(pods, &home.key(), now, is_stale);
+        let presumed_ready = self.node_grace.presumed_ready(pods, &home.pod_key(), now, is_stale);
         if presumed_ready != self.presumed_ready {
             (self.presumed_ready, self.dirty) = (presumed_ready, Dirty::All);
         }
         let hosts = &self.hosts;
         let presumed_ready = &self.presumed_ready;
-        let sources =
-            RegistryInputs { home, namespaces, services, slices, exports, hosts, presumed_ready };
+        let sources = RegistryInputs {
+            context: home,
+            namespaces,
+            services,
+            slices,
+            exports,
+            hosts,
+            presumed_ready,
+        };
         self.converted.refresh(&sources, &self.dirty);
         self.dirty = Dirty::default();
-        let built = registry::build(&sources, &self.converted, self.callers.known());
+        let built = registry::build(&sources, &self.converted, self.callers.callers());
         let skipped = self.unreadable.values().flatten().cloned().collect();
         let routing = routing::for_terminating_gateways(&sources, pods);
         Some(built.map(|registry| Registry { skipped, routing, ..registry }))

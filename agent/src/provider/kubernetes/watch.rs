@@ -38,8 +38,15 @@ pub(super) async fn run<T: Watched>(
     let position = None;
     let watching_since = None;
     let unreadable = BTreeMap::new();
-    let mut reflector =
-        Reflector { api, updates, wrap, position, served: 0, watching_since, unreadable };
+    let mut reflector = Reflector {
+        api,
+        updates,
+        wrap,
+        resource_version: position,
+        path_index: 0,
+        watching_since,
+        unreadable,
+    };
     loop {
         let began = Instant::now();
         let Err(ended) = reflector.list_and_watch().await;
@@ -62,8 +69,8 @@ pub(super) async fn run<T: Watched>(
                 limits::KUBERNETES_MISSING_KIND_POLL
             }
             // The server keeps only recent changes: listing again is routine.
-            WatchEnd::Failed(error) if error.is_gone() && reflector.position.is_some() => {
-                (reflector.position, reflector.served) = (None, 0);
+            WatchEnd::Failed(error) if error.is_gone() && reflector.resource_version.is_some() => {
+                (reflector.resource_version, reflector.path_index) = (None, 0);
                 limits::KUBERNETES_WATCH_MIN.saturating_sub(began.elapsed())
             }
             WatchEnd::Failed(error) => {
@@ -72,10 +79,10 @@ pub(super) async fn run<T: Watched>(
                 }
                 if error.is_gone() || error.is_not_found() {
                     // The kind may be served in another version now, or not at all.
-                    (reflector.position, reflector.served) = (None, 0);
+                    (reflector.resource_version, reflector.path_index) = (None, 0);
                 }
                 let wait = error.retry_delay(&mut backoff);
-                let text = hint(T::NAME, &error);
+                let text = error_with_hint(T::NAME, &error);
                 tracing::warn!(kind = T::NAME, error = text, ?wait, "cannot list or watch objects");
                 let failed = CacheUpdate::Failed { kind: T::NAME, what: text };
                 if reflector.updates.send(failed).await.is_err() {
@@ -88,7 +95,7 @@ pub(super) async fn run<T: Watched>(
     }
 }
 
-fn hint(kind: &str, error: &Error) -> String {
+fn error_with_hint(kind: &str, error: &Error) -> String {
     if error.is_forbidden() {
         return format!("{error}; let the agent's ClusterRole get, list and watch {kind}s");
     }
@@ -115,9 +122,9 @@ struct Reflector<T> {
     updates: mpsc::Sender<CacheUpdate>,
     wrap: fn(Delta<T>) -> CacheUpdate,
     /// The resource version up to which the cache is current; `None` forces a list.
-    position: Option<String>,
+    resource_version: Option<String>,
     /// The index of the path in `T::PATHS` that the server serves.
-    served: usize,
+    path_index: usize,
     /// When the present watch was opened.
     watching_since: Option<Instant>,
     /// Objects that are left out, each with the reason.
@@ -126,19 +133,19 @@ struct Reflector<T> {
 
 impl<T: Watched> Reflector<T> {
     async fn list_and_watch(&mut self) -> Result<Infallible, WatchEnd> {
-        let position = match self.position.clone() {
+        let position = match self.resource_version.clone() {
             Some(position) => position,
             None => {
                 let (objects, position) = self.list().await?;
                 self.send_delta(Delta::All(objects)).await?;
-                self.position = Some(position.clone());
+                self.resource_version = Some(position.clone());
                 position
             }
         };
         // Add jitter, so that the watches of all clusters do not restart together.
         let jitter = Duration::from_secs(rand::random_range(0..60));
         let time_max = limits::KUBERNETES_WATCH_MAX - jitter;
-        let path = T::PATHS[self.served];
+        let path = T::PATHS[self.path_index];
         let filter = T::FILTER;
         let seconds = time_max.as_secs();
         let path = format!(
@@ -157,7 +164,7 @@ impl<T: Watched> Reflector<T> {
                 ObjectEvent::Put(object) => (object, false),
                 ObjectEvent::Deleted(object) => (object, true),
                 ObjectEvent::Bookmark(position) => {
-                    self.position = Some(position);
+                    self.resource_version = Some(position);
                     continue;
                 }
             };
@@ -168,8 +175,8 @@ impl<T: Watched> Reflector<T> {
 
     /// An object that cannot be read counts as deleted.
     async fn handle_event(&mut self, object: &Value, is_deleted: bool) -> Result<(), WatchEnd> {
-        let (key, version, read) = read::<T, _>(|| object);
-        self.position = Some(version);
+        let (key, version, read) = decode_object::<T, _>(|| object);
+        self.resource_version = Some(version);
         let was_unreadable = self.unreadable.remove(&key).is_some();
         let delta = match read {
             Ok(object) if !is_deleted => Delta::Put(key, object),
@@ -209,28 +216,28 @@ impl<T: Watched> Reflector<T> {
         let mut next = String::new();
         let mut limit = limits::KUBERNETES_PAGE_OBJECTS;
         loop {
-            let query = format!("{}?{}", T::PATHS[self.served], T::FILTER);
+            let query = format!("{}?{}", T::PATHS[self.path_index], T::FILTER);
             let page: ObjectList<Box<RawValue>> =
-                match self.api.page(&query, &mut limit, &next).await {
+                match self.api.list_page(&query, &mut limit, &next).await {
                     Ok(page) => page,
-                    Err(error) if error.is_not_found() && self.served + 1 < T::PATHS.len() => {
-                        self.served += 1;
+                    Err(error) if error.is_not_found() && self.path_index + 1 < T::PATHS.len() => {
+                        self.path_index += 1;
                         continue;
                     }
                     Err(error) if error.is_not_found() && T::OPTIONAL => {
-                        self.served = 0;
+                        self.path_index = 0;
                         return Err(WatchEnd::KindMissing);
                     }
                     Err(error) => return Err(error.into()),
                 };
             for object in page.items.unwrap_or_default() {
-                match read::<T, _>(|| &*object) {
+                match decode_object::<T, _>(|| &*object) {
                     (key, _, Ok(object)) => drop(objects.insert(key, object)),
                     (key, _, Err(reason)) => drop(unreadable.insert(key, reason)),
                 }
             }
             if objects.len() + unreadable.len() > limits::KUBERNETES_OBJECTS_MAX {
-                let path = T::PATHS[self.served].to_owned();
+                let path = T::PATHS[self.path_index].to_owned();
                 return Err(Error::TooMany { path, max: limits::KUBERNETES_OBJECTS_MAX }.into());
             }
             next = page.metadata.continue_token;
@@ -252,7 +259,7 @@ struct UnreadableField {
 }
 
 /// The object's key and version, and the object or the field that cannot be read.
-fn read<'a, T: Watched, D: Deserializer<'a>>(
+fn decode_object<'a, T: Watched, D: Deserializer<'a>>(
     json: impl Fn() -> D,
 ) -> (ObjectKey, String, Result<T, UnreadableField>) {
     if let Ok(object) = T::deserialize(json()) {

@@ -60,7 +60,7 @@ pub fn parse(place: &str, text: &str) -> Result<Registry, Vec<RegistryError>> {
         })?;
     let loopback = if document.allow_loopback { Loopback::Allowed } else { Loopback::Refused };
     let mut validator = RegistryValidator { place, loopback, errors: Vec::new() };
-    let registry = validator.registry(document);
+    let registry = validator.convert_registry(document);
     if validator.errors.is_empty() {
         return Ok(registry);
     }
@@ -206,7 +206,7 @@ fn deserialize(place: &str, text: &str) -> Result<RegistryFile, RegistryError> {
         let position = error.location().map(|at| (at.line(), at.column()));
         let message = error.render_with_formatter(&serde_saphyr::UserMessageFormatter);
         let message = reword(message.split(" at line ").next().unwrap_or_default().trim());
-        RegistryError { place: place.to_owned(), position, field, message }
+        RegistryError { location: place.to_owned(), position, field, message }
     })
 }
 
@@ -249,7 +249,7 @@ struct RegistryValidator<'a> {
 }
 
 impl RegistryValidator<'_> {
-    fn registry(&mut self, document: RegistryFile) -> Registry {
+    fn convert_registry(&mut self, document: RegistryFile) -> Registry {
         let mut registry = Registry { namespaces: document.namespaces, ..Registry::default() };
         let mut endpoints = 0;
         for (at, item) in document.services.into_iter().enumerate() {
@@ -265,7 +265,7 @@ impl RegistryValidator<'_> {
                 let field = format!("services[{at}].namespace");
                 self.error_at(item.namespace.referenced, field, message);
             }
-            let service = self.service(at, item);
+            let service = self.convert_service(at, item);
             if registry.services.contains_key(&name) {
                 let message = format!(
                     "service `{name}` is there already; merge the two, a service has one definition"
@@ -275,7 +275,7 @@ impl RegistryValidator<'_> {
             }
             registry.services.insert(name, Arc::new(service));
         }
-        self.callers(document.callers, &mut registry);
+        self.add_callers(document.callers, &mut registry);
         let counts = [
             ("services", registry.services.len(), limits::SERVICES_PER_CLUSTER_MAX),
             ("services[].endpoints", endpoints, limits::ENDPOINTS_PER_CLUSTER_MAX),
@@ -290,9 +290,9 @@ impl RegistryValidator<'_> {
         registry
     }
 
-    fn service(&mut self, at: usize, item: ServiceItem) -> RegistryService {
-        let ports = self.ports(at, item.ports);
-        let check = self.check(at, item.check, &ports);
+    fn convert_service(&mut self, at: usize, item: ServiceItem) -> RegistryService {
+        let ports = self.convert_ports(at, item.ports);
+        let check = self.convert_check(at, item.check, &ports);
         let mut endpoints: Vec<RegistryEndpoint> = Vec::with_capacity(item.endpoints.len());
         let mut hostnames = BTreeSet::new();
         let mut listeners = BTreeSet::new();
@@ -306,7 +306,7 @@ impl RegistryValidator<'_> {
                 self.error_at(hostname.referenced, format!("{field}.hostname"), message);
             }
             let place = item.address.referenced;
-            let endpoint = self.endpoint(&field, item, &ports);
+            let endpoint = self.convert_endpoint(&field, item, &ports);
             let tcp = endpoint.ports.values().map(|target| (Transport::Tcp, *target));
             let udp = endpoint.udp_ports.values().map(|target| (Transport::Udp, *target));
             let unique: BTreeSet<(Transport, u16)> = tcp.chain(udp).collect();
@@ -342,7 +342,11 @@ impl RegistryValidator<'_> {
         }
     }
 
-    fn ports(&mut self, service: usize, items: Spanned<Vec<PortItem>>) -> Vec<RegistryPort> {
+    fn convert_ports(
+        &mut self,
+        service: usize,
+        items: Spanned<Vec<PortItem>>,
+    ) -> Vec<RegistryPort> {
         let field = format!("services[{service}].ports");
         let count = items.value.len();
         if count == 0 || count > limits::PORTS_PER_SERVICE_MAX {
@@ -384,7 +388,7 @@ impl RegistryValidator<'_> {
         ports
     }
 
-    fn endpoint(
+    fn convert_endpoint(
         &mut self,
         field: &str,
         item: EndpointItem,
@@ -419,7 +423,7 @@ impl RegistryValidator<'_> {
         RegistryEndpoint { address, hostname, ports: tcp, udp_ports: udp }
     }
 
-    fn check(
+    fn convert_check(
         &mut self,
         service: usize,
         item: Option<Spanned<CheckItem>>,
@@ -482,7 +486,7 @@ impl RegistryValidator<'_> {
         Some(HealthCheckSpec { probe, port, interval, timeout, unhealthy_after, healthy_after })
     }
 
-    fn callers(&mut self, items: Vec<CallerItem>, registry: &mut Registry) {
+    fn add_callers(&mut self, items: Vec<CallerItem>, registry: &mut Registry) {
         for (at, item) in items.into_iter().enumerate() {
             let address = item.address.value.to_canonical();
             let field = format!("callers[{at}].address");
@@ -501,7 +505,12 @@ impl RegistryValidator<'_> {
 
     fn error_at(&mut self, at: serde_saphyr::Location, field: String, message: String) {
         let position = Some((at.line(), at.column()));
-        self.errors.push(RegistryError { place: self.place.to_owned(), position, field, message });
+        self.errors.push(RegistryError {
+            location: self.place.to_owned(),
+            position,
+            field,
+            message,
+        });
     }
 
     fn file_error(&mut self, field: String, message: String) {

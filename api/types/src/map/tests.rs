@@ -46,7 +46,7 @@ proptest! {
         check(&copy, &copied);
         let keys: std::collections::BTreeSet<&u16> = model.keys().chain(copied.keys()).collect();
         let differing = keys.into_iter().filter(|key| model.get(key) != copied.get(key));
-        let found = map.since(&copy);
+        let found = map.diff_since(&copy);
         prop_assert!(found.iter().map(|it| it.key).eq(differing));
         for Difference { key, before, after } in &found {
             prop_assert_eq!((*before, *after), (copied.get(key), model.get(key)));

@@ -210,13 +210,15 @@ impl Kind {
         self.api_versions()[0]
     }
 
-    pub fn of(category: Category) -> impl Iterator<Item = Kind> {
+    pub fn in_category(category: Category) -> impl Iterator<Item = Kind> {
         Kind::ALL.into_iter().filter(move |kind| kind.category() == category)
     }
 
     /// The kinds whose status lists problems: routes, exports and policies.
-    pub fn with_problems() -> impl Iterator<Item = Kind> {
-        [Category::Route, Category::Export, Category::Policy].into_iter().flat_map(Kind::of)
+    pub fn with_problem_status() -> impl Iterator<Item = Kind> {
+        [Category::Route, Category::Export, Category::Policy]
+            .into_iter()
+            .flat_map(Kind::in_category)
     }
 }
 

@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AccessSource, check_selection, is_header};
+use super::{AccessSource, check_selection, is_header_name};
 use crate::format::Format;
 use crate::limits;
 use crate::route::{HeaderMatch, ValueMatchKind};
@@ -81,7 +81,7 @@ impl Importance {
 
 fn check_header(header: &HeaderMatch, field: &str) -> Result<(), FieldError> {
     let HeaderMatch { kind, name, value: _ } = header;
-    if !is_header(name) {
+    if !is_header_name(name) {
         return invalid(format!("{field}.name"), format!("`{name}` is not the name of a header"));
     }
     match kind {

@@ -8,9 +8,9 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::is_header;
+use super::is_header_name;
 use crate::id::ClusterName;
-use crate::validate::{FieldError, check_at_most, check_count, invalid};
+use crate::validate::{FieldError, check_count, check_max_duration, invalid};
 use crate::{duration, limits};
 
 /// How calls are balanced over a service's endpoints in one cluster.
@@ -83,7 +83,7 @@ impl LoadBalancing {
             if !is_hash {
                 return invalid(field, "does nothing without `algorithm: ConsistentHash`");
             }
-            if !is_header(name) {
+            if !is_header_name(name) {
                 return invalid(field, format!("`{name}` is not the name of a header or cookie"));
             }
         }
@@ -91,8 +91,8 @@ impl LoadBalancing {
             let reason = "cannot be combined with `header`; remove one of them";
             return invalid("spec.balancing.cookie", reason);
         }
-        check_at_most("spec.balancing.slowStart", self.slow_start, limits::RAMP_MAX)?;
-        check_at_most("spec.balancing.failback", self.failback, limits::RAMP_MAX)
+        check_max_duration("spec.balancing.slowStart", self.slow_start, limits::RAMP_MAX)?;
+        check_max_duration("spec.balancing.failback", self.failback, limits::RAMP_MAX)
     }
 }
 

@@ -53,15 +53,16 @@ impl CircuitBreakerSpec {
         }
         if let Some(pending) = self.max_pending {
             let field = "spec.breaker.maxPending";
-            needs(field, "`maxRequests`", self.max_requests.is_some())?;
+            check_requires(field, "`maxRequests`", self.max_requests.is_some())?;
             check_number(field, pending.get(), 1, limits::PENDING_MAX)?;
         }
         if let Some(time) = self.pending_timeout {
             let field = "spec.breaker.pendingTimeout";
-            needs(field, "`maxPending`", self.max_pending.is_some())?;
-            check_duration(field, time, limits::PENDING_TIME_MAX)?;
+            check_requires(field, "`maxPending`", self.max_pending.is_some())?;
+            check_duration(field, time, limits::PENDING_TIMEOUT_MAX)?;
         }
-        let check = |idle| check_duration("spec.breaker.idleTimeout", idle, limits::IDLE_MAX);
+        let check =
+            |idle| check_duration("spec.breaker.idleTimeout", idle, limits::IDLE_TIMEOUT_MAX);
         self.idle_timeout.map_or(Ok(()), check)
     }
 }
@@ -107,12 +108,12 @@ impl OutlierDetection {
         success_percent: None,
         latency: None,
         sample: None,
-        duration: limits::EJECTION_DEFAULT,
+        duration: limits::EJECTION_TIME_DEFAULT,
         max_percent: limits::EJECTED_PERCENT_DEFAULT,
     };
 
     /// Whether it checks success rate or latency, not only consecutive failures.
-    pub fn takes_samples(&self) -> bool {
+    pub fn uses_sampling(&self) -> bool {
         self.success_percent.is_some() || self.latency.is_some()
     }
 
@@ -124,14 +125,18 @@ impl OutlierDetection {
             check_number("spec.ejection.successPercent", percent, 1, 100)?;
         }
         if let Some(latency) = self.latency {
-            check_duration("spec.ejection.latency", latency, limits::EJECTION_MAX)?;
+            check_duration("spec.ejection.latency", latency, limits::EJECTION_TIME_MAX)?;
         }
         if let Some(sample) = self.sample {
-            needs("spec.ejection.sample", "`successPercent` or `latency`", self.takes_samples())?;
+            check_requires(
+                "spec.ejection.sample",
+                "`successPercent` or `latency`",
+                self.uses_sampling(),
+            )?;
             check_number("spec.ejection.sample", sample, 1, max)?;
         }
         check_number("spec.ejection.maxPercent", self.max_percent, 0, 100)?;
-        check_duration("spec.ejection.duration", self.duration, limits::EJECTION_MAX)
+        check_duration("spec.ejection.duration", self.duration, limits::EJECTION_TIME_MAX)
     }
 }
 
@@ -159,6 +164,6 @@ impl RetryBudget {
     }
 }
 
-fn needs(field: &str, other: &str, is_set: bool) -> Result<(), FieldError> {
+fn check_requires(field: &str, other: &str, is_set: bool) -> Result<(), FieldError> {
     if is_set { Ok(()) } else { invalid(field, format!("does nothing without {other}")) }
 }

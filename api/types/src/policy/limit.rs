@@ -6,7 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AccessSource, check_selection, is_header};
+use super::{AccessSource, check_selection, is_header_name};
 use crate::format::Format;
 use crate::usage::EndpointUsage;
 use crate::validate::{FieldError, check_duration, check_number, invalid};
@@ -144,14 +144,14 @@ impl RateLimit {
             let reason = "cannot be combined with `paths` or `header`; limit `requests` instead";
             return invalid(format!("{field}.connections"), reason);
         }
-        check_duration(&format!("{field}.per"), self.per, limits::RATE_TIME_MAX)?;
+        check_duration(&format!("{field}.per"), self.per, limits::RATE_PERIOD_MAX)?;
         check_selection(field, &self.from, &self.paths)?;
         self.check_usage(field)?;
         match (self.each, &self.header) {
             (Some(LimitBy::Header), None) => {
                 invalid(format!("{field}.header"), "is needed with `each: Header`")
             }
-            (Some(LimitBy::Header), Some(name)) if !is_header(name) => {
+            (Some(LimitBy::Header), Some(name)) if !is_header_name(name) => {
                 invalid(format!("{field}.header"), format!("`{name}` is not the name of a header"))
             }
             (Some(LimitBy::Header), Some(_)) | (_, None) => Ok(()),

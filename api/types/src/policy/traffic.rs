@@ -111,7 +111,7 @@ impl ResourceSpec for TrafficPolicySpec {
             capacity,
         } = self;
         if retry_budget.is_some()
-            || ejection.is_some_and(|ejection| ejection.takes_samples())
+            || ejection.is_some_and(|ejection| ejection.uses_sampling())
             || faults.iter().any(|fault| fault.loss)
         {
             return Format::SEVENTH;
@@ -126,7 +126,7 @@ impl ResourceSpec for TrafficPolicySpec {
     fn references(&self, found: &mut References<'_>) {
         add_targets(found, &self.target_refs);
         if let Some(Fallback { backend_ref: Some(backend), .. }) = &self.fallback {
-            found.service("spec.fallback.backendRef".into(), None, &backend.name);
+            found.add_service("spec.fallback.backendRef".into(), None, &backend.name);
         }
         add_sources(found, &self.sources());
     }

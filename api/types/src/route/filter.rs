@@ -6,7 +6,7 @@ use std::num::NonZeroU16;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Cors, HttpRule, PathMatchKind, RequestMirror, is_normal_path};
+use super::{Cors, HttpRule, PathMatchKind, RequestMirror, is_normalized_path};
 use crate::format::Format;
 use crate::limits;
 use crate::validate::{FieldError, check_count, invalid, is_token};
@@ -136,7 +136,7 @@ impl HeaderModifier {
     }
 
     /// The headers to write. Of several `set` entries for one name, only the first counts.
-    pub fn written(&self) -> impl Iterator<Item = &HeaderField> {
+    pub fn headers_to_write(&self) -> impl Iterator<Item = &HeaderField> {
         let is_first = |(at, field): &(usize, &HeaderField)| {
             !self.set[..*at].iter().any(|earlier| earlier.name.eq_ignore_ascii_case(&field.name))
         };
@@ -148,7 +148,7 @@ impl HeaderModifier {
         check_count(field, count, 1, limits::ROUTE_MATCHES_MAX)?;
         let fields = self.set.iter().chain(&self.add).map(|it| (&it.name, Some(&it.value)));
         for (name, value) in fields.chain(self.remove.iter().map(|name| (name, None))) {
-            check_changed_name(field, name)?;
+            check_mutable_header(field, name)?;
             let is_text =
                 |value: &String| value.bytes().all(|b| b == b'\t' || (b' '..=b'~').contains(&b));
             if !value.is_none_or(is_text) {
@@ -161,7 +161,7 @@ impl HeaderModifier {
 }
 
 /// Rejects framing and routing headers, which only gateways may change.
-pub(super) fn check_changed_name(field: &str, name: &str) -> Result<(), FieldError> {
+pub(super) fn check_mutable_header(field: &str, name: &str) -> Result<(), FieldError> {
     const RESERVED: [&str; 9] = [
         "connection",
         "content-length",
@@ -195,7 +195,7 @@ impl PathModifier {
         };
         let is_plain = |byte: u8| byte.is_ascii_graphic() && !b"\"#<>\\^`{|}".contains(&byte);
         let has_start = path.starts_with('/') || (is_prefix && path.is_empty());
-        if !has_start || !path.bytes().all(is_plain) || !is_normal_path(path) {
+        if !has_start || !path.bytes().all(is_plain) || !is_normalized_path(path) {
             let reason = format!("`{path}` must start with `/` and be a normalized path");
             return invalid(field, reason);
         }

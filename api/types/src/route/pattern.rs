@@ -34,15 +34,17 @@ struct Compiled {
 
 impl Patterns {
     /// Compiles the regular expressions of `condition`.
-    pub fn of(condition: &HttpMatch) -> Self {
+    pub fn compile(condition: &HttpMatch) -> Self {
         let values = |conditions: &[HeaderMatch]| {
-            let of = |it: &HeaderMatch| it.is_pattern().then(|| compile(&it.value).ok()).flatten();
+            let of = |it: &HeaderMatch| {
+                it.is_pattern().then(|| compile_anchored(&it.value).ok()).flatten()
+            };
             conditions.iter().map(of).collect()
         };
         let path = condition.path.as_ref().filter(|path| path.is_pattern());
         Self(condition.has_pattern().then(|| {
             Arc::new(Compiled {
-                path: path.and_then(|path| compile(&path.value).ok()),
+                path: path.and_then(|path| compile_anchored(&path.value).ok()),
                 headers: values(&condition.headers),
                 query_params: values(&condition.query_params),
             })
@@ -71,11 +73,11 @@ fn is_match(pattern: Option<&Regex>, value: &[u8]) -> bool {
     pattern.is_some_and(|pattern| pattern.is_match(value))
 }
 
-fn compile(text: &str) -> Result<Regex, regex::Error> {
-    build(&format!(r"\A(?:{text})\z"))
+fn compile_anchored(text: &str) -> Result<Regex, regex::Error> {
+    build_regex(&format!(r"\A(?:{text})\z"))
 }
 
-fn build(text: &str) -> Result<Regex, regex::Error> {
+fn build_regex(text: &str) -> Result<Regex, regex::Error> {
     RegexBuilder::new(text)
         .unicode(false)
         .size_limit(limits::ROUTE_PATTERN_BYTES_MAX)
@@ -85,7 +87,7 @@ fn build(text: &str) -> Result<Regex, regex::Error> {
 
 /// Validates an expression. It is also compiled unanchored: `a)(b` is valid only when wrapped.
 pub(super) fn check(field: &str, text: &str) -> Result<(), FieldError> {
-    let Err(error) = build(text).and_then(|_| compile(text)) else { return Ok(()) };
+    let Err(error) = build_regex(text).and_then(|_| compile_anchored(text)) else { return Ok(()) };
     let reason = if matches!(error, regex::Error::CompiledTooBig(_)) {
         format!(
             "`{text}` is too large a regular expression: it takes more than {} KiB once compiled; \

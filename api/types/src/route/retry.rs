@@ -5,7 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::validate::{FieldError, check_at_most, check_count, invalid};
+use crate::validate::{FieldError, check_count, check_max_duration, invalid};
 use crate::{duration, limits};
 
 /// The timeouts of a rule; `0s` disables one.
@@ -69,6 +69,6 @@ impl HttpRetry {
             return invalid(format!("{field}.attempts"), reason);
         }
         let backoff = self.backoff.unwrap_or_default();
-        check_at_most(&format!("{field}.backoff"), backoff, limits::ROUTE_BACKOFF_MAX)
+        check_max_duration(&format!("{field}.backoff"), backoff, limits::ROUTE_BACKOFF_MAX)
     }
 }

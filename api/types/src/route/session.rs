@@ -5,7 +5,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::filter::{check_changed_name, check_header_name};
+use super::filter::{check_header_name, check_mutable_header};
 use crate::validate::{FieldError, invalid};
 use crate::{duration, limits};
 
@@ -67,7 +67,7 @@ impl SessionPersistence {
         let name_field = format!("{field}.sessionName");
         match self.kind {
             SessionKind::Cookie => check_header_name(&name_field, self.name())?,
-            SessionKind::Header => check_changed_name(&name_field, self.name())?,
+            SessionKind::Header => check_mutable_header(&name_field, self.name())?,
         }
         if self.name().len() > limits::SESSION_NAME_BYTES_MAX {
             let reason = format!("has more than {} characters", limits::SESSION_NAME_BYTES_MAX);

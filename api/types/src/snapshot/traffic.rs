@@ -131,7 +131,7 @@ impl TrafficEntry {
             capacity,
         } = self;
         if retry_budget.is_some()
-            || ejection.as_ref().is_some_and(|ejection| ejection.says.takes_samples())
+            || ejection.as_ref().is_some_and(|ejection| ejection.says.uses_sampling())
             || faults.iter().flat_map(|faults| &faults.says).any(|fault| fault.loss)
         {
             return Format::SEVENTH;

@@ -4,7 +4,7 @@
 pub fn humanize_error(message: &str) -> String {
     let wrong = message.strip_prefix("invalid type: ").or(message.strip_prefix("invalid value: "));
     if let Some((found, wanted)) = wrong.and_then(|wrong| wrong.rsplit_once(", expected ")) {
-        return format!("expected {}, found {}", expectation(wanted), value(found));
+        return format!("expected {}, found {}", describe_expected(wanted), describe_found(found));
     }
     // `duplicate field` is what JSON's parser says.
     let twice = message.strip_prefix("duplicate field ").or_else(|| {
@@ -17,7 +17,7 @@ pub fn humanize_error(message: &str) -> String {
         return format!("unknown value {rest}");
     }
     let wanted = message.strip_prefix("invalid ").or(message.strip_prefix("expected "));
-    match wanted.map(|wanted| (wanted, expectation(wanted))) {
+    match wanted.map(|wanted| (wanted, describe_expected(wanted))) {
         Some((wanted, ours)) if ours != wanted => format!("expected {ours}"),
         _ => match message {
             "null is not allowed here" => "the value is missing; write one, or remove the field",
@@ -35,7 +35,7 @@ pub fn humanize_error(message: &str) -> String {
     }
 }
 
-fn expectation(wanted: &str) -> &str {
+fn describe_expected(wanted: &str) -> &str {
     match wanted {
         "u16" | "a nonzero u16" => "a number, 1 to 65535",
         "u8" | "u32" | "u64" | "usize" | "i64" => "a whole number",
@@ -53,7 +53,7 @@ fn expectation(wanted: &str) -> &str {
 }
 
 /// Strips the parser's type name from a value; the value itself shows its type.
-fn value(found: &str) -> &str {
+fn describe_found(found: &str) -> &str {
     match found {
         "null" | "unit value" => "nothing",
         "map" => "fields",

@@ -36,7 +36,7 @@ impl Histogram {
         Self::BOUNDS_US.partition_point(|bound| *bound < us)
     }
 
-    pub fn add(&mut self, latency: Duration) {
+    pub fn record(&mut self, latency: Duration) {
         let count = &mut self.counts[Self::bucket_of(latency)];
         *count = count.saturating_add(1);
     }
@@ -56,20 +56,20 @@ impl Histogram {
     }
 
     /// How many are in the bucket of this latency, or in a later one.
-    pub fn count_from(&self, latency: Duration) -> u64 {
+    pub fn count_at_least(&self, latency: Duration) -> u64 {
         let counts = self.counts[Self::bucket_of(latency)..].iter();
         counts.fold(0, |sum, count| sum.saturating_add(*count))
     }
 
     /// Clears the buckets above the one that contains `latency`.
     #[must_use]
-    pub fn up_to(mut self, latency: Duration) -> Self {
+    pub fn clear_above(mut self, latency: Duration) -> Self {
         self.counts[Self::bucket_of(latency) + 1..].fill(0);
         self
     }
 
     /// The non-empty buckets, with their indexes.
-    pub fn filled(&self) -> impl Iterator<Item = (usize, u64)> {
+    pub fn nonempty_buckets(&self) -> impl Iterator<Item = (usize, u64)> {
         self.counts.iter().copied().enumerate().filter(|(_, count)| *count > 0)
     }
 
@@ -131,7 +131,7 @@ const fn bounds() -> [u64; BOUNDS_COUNT] {
 /// Pairs of bucket and count: most buckets are empty.
 impl Serialize for Histogram {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(self.filled())
+        serializer.collect_seq(self.nonempty_buckets())
     }
 }
 

@@ -29,7 +29,7 @@ pub struct TrafficHistoryQuery {
 
 impl TrafficHistoryQuery {
     pub fn check(&self) -> Result<(), Problem> {
-        let bounds = limits::TRAFFIC_WINDOW_MAX..=limits::TRAFFIC_PAST_MAX;
+        let bounds = limits::TRAFFIC_WINDOW_MAX..=limits::TRAFFIC_HISTORY_MAX;
         if bounds.contains(&self.over) {
             return Ok(());
         }

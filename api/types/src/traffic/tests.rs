@@ -7,7 +7,7 @@ use super::*;
 fn histogram(latencies_us: &[u64]) -> Histogram {
     let mut histogram = Histogram::default();
     for us in latencies_us {
-        histogram.add(Duration::from_micros(*us));
+        histogram.record(Duration::from_micros(*us));
     }
     histogram
 }
@@ -92,7 +92,8 @@ fn invalid_reports_are_rejected() {
 #[test]
 fn a_window_outside_the_retention_range_is_rejected() {
     let over = |seconds| {
-        TrafficQuery { over: Some(Duration::from_secs(seconds)), ..TrafficQuery::default() }.over()
+        TrafficQuery { over: Some(Duration::from_secs(seconds)), ..TrafficQuery::default() }
+            .window()
     };
     assert_eq!(over(300).expect("all that is kept"), Duration::from_secs(300));
     for seconds in [0, 301] {
@@ -100,7 +101,10 @@ fn a_window_outside_the_retention_range_is_rejected() {
         assert_eq!(problem.code, Code::BadQuery);
         assert_eq!(problem.expected.as_deref(), Some("2s to 5m"));
     }
-    assert_eq!(TrafficQuery::default().over().expect("the usual"), limits::TRAFFIC_WINDOW_DEFAULT);
+    assert_eq!(
+        TrafficQuery::default().window().expect("the usual"),
+        limits::TRAFFIC_WINDOW_DEFAULT
+    );
 }
 
 #[test]

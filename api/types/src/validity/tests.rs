@@ -27,13 +27,14 @@ fn a_component_whose_own_clock_is_ahead_keeps_renewing() {
 #[test]
 fn a_certificate_from_the_future_is_replaced_at_once() {
     let held = hours(200, 224);
-    assert!(held.is_due(at(112)));
+    assert!(held.needs_renewal(at(112)));
     assert!(held.accepts_replacement(hours(112, 136), at(112)));
-    assert!(!held.is_due(at(201)));
+    assert!(!held.needs_renewal(at(201)));
 }
 
 #[test]
 fn the_grace_period_extends_validity_at_both_ends() {
-    let trusts = |now| hours(100, 124).contains(hours(100, 124).verified_at(at(now), HOUR * 10));
+    let trusts =
+        |now| hours(100, 124).contains(hours(100, 124).verification_time(at(now), HOUR * 10));
     assert_eq!([89, 90, 110, 134, 135].map(trusts), [false, true, true, true, false]);
 }

@@ -59,15 +59,16 @@ impl RestEndpoint {
     }
 
     /// Updates the pinned CAs. A server that is verified by host name is not affected.
-    pub(super) fn trust(&mut self, bundle: &TrustBundle) {
+    pub(super) fn update_pinned_cas(&mut self, bundle: &TrustBundle) {
         let pinned = self.0.tls.as_mut().filter(|tls| !tls.enable_sni);
         if let (Some(tls), Some(newer)) = (pinned, tls_config(bundle)) {
             *tls = newer;
         }
     }
 
-    pub(super) fn host(&self) -> String {
-        format!("{}:{}", self.0.host, self.0.port)
+    pub(super) fn authority(&self) -> String {
+        let Origin { host, port, .. } = &self.0;
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
     }
 
     pub(super) async fn send(&self, request: Request<Bytes>) -> Result<Response<Incoming>, Error> {
@@ -99,7 +100,7 @@ fn is_loopback(host: &str) -> bool {
 impl fmt::Display for RestEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scheme = if self.0.tls.is_some() { "https" } else { "http" };
-        write!(f, "{scheme}://{}:{}", self.0.host, self.0.port)
+        write!(f, "{scheme}://{}", self.authority())
     }
 }
 

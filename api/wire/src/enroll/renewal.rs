@@ -5,7 +5,7 @@ use std::future::Future;
 use rialto_types::error::{Chain, Problem};
 use tokio::time::{sleep, timeout};
 
-use super::{Enrolled, Error, IdentityDir, PeerAddresses, enroll};
+use super::{Enrolled, Error, IdentityDir, PeerAddresses, build_enrolled};
 use crate::grpc::Credentials;
 use crate::identity::{self, Identity, KeyRequest};
 use crate::limits;
@@ -34,9 +34,9 @@ pub async fn keep_renewed<I, F>(
         let now = identity::now();
         let validity = identity.svid().validity();
         let trust = expected.borrow_and_update().clone();
-        if !validity.is_due(now) && (trust.is_empty() || trust == identity.trust()) {
+        if !validity.needs_renewal(now) && (trust.is_empty() || trust == identity.trust_digest()) {
             backoff.reset();
-            identity.set_rejected(None);
+            identity.set_renewal_rejection(None);
             // Wait in short steps, so that a suspend or a clock change does not delay renewal for
             // long.
             let wait = now.age(validity.renew_at()).min(limits::RENEWAL_POLL);
@@ -50,11 +50,11 @@ pub async fn keep_renewed<I, F>(
                 identity.disk_errors().record(CERTIFICATE, &stored);
                 install(&identity, enrolled);
                 tracing::info!(not_after = %identity.svid().not_after(), "certificate renewed");
-                sleep(backoff.next(rand::random()).max(limits::RENEWAL_PAUSE)).await;
+                sleep(backoff.next(rand::random()).max(limits::RENEWAL_INTERVAL_MIN)).await;
             }
             Err(error) => {
                 if matches!(error, Error::NotValidNow { .. }) {
-                    identity.set_rejected(Some(error.to_string()));
+                    identity.set_renewal_rejection(Some(error.to_string()));
                 }
                 let error = Chain(&error).to_string();
                 let not_after = validity.not_after;
@@ -68,9 +68,9 @@ pub async fn keep_renewed<I, F>(
 /// Uses a new certificate for all handshakes from now on. Keeps the trust anchors of domains that
 /// it does not include.
 pub fn install(identity: &Identity, enrolled: Enrolled) {
-    identity.set_bundle(identity.bundle().updated(enrolled.bundle));
-    identity.rotate(enrolled.svid);
-    identity.set_rejected(None);
+    identity.set_bundle(identity.bundle().merged_with(enrolled.bundle));
+    identity.set_svid(enrolled.svid);
+    identity.set_renewal_rejection(None);
 }
 
 async fn renew<I, F>(
@@ -85,7 +85,7 @@ where
     let request = KeyRequest::new().map_err(Error::Key)?;
     let credentials =
         issue(request.csr().to_vec()).await.map_err(|problem| Error::Refused(Box::new(problem)))?;
-    let enrolled = enroll(request, credentials, contacts.clone())?;
+    let enrolled = build_enrolled(request, credentials, contacts.clone())?;
     if *enrolled.svid.id() != identity.id() {
         return Err(Error::WrongIdentity(enrolled.svid.id().to_string()));
     }

@@ -3,7 +3,7 @@ use std::time::Duration;
 use rialto_types::error::Chain;
 
 use super::*;
-use crate::grpc::{Anchor, problem_status};
+use crate::grpc::{Anchor, problem_to_status};
 use crate::identity::{Identity, Issuer};
 
 const ID: &str = "spiffe://east.rialto/rialto/gateway/one";
@@ -46,7 +46,7 @@ fn enrolled_from(issuer: &Issuer, ttl: Duration, from: Timestamp) -> Enrolled {
     let cluster = Some("east".parse().expect("a cluster"));
     let agent = Some("127.0.0.1:2".into());
     let contacts = PeerAddresses { cluster, bridges: Vec::new(), agent };
-    enroll(request, credentials, contacts).expect("an identity")
+    build_enrolled(request, credentials, contacts).expect("an identity")
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn a_certificate_for_another_key_is_refused() {
     let other = KeyRequest::new().expect("a key");
     let credentials = credentials(&issuer, other.csr(), ID, limits::CERTIFICATE_TTL);
     let contacts = PeerAddresses { cluster: None, bridges: Vec::new(), agent: None };
-    assert!(matches!(enroll(mine, credentials, contacts), Err(Error::Svid(_))));
+    assert!(matches!(build_enrolled(mine, credentials, contacts), Err(Error::Svid(_))));
 }
 
 #[tokio::test]
@@ -127,7 +127,7 @@ async fn a_fast_clock_does_not_cause_a_tight_renewal_loop() {
         std::future::ready(Ok(credentials_from(&issuer, &csr, ID, life, ago(age))))
     };
     let renewing = keep_renewed(identity, dir, contacts, issue);
-    let ended = tokio::time::timeout(10 * limits::RENEWAL_PAUSE, renewing).await;
+    let ended = tokio::time::timeout(10 * limits::RENEWAL_INTERVAL_MIN, renewing).await;
     assert!(ended.is_err(), "it goes on for ever");
     assert!((2..=11).contains(&calls.get()), "{} renewals in ten pauses", calls.get());
 }
@@ -135,7 +135,7 @@ async fn a_fast_clock_does_not_cause_a_tight_renewal_loop() {
 #[tokio::test]
 async fn calls_are_retried_until_the_response_is_final() {
     let mut answers = vec![
-        Err(problem_status(&Problem::new(Code::TokenUsed, "again"))),
+        Err(problem_to_status(&Problem::new(Code::TokenUsed, "again"))),
         Err(tonic::Status::unavailable("nobody is there")),
     ];
     let answer =

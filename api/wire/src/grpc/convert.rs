@@ -63,7 +63,7 @@ impl Entry {
 }
 
 impl super::Table {
-    pub fn of(table: &local::LocalTable) -> Self {
+    pub fn from_table(table: &local::LocalTable) -> Self {
         let bytes = serde_json::to_vec(table).expect("a table has text keys only");
         Self {
             position: Some(position(table)),
@@ -114,7 +114,7 @@ pub fn position(table: &local::LocalTable) -> TablePosition {
 }
 
 /// The gRPC status of a problem; the whole problem travels in the details.
-pub fn problem_status(problem: &Problem) -> tonic::Status {
+pub fn problem_to_status(problem: &Problem) -> tonic::Status {
     let code = match problem.status {
         400 | 413 | 415 | 422 | 431 => tonic::Code::InvalidArgument,
         401 => tonic::Code::Unauthenticated,
@@ -131,7 +131,7 @@ pub fn problem_status(problem: &Problem) -> tonic::Status {
 }
 
 /// Extracts the problem from a gRPC status, or builds the closest match.
-pub fn status_problem(status: &tonic::Status) -> Problem {
+pub fn status_to_problem(status: &tonic::Status) -> Problem {
     if let Some(error) = transport::Error::find(status) {
         return Problem::new(Code::MemberUnreachable, Chain(error).to_string());
     }

@@ -157,7 +157,7 @@ impl TrustBundle {
     }
 
     /// This bundle with the anchors of `newer` for each domain that `newer` has.
-    pub fn updated(&self, newer: Self) -> Self {
+    pub fn merged_with(&self, newer: Self) -> Self {
         Self { anchors: self.anchors.clone().into_iter().chain(newer.anchors).collect() }
     }
 

@@ -61,7 +61,7 @@ impl Issuer {
     pub fn create(domain: &TrustDomain, serial: Serial, now: Timestamp) -> Result<Self, Error> {
         let failed = |source| Error::Sign { subject: domain.to_string(), source };
         let key = KeyPair::generate().map_err(Error::Key)?;
-        let params = params(serial, now, now.plus(limits::ISSUER_TTL));
+        let params = base_params(serial, now, now.plus(limits::ISSUER_TTL));
         let params = as_ca(params, domain, &serial).map_err(failed)?;
         let certificate = params.self_signed(&key).map_err(failed)?;
         Self::from_parts(certificate.der(), &key.serialize_der())
@@ -73,7 +73,7 @@ impl Issuer {
     }
 
     /// The request for the CA certificate of `domain` with this key, in PEM.
-    pub fn request(domain: &TrustDomain, key: &[u8]) -> Result<String, Error> {
+    pub fn ca_csr(domain: &TrustDomain, key: &[u8]) -> Result<String, Error> {
         let failed = |source| Error::Sign { subject: domain.to_string(), source };
         let key = read_key(key)?;
         let params = as_ca(CertificateParams::default(), domain, &sha256(key.der_bytes()));
@@ -130,10 +130,10 @@ impl Issuer {
         if now < self.not_before || now >= self.not_after {
             return Err(Error::IssuerExpired { domain: self.domain().clone(), now });
         }
-        let key = request_key(csr)?;
+        let key = verify_csr(csr)?;
         let failed = |source| Error::Sign { subject: id.to_string(), source };
-        let mut params = params(serial, now, now.plus(ttl).min(self.not_after));
-        params.subject_alt_names = uri(id.as_str()).map_err(failed)?;
+        let mut params = base_params(serial, now, now.plus(ttl).min(self.not_after));
+        params.subject_alt_names = uri_san(id.as_str()).map_err(failed)?;
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages =
@@ -165,14 +165,14 @@ fn as_ca(
 ) -> Result<CertificateParams, rcgen::Error> {
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, format!("{domain} {}", hex(&unique[..4])));
-    params.subject_alt_names = uri(&format!("spiffe://{domain}"))?;
+    params.subject_alt_names = uri_san(&format!("spiffe://{domain}"))?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     Ok(params)
 }
 
 /// Always sets the validity, because rcgen's default is 1975 to 4096.
-fn params(mut serial: Serial, now: Timestamp, not_after: Timestamp) -> CertificateParams {
+fn base_params(mut serial: Serial, now: Timestamp, not_after: Timestamp) -> CertificateParams {
     let time =
         |at: Timestamp| rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(at.unix_ms / 1000);
     // Make the random serial positive and non-zero.
@@ -186,12 +186,12 @@ fn params(mut serial: Serial, now: Timestamp, not_after: Timestamp) -> Certifica
     params
 }
 
-fn uri(text: &str) -> Result<Vec<SanType>, rcgen::Error> {
+fn uri_san(text: &str) -> Result<Vec<SanType>, rcgen::Error> {
     Ok(vec![SanType::URI(text.try_into()?)])
 }
 
 /// Returns the request's key after verifying that it signed the request.
-fn request_key(csr: &[u8]) -> Result<rcgen::SubjectPublicKeyInfo, Error> {
+fn verify_csr(csr: &[u8]) -> Result<rcgen::SubjectPublicKeyInfo, Error> {
     if csr.len() > limits::CSR_BYTES_MAX {
         return Err(Error::RequestTooLarge);
     }

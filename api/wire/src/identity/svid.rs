@@ -105,7 +105,7 @@ impl Svid {
         Self::new(chain.map_err(|_| malformed())?, key)
     }
 
-    pub(super) fn certified(&self) -> Arc<CertifiedKey> {
+    pub(super) fn certified_key(&self) -> Arc<CertifiedKey> {
         self.certified.clone()
     }
 }

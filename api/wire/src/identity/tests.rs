@@ -66,7 +66,7 @@ fn an_unrenewed_certificate_is_reported_before_it_expires() {
     let own = Identity::new(world.svid(EAST), world.bundle()).with_grace(DAY);
     let due = own.svid().renew_at();
     let end = own.svid().not_after();
-    let level = |at| own.warning(at).map(|reported| reported.level);
+    let level = |at| own.renewal_warning(at).map(|reported| reported.level);
     assert_eq!(level(due), None);
     assert_eq!(level(end), Some(FindingLevel::Warning));
     assert_eq!(level(end.plus(Duration::from_secs(1))), Some(FindingLevel::Failed));
@@ -351,7 +351,7 @@ async fn tls_configs_pick_up_rotated_certificates_and_bundles() {
     let (_, seen) = handshake(client_config.clone(), server_config.clone()).await;
     assert_eq!(seen.expect("believed").expect("somebody"), client.id());
 
-    client.rotate(world.svid("spiffe://west.rialto/rialto/gateway/g2"));
+    client.set_svid(world.svid("spiffe://west.rialto/rialto/gateway/g2"));
     assert!(watch.has_changed().expect("the identity lives"));
     watch.mark_unchanged();
     let (_, seen) = handshake(client_config.clone(), server_config.clone()).await;

@@ -93,13 +93,13 @@ fn finish_client(mut config: ClientConfig, alpn: &[&[u8]]) -> ClientConfig {
 
 impl ResolvesServerCert for Identity {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        Some(self.svid().certified())
+        Some(self.svid().certified_key())
     }
 }
 
 impl ResolvesClientCert for Identity {
     fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        Some(self.svid().certified())
+        Some(self.svid().certified_key())
     }
 
     fn has_certs(&self) -> bool {
@@ -134,7 +134,9 @@ impl ServerCertVerifier for ServerVerifier {
     ) -> Result<ServerCertVerified, rustls::Error> {
         let chain = full_chain(end_entity, intermediates);
         let verdict = match &self.trust {
-            TrustSource::Bundle(identity) => verify(identity, &chain, &self.expected, now),
+            TrustSource::Bundle(identity) => {
+                verify_and_count(identity, &chain, &self.expected, now)
+            }
             TrustSource::Pin(pin) => {
                 peer::verify_pinned(&chain, pin, &self.expected, timestamp(now))
             }
@@ -187,7 +189,7 @@ impl ClientCertVerifier for ClientVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
         let chain = full_chain(end_entity, intermediates);
-        verify(&self.identity, &chain, self.clients.expected(), now)
+        verify_and_count(&self.identity, &chain, self.clients.expected(), now)
             .map(|_| ClientCertVerified::assertion())
             .map_err(to_rustls_error)
     }
@@ -228,7 +230,7 @@ fn schemes() -> Vec<SignatureScheme> {
     crypto::provider().signature_verification_algorithms.supported_schemes()
 }
 
-fn verify(
+fn verify_and_count(
     identity: &Identity,
     chain: &[CertificateDer<'_>],
     expected: &ExpectedPeer,

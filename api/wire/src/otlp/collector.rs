@@ -49,7 +49,7 @@ pub enum Compression {
 
 impl OtlpCollector {
     /// With the defaults for everything else.
-    pub fn at(endpoint: CollectorAddress) -> Self {
+    pub fn new(endpoint: CollectorAddress) -> Self {
         Self {
             endpoint,
             protocol: OtlpProtocol::default(),
@@ -82,7 +82,7 @@ pub struct InvalidCollectorAddress(String);
 
 impl CollectorAddress {
     /// The default port of OTLP over gRPC.
-    const PORT: u16 = 4317;
+    const DEFAULT_PORT: u16 = 4317;
 }
 
 impl FromStr for CollectorAddress {
@@ -105,7 +105,7 @@ impl FromStr for CollectorAddress {
         let has_port = authority.as_str().len() > authority.host().len();
         let port = match authority.port_u16() {
             Some(port) if port > 0 => port,
-            None if !has_port => Self::PORT,
+            None if !has_port => Self::DEFAULT_PORT,
             Some(_) | None => return Err(no_address()),
         };
         Ok(Self::Tcp { is_secure, host: authority.host().to_owned(), port })

@@ -20,7 +20,7 @@ pub(super) fn resource(source: &OtlpResource) -> Resource {
     if let Some(cluster) = &source.cluster {
         attributes.push(("rialto.cluster", cluster.as_str().into()));
     }
-    Resource { attributes: pairs(attributes), ..Resource::default() }
+    Resource { attributes: key_values(attributes), ..Resource::default() }
 }
 
 impl OtlpResource {
@@ -61,7 +61,7 @@ pub(super) fn span(span: OtlpSpan) -> proto::trace::v1::Span {
         kind: kind.into(),
         start_time_unix_nano: span.start_unix_ns,
         end_time_unix_nano: span.end_unix_ns,
-        attributes: pairs(span.attributes),
+        attributes: key_values(span.attributes),
         status,
         ..proto::trace::v1::Span::default()
     }
@@ -81,24 +81,24 @@ pub(super) fn log(log: OtlpLog) -> LogRecord {
         severity_number: number.into(),
         severity_text: text.into(),
         event_name: log.event.into(),
-        body: Some(any(log.text.into())),
-        attributes: pairs(log.attributes),
+        body: Some(any_value(log.text.into())),
+        attributes: key_values(log.attributes),
         trace_id,
         span_id,
         ..LogRecord::default()
     }
 }
 
-fn pairs(attributes: Attributes) -> Vec<KeyValue> {
+fn key_values(attributes: Attributes) -> Vec<KeyValue> {
     let pair = |(key, value): (&str, Value)| KeyValue {
         key: key.into(),
-        value: Some(any(value)),
+        value: Some(any_value(value)),
         ..KeyValue::default()
     };
     attributes.into_iter().map(pair).collect()
 }
 
-fn any(value: Value) -> AnyValue {
+fn any_value(value: Value) -> AnyValue {
     AnyValue {
         value: Some(match value {
             Value::Text(text) => any_value::Value::StringValue(text),

@@ -76,7 +76,7 @@ impl TestCollector {
     }
 
     /// Waits until `count` records have arrived, and returns all of them.
-    pub async fn records(&self, count: usize) -> Vec<ReceivedRecord> {
+    pub async fn wait_for_records(&self, count: usize) -> Vec<ReceivedRecord> {
         let mut records = self.received.records.subscribe();
         let arrived = records.wait_for(|records| records.len() >= count).await;
         arrived.expect("the sender is in `self`").clone()
@@ -120,7 +120,7 @@ impl TraceService for Received {
                     parent: hex(&span.parent_span_id),
                     name: span.name,
                     failure: span.status.map(|status| status.message),
-                    attributes: texts(of_source.resource.as_ref(), span.attributes),
+                    attributes: attribute_strings(of_source.resource.as_ref(), span.attributes),
                 }));
             }
             records
@@ -146,7 +146,7 @@ impl LogsService for Received {
                     parent: String::new(),
                     kind: log.event_name,
                     failure: None,
-                    attributes: texts(of_source.resource.as_ref(), log.attributes),
+                    attributes: attribute_strings(of_source.resource.as_ref(), log.attributes),
                 }));
             }
             records
@@ -155,7 +155,10 @@ impl LogsService for Received {
     }
 }
 
-fn texts(source: Option<&Resource>, attributes: Vec<KeyValue>) -> Vec<(String, String)> {
+fn attribute_strings(
+    source: Option<&Resource>,
+    attributes: Vec<KeyValue>,
+) -> Vec<(String, String)> {
     let of_source = source.into_iter().flat_map(|source| source.attributes.clone());
     let pair = |pair: KeyValue| (pair.key, pair.value.map(text).unwrap_or_default());
     of_source.chain(attributes).map(pair).collect()

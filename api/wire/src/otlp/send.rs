@@ -91,7 +91,7 @@ impl OtlpTransport {
         if let Some(path) = headers_file {
             match tokio::fs::read_to_string(path).await {
                 Ok(text) => {
-                    *request.metadata_mut() = MetadataMap::from_headers(web::headers(&text))
+                    *request.metadata_mut() = MetadataMap::from_headers(web::parse_headers(&text))
                 }
                 Err(error) => {
                     tracing::warn!(path = %path.display(), %error, "no headers for the collector");
@@ -105,9 +105,10 @@ impl OtlpTransport {
         let path = PathAndQuery::from_static(signal.method);
         match client.unary(request, path, ProstCodec::default()).await {
             Ok(response) => Ok(response.into_inner()),
-            Err(status) => {
-                Err(ExportFailure { error: Chain(&status).to_string(), retry: retry(&status) })
-            }
+            Err(status) => Err(ExportFailure {
+                error: Chain(&status).to_string(),
+                retry: classify_status(&status),
+            }),
         }
     }
 }
@@ -170,7 +171,7 @@ async fn post<R: Message + Default>(
 }
 
 /// As OTLP's specification says under "Failures" and "Throttling".
-pub(super) fn retry(status: &Status) -> ExportRetry {
+pub(super) fn classify_status(status: &Status) -> ExportRetry {
     const RETRYABLE: [Code; 6] = [
         Code::Cancelled,
         Code::DeadlineExceeded,

@@ -40,7 +40,7 @@ fn log() -> OtlpLog {
 
 fn collector(endpoint: &str) -> OtlpCollector {
     let endpoint = endpoint.parse().expect("an address");
-    OtlpCollector::at(endpoint)
+    OtlpCollector::new(endpoint)
 }
 
 #[tokio::test]
@@ -56,9 +56,9 @@ async fn spans_and_logs_arrive_with_their_source_and_the_headers_of_a_file() {
     let exporter = Exporter::start(&collector, &source(), exported.clone()).expect("starts");
     exporter.sender().send(Records::Spans(vec![span(2)]));
     exporter.sender().send(Records::Logs(vec![log()]));
-    exporter.finish().await;
+    exporter.flush_and_stop().await;
 
-    let reported = receiver.records(2).await;
+    let reported = receiver.wait_for_records(2).await;
     let span = &reported[0];
     let log = &reported[1];
     assert_eq!(span.name, "GET");
@@ -90,7 +90,7 @@ async fn the_queue_is_bounded_while_the_collector_is_down_and_drops_are_counted(
         sender.send(Records::Spans(vec![span(id as u64)]));
     }
     assert_eq!(exported.count("traces", "queue_full"), limits::OTLP_QUEUE_MAX as u64);
-    exporter.finish().await;
+    exporter.flush_and_stop().await;
     let lost = exported.count("traces", "queue_full") + exported.count("traces", "unreachable");
     assert_eq!(lost, sent as u64);
 }
@@ -126,16 +126,16 @@ fn an_address_is_parsed_or_rejected_with_the_expected_format() {
 fn only_errors_that_otlp_defines_as_retryable_are_retried() {
     use std::time::Duration;
 
-    use send::{ExportRetry, retry};
+    use send::{ExportRetry, classify_status};
     use tonic::{Code, Status};
 
     let url = b"type.googleapis.com/google.rpc.RetryInfo";
     let in_7_s = [&[0x1a, 48, 0x0a, 40][..], url, &[0x12, 4, 0x0a, 2, 0x08, 7]].concat();
     let throttled = Status::with_details(Code::ResourceExhausted, "", in_7_s.into());
-    assert_eq!(retry(&throttled), ExportRetry::After(Duration::from_secs(7)));
-    assert_eq!(retry(&Status::unavailable("")), ExportRetry::After(Duration::ZERO));
-    assert_eq!(retry(&Status::resource_exhausted("")), ExportRetry::Never);
-    assert_eq!(retry(&Status::unknown("")), ExportRetry::Never);
+    assert_eq!(classify_status(&throttled), ExportRetry::After(Duration::from_secs(7)));
+    assert_eq!(classify_status(&Status::unavailable("")), ExportRetry::After(Duration::ZERO));
+    assert_eq!(classify_status(&Status::resource_exhausted("")), ExportRetry::Never);
+    assert_eq!(classify_status(&Status::unknown("")), ExportRetry::Never);
 }
 
 #[tokio::test]
@@ -158,7 +158,7 @@ async fn spans_arrive_over_http_compressed_and_below_a_prefix() {
     exporter.sender().send(Records::Spans(vec![span(2)]));
     let body = bodies.recv().await.expect("a request");
     let mut plain = Vec::new();
-    exporter.finish().await;
+    exporter.flush_and_stop().await;
     flate2::read::GzDecoder::new(&body[..]).read_to_end(&mut plain).expect("gzip");
     assert!(String::from_utf8_lossy(&plain).contains("RIA2003 no_choice"));
     assert_eq!(exported.count("traces", "sent"), 1);

@@ -41,7 +41,7 @@ pub trait AdminApi: Debug + Send + Sync {
     ) -> ApiResult<TokenReplaced>;
 
     /// Returns whether a downgrade is still possible, and the format that each node reads.
-    async fn upgrade(&self) -> ApiResult<Upgrade>;
+    async fn upgrade_status(&self) -> ApiResult<Upgrade>;
 
     /// Lets the nodes store this release's format, which makes a downgrade impossible.
     async fn finish_upgrade(&self, context: WriteContext) -> ApiResult<Upgrade>;
@@ -65,11 +65,14 @@ pub(super) async fn remove_member(
     Path(name): Path<String>,
     context: WriteContext,
 ) -> HandlerResult<Json<MemberRemoved>> {
-    Ok(Json(api.remove_member(path::name(&name)?, context).await?))
+    Ok(Json(api.remove_member(path::parse_name(&name)?, context).await?))
 }
 
-pub(super) async fn upgrade(api: Backend, _: StrictQuery<NoQuery>) -> HandlerResult<Json<Upgrade>> {
-    Ok(Json(api.upgrade().await?))
+pub(super) async fn upgrade_status(
+    api: Backend,
+    _: StrictQuery<NoQuery>,
+) -> HandlerResult<Json<Upgrade>> {
+    Ok(Json(api.upgrade_status().await?))
 }
 
 pub(super) async fn finish_upgrade(

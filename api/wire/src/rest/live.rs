@@ -31,14 +31,14 @@ pub(super) async fn subscribe(
     caller: Principal,
     uri: Uri,
 ) -> HandlerResult {
-    let topics = topics(&uri)?;
-    let events = api.live(topics)?.map(|event| encode(&event));
-    let events = events.take_until(session::ended(sessions, caller));
+    let topics = parse_topics(&uri)?;
+    let events = api.subscribe(topics)?.map(|event| encode(&event));
+    let events = events.take_until(session::wait_for_end(sessions, caller));
     let keep_alive = KeepAlive::new().interval(limits::LIVE_HEARTBEAT);
     Ok(Sse::new(events).keep_alive(keep_alive).into_response())
 }
 
-fn topics(uri: &Uri) -> Result<Vec<Topic>, ApiError> {
+fn parse_topics(uri: &Uri) -> Result<Vec<Topic>, ApiError> {
     let refuse = |detail: String| {
         let problem = Problem::new(Code::BadQuery, detail).with_field("view");
         let expected = format!("1 to {} views", limits::LIVE_VIEWS_MAX);

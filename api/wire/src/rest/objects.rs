@@ -81,8 +81,8 @@ pub(super) struct ObjectPath {
 
 impl ObjectPath {
     fn key(&self, kind: Kind) -> ApiResult<Key> {
-        let namespace = self.namespace.as_deref().map(path::name).transpose()?;
-        Ok(Key { kind, namespace, name: path::name(&self.name)? })
+        let namespace = self.namespace.as_deref().map(path::parse_name).transpose()?;
+        Ok(Key { kind, namespace, name: path::parse_name(&self.name)? })
     }
 }
 
@@ -96,7 +96,7 @@ pub(super) async fn list(
     caller: Principal,
 ) -> HandlerResult {
     let namespace = match namespace {
-        Some(Path(text)) => Some(path::name(&text)?),
+        Some(Path(text)) => Some(path::parse_name(&text)?),
         None => query.namespace.clone(),
     };
     if !query.watch {
@@ -104,7 +104,7 @@ pub(super) async fn list(
     }
     let since = watch::last_event_id(&headers)?.or(query.since);
     let events = api.watch(kind, namespace, since).await?;
-    Ok(watch::sse_response(events.take_until(session::ended(sessions, caller))))
+    Ok(watch::sse_response(events.take_until(session::wait_for_end(sessions, caller))))
 }
 
 pub(super) async fn get(
@@ -115,7 +115,7 @@ pub(super) async fn get(
     headers: HeaderMap,
 ) -> HandlerResult {
     let document = api.get(object.key(kind)?).await?;
-    Ok(response::object(&document, &headers))
+    Ok(response::with_etag(&document, &headers))
 }
 
 pub(super) async fn put(
@@ -139,12 +139,12 @@ pub(super) async fn put(
             .with_found(resource.key().to_string());
         return Err(ApiError(problem));
     }
-    let precondition = precondition(&key, &*api, &headers).await?;
+    let precondition = resolve_precondition(&key, &*api, &headers).await?;
     let written = match keeps_drain {
         true => put_keeping_drain(resource, precondition, context, &*api).await?,
         false => api.put(resource, precondition, context).await?,
     };
-    Ok(response::written(&written, &written))
+    Ok(response::from_write(&written, &written))
 }
 
 /// A document that does not mention `drained` neither starts nor ends a drain.
@@ -178,14 +178,14 @@ async fn put_keeping_drain(
 
 /// Returns the write's precondition. `If-Match: *` becomes a match on the current version, because
 /// the Raft log has no precondition for mere existence.
-async fn precondition(
+async fn resolve_precondition(
     key: &Key,
     api: &dyn ResourceApi,
     headers: &HeaderMap,
 ) -> Result<Precondition, ApiError> {
     let asks_for_any = headers.get(IF_MATCH).is_some_and(|tag| tag == "*");
     if !asks_for_any || headers.contains_key(IF_NONE_MATCH) {
-        return response::precondition(headers);
+        return response::parse_precondition(headers);
     }
     let current = api.get(key.clone()).await.map_err(|problem| {
         if problem.code != Code::NotFound {
@@ -217,9 +217,9 @@ pub(super) async fn delete(
     headers: HeaderMap,
 ) -> HandlerResult {
     let key = object.key(kind)?;
-    let precondition = precondition(&key, &*api, &headers).await?;
+    let precondition = resolve_precondition(&key, &*api, &headers).await?;
     let written = api.delete(key, precondition, context).await?;
-    Ok(response::written(&written, &written))
+    Ok(response::from_write(&written, &written))
 }
 
 pub(super) async fn history(
@@ -234,8 +234,8 @@ pub(super) async fn revision_action(
     Path(segment): Path<String>,
     context: WriteContext,
 ) -> HandlerResult<Json<RevertResult>> {
-    let (revision, verb) = path::action(&segment, &["revert", "undo"])?;
-    let revision: Revision = path::name(revision)?;
+    let (revision, verb) = path::split_action(&segment, &["revert", "undo"])?;
+    let revision: Revision = path::parse_name(revision)?;
     let reason = context.reason.clone();
     let (entry, command) = if verb == "undo" {
         (api.undo(revision, context).await?, command::undo(revision, reason.as_deref()))

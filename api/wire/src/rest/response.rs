@@ -91,8 +91,8 @@ impl<S: Sync> FromRequestParts<S> for Principal {
 
 /// Returns an object with its strong ETag, or 304 if the caller has that version. An object with a
 /// status never gets 304, because its status changes without a new revision.
-pub(super) fn object(document: &Document, headers: &HeaderMap) -> Response {
-    let Some(tag) = tag(document) else { return Json(document).into_response() };
+pub(super) fn with_etag(document: &Document, headers: &HeaderMap) -> Response {
+    let Some(tag) = etag(document) else { return Json(document).into_response() };
     let is_cached = document.status.is_none()
         && headers.get_all(IF_NONE_MATCH).iter().any(|value| matches_etag(value, &tag));
     let mut response = match is_cached {
@@ -104,7 +104,7 @@ pub(super) fn object(document: &Document, headers: &HeaderMap) -> Response {
 }
 
 /// The ETag: the revision of the desired state.
-fn tag(document: &Document) -> Option<String> {
+fn etag(document: &Document) -> Option<String> {
     document.metadata.resource_version.map(|version| version.to_string())
 }
 
@@ -118,13 +118,13 @@ fn matches_etag(value: &HeaderValue, tag: &str) -> bool {
 }
 
 /// Responds to a write with `body`, and with the write's status and new ETag.
-pub(super) fn written(written: &WriteResponse, body: &impl Serialize) -> Response {
+pub(super) fn from_write(written: &WriteResponse, body: &impl Serialize) -> Response {
     let status = match written.outcome {
         WriteOutcome::Created => StatusCode::CREATED,
         WriteOutcome::Changed | WriteOutcome::Unchanged | WriteOutcome::Deleted => StatusCode::OK,
     };
     let mut response = (status, Json(body)).into_response();
-    if let Some(tag) = written.after.as_ref().and_then(tag) {
+    if let Some(tag) = written.after.as_ref().and_then(etag) {
         set_etag(&mut response, &tag);
     }
     response
@@ -136,7 +136,7 @@ fn set_etag(response: &mut Response, tag: &str) {
 }
 
 /// What `If-Match` and `If-None-Match` ask for (RFC 9110, 13.1).
-pub(super) fn precondition(headers: &HeaderMap) -> Result<Precondition, ApiError> {
+pub(super) fn parse_precondition(headers: &HeaderMap) -> Result<Precondition, ApiError> {
     let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or("").trim());
     let invalid = |header: &str, expected: &str| {
         let problem = Problem::new(Code::BadQuery, format!("`{header}` cannot be read"))

@@ -24,7 +24,7 @@ pub trait RolloutApi: Debug + Send + Sync {
         context: WriteContext,
     ) -> ApiResult<WriteResponse>;
 
-    async fn steer(
+    async fn control(
         &self,
         parent: ServiceName,
         steer: RolloutControl,
@@ -47,22 +47,23 @@ pub(super) async fn begin(
     mut context: WriteContext,
     body: JsonBody<RolloutRequest>,
 ) -> HandlerResult {
-    let parent = path::service(&namespace, &name)?;
+    let parent = path::parse_service(&namespace, &name)?;
     let Json(request) = body?;
     context.reason = context.reason.or_else(|| request.reason.clone());
     let written = api.begin(parent, request, context).await?;
-    Ok(response::written(&written, &written))
+    Ok(response::from_write(&written, &written))
 }
 
-pub(super) async fn steer(
+pub(super) async fn control(
     api: Backend,
     Path((namespace, segment)): Path<(String, String)>,
     context: WriteContext,
 ) -> HandlerResult {
-    let (name, verb) = path::action(&segment, &RolloutControl::ALL.map(RolloutControl::as_str))?;
-    let parent = path::service(&namespace, name)?;
+    let (name, verb) =
+        path::split_action(&segment, &RolloutControl::ALL.map(RolloutControl::as_str))?;
+    let parent = path::parse_service(&namespace, name)?;
     let steer = RolloutControl::ALL.into_iter().find(|steer| steer.as_str() == verb);
     let steer = steer.expect("`action` knows these verbs only");
-    let written = api.steer(parent, steer, context).await?;
-    Ok(response::written(&written, &written))
+    let written = api.control(parent, steer, context).await?;
+    Ok(response::from_write(&written, &written))
 }

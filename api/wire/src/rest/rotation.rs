@@ -15,7 +15,7 @@ use super::response::{ApiResult, HandlerResult, JsonBody, Principal};
 #[async_trait]
 pub trait RotationApi: Debug + Send + Sync {
     /// Takes one step in the rotation of a CA.
-    async fn rotate(
+    async fn rotate_ca(
         &self,
         request: RotationRequest,
         context: WriteContext,
@@ -26,14 +26,14 @@ pub trait RotationApi: Debug + Send + Sync {
 
 type Backend = State<Arc<dyn RotationApi>>;
 
-pub(super) async fn rotate(
+pub(super) async fn rotate_ca(
     api: Backend,
     caller: Principal,
     context: WriteContext,
     body: JsonBody<RotationRequest>,
 ) -> HandlerResult<Json<RotationStatus>> {
     caller.require_token("rotate keys")?;
-    Ok(Json(api.rotate(body?.0, context).await?))
+    Ok(Json(api.rotate_ca(body?.0, context).await?))
 }
 
 pub(super) async fn replace_seal_key(

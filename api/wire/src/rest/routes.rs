@@ -77,12 +77,12 @@ pub(super) fn routes() -> ApiRoutes {
     routes
 }
 
-fn read(path: &str, id: &str) -> ApiOperation {
+fn read_op(path: &str, id: &str) -> ApiOperation {
     ApiOperation::new(Method::GET, path, id)
 }
 
 /// An operation that takes `dryRun` and `reason`.
-fn write(method: Method, path: &str, id: &str) -> ApiOperation {
+fn write_op(method: Method, path: &str, id: &str) -> ApiOperation {
     ApiOperation::new(method, path, id).query::<WriteQuery>()
 }
 
@@ -97,18 +97,18 @@ fn kind_routes(routes: &mut ApiRoutes, kind: Kind) {
         (all.clone(), format!("{all}/{{name}}"))
     };
     let list = |path: &str, id: String| {
-        read(path, &id)
+        read_op(path, &id)
             .summary(format!("Lists or watches {plural}."))
             .query::<ListQuery>()
             .response::<DocumentList>(200)
-            .or_events(watch::EVENTS)
+            .or_events(watch::EVENTS_DOC)
     };
     routes.add(objects::list.layer(Extension(kind)), list(&all, format!("list{kind}")));
     if kind.is_namespaced() {
         let id = format!("listNamespaced{kind}");
         routes.add(objects::list.layer(Extension(kind)), list(&collection, id));
     }
-    let get = read(&one, &format!("get{kind}"))
+    let get = read_op(&one, &format!("get{kind}"))
         .summary(format!("Gets a {kind}, unless `If-None-Match` names its ETag."))
         .schema_response(200, object.clone())
         .empty_response(304);
@@ -116,13 +116,13 @@ fn kind_routes(routes: &mut ApiRoutes, kind: Kind) {
     if kind.is_writable() {
         let what =
             format!("Creates or replaces a {kind}; supports `If-Match` and `If-None-Match: *`.");
-        let put = write(Method::PUT, &one, &format!("put{kind}"))
+        let put = write_op(Method::PUT, &one, &format!("put{kind}"))
             .summary(what)
             .body(BodySchema::Schema(object))
             .response::<WriteResponse>(200)
             .response::<WriteResponse>(201);
         routes.add(objects::put.layer(Extension(kind)), put);
-        let delete = write(Method::DELETE, &one, &format!("delete{kind}"))
+        let delete = write_op(Method::DELETE, &one, &format!("delete{kind}"))
             .summary(format!("Deletes a {kind}; supports `If-Match`."))
             .response::<WriteResponse>(200);
         routes.add(objects::delete.layer(Extension(kind)), delete);
@@ -132,14 +132,14 @@ fn kind_routes(routes: &mut ApiRoutes, kind: Kind) {
 fn action_routes(routes: &mut ApiRoutes) {
     routes.add(
         admin::create_token,
-        write(Method::POST, "/api/v1/jointokens", "createJoinToken")
+        write_op(Method::POST, "/api/v1/jointokens", "createJoinToken")
             .summary("Issues a one-use join token.")
             .body(BodySchema::of::<JoinTokenRequest>())
             .response::<JoinTokenIssued>(201),
     );
     routes.add(
         traffic::cluster_action,
-        write(Method::POST, "/api/v1/clusters/{name}", "drainCluster")
+        write_op(Method::POST, "/api/v1/clusters/{name}", "drainCluster")
             .summary(
                 "`NAME:drain` moves a cluster's traffic elsewhere, `NAME:undrain` brings it back.",
             )
@@ -148,7 +148,7 @@ fn action_routes(routes: &mut ApiRoutes) {
     let service = "/api/v1/namespaces/{namespace}/services/{name}";
     routes.add(
         traffic::service_action,
-        write(Method::POST, service, "shiftService")
+        write_op(Method::POST, service, "shiftService")
             .summary("`NAME:shift` divides a service's traffic between backends by weight.")
             .body(BodySchema::of::<ShiftRequest>())
             .response::<ShiftResult>(200)
@@ -156,14 +156,14 @@ fn action_routes(routes: &mut ApiRoutes) {
     );
     // The same handler serves this action, which has another request and response.
     routes.document.add(
-        write(Method::POST, &format!("{service}:unshift"), "unshiftService")
+        write_op(Method::POST, &format!("{service}:unshift"), "unshiftService")
             .summary("Ends a shift, so that the service itself serves its calls again.")
             .body(BodySchema::of::<UnshiftRequest>())
             .response::<UnshiftResult>(200),
     );
     routes.add(
         objects::revision_action,
-        write(Method::POST, "/api/v1/revisions/{name}", "revertRevision")
+        write_op(Method::POST, "/api/v1/revisions/{name}", "revertRevision")
             .summary(
                 "`REVISION:revert` creates a revision with every object as it was then; \
                  `REVISION:undo` reverts only the changes of that revision.",
@@ -172,7 +172,7 @@ fn action_routes(routes: &mut ApiRoutes) {
     );
     routes.add(
         objects::history,
-        read("/api/v1/history", "getHistory")
+        read_op("/api/v1/history", "getHistory")
             .summary("Lists changes, newest first.")
             .query::<HistoryQuery>()
             .response::<History>(200),
@@ -182,13 +182,13 @@ fn action_routes(routes: &mut ApiRoutes) {
 fn status_routes(routes: &mut ApiRoutes) {
     routes.add(
         status::status,
-        read("/api/v1/status", "getStatus")
+        read_op("/api/v1/status", "getStatus")
             .summary("The state of the whole federation.")
             .response::<FederationStatus>(200),
     );
     routes.add(
         status::convergence,
-        read("/api/v1/convergence", "getConvergence")
+        read_op("/api/v1/convergence", "getConvergence")
             .summary("Shows which components serve a revision.")
             .query::<ConvergenceQuery>()
             .response::<Convergence>(200),
@@ -202,7 +202,7 @@ fn status_routes(routes: &mut ApiRoutes) {
     );
     routes.add(
         status::traffic,
-        read("/api/v1/traffic", "getTraffic")
+        read_op("/api/v1/traffic", "getTraffic")
             .summary(
                 "Current traffic: rates, errors, latencies, and the gateways that did not report.",
             )
@@ -211,7 +211,7 @@ fn status_routes(routes: &mut ApiRoutes) {
     );
     routes.add(
         status::traffic_history,
-        read("/api/v1/traffic/past", "getPastTraffic")
+        read_op("/api/v1/traffic/past", "getPastTraffic")
             .summary("Traffic of the last hours or weeks, from Prometheus.")
             .query::<TrafficHistoryQuery>()
             .response::<TrafficHistory>(200),
@@ -221,22 +221,22 @@ fn status_routes(routes: &mut ApiRoutes) {
 fn rollout_routes(routes: &mut ApiRoutes) {
     routes.add(
         rollouts::list,
-        read("/api/v1/rollouts", "listRollouts")
+        read_op("/api/v1/rollouts", "listRollouts")
             .summary("Lists rollouts with their progress, and why each is waiting or has ended.")
             .response::<Rollouts>(200),
     );
     let one = "/api/v1/namespaces/{namespace}/rollouts/{name}";
     routes.add(
         rollouts::begin,
-        write(Method::PUT, one, "beginRollout")
+        write_op(Method::PUT, one, "beginRollout")
             .summary("Starts moving a service's traffic to a backend, step by step.")
             .body(BodySchema::of::<RolloutRequest>())
             .response::<WriteResponse>(200)
             .response::<WriteResponse>(201),
     );
     routes.add(
-        rollouts::steer,
-        write(Method::POST, one, "steerRollout")
+        rollouts::control,
+        write_op(Method::POST, one, "steerRollout")
             .summary(
                 "`NAME:pause` and `NAME:resume` control a rollout; `NAME:stop` ends it with the \
                  original weights, and `NAME:keep` with the current ones.",
@@ -249,14 +249,14 @@ fn fault_routes(routes: &mut ApiRoutes) {
     let path = "/api/v1/namespaces/{namespace}/faults/{name}";
     routes.add(
         traffic::start_fault,
-        write(Method::PUT, path, "startFault")
+        write_op(Method::PUT, path, "startFault")
             .summary("Injects errors or delays into a share of a service's calls.")
             .body(BodySchema::of::<FaultRequest>())
             .response::<FaultsChanged>(200),
     );
     routes.add(
         traffic::stop_faults,
-        write(Method::DELETE, path, "stopFaults")
+        write_op(Method::DELETE, path, "stopFaults")
             .summary("Stops fault injection for a service.")
             .response::<FaultsChanged>(200),
     );
@@ -265,13 +265,13 @@ fn fault_routes(routes: &mut ApiRoutes) {
 fn admin_routes(routes: &mut ApiRoutes) {
     routes.add(
         admin::remove_member,
-        write(Method::DELETE, "/api/v1/members/{name}", "removeMember")
+        write_op(Method::DELETE, "/api/v1/members/{name}", "removeMember")
             .summary("Permanently removes a control plane node and frees its name.")
             .response::<MemberRemoved>(200),
     );
     routes.add(
-        admin::upgrade,
-        read("/api/v1/upgrade", "getUpgrade")
+        admin::upgrade_status,
+        read_op("/api/v1/upgrade", "getUpgrade")
             .summary(
                 "Shows whether a downgrade is still possible, and the format that each node reads.",
             )
@@ -279,7 +279,7 @@ fn admin_routes(routes: &mut ApiRoutes) {
     );
     routes.add(
         admin::finish_upgrade,
-        write(Method::POST, "/api/v1/upgrade/finish", "finishUpgrade")
+        write_op(Method::POST, "/api/v1/upgrade/finish", "finishUpgrade")
             .summary(
                 "Lets the nodes store this release's format, which makes a downgrade impossible.",
             )
@@ -287,7 +287,7 @@ fn admin_routes(routes: &mut ApiRoutes) {
     );
     routes.add(
         admin::replace_token,
-        write(Method::POST, "/api/v1/administrator/token", "replaceToken")
+        write_op(Method::POST, "/api/v1/administrator/token", "replaceToken")
             .summary("Replaces the administrator's token, which ends the old one and all sessions.")
             .body(BodySchema::of::<TokenReplacement>())
             .response::<TokenReplaced>(200),
@@ -303,20 +303,20 @@ fn admin_routes(routes: &mut ApiRoutes) {
 fn operation_routes(routes: &mut ApiRoutes) {
     routes.add(
         status::check,
-        read("/api/v1/check", "check")
+        read_op("/api/v1/check", "check")
             .summary("Lists problems and their fixes.")
             .response::<CheckReport>(200),
     );
     routes.add(
-        rotation::rotate,
-        write(Method::POST, "/api/v1/rotations", "rotateCa")
+        rotation::rotate_ca,
+        write_op(Method::POST, "/api/v1/rotations", "rotateCa")
             .summary("Advances a CA rotation by one step.")
             .body(BodySchema::of::<RotationRequest>())
             .response::<RotationStatus>(200),
     );
     routes.add(
         rotation::replace_seal_key,
-        write(Method::POST, "/api/v1/sealing-key", "replaceSealingKey")
+        write_op(Method::POST, "/api/v1/sealing-key", "replaceSealingKey")
             .summary("Seals the keys of all CAs with a new key; sessions of the web UI end.")
             .response::<SealKeyReplaced>(200),
     );
@@ -334,7 +334,7 @@ fn session_routes(routes: &mut ApiRoutes) {
     );
     routes.add(
         session::get,
-        read(path, "getSession")
+        read_op(path, "getSession")
             .summary("Returns the cookie's session.")
             .response::<BrowserSession>(200),
     );
@@ -355,56 +355,56 @@ fn session_routes(routes: &mut ApiRoutes) {
 fn view_routes(routes: &mut ApiRoutes) {
     routes.add(
         views::overview,
-        read("/api/v1/views/overview", "viewOverview")
+        read_op("/api/v1/views/overview", "viewOverview")
             .summary("Overall health, and current problems with their age.")
             .query::<overview::OverviewQuery>()
             .response::<Overview>(200),
     );
     routes.add(
         views::services,
-        read("/api/v1/views/services", "viewServices")
+        read_op("/api/v1/views/services", "viewServices")
             .summary("Services with their health, searched and sorted.")
             .query::<services::ServicesQuery>()
             .response::<ServicesView>(200),
     );
     routes.add(
         views::service,
-        read("/api/v1/views/namespaces/{namespace}/services/{name}", "viewService")
+        read_op("/api/v1/views/namespaces/{namespace}/services/{name}", "viewService")
             .summary("One service: its clusters, its traffic and its allowed callers.")
             .query::<service::ServicePageQuery>()
             .response::<ServicePage>(200),
     );
     routes.add(
         views::clusters,
-        read("/api/v1/views/clusters", "viewClusters")
+        read_op("/api/v1/views/clusters", "viewClusters")
             .summary("Clusters with their agents and gateways.")
             .query::<clusters::ClustersQuery>()
             .response::<Clusters>(200),
     );
     routes.add(
         views::cluster,
-        read("/api/v1/views/clusters/{name}", "viewCluster")
+        read_op("/api/v1/views/clusters/{name}", "viewCluster")
             .summary("One cluster in detail.")
             .query::<clusters::ClustersQuery>()
             .response::<ClusterPage>(200),
     );
     routes.add(
         views::topology,
-        read("/api/v1/views/topology", "viewTopology")
+        read_op("/api/v1/views/topology", "viewTopology")
             .summary("Clusters, their contents, and the calls between them.")
             .query::<topology::TopologyQuery>()
             .response::<Topology>(200),
     );
     routes.add(
         views::changes,
-        read("/api/v1/views/changes", "viewChanges")
+        read_op("/api/v1/views/changes", "viewChanges")
             .summary("The history with diffs, newest first.")
             .query::<changes::ChangesQuery>()
             .response::<ChangesView>(200),
     );
     routes.add(
         live::subscribe,
-        read("/api/v1/live", "followViews")
+        read_op("/api/v1/live", "followViews")
             .summary(
                 "Several views as server-sent events: `view` with `{view, data}` at once and at \
                  every change, `problem` with `{view, problem}`.",

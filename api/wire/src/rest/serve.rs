@@ -53,7 +53,7 @@ pub async fn serve(
         }
     }
     stop_accepting(&listener);
-    let late = || timeout(limits::REST_LAST_HANDSHAKES, listener.accept());
+    let late = || timeout(limits::REST_HANDSHAKE_GRACE, listener.accept());
     while let Ok(Ok((stream, address))) = late().await {
         server.spawn(stream, address);
     }
@@ -86,7 +86,7 @@ impl Authenticated {
 
 impl RestServer {
     fn spawn(&mut self, stream: TcpStream, address: SocketAddr) {
-        if !self.make_room() {
+        if !self.evict_if_full() {
             return tracing::debug!("all REST connections are in use by authenticated clients");
         }
         let acceptor = self.acceptor.clone();
@@ -102,7 +102,7 @@ impl RestServer {
 
     /// At the limit, closes the oldest connection that never authenticated, so that clients
     /// without a token cannot keep the others out.
-    fn make_room(&mut self) -> bool {
+    fn evict_if_full(&mut self) -> bool {
         if self.open.len() >= limits::GRPC_CONNECTIONS_MAX {
             self.open.retain(|(task, _)| !task.is_finished());
         }
@@ -123,16 +123,16 @@ struct RestConnection {
 
 impl RestConnection {
     async fn handle(self, stream: TcpStream, acceptor: Option<TlsAcceptor>) {
-        let Some(acceptor) = acceptor else { return self.exchange(stream).await };
+        let Some(acceptor) = acceptor else { return self.serve_http(stream).await };
         match self.with_deadline(limits::CONNECT_TIMEOUT, acceptor.accept(stream)).await {
-            Some(Ok(stream)) => self.exchange(stream).await,
+            Some(Ok(stream)) => self.serve_http(stream).await,
             Some(Err(error)) => tracing::debug!(%error, "TLS handshake of a REST client failed"),
             None => tracing::debug!("TLS handshake of a REST client took too long"),
         }
     }
 
-    async fn exchange<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(self, stream: S) {
-        let mut stream = BufReader::with_capacity(limits::REST_FIRST_BYTES, stream);
+    async fn serve_http<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(self, stream: S) {
+        let mut stream = BufReader::with_capacity(limits::REST_PEEK_BYTES, stream);
         match self.with_deadline(limits::HTTP_HEAD_TIMEOUT, stream.fill_buf()).await {
             Some(Ok(first)) if !first.is_empty() => {}
             Some(_) | None => return tracing::debug!("a REST connection brought no request"),
@@ -177,7 +177,7 @@ impl RestConnection {
     async fn with_deadline<T>(&self, limit: Duration, step: impl Future<Output = T>) -> Option<T> {
         let late = async {
             self.stop.cancelled().await;
-            tokio::time::sleep(limits::REST_LAST_REQUEST).await;
+            tokio::time::sleep(limits::REST_REQUEST_GRACE).await;
         };
         tokio::select! {
             step = timeout(limit, step) => step.ok(),

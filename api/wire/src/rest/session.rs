@@ -35,7 +35,7 @@ pub trait SessionApi: Debug + Send + Sync {
     fn has_state(&self) -> bool;
 
     /// Decodes a session cookie, if it is still valid.
-    fn session(&self, sealed: &str) -> Option<BrowserSession>;
+    fn decode_session(&self, sealed: &str) -> Option<BrowserSession>;
 
     fn sign_in(&self, proof: &SignIn, from: IpAddr) -> ApiResult<NewSession>;
 
@@ -43,7 +43,7 @@ pub trait SessionApi: Debug + Send + Sync {
     async fn sign_out(&self, session: &BrowserSession) -> ApiResult<()>;
 
     /// Resolves when the session is signed out on any node.
-    async fn signed_out(&self, session: &BrowserSession);
+    async fn wait_for_sign_out(&self, session: &BrowserSession);
 
     /// A one-use code that signs in as the actor.
     fn create_code(&self, actor: String) -> ApiResult<SignInCode>;
@@ -116,10 +116,10 @@ fn is_own_origin(headers: &HeaderMap, uri: &Uri) -> bool {
 
 /// Resolves when the caller's session expires or is signed out, so that no stream outlives it. The
 /// client then reconnects and learns that it must sign in.
-pub(super) async fn ended(api: Arc<dyn SessionApi>, caller: Principal) {
+pub(super) async fn wait_for_end(api: Arc<dyn SessionApi>, caller: Principal) {
     let AuthMethod::Session(session) = caller.auth else { return std::future::pending().await };
     let expires_in = now().age(session.expires_at);
-    tokio::time::timeout(expires_in, api.signed_out(&session)).await.unwrap_or_default();
+    tokio::time::timeout(expires_in, api.wait_for_sign_out(&session)).await.unwrap_or_default();
 }
 
 pub(super) async fn sign_in(
@@ -136,7 +136,7 @@ pub(super) async fn sign_in(
         return Err(ApiError(Problem::new(Code::CrossSite, detail)));
     }
     let opened = api.sign_in(&body?.0, peer.address)?;
-    let value = cookie_text(&opened.sealed, limits::SESSION_TTL.as_secs(), peer);
+    let value = set_cookie_value(&opened.sealed, limits::SESSION_TTL.as_secs(), peer);
     let mut response = Json(opened.session).into_response();
     let value = HeaderValue::from_str(&value).expect("base64 is valid in a header");
     response.headers_mut().insert(SET_COOKIE, value);
@@ -173,7 +173,7 @@ pub(super) async fn sign_out(
         Ok(()) => StatusCode::NO_CONTENT.into_response(),
         Err(problem) => ApiError(problem).into_response(),
     };
-    let value = HeaderValue::from_str(&cookie_text("", 0, peer)).expect("plain text");
+    let value = HeaderValue::from_str(&set_cookie_value("", 0, peer)).expect("plain text");
     response.headers_mut().insert(SET_COOKIE, value);
     response
 }
@@ -190,7 +190,7 @@ pub(super) async fn create_code(
 
 /// Omits `Secure` on a plain connection, which is on loopback, because browsers would drop the
 /// cookie.
-fn cookie_text(sealed: &str, seconds: u64, peer: RestPeer) -> String {
+fn set_cookie_value(sealed: &str, seconds: u64, peer: RestPeer) -> String {
     let secure = if peer.is_encrypted { "; Secure" } else { "" };
     format!("{COOKIE_NAME}={sealed}; HttpOnly; SameSite=Strict; Path=/; Max-Age={seconds}{secure}")
 }

@@ -23,7 +23,7 @@ use crate::diff;
 /// The actions that steer traffic.
 #[async_trait]
 pub trait TrafficApi: Debug + Send + Sync {
-    async fn drain(
+    async fn set_drained(
         &self,
         cluster: ClusterName,
         drained: bool,
@@ -71,9 +71,9 @@ pub(super) async fn cluster_action(
     Path(segment): Path<String>,
     context: WriteContext,
 ) -> HandlerResult<Json<DrainResult>> {
-    let (name, verb) = path::action(&segment, &["drain", "undrain"])?;
-    let cluster = path::name(name)?;
-    Ok(Json(api.drain(cluster, verb == "drain", context).await?))
+    let (name, verb) = path::split_action(&segment, &["drain", "undrain"])?;
+    let cluster = path::parse_name(name)?;
+    Ok(Json(api.set_drained(cluster, verb == "drain", context).await?))
 }
 
 pub(super) async fn service_action(
@@ -82,8 +82,8 @@ pub(super) async fn service_action(
     mut context: WriteContext,
     request: Request,
 ) -> HandlerResult {
-    let (name, verb) = path::action(&segment, &["shift", "unshift"])?;
-    let service = path::service(&namespace, name)?;
+    let (name, verb) = path::split_action(&segment, &["shift", "unshift"])?;
+    let service = path::parse_service(&namespace, name)?;
     if verb == "unshift" {
         let Json(request) = Json::<UnshiftRequest>::from_request(request, &()).await?;
         let command = command::unshift(&service, request.header, context.reason.as_deref());
@@ -100,7 +100,7 @@ pub(super) async fn service_action(
     let command = command::shift(&service, weights, header.as_ref(), context.reason.as_deref());
     let written = api.shift(service, request, context).await?;
     let shifted = ShiftResult { diff: diff_of(&written), written, command };
-    Ok(response::written(&shifted.written, &shifted))
+    Ok(response::from_write(&shifted.written, &shifted))
 }
 
 pub(super) async fn start_fault(
@@ -109,7 +109,7 @@ pub(super) async fn start_fault(
     context: WriteContext,
     body: JsonBody<FaultRequest>,
 ) -> HandlerResult<Json<FaultsChanged>> {
-    let service = path::service(&namespace, &name)?;
+    let service = path::parse_service(&namespace, &name)?;
     let Json(request) = body?;
     let command = command::start_fault(&service, &request, context.reason.as_deref());
     Ok(faults_changed(api.set_fault(service, Some(request), context).await?, command))
@@ -120,7 +120,7 @@ pub(super) async fn stop_faults(
     Path((namespace, name)): Path<(String, String)>,
     context: WriteContext,
 ) -> HandlerResult<Json<FaultsChanged>> {
-    let service = path::service(&namespace, &name)?;
+    let service = path::parse_service(&namespace, &name)?;
     let command = command::stop_faults(&service, context.reason.as_deref());
     Ok(faults_changed(api.set_fault(service, None, context).await?, command))
 }

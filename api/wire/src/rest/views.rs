@@ -29,7 +29,7 @@ pub trait ViewApi: Debug + Send + Sync {
     async fn view(self: Arc<Self>, query: ViewQuery) -> ApiResult<Arc<RenderedView>>;
 
     /// Streams each view immediately and whenever it changes.
-    fn live(self: Arc<Self>, topics: Vec<Topic>) -> ApiResult<BoxStream<'static, LiveEvent>>;
+    fn subscribe(self: Arc<Self>, topics: Vec<Topic>) -> ApiResult<BoxStream<'static, LiveEvent>>;
 }
 
 /// A subscribed view, with the name by which the client requested it.
@@ -68,13 +68,13 @@ impl RenderedView {
         *self.fingerprint.get_or_init(|| {
             let value: Value = serde_json::from_slice(&self.json).unwrap_or_default();
             let mut hasher = DefaultHasher::new();
-            hash(&value, &mut hasher);
+            hash_without_ages(&value, &mut hasher);
             hasher.finish()
         })
     }
 }
 
-fn hash(value: &Value, hasher: &mut DefaultHasher) {
+fn hash_without_ages(value: &Value, hasher: &mut DefaultHasher) {
     match value {
         Value::Null => 0_u8.hash(hasher),
         Value::Bool(value) => value.hash(hasher),
@@ -82,13 +82,13 @@ fn hash(value: &Value, hasher: &mut DefaultHasher) {
         Value::String(text) => text.hash(hasher),
         Value::Array(items) => {
             items.len().hash(hasher);
-            items.iter().for_each(|item| hash(item, hasher));
+            items.iter().for_each(|item| hash_without_ages(item, hasher));
         }
         Value::Object(fields) => {
             let is_age = |name: &str| matches!(name, "ageMs" | "sinceMs" | "endAgeMs" | "silentMs");
             for (name, value) in fields.iter().filter(|(name, _)| !is_age(name)) {
                 name.hash(hasher);
-                hash(value, hasher);
+                hash_without_ages(value, hasher);
             }
         }
     }
@@ -120,7 +120,7 @@ pub(super) async fn service(
     Path((namespace, name)): Path<(String, String)>,
     StrictQuery(query): StrictQuery<service::ServicePageQuery>,
 ) -> HandlerResult {
-    respond(api, ViewQuery::Service(path::service(&namespace, &name)?, query)).await
+    respond(api, ViewQuery::Service(path::parse_service(&namespace, &name)?, query)).await
 }
 
 pub(super) async fn clusters(
@@ -135,7 +135,7 @@ pub(super) async fn cluster(
     Path(name): Path<String>,
     StrictQuery(query): StrictQuery<clusters::ClustersQuery>,
 ) -> HandlerResult {
-    respond(api, ViewQuery::Cluster(path::name(&name)?, query)).await
+    respond(api, ViewQuery::Cluster(path::parse_name(&name)?, query)).await
 }
 
 pub(super) async fn topology(
@@ -166,12 +166,12 @@ pub(super) fn parse(text: &str) -> Result<ViewQuery, Problem> {
         ["overview"] => query::parse(&uri).map(ViewQuery::Overview),
         ["services"] => query::parse(&uri).map(ViewQuery::Services),
         ["namespaces", namespace, "services", name] => {
-            let service = path::service(namespace, name)?;
+            let service = path::parse_service(namespace, name)?;
             query::parse(&uri).map(|query| ViewQuery::Service(service, query))
         }
         ["clusters"] => query::parse(&uri).map(ViewQuery::Clusters),
         ["clusters", name] => {
-            let name = path::name(name)?;
+            let name = path::parse_name(name)?;
             query::parse(&uri).map(|query| ViewQuery::Cluster(name, query))
         }
         ["topology"] => query::parse(&uri).map(ViewQuery::Topology),

@@ -15,8 +15,8 @@ use rialto_types::id::Revision;
 use super::response::ApiResult;
 
 /// The stream's OpenAPI description.
-pub(super) const EVENTS: &str = "With `watch=true`. `put` carries an object and `delete` the key \
-     of a deleted one; rapid changes to one object are coalesced into the last. `bookmark` \
+pub(super) const EVENTS_DOC: &str = "With `watch=true`. `put` carries an object and `delete` the \
+     key of a deleted one; rapid changes to one object are coalesced into the last. `bookmark` \
      carries a revision, which is also its `id`: everything up to it has been sent, so a client \
      can resume there with `Last-Event-ID` or `since`. `reset` means that the requested revision \
      is no longer available and that the whole list follows. Without a position, the whole list \

@@ -80,7 +80,7 @@ impl WebUi {
         let path = request.uri().path();
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         if !is_read || path == "/api" || path.starts_with("/api/") {
-            return unknown(path, "the paths are listed in /api/openapi.json");
+            return not_found(path, "the paths are listed in /api/openapi.json");
         }
         if self.files.is_empty() {
             return (StatusCode::NOT_FOUND, NOT_BUILT).into_response();
@@ -88,17 +88,17 @@ impl WebUi {
         let name = path.trim_start_matches('/');
         let is_file = name.rsplit('/').next().is_some_and(|last| last.contains('.'));
         match (self.files.get(name), self.files.get(INDEX)) {
-            (Some(bytes), _) if name != INDEX => self.file(name, bytes, request.headers()),
-            (_, Some(index)) if name == INDEX || !is_file => document(index),
-            _ => unknown(path, "the web UI has no such file; open `/`"),
+            (Some(bytes), _) if name != INDEX => self.serve_file(name, bytes, request.headers()),
+            (_, Some(index)) if name == INDEX || !is_file => serve_index(index),
+            _ => not_found(path, "the web UI has no such file; open `/`"),
         }
     }
 
-    fn file(&self, name: &str, bytes: &Bytes, headers: &HeaderMap) -> Response {
+    fn serve_file(&self, name: &str, bytes: &Bytes, headers: &HeaderMap) -> Response {
         let variant = ["br", "gzip"].into_iter().find_map(|encoding| {
             let ending = if encoding == "gzip" { "gz" } else { encoding };
             let variant = self.files.get(&format!("{name}.{ending}"))?;
-            accepts(headers, encoding).then_some((encoding, variant))
+            accepts_encoding(headers, encoding).then_some((encoding, variant))
         });
         let body = variant.map_or(bytes, |(_, variant)| variant).clone();
         let mut response = Response::new(Body::from(body));
@@ -117,13 +117,13 @@ impl WebUi {
     }
 }
 
-fn unknown(path: &str, hint: &str) -> Response {
+fn not_found(path: &str, hint: &str) -> Response {
     let detail = format!("`{path}` is not a path of this API");
     ApiError(Problem::new(Code::PathUnknown, detail).with_hint(hint)).into_response()
 }
 
 /// Serves `index.html` with a fresh nonce, so that injected scripts do not run.
-fn document(index: &Bytes) -> Response {
+fn serve_index(index: &Bytes) -> Response {
     let mut random = [0; 16];
     if aws_lc_rs::rand::fill(&mut random).is_err() {
         let problem = Problem::new(Code::Internal, "the system gives no random bytes");
@@ -146,7 +146,7 @@ fn document(index: &Bytes) -> Response {
 }
 
 /// Whether `Accept-Encoding` takes an encoding (RFC 9110, 12.5.3); a weight of 0 means no.
-fn accepts(headers: &HeaderMap, encoding: &str) -> bool {
+fn accepts_encoding(headers: &HeaderMap, encoding: &str) -> bool {
     let values = headers.get_all(ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
     values.flat_map(|value| value.split(',')).any(|part| {
         let mut parameters = part.split(';').map(str::trim);

@@ -37,8 +37,8 @@ pub struct JoinedComponent {
     pub advertise: Option<SocketAddr>,
     pub advertise_tcp: Option<SocketAddr>,
     /// The status of the two subscriptions.
-    pub snapshot: watch::Sender<SubscriptionStatus>,
-    pub agent: watch::Sender<bool>,
+    pub snapshot_status: watch::Sender<SubscriptionStatus>,
+    pub agent_connected: watch::Sender<bool>,
 }
 
 impl JoinedComponent {
@@ -58,13 +58,13 @@ impl JoinedComponent {
         // The channel connects lazily and moves to the next address after each failure.
         let local = transport::connect(contacts.agent.iter().cloned().collect(), &identity, agent);
         let link = AgentLink::default();
-        let moving = rediscover(link.clone(), self.snapshot.subscribe(), bridges.clone());
+        let moving = rediscover(link.clone(), self.snapshot_status.subscribe(), bridges.clone());
         tasks.spawn(moving.map(|()| "control plane discovery"));
         let rejoining = rejoin(link.clone(), self.bootstrap, identity.clone(), dir.clone());
         tasks.spawn(rejoining.map(|()| "the replacement of an untrusted certificate"));
         let snapshot =
             Config { bridges: bridges.clone(), dir: data_dir.clone(), agent: link.clone() };
-        let snapshots = watch_snapshot(snapshot, receiver.clone(), self.snapshot);
+        let snapshots = watch_snapshot(snapshot, receiver.clone(), self.snapshot_status);
         tasks.spawn(snapshots.map(|()| "the snapshot subscription"));
         let table = TableConfig {
             channel: local.clone(),
@@ -74,7 +74,7 @@ impl JoinedComponent {
             advertise_tcp: self.advertise_tcp,
             link,
         };
-        let tables = watch_table(table, restored, receiver.clone(), self.agent);
+        let tables = watch_table(table, restored, receiver.clone(), self.agent_connected);
         tasks.spawn(tables.map(|()| "the local table's subscription"));
         tasks.spawn(async move {
             let issue = |csr| enroll::renew_at_agent(local.clone(), csr);
@@ -97,7 +97,7 @@ async fn rediscover(
         let heartbeat = heartbeats.borrow_and_update().clone();
         if !snapshot.borrow().connected {
             bridges.set_addresses(&heartbeat.bridges);
-            bridges.identity().expect_trust(&heartbeat.trust);
+            bridges.identity().set_expected_trust(&heartbeat.trust);
         }
     }
 }
@@ -115,7 +115,7 @@ async fn rejoin(link: AgentLink, source: BootstrapSource, identity: Identity, di
         }
         let enrolled = tokio::select! {
             enrolled = enroll::bootstrap(&source, role, &id) => enrolled,
-            () = link.reconnected() => continue,
+            () = link.wait_connected() => continue,
         };
         match enrolled {
             Ok(enrolled) if is_other_ca(&identity, &enrolled) => {
@@ -131,5 +131,5 @@ async fn rejoin(link: AgentLink, source: BootstrapSource, identity: Identity, di
 
 fn is_other_ca(identity: &Identity, enrolled: &enroll::Enrolled) -> bool {
     let current = identity.bundle();
-    *enrolled.svid.id() == identity.id() && current.updated(enrolled.bundle.clone()) != *current
+    *enrolled.svid.id() == identity.id() && current.merged_with(enrolled.bundle.clone()) != *current
 }

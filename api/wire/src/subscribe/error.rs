@@ -3,7 +3,7 @@
 use rialto_types::error::{Chain, Problem};
 use tokio::sync::mpsc::error::SendError;
 
-use crate::grpc::{MessageError, status_problem};
+use crate::grpc::{MessageError, status_to_problem};
 use crate::limits;
 
 #[derive(Debug, thiserror::Error)]
@@ -28,7 +28,7 @@ pub(super) enum SubscriptionError {
 
 impl From<tonic::Status> for SubscriptionError {
     fn from(status: tonic::Status) -> Self {
-        Self::Failed(status_problem(&status).into())
+        Self::Failed(status_to_problem(&status).into())
     }
 }
 

@@ -16,8 +16,8 @@ use super::disk::{DiskCache, Error};
 use crate::digest::sha256;
 use crate::limits::SNAPSHOT_JOURNAL_BYTES_MIN;
 
-const LENGTH: usize = 4;
-const HASH: usize = 32;
+const LENGTH_BYTES: usize = 4;
+const HASH_BYTES: usize = 32;
 
 /// Appends deltas, and rewrites the base once they add up to its size.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub(super) struct Journal {
 #[derive(Debug)]
 struct JournalFile {
     file: File,
-    hash: [u8; HASH],
+    hash: [u8; HASH_BYTES],
     bytes: usize,
     bytes_max: usize,
 }
@@ -54,7 +54,7 @@ impl Journal {
         let more = std::fs::read(&self.path).unwrap_or_default();
         let documents = self.disk.load().into_iter();
         let contents =
-            |base: Vec<u8>| JournalContents { deltas: deltas(&more, sha256(&base)), base };
+            |base: Vec<u8>| JournalContents { deltas: parse_deltas(&more, sha256(&base)), base };
         documents.map(contents).collect()
     }
 
@@ -94,7 +94,7 @@ impl Journal {
 
 impl JournalFile {
     fn append(&mut self, delta: &[u8]) -> std::io::Result<()> {
-        self.hash = chained(&self.hash, delta);
+        self.hash = chain_hash(&self.hash, delta);
         let length = u32::try_from(delta.len()).map_err(std::io::Error::other)?;
         let frame = [&length.to_le_bytes()[..], &self.hash, delta].concat();
         self.bytes += frame.len();
@@ -103,17 +103,17 @@ impl JournalFile {
     }
 }
 
-fn chained(before: &[u8; HASH], delta: &[u8]) -> [u8; HASH] {
+fn chain_hash(before: &[u8; HASH_BYTES], delta: &[u8]) -> [u8; HASH_BYTES] {
     sha256(&[&before[..], delta].concat())
 }
 
 /// The deltas that follow the document of this hash without a gap.
-fn deltas(mut more: &[u8], mut hash: [u8; HASH]) -> Vec<Vec<u8>> {
+fn parse_deltas(mut more: &[u8], mut hash: [u8; HASH_BYTES]) -> Vec<Vec<u8>> {
     let mut deltas = Vec::new();
-    while let Some((length, rest)) = more.split_first_chunk::<LENGTH>()
-        && let Some((stated, rest)) = rest.split_first_chunk::<HASH>()
+    while let Some((length, rest)) = more.split_first_chunk::<LENGTH_BYTES>()
+        && let Some((stated, rest)) = rest.split_first_chunk::<HASH_BYTES>()
         && let Some((delta, rest)) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)
-        && chained(&hash, delta) == *stated
+        && chain_hash(&hash, delta) == *stated
     {
         deltas.push(delta.to_vec());
         (more, hash) = (rest, *stated);

@@ -143,7 +143,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         channel: Channel,
         assembly: &mut Assembler,
     ) -> Result<Infallible, SubscriptionError> {
-        let (sender, mut incoming) = open(channel, assembly).await?;
+        let (sender, mut incoming) = open_stream(channel, assembly).await?;
         let mut beat = HeartbeatTimer::default();
         let mut takes_traffic = false;
         let mut bridge_reads = Format::FIRST;
@@ -192,7 +192,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
     }
 
     fn heartbeat(&self) -> Heartbeat {
-        let trust = self.bridges.identity().trust();
+        let trust = self.bridges.identity().trust_digest();
         let agent_lost = self.agent.is_lost();
         Heartbeat { trust, agent_lost, ..Heartbeat::default() }
     }
@@ -215,7 +215,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         let revision = delta.revision;
         let reason = match assembly.receive(delta) {
             Ok(None) => return Ok(()),
-            Ok(Some(assembled)) => match self.serve(assembled, assembly).await {
+            Ok(Some(assembled)) => match self.apply_and_persist(assembled, assembly).await {
                 Ok(()) => {
                     self.backoff.reset();
                     let revision = assembly.revision();
@@ -232,7 +232,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         send(sender, ToBridge::Refused(refused)).await
     }
 
-    async fn serve(
+    async fn apply_and_persist(
         &mut self,
         assembled: AssembledSnapshot,
         assembly: &Assembler,
@@ -264,7 +264,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
 
     async fn handle_heartbeat(&self, heartbeat: &Heartbeat, assembly: &Assembler) {
         self.bridges.set_addresses(&heartbeat.bridges);
-        self.bridges.identity().expect_trust(&heartbeat.trust);
+        self.bridges.identity().set_expected_trust(&heartbeat.trust);
         let is_served = self.state.borrow().revision == Some(assembly.revision());
         if is_served && self.bridges.identity().disk_errors().has(SNAPSHOT) {
             // After a failure the journal rewrites the base and ignores the delta.
@@ -302,7 +302,10 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
 type SnapshotStream = (mpsc::Sender<SubscriberMessage>, Streaming<BridgeMessage>);
 
 /// Opens the stream and announces the current entries.
-async fn open(channel: Channel, assembly: &Assembler) -> Result<SnapshotStream, SubscriptionError> {
+async fn open_stream(
+    channel: Channel,
+    assembly: &Assembler,
+) -> Result<SnapshotStream, SubscriptionError> {
     let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
     let addresses = assembly.snapshot().assigned_addresses();
     let hello = SubscriberHello {
@@ -318,7 +321,9 @@ async fn open(channel: Channel, assembly: &Assembler) -> Result<SnapshotStream, 
         .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
     match client.subscribe(ReceiverStream::new(outgoing)).await {
         Ok(response) => Ok((sender, response.into_inner())),
-        Err(status) => Err(SubscriptionError::Refused(crate::grpc::status_problem(&status).into())),
+        Err(status) => {
+            Err(SubscriptionError::Refused(crate::grpc::status_to_problem(&status).into()))
+        }
     }
 }
 

@@ -57,7 +57,7 @@ impl AgentLink {
         self.down_since.borrow().is_some_and(|since| since.elapsed() >= limits::AGENT_LOST_AFTER)
     }
 
-    pub(super) async fn reconnected(&self) {
+    pub(super) async fn wait_connected(&self) {
         // Cannot fail, because `self` holds the sender.
         let _ = self.down_since.subscribe().wait_for(Option::is_none).await;
     }
@@ -150,7 +150,7 @@ async fn persist(
     while tables.changed().await.is_ok() {
         let Some(table) = tables.borrow_and_update().clone() else { continue };
         let disk = disk.clone();
-        let store = move || disk.store(&Table::of(&table.without_usage()).encode_to_vec());
+        let store = move || disk.store(&Table::from_table(&table.without_usage()).encode_to_vec());
         let stored = tokio::task::spawn_blocking(store).await.unwrap_or(Ok(()));
         errors.record("local table", &stored);
         if stored.is_err() {
@@ -208,7 +208,7 @@ impl<R: ConfigHandler> TableSession<'_, R> {
         loop {
             let message = tokio::select! {
                 message = incoming.message() => message,
-                found = next(&mut findings) => {
+                found = next_findings(&mut findings) => {
                     reporter.findings = found;
                     reporter.report(&sender).await?;
                     continue;
@@ -261,7 +261,7 @@ impl<R: ConfigHandler> TableSession<'_, R> {
 }
 
 /// Waits for new findings. Never resolves for a component that has none.
-async fn next(findings: &mut Option<watch::Receiver<Vec<Finding>>>) -> Vec<Finding> {
+async fn next_findings(findings: &mut Option<watch::Receiver<Vec<Finding>>>) -> Vec<Finding> {
     if let Some(findings) = findings
         && findings.changed().await.is_ok()
     {

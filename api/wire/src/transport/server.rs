@@ -45,11 +45,12 @@ pub async fn serve(
         identity,
         expected: clients.expected().clone(),
         routes: routes.prepare(),
-        anonymous: Arc::new(Semaphore::new(limits::ANONYMOUS_CONNECTIONS_MAX)),
+        anonymous_permits: Arc::new(Semaphore::new(limits::ANONYMOUS_CONNECTIONS_MAX)),
         shutdown: shutdown.clone(),
     };
     let accept = || async { listener.accept().await.map(|(stream, _)| stream) };
-    run(accept, |stream, handshake| server.clone().serve(stream, handshake), shutdown).await;
+    accept_loop(accept, |stream, handshake| server.clone().serve(stream, handshake), shutdown)
+        .await;
 }
 
 /// Serves `routes` on a Unix socket, each request with the [`PeerUser`] that sent it.
@@ -69,7 +70,7 @@ pub async fn serve_local(listener: UnixListener, routes: Routes, shutdown: Cance
             }
         }
     };
-    run(accept, handle, shutdown.clone()).await;
+    accept_loop(accept, handle, shutdown.clone()).await;
 }
 
 /// Binds an address without listening, so connections to it are still refused.
@@ -93,7 +94,7 @@ pub fn bind_local(path: &Path) -> io::Result<UnixListener> {
 }
 
 /// Accepts connections within the limits and owns their tasks.
-async fn run<S, A, AF, H, HF>(accept: A, handle: H, shutdown: CancellationToken)
+async fn accept_loop<S, A, AF, H, HF>(accept: A, handle: H, shutdown: CancellationToken)
 where
     A: Fn() -> AF,
     AF: Future<Output = io::Result<S>>,
@@ -149,7 +150,7 @@ struct TlsServer {
     identity: Identity,
     expected: ExpectedPeer,
     routes: Routes,
-    anonymous: Arc<Semaphore>,
+    anonymous_permits: Arc<Semaphore>,
     shutdown: CancellationToken,
 }
 
@@ -181,11 +182,11 @@ impl TlsServer {
             Err(_) if chain.is_empty() => PeerIdentity(None),
             Err(error) => return self.identity.count_refusal(error.reason()),
         };
-        let permit = chain.is_empty().then(|| self.anonymous.clone().try_acquire_owned());
+        let permit = chain.is_empty().then(|| self.anonymous_permits.clone().try_acquire_owned());
         let Ok(_permit) = permit.transpose() else {
             return self.identity.count_refusal("too_many_anonymous");
         };
-        let distrusted = trust_lost(self.identity, chain, self.expected);
+        let distrusted = wait_for_trust_loss(self.identity, chain, self.expected);
         serve_http(stream, peer, self.routes, distrusted, self.shutdown).await;
     }
 
@@ -202,7 +203,7 @@ impl TlsServer {
 
 /// Resolves when `chain` is no longer trusted, or when an anonymous connection reaches its time
 /// limit.
-async fn trust_lost(
+async fn wait_for_trust_loss(
     identity: Identity,
     chain: Vec<CertificateDer<'static>>,
     expected: ExpectedPeer,
@@ -223,13 +224,13 @@ async fn trust_lost(
                     return std::future::pending().await;
                 }
             }
-            () = tokio::time::sleep(until(not_after.plus(identity.grace()), now)) => {}
+            () = tokio::time::sleep(time_until_expiry(not_after.plus(identity.grace()), now)) => {}
         }
     }
 }
 
 /// A certificate is valid through the whole second of `not_after`.
-fn until(not_after: Timestamp, now: Timestamp) -> Duration {
+fn time_until_expiry(not_after: Timestamp, now: Timestamp) -> Duration {
     now.age(not_after) + Duration::from_secs(1)
 }
 

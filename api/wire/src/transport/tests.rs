@@ -88,8 +88,8 @@ async fn an_open_connection_survives_rotation_and_closes_when_trust_is_revoked()
     assert_eq!(who(&open).await.as_deref(), Ok(AGENT));
 
     let next = "spiffe://west.rialto/rialto/agent/a2";
-    identity.rotate(world.svid(next));
-    server.identity.rotate(world.svid(MEMBER));
+    identity.set_svid(world.svid(next));
+    server.identity.set_svid(world.svid(MEMBER));
     assert_eq!(who(&open).await.as_deref(), Ok(AGENT), "the open connection goes on");
     let new = connect(server.addresses(), &identity, expected_member());
     assert_eq!(who(&new).await.as_deref(), Ok(next), "a new one presents the new certificate");

@@ -24,8 +24,9 @@ fn a_server_url_may_have_a_path_but_no_credentials() {
 
 #[test]
 fn headers_are_read_from_the_lines_of_a_file() {
-    let read =
-        headers("# for Mimir\r\nX-Scope-OrgID: books\r\n\r\nno header\nAuthorization: Basic eA==");
+    let read = parse_headers(
+        "# for Mimir\r\nX-Scope-OrgID: books\r\n\r\nno header\nAuthorization: Basic eA==",
+    );
     assert_eq!(read.len(), 2);
     assert_eq!(read["x-scope-orgid"], "books");
     assert_eq!(read["authorization"], "Basic eA==");

@@ -66,7 +66,7 @@ impl MemoryDisk {
         self.lock().fails_next_sync = true;
     }
 
-    pub(in crate::raft) fn syncs(&self) -> u64 {
+    pub(in crate::raft) fn sync_count(&self) -> u64 {
         self.lock().syncs
     }
 

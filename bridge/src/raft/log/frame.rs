@@ -13,7 +13,7 @@
 
 /// The unit of atomic disk writes.
 pub(super) const SECTOR: usize = 512;
-pub(super) const HEADER: usize = 28;
+pub(super) const HEADER_BYTES: usize = 28;
 
 const MAGIC: [u8; 4] = *b"RFRM";
 const END_MARK: [u8; 4] = *b"DONE";
@@ -40,13 +40,13 @@ pub(super) enum FrameRead<'a> {
 
 /// Bytes on disk of a frame with a payload of this length.
 pub(super) fn size(payload: usize) -> usize {
-    (HEADER + payload + END_MARK.len()).next_multiple_of(SECTOR)
+    (HEADER_BYTES + payload + END_MARK.len()).next_multiple_of(SECTOR)
 }
 
 pub(super) fn encode(sequence: u64, payload: &[u8]) -> Vec<u8> {
     let mut frame = vec![0; size(payload.len())];
-    frame[HEADER..HEADER + payload.len()].copy_from_slice(payload);
-    let end = HEADER + payload.len();
+    frame[HEADER_BYTES..HEADER_BYTES + payload.len()].copy_from_slice(payload);
+    let end = HEADER_BYTES + payload.len();
     frame[end..end + END_MARK.len()].copy_from_slice(&END_MARK);
     frame[0..4].copy_from_slice(&MAGIC);
     let flags = if has_zero_sector(&frame[..end + END_MARK.len()]) { FLAG_ZERO_SECTOR } else { 0 };
@@ -69,14 +69,14 @@ pub(super) fn read(segment: &[u8], position: usize, sequence: u64) -> FrameRead<
     let Some(header) = FrameHeader::parse(rest) else {
         return classify_bad_header(rest, position, sequence);
     };
-    let end = HEADER + header.length;
+    let end = HEADER_BYTES + header.length;
     if size(header.length) > rest.len() {
         return FrameRead::Damaged {
             offset: position,
             what: "a record reaches beyond its segment",
         };
     }
-    let payload = &rest[HEADER..end];
+    let payload = &rest[HEADER_BYTES..end];
     let next = size(header.length);
     if crc32fast::hash(payload) == header.payload_crc {
         if header.sequence != sequence {
@@ -104,8 +104,8 @@ fn classify_bad_header(rest: &[u8], position: usize, sequence: u64) -> FrameRead
     if has_later_frame(&rest[SECTOR..], sequence) {
         return FrameRead::Damaged { offset: position, what: "the header of a record is damaged" };
     }
-    let first_sector_missing = is_zero(&rest[..HEADER]);
-    let cut_inside_header = is_zero(&rest[HEADER..]);
+    let first_sector_missing = is_zero(&rest[..HEADER_BYTES]);
+    let cut_inside_header = is_zero(&rest[HEADER_BYTES..]);
     if first_sector_missing || cut_inside_header {
         return FrameRead::Torn;
     }
@@ -116,7 +116,7 @@ fn classify_bad_header(rest: &[u8], position: usize, sequence: u64) -> FrameRead
 fn has_later_frame(rest: &[u8], sequence: u64) -> bool {
     rest.chunks(SECTOR).enumerate().any(|(index, sector)| {
         let Some(header) = FrameHeader::parse(sector) else { return false };
-        let start = index * SECTOR + HEADER;
+        let start = index * SECTOR + HEADER_BYTES;
         header.sequence > sequence
             && rest
                 .get(start..start + header.length)
@@ -142,7 +142,7 @@ struct FrameHeader {
 
 impl FrameHeader {
     fn parse(bytes: &[u8]) -> Option<FrameHeader> {
-        let header = bytes.first_chunk::<HEADER>()?;
+        let header = bytes.first_chunk::<HEADER_BYTES>()?;
         let number = |at: usize| {
             u32::from_le_bytes([header[at], header[at + 1], header[at + 2], header[at + 3]])
         };

@@ -28,7 +28,7 @@ pub(in crate::raft) struct SnapshotMark {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(in crate::raft) struct LogOwner {
     pub(in crate::raft) member: u64,
-    pub(in crate::raft) boot: u64,
+    pub(in crate::raft) boot_count: u64,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -45,21 +45,22 @@ const HARD_STATE: u8 = 2;
 const MEMBERSHIP: u8 = 3;
 const SNAPSHOT_MARK: u8 = 4;
 const ENTRY: u8 = 5;
-const PREFIX: usize = 5;
+const PREFIX_BYTES: usize = 5;
 
 impl WalRecord {
     pub(super) fn encode(&self, payload: &mut Vec<u8>) {
         let (kind, body) = match self {
-            WalRecord::Owner(owner) => (OWNER, numbers(&[owner.member, owner.boot])),
+            WalRecord::Owner(owner) => (OWNER, encode_u64s(&[owner.member, owner.boot_count])),
             WalRecord::HardState(state) => (HARD_STATE, protobuf_bytes(state)),
             WalRecord::Membership(membership) => {
-                let mut body = numbers(&[membership.index]);
+                let mut body = encode_u64s(&[membership.index]);
                 body.extend(protobuf_bytes(&membership.conf_state));
                 (MEMBERSHIP, body)
             }
-            WalRecord::SnapshotMark(SnapshotMark { snapshot, base }) => {
-                (SNAPSHOT_MARK, numbers(&[snapshot.index, snapshot.term, base.index, base.term]))
-            }
+            WalRecord::SnapshotMark(SnapshotMark { snapshot, base }) => (
+                SNAPSHOT_MARK,
+                encode_u64s(&[snapshot.index, snapshot.term, base.index, base.term]),
+            ),
             WalRecord::Entry(entry) => (ENTRY, protobuf_bytes(entry)),
         };
         payload.push(kind);
@@ -71,11 +72,11 @@ impl WalRecord {
     pub(super) fn decode_all(mut payload: &[u8]) -> Option<Vec<WalRecord>> {
         let mut records = Vec::new();
         while !payload.is_empty() {
-            let prefix = payload.first_chunk::<PREFIX>()?;
+            let prefix = payload.first_chunk::<PREFIX_BYTES>()?;
             let length = u32::from_le_bytes([prefix[1], prefix[2], prefix[3], prefix[4]]) as usize;
-            let body = payload.get(PREFIX..PREFIX + length)?;
+            let body = payload.get(PREFIX_BYTES..PREFIX_BYTES + length)?;
             records.push(WalRecord::decode(prefix[0], body)?);
-            payload = &payload[PREFIX + length..];
+            payload = &payload[PREFIX_BYTES + length..];
         }
         Some(records)
     }
@@ -83,18 +84,18 @@ impl WalRecord {
     fn decode(kind: u8, body: &[u8]) -> Option<WalRecord> {
         match kind {
             OWNER => {
-                let [member, boot] = read_numbers(body)?;
-                Some(WalRecord::Owner(LogOwner { member, boot }))
+                let [member, boot] = decode_u64s(body)?;
+                Some(WalRecord::Owner(LogOwner { member, boot_count: boot }))
             }
             HARD_STATE => HardState::parse_from_bytes(body).ok().map(WalRecord::HardState),
             MEMBERSHIP => {
                 let (index, conf_state) = body.split_at_checked(8)?;
-                let [index] = read_numbers(index)?;
+                let [index] = decode_u64s(index)?;
                 let conf_state = ConfState::parse_from_bytes(conf_state).ok()?;
                 Some(WalRecord::Membership(Membership { index, conf_state }))
             }
             SNAPSHOT_MARK => {
-                let [index, term, base_index, base_term] = read_numbers(body)?;
+                let [index, term, base_index, base_term] = decode_u64s(body)?;
                 Some(WalRecord::SnapshotMark(SnapshotMark {
                     snapshot: LogPosition { index, term },
                     base: LogPosition { index: base_index, term: base_term },
@@ -110,11 +111,11 @@ fn protobuf_bytes(message: &impl Message) -> Vec<u8> {
     message.write_to_bytes().expect("raft's messages have no required fields")
 }
 
-fn numbers(numbers: &[u64]) -> Vec<u8> {
+fn encode_u64s(numbers: &[u64]) -> Vec<u8> {
     numbers.iter().flat_map(|number| number.to_le_bytes()).collect()
 }
 
-fn read_numbers<const COUNT: usize>(body: &[u8]) -> Option<[u64; COUNT]> {
+fn decode_u64s<const COUNT: usize>(body: &[u8]) -> Option<[u64; COUNT]> {
     if body.len() != COUNT * 8 {
         return None;
     }

@@ -6,7 +6,7 @@ use super::record::WalRecord;
 use super::{Error, Recovered, io_error};
 
 const MAGIC: [u8; 8] = *b"RIALTOL1";
-const HEADER: usize = 36;
+const HEADER_BYTES: usize = 36;
 
 #[derive(Debug)]
 pub(super) struct Segment {
@@ -17,7 +17,7 @@ pub(super) struct Segment {
 
 impl Segment {
     pub(super) fn name(&self) -> String {
-        name(self.number)
+        file_name(self.number)
     }
 }
 
@@ -30,7 +30,7 @@ pub(super) struct Scan {
     pub(super) sequence: u64,
 }
 
-pub(super) fn header(number: u64, first_sequence: u64, size: u64) -> Vec<u8> {
+pub(super) fn encode_header(number: u64, first_sequence: u64, size: u64) -> Vec<u8> {
     let mut header = MAGIC.to_vec();
     for field in [number, first_sequence, size] {
         header.extend(field.to_le_bytes());
@@ -53,7 +53,7 @@ pub(super) fn scan(disk: &mut dyn Disk) -> Result<Option<Scan>, Error> {
     };
     for (number, expected) in numbers.iter().zip(first..) {
         if *number != expected {
-            return Err(Error::Missing { path: disk.path(&name(expected)) });
+            return Err(Error::Missing { path: disk.path(&file_name(expected)) });
         }
         scan.read_segment(disk, expected, expected == first + numbers.len() as u64 - 1)?;
     }
@@ -67,7 +67,7 @@ pub(super) fn scan(disk: &mut dyn Disk) -> Result<Option<Scan>, Error> {
 
 impl Scan {
     fn read_segment(&mut self, disk: &mut dyn Disk, number: u64, last: bool) -> Result<(), Error> {
-        let name = name(number);
+        let name = file_name(number);
         let bytes = disk.read(&name).map_err(|source| io_error(disk, "read", &name, source))?;
         let damaged = |offset: usize, what| Error::Damaged {
             path: disk.path(&name),
@@ -142,7 +142,7 @@ impl Scan {
         disk.write(name, position as u64, &vec![0; length])
             .map_err(|source| io_error(disk, "write", name, source))?;
         disk.sync(name).map_err(|source| io_error(disk, "flush", name, source))?;
-        self.recovered.torn = Some((disk.path(name), position as u64));
+        self.recovered.torn_write = Some((disk.path(name), position as u64));
         Ok(())
     }
 
@@ -150,7 +150,7 @@ impl Scan {
         let base = self.recovered.snapshot_mark.base.index;
         let first = self.segments.first().map_or(1, |segment| segment.number);
         if self.recovered.entries.first().is_some_and(|entry| entry.index != base + 1) {
-            return Err(Error::Missing { path: disk.path(&name(first.saturating_sub(1))) });
+            return Err(Error::Missing { path: disk.path(&file_name(first.saturating_sub(1))) });
         }
         let last = self.recovered.entries.last().map_or(base, |entry| entry.index);
         let commit = self.recovered.hard_state.commit;
@@ -162,11 +162,11 @@ impl Scan {
 }
 
 fn remove_empty_log(disk: &mut dyn Disk) -> Result<(), Error> {
-    let name = name(1);
+    let name = file_name(1);
     disk.remove(&name).map_err(|source| io_error(disk, "remove", &name, source))
 }
 
-fn name(number: u64) -> String {
+fn file_name(number: u64) -> String {
     format!("log-{number:010}.wal")
 }
 
@@ -175,7 +175,7 @@ fn parse_name(name: &str) -> Option<u64> {
 }
 
 fn parse_header(bytes: &[u8]) -> Option<[u64; 3]> {
-    let header = bytes.first_chunk::<HEADER>()?;
+    let header = bytes.first_chunk::<HEADER_BYTES>()?;
     if bytes.len() < SECTOR || header[..8] != MAGIC {
         return None;
     }

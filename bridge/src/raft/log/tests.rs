@@ -4,8 +4,8 @@ use raft::eraftpb::{ConfState, Entry, HardState};
 use super::super::disk::memory::MemoryDisk;
 use super::*;
 
-const SMALL: Sizes = Sizes { segment: 4 * 1024, frame: 1024 };
-const LARGE: Sizes = Sizes { segment: 16 * 1024, frame: 8 * 1024 };
+const SMALL: Sizes = Sizes { segment_bytes: 4 * 1024, frame_bytes: 1024 };
+const LARGE: Sizes = Sizes { segment_bytes: 16 * 1024, frame_bytes: 8 * 1024 };
 
 #[test]
 fn appended_entries_survive_a_reopen() {
@@ -27,9 +27,9 @@ fn a_later_entry_with_a_lower_index_truncates_the_log() {
 fn one_batch_is_one_flush() {
     let (disk, _) = written(0, LARGE);
     let mut log = reopen(&disk, LARGE);
-    let before = disk.syncs();
+    let before = disk.sync_count();
     log.append(&mut disk.clone(), batch(1..=40, 1, 0)).expect("a working disk");
-    assert_eq!(disk.syncs() - before, 1);
+    assert_eq!(disk.sync_count() - before, 1);
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn a_zeroed_tail_loses_only_the_unfinished_write() {
         let found = opened(&torn).expect("a torn tail is no damage");
         assert!(found.entries == before.entries || found.entries == after.entries, "cut at {cut}");
         let again = opened(&torn).expect("a log whose tail was cut");
-        assert_eq!((again.entries, again.torn), (found.entries, None), "cut at {cut}");
+        assert_eq!((again.entries, again.torn_write), (found.entries, None), "cut at {cut}");
     }
 }
 
@@ -397,6 +397,6 @@ fn entry(index: u64, term: u64, size: usize) -> Entry {
 }
 
 fn assert_same(found: &Recovered, expected: &Recovered, place: &str) {
-    let found = Recovered { torn: None, ..found.clone() };
+    let found = Recovered { torn_write: None, ..found.clone() };
     assert_eq!(&found, expected, "{place}");
 }

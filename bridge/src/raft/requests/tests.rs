@@ -10,17 +10,17 @@ fn a_reelected_leader_keeps_current_proposals_and_fails_stale_ones() {
     let lost = Err(Error::NotLeader { leader: None });
     assert_eq!(before[2].try_recv(), Ok(lost.clone()), "its place is taken");
 
-    requests.applied(7, None, ProposalOutcome::Applied(Bytes::new()), None);
+    requests.complete_proposal(7, None, ProposalOutcome::Applied(Bytes::new()), None);
     assert_eq!(before[0].try_recv(), Ok(lost.clone()));
     assert_eq!(before[1].try_recv(), Ok(lost));
     assert!(now.try_recv().is_err());
-    requests.applied(9, Some(id), ProposalOutcome::Applied(Bytes::new()), None);
+    requests.complete_proposal(9, Some(id), ProposalOutcome::Applied(Bytes::new()), None);
     assert_eq!(now.try_recv(), Ok(Ok(AppliedEntry { index: 9, result: Bytes::new() })));
 }
 
 fn propose(requests: &mut PendingRequests, index: u64, term: u64) -> (RequestId, Answer) {
     let (reply, answer) = oneshot::channel();
     let id = requests.next_id();
-    requests.proposed(index, term, id, ProposalReply::Command(reply));
+    requests.track_proposal(index, term, id, ProposalReply::Command(reply));
     (id, answer)
 }

@@ -8,7 +8,7 @@ use super::*;
 #[test]
 fn a_snapshot_survives_a_reopen() {
     let disk = MemoryDisk::default();
-    for length in [0, 1, BLOCK - 1, BLOCK, 3 * BLOCK + 5] {
+    for length in [0, 1, BLOCK_BYTES - 1, BLOCK_BYTES, 3 * BLOCK_BYTES + 5] {
         let snapshot = snapshot(10 + length as u64, length);
         save(&mut disk.clone(), snapshot.position, &snapshot.encode()).expect("a working disk");
         assert_eq!(load(&disk, snapshot.position).expect("an undamaged file"), snapshot);

@@ -7,7 +7,7 @@ use super::*;
 #[test]
 fn the_log_base_advances_by_entry_count_and_by_size() {
     let state = state(10);
-    let base = |index, entries, bytes| state.base_before(index, entries, bytes).index;
+    let base = |index, entries, bytes| state.compaction_point(index, entries, bytes).index;
     assert_eq!(base(10, 3, 1_000), 7);
     assert_eq!(base(10, 100, 25), 8, "two entries of ten bytes fit");
     assert_eq!(base(10, 100, 0), 10);

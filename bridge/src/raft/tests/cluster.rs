@@ -103,10 +103,10 @@ impl Cluster {
         options.timing =
             RaftTiming { election_ticks: election..election + 1, ..RaftTiming::default() };
         options.snapshot_interval_entries = self.snapshot_interval;
-        options.log_sizes = Sizes { segment: 64 * 1024, frame: 16 * 1024 };
+        options.log_sizes = Sizes { segment_bytes: 64 * 1024, frame_bytes: 16 * 1024 };
         let machine = Box::new(words.clone());
         let mut opened = Replica::open(&options, Box::new(disk.clone()), machine)?;
-        opened.connect(Box::new(Outlet { member, network: self.network.clone(), disk }));
+        opened.set_peers(Box::new(Outlet { member, network: self.network.clone(), disk }));
         self.words.insert(member, words);
         self.members.insert(member, opened);
         self.settle(member);
@@ -229,7 +229,7 @@ impl Cluster {
         change: MembershipChange,
     ) -> Answer<Result<u64, MembershipError>> {
         let (reply, answer) = oneshot::channel();
-        self.event(member, RaftEvent::Change { change, reply });
+        self.event(member, RaftEvent::ChangeMembership { change, reply });
         self.settle(member);
         self.deliver();
         answer

@@ -21,21 +21,21 @@ pub(super) fn change_request(change: &MembershipChange) -> Request {
 
 pub(super) fn applied_reply(result: Result<AppliedEntry, Error>) -> RaftReply {
     match result {
-        Ok(AppliedEntry { index, result }) => applied(RaftApplied { index, result }),
-        Err(error) => refused(&error.into()),
+        Ok(AppliedEntry { index, result }) => encode_applied(RaftApplied { index, result }),
+        Err(error) => encode_refusal(&error.into()),
     }
 }
 
-pub(super) fn members_reply(result: Result<u64, MembershipError>) -> RaftReply {
+pub(super) fn membership_reply(result: Result<u64, MembershipError>) -> RaftReply {
     match result {
-        Ok(index) => applied(RaftApplied { index, ..RaftApplied::default() }),
-        Err(error) => refused(&error),
+        Ok(index) => encode_applied(RaftApplied { index, ..RaftApplied::default() }),
+        Err(error) => encode_refusal(&error),
     }
 }
 
 /// `size` is the size of the command, needed for `Error::TooLarge`.
-pub(super) fn read_applied(reply: RaftReply, size: usize) -> Result<AppliedEntry, Error> {
-    match read(reply, size) {
+pub(super) fn decode_applied(reply: RaftReply, size: usize) -> Result<AppliedEntry, Error> {
+    match decode_reply(reply, size) {
         Ok(RaftApplied { index, result }) => Ok(AppliedEntry { index, result }),
         Err(MembershipError::Request(error)) => Err(error),
         // These are not valid replies to a command, so its outcome is unknown.
@@ -50,15 +50,15 @@ pub(super) fn read_applied(reply: RaftReply, size: usize) -> Result<AppliedEntry
     }
 }
 
-pub(super) fn read_members(reply: RaftReply) -> Result<u64, MembershipError> {
-    read(reply, 0).map(|applied| applied.index)
+pub(super) fn decode_membership(reply: RaftReply) -> Result<u64, MembershipError> {
+    decode_reply(reply, 0).map(|applied| applied.index)
 }
 
-fn applied(applied: RaftApplied) -> RaftReply {
+fn encode_applied(applied: RaftApplied) -> RaftReply {
     RaftReply { reply: Some(Reply::Applied(applied)) }
 }
 
-fn refused(error: &MembershipError) -> RaftReply {
+fn encode_refusal(error: &MembershipError) -> RaftReply {
     let (reason, member, entries) = match error {
         MembershipError::Request(Error::NotLeader { leader }) => (Reason::NotLeader, *leader, 0),
         MembershipError::Request(Error::Timeout) => (Reason::Timeout, None, 0),
@@ -78,7 +78,7 @@ fn refused(error: &MembershipError) -> RaftReply {
     }
 }
 
-fn read(reply: RaftReply, size: usize) -> Result<RaftApplied, MembershipError> {
+fn decode_reply(reply: RaftReply, size: usize) -> Result<RaftApplied, MembershipError> {
     let refused = match reply.reply {
         Some(Reply::Applied(applied)) => return Ok(applied),
         Some(Reply::Refused(refused)) => refused,

@@ -42,7 +42,7 @@ impl LeaderForwarder {
                     ended => return ended,
                 };
                 let reply = self.call_leader(leader, &request).await?;
-                match reply.map(|reply| convert::read_applied(reply, command.len())) {
+                match reply.map(|reply| convert::decode_applied(reply, command.len())) {
                     Some(Ok(applied)) => {
                         // The command is committed, even if this node stops before applying it.
                         let _ = self.raft.wait_applied(applied.index).await;
@@ -52,7 +52,7 @@ impl LeaderForwarder {
                         // A stopping leader may already have replicated the command.
                         may_commit |= matches!(ended, Some(Err(Error::Shutdown)));
                         in_flight.store(may_commit, Ordering::Relaxed);
-                        self.wait_leader().await;
+                        self.wait_leader_change().await;
                     }
                     Some(Err(error)) => return Err(error),
                 }
@@ -80,7 +80,7 @@ impl LeaderForwarder {
             let call =
                 within(self.raft.request_timeout(), self.call_leader(Some(member), &request));
             let Some(Ok(Some(reply))) = call.await else { continue };
-            match convert::read_applied(reply, command.len()) {
+            match convert::decode_applied(reply, command.len()) {
                 Ok(_) => return Ok(()),
                 Err(error) => last = error,
             }
@@ -88,20 +88,23 @@ impl LeaderForwarder {
         Err(last)
     }
 
-    /// Like `Raft::change`, but from any node.
-    pub async fn change(&self, change: MembershipChange) -> Result<u64, MembershipError> {
+    /// Like `Raft::change_membership`, but from any node.
+    pub async fn change_membership(
+        &self,
+        change: MembershipChange,
+    ) -> Result<u64, MembershipError> {
         let request = convert::change_request(&change);
         let attempts = async {
             loop {
-                let leader = match self.raft.change(change.clone()).await {
+                let leader = match self.raft.change_membership(change.clone()).await {
                     Err(MembershipError::Request(Error::NotLeader { leader })) => leader,
                     ended => return ended,
                 };
-                match self.call_leader(leader, &request).await?.map(convert::read_members) {
+                match self.call_leader(leader, &request).await?.map(convert::decode_membership) {
                     None
                     | Some(Err(MembershipError::Request(
                         Error::NotLeader { .. } | Error::Shutdown,
-                    ))) => self.wait_leader().await,
+                    ))) => self.wait_leader_change().await,
                     Some(ended) => return ended,
                 }
             }
@@ -132,7 +135,7 @@ impl LeaderForwarder {
     }
 
     /// Waits until the leader changes, or for a short delay.
-    async fn wait_leader(&self) {
+    async fn wait_leader_change(&self) {
         let mut status = self.raft.status();
         let before = status.borrow_and_update().leader;
         let changed = status.wait_for(|status| status.leader != before);

@@ -40,7 +40,7 @@ impl RaftService {
             .max_decoding_message_size(RAFT_MESSAGE_BYTES_MAX)
     }
 
-    fn sender<T>(&self, request: &Request<T>) -> Result<MemberId, Status> {
+    fn authenticate<T>(&self, request: &Request<T>) -> Result<MemberId, Status> {
         (self.identify)(request.extensions()).ok_or_else(|| {
             Status::permission_denied("only control plane nodes may call this service")
         })
@@ -68,7 +68,7 @@ impl RaftRpc for RaftService {
         if claimed.is_some_and(|id| (self.is_removed)(id)) {
             return Err(Status::failed_precondition("this member was removed"));
         }
-        let from = self.sender(&request)?;
+        let from = self.authenticate(&request)?;
         let incoming =
             InboundMessages { from, raft: self.raft.clone(), messages: request.into_inner() };
         // Polling the response stream drives the reads, so no separate task is needed.
@@ -79,7 +79,7 @@ impl RaftRpc for RaftService {
     }
 
     async fn forward(&self, request: Request<RaftRequest>) -> Result<Response<RaftReply>, Status> {
-        self.sender(&request)?;
+        self.authenticate(&request)?;
         let Some(wanted) = request.into_inner().request else {
             return Err(Status::invalid_argument("the request is empty"));
         };
@@ -88,22 +88,23 @@ impl RaftRpc for RaftService {
                 let applied = self.raft.propose(command).await;
                 return Ok(Response::new(convert::applied_reply(applied)));
             }
-            Wanted::AddLearner(learner) => MembershipChange::AddLearner(member(learner)?),
+            Wanted::AddLearner(learner) => MembershipChange::AddLearner(parse_member_id(learner)?),
             Wanted::Promote(promotion) => {
-                let members: Result<_, _> = promotion.members.into_iter().map(member).collect();
+                let members: Result<_, _> =
+                    promotion.members.into_iter().map(parse_member_id).collect();
                 MembershipChange::Promote(members?)
             }
-            Wanted::Remove(removed) => MembershipChange::Remove(member(removed)?),
+            Wanted::Remove(removed) => MembershipChange::Remove(parse_member_id(removed)?),
         };
-        Ok(Response::new(convert::members_reply(self.raft.change(change).await)))
+        Ok(Response::new(convert::membership_reply(self.raft.change_membership(change).await)))
     }
 
     async fn snapshot(
         &self,
         request: Request<Streaming<RaftSnapshotPart>>,
     ) -> Result<Response<RaftSnapshotTaken>, Status> {
-        let from = self.sender(&request)?;
-        let (message, file) = collect(request.into_inner()).await?;
+        let from = self.authenticate(&request)?;
+        let (message, file) = read_snapshot(request.into_inner()).await?;
         match self.raft.step_snapshot(from, message, file).await {
             Ok(()) => Ok(Response::new(RaftSnapshotTaken {})),
             Err(error @ SnapshotError::Damaged { .. }) => Err(Status::data_loss(error.to_string())),
@@ -131,7 +132,7 @@ impl InboundMessages {
                     let Some(RaftMessage { message }) = message? else { return Ok(()) };
                     self.raft.step(self.from, message);
                 }
-                () = self.raft.ended() => {
+                () = self.raft.wait_stopped() => {
                     return Err(Status::unavailable("this node is shutting down"));
                 }
             }
@@ -139,7 +140,7 @@ impl InboundMessages {
     }
 }
 
-async fn collect(mut parts: Streaming<RaftSnapshotPart>) -> Result<(Bytes, Bytes), Status> {
+async fn read_snapshot(mut parts: Streaming<RaftSnapshotPart>) -> Result<(Bytes, Bytes), Status> {
     let mut message = None;
     let mut file = BytesMut::new();
     while let Some(RaftSnapshotPart { part }) = parts.message().await? {
@@ -161,6 +162,6 @@ async fn collect(mut parts: Streaming<RaftSnapshotPart>) -> Result<(Bytes, Bytes
     Ok((message, file.freeze()))
 }
 
-fn member(id: u64) -> Result<MemberId, Status> {
+fn parse_member_id(id: u64) -> Result<MemberId, Status> {
     MemberId::new(id).ok_or_else(|| Status::invalid_argument("member ids count from 1"))
 }

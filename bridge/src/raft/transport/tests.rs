@@ -136,10 +136,10 @@ fn every_error_round_trips_over_the_wire() {
         MembershipError::Refused,
     ];
     for error in errors {
-        let reply = convert::members_reply(Err(error.clone()));
-        assert_eq!(convert::read_members(reply), Err(error));
+        let reply = convert::membership_reply(Err(error.clone()));
+        assert_eq!(convert::decode_membership(reply), Err(error));
     }
-    let nothing = convert::read_members(RaftReply::default());
+    let nothing = convert::decode_membership(RaftReply::default());
     assert_eq!(nothing, Err(MembershipError::Request(Error::Timeout)));
 }
 
@@ -196,14 +196,14 @@ async fn join(first: &Running, learners: &[u64]) {
     for learner in learners {
         first
             .forward
-            .change(MembershipChange::AddLearner(id(*learner)))
+            .change_membership(MembershipChange::AddLearner(id(*learner)))
             .await
             .expect("a new member");
     }
     let ids: Vec<_> = learners.iter().map(|learner| id(*learner)).collect();
     let mut status = first.raft.status();
     loop {
-        match first.forward.change(MembershipChange::Promote(ids.clone())).await {
+        match first.forward.change_membership(MembershipChange::Promote(ids.clone())).await {
             Ok(_) => return,
             Err(MembershipError::Behind { .. } | MembershipError::ChangePending) => {
                 status.changed().await.expect("a running member");

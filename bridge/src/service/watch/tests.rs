@@ -37,7 +37,7 @@ fn changes_arrive_in_order_with_each_object_once() {
     for (index, name) in [(2, "b"), (3, "a"), (4, "d"), (5, "b")] {
         put(&mut state, index, name);
     }
-    assert_eq!(names(&batch(&state, Kind::Workspace, None, sent)), ["a", "d", "b"]);
+    assert_eq!(names(&events_since(&state, Kind::Workspace, None, sent)), ["a", "d", "b"]);
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn a_watch_resumed_from_its_last_bookmark_misses_nothing() {
     let sent = Some(state.revision());
     put(&mut state, 2, "b");
     put(&mut state, 3, "a");
-    let events = batch(&state, Kind::Workspace, None, sent);
+    let events = events_since(&state, Kind::Workspace, None, sent);
     for read in 0..=events.len() {
         let (read, _) = events.split_at(read);
         let position = read.iter().rev().find_map(|event| match event {
@@ -55,7 +55,7 @@ fn a_watch_resumed_from_its_last_bookmark_misses_nothing() {
             WatchEvent::Put(_) | WatchEvent::Delete(_) | WatchEvent::Reset(_) => None,
         });
         let mut seen = names(read);
-        seen.extend(names(&batch(&state, Kind::Workspace, None, position.or(sent))));
+        seen.extend(names(&events_since(&state, Kind::Workspace, None, position.or(sent))));
         assert!(["a", "b"].iter().all(|name| seen.iter().any(|it| it == name)), "{seen:?}");
     }
 }

@@ -10,18 +10,21 @@ async fn a_view_is_sent_on_change_and_periodically() {
     };
     let mut followed = TopicState { topic, sent: None };
     let start = Instant::now();
-    assert!(followed.is_due(&ViewDigest::View(1), start), "at once");
+    assert!(followed.should_send(&ViewDigest::View(1), start), "at once");
     followed.sent = Some(LastSent { digest: ViewDigest::View(1), at: start });
     let soon = start + limits::LIVE_INTERVAL;
-    assert!(!followed.is_due(&ViewDigest::View(1), soon), "no news");
-    assert!(followed.is_due(&ViewDigest::View(2), soon), "news");
+    assert!(!followed.should_send(&ViewDigest::View(1), soon), "no news");
+    assert!(followed.should_send(&ViewDigest::View(2), soon), "news");
     let problem = Problem::new(Code::NotFound, "gone");
-    assert!(followed.is_due(&ViewDigest::Problem(Box::new(problem.clone())), soon), "news, too");
     assert!(
-        followed.is_due(&ViewDigest::View(1), start + limits::LIVE_REFRESH),
+        followed.should_send(&ViewDigest::Problem(Box::new(problem.clone())), soon),
+        "news, too"
+    );
+    assert!(
+        followed.should_send(&ViewDigest::View(1), start + limits::LIVE_RESEND_INTERVAL),
         "its ages are old"
     );
     followed.sent =
         Some(LastSent { digest: ViewDigest::Problem(Box::new(problem.clone())), at: start });
-    assert!(!followed.is_due(&ViewDigest::Problem(Box::new(problem)), soon));
+    assert!(!followed.should_send(&ViewDigest::Problem(Box::new(problem)), soon));
 }

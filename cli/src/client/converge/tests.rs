@@ -45,7 +45,7 @@ fn text(waited: &WaitResult) -> String {
 #[test]
 fn the_wait_succeeds_when_all_components_have_converged() {
     let waited = waited(vec![]);
-    assert_eq!(waited.exit(), Exit::Done);
+    assert_eq!(waited.exit_code(), Exit::Done);
     expect![[r#"
         revision 1.42 is live on all 1 after 800ms
           ✓ west gateway gw-1
@@ -59,7 +59,7 @@ fn a_connected_but_lagging_component_causes_a_timeout() {
     let silent = subscriber("gw-3", None, ContactState::Unknown);
     let waited = waited(vec![late, silent]);
     assert!(!waited.convergence.is_settled());
-    assert_eq!(waited.exit(), Exit::TimedOut);
+    assert_eq!(waited.exit_code(), Exit::TimedOut);
     expect![[r#"
         revision 1.42 is live on 1 of 3 after 800ms
           ✓ west gateway gw-1
@@ -73,7 +73,7 @@ fn a_connected_but_lagging_component_causes_a_timeout() {
 #[test]
 fn convergence_is_partial_if_only_unreachable_components_are_missing() {
     let waited = waited(vec![subscriber("gw-3", Some(40), ContactState::Unknown)]);
-    assert_eq!(waited.exit(), Exit::Partial);
+    assert_eq!(waited.exit_code(), Exit::Partial);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn a_rejection_ends_the_wait() {
     refusing.refused = Some("an entry of an unknown kind".into());
     let waited = waited(vec![refusing]);
     assert!(waited.convergence.is_settled());
-    assert_eq!(waited.exit(), Exit::Partial);
+    assert_eq!(waited.exit_code(), Exit::Partial);
 }
 
 #[test]

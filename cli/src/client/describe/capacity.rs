@@ -35,10 +35,10 @@ pub(super) async fn fetch(
     let namespace = key.namespace.clone();
     let service = namespace.map(|namespace| ServiceName::new(namespace, key.name.clone()));
     let traffic = client.traffic(&TrafficQuery { service, ..TrafficQuery::default() }).await.ok();
-    used(capacities, traffic.as_ref())
+    usage_by_cluster(capacities, traffic.as_ref())
 }
 
-fn used(
+fn usage_by_cluster(
     capacities: BTreeMap<ClusterName, Capacity>,
     traffic: Option<&TrafficSummary>,
 ) -> BTreeMap<ClusterName, CapacityUsage> {
@@ -69,7 +69,7 @@ pub(super) fn render(used: &BTreeMap<ClusterName, CapacityUsage>, style: Style) 
             });
             format!("{served:.1} a second{}", share.unwrap_or_default())
         });
-        table.row(vec![cluster.to_string(), capacity.to_string(), serves]);
+        table.add_row(vec![cluster.to_string(), capacity.to_string(), serves]);
     }
     format!("\n{}\n{}", style.heading("capacity"), table.render())
 }

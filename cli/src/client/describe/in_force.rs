@@ -8,7 +8,7 @@ use rialto_types::service::{AppProtocol, ServicePort};
 
 use crate::print::Style;
 
-pub(super) fn protocol(port: &ServicePort) -> String {
+pub(super) fn render_protocol(port: &ServicePort) -> String {
     let protocol = port.app_protocol;
     let name =
         port.name.as_ref().filter(|name| AppProtocol::from_port_name(name.as_str()) == protocol);
@@ -29,7 +29,7 @@ pub(super) fn protocol(port: &ServicePort) -> String {
     format!("  {:<10} {}/{}: {what} ({why})\n", "", port.port, protocol.as_str())
 }
 
-pub(super) fn defaults(related: &[Document], style: Style) -> String {
+pub(super) fn render_defaults(related: &[Document], style: Style) -> String {
     let policies = || related.iter().filter(|item| item.kind == Kind::TrafficPolicy.as_str());
     let is_unset = |part: &str| policies().all(|policy| policy.spec[part].is_null());
     let LoadBalancing { algorithm, failback, .. } = LoadBalancing::DEFAULT;

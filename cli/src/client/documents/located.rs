@@ -24,7 +24,7 @@ impl From<Location> for LineColumn {
 /// A value, and where it begins.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Located {
-    pub(super) place: LineColumn,
+    pub(super) position: LineColumn,
     node: YamlNode,
 }
 
@@ -38,7 +38,7 @@ enum YamlNode {
 #[derive(Debug, Clone, PartialEq)]
 struct YamlField {
     name: String,
-    place: LineColumn,
+    position: LineColumn,
     value: Located,
 }
 
@@ -46,13 +46,13 @@ struct YamlField {
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub(super) struct InputError {
-    pub(super) place: Option<LineColumn>,
+    pub(super) position: Option<LineColumn>,
     pub(super) message: String,
 }
 
 impl InputError {
     pub(super) fn at(place: LineColumn, message: impl Into<String>) -> Self {
-        Self { place: Some(place), message: message.into() }
+        Self { position: Some(place), message: message.into() }
     }
 }
 
@@ -87,13 +87,13 @@ pub(super) fn parse(text: &str) -> Result<Vec<Located>, InputError> {
                 true => "its aliases repeat too much; write the values out".into(),
                 false => humanize_error(message),
             };
-            InputError { place: error.location().map(LineColumn::from), message }
+            InputError { position: error.location().map(LineColumn::from), message }
         })
 }
 
 impl From<Spanned<YamlNode>> for Located {
     fn from(spanned: Spanned<YamlNode>) -> Self {
-        Self { place: spanned.referenced.into(), node: spanned.value }
+        Self { position: spanned.referenced.into(), node: spanned.value }
     }
 }
 
@@ -127,16 +127,16 @@ impl Located {
     /// The position of the value at a path such as `spec.rules[0].name`, or of its nearest
     /// ancestor.
     pub(super) fn position_of(&self, path: &str) -> LineColumn {
-        self.at(path).place
+        self.lookup(path).position
     }
 
     /// The position of a key in the mapping at a path.
     pub(super) fn position_of_key(&self, path: &str, name: &str) -> LineColumn {
-        let inside = self.at(path);
-        inside.field(name).map_or(inside.place, |field| field.place)
+        let inside = self.lookup(path);
+        inside.field(name).map_or(inside.position, |field| field.position)
     }
 
-    fn at(&self, path: &str) -> &Located {
+    fn lookup(&self, path: &str) -> &Located {
         let mut here = self;
         for step in path.split(['.', '[']).filter(|step| !step.is_empty()) {
             let next = match (&here.node, step.strip_suffix(']')) {
@@ -220,10 +220,10 @@ impl<'de> Visitor<'de> for NodeVisitor {
         while let Some(key) = map.next_key::<Spanned<String>>()? {
             let value: Located = map.next_value::<Spanned<YamlNode>>()?.into();
             let place = match LineColumn::from(key.referenced) {
-                LineColumn { line: 0, .. } => value.place,
+                LineColumn { line: 0, .. } => value.position,
                 place => place,
             };
-            fields.push(YamlField { name: key.value, place, value });
+            fields.push(YamlField { name: key.value, position: place, value });
         }
         Ok(YamlNode::Fields(fields))
     }

@@ -1,6 +1,6 @@
 //! The columns of each kind's table.
 
-pub(crate) use rialto_core::check::text::{contact, endpoint_count, status};
+pub(crate) use rialto_core::check::text::{endpoint_count, format_contact, parse_status};
 use rialto_types::cluster::{ClusterSpec, ClusterStatus};
 use rialto_types::id::Timestamp;
 use rialto_types::object::{Document, Kind};
@@ -41,7 +41,7 @@ pub(crate) fn for_kind(kind: Kind, wide: bool) -> Vec<Column> {
     }
     if kind != Kind::Service {
         columns.push(column("AGE", |item, now| {
-            item.metadata.created_at.map_or_else(String::new, |at| print::age(at.age(now)))
+            item.metadata.created_at.map_or_else(String::new, |at| print::format_age(at.age(now)))
         }));
     }
     columns.retain(|column| wide || !column.is_wide);
@@ -50,16 +50,7 @@ pub(crate) fn for_kind(kind: Kind, wide: bool) -> Vec<Column> {
 
 fn kind_columns(kind: Kind) -> Vec<Column> {
     match kind {
-        Kind::Cluster => vec![
-            column("REGION", |item, _| text(&item.spec["region"])),
-            column("AGENT", |item, _| cluster(item, |status| contact(&status.agent))),
-            column("GATEWAYS", |item, _| cluster(item, |status| status.gateways.len().to_string())),
-            column("SERVICES", |item, _| cluster(item, |status| status.services.to_string())),
-            column("EXPORTS", |item, _| cluster(item, |status| status.exports.to_string())),
-            column("DRAINED", |item, _| drained(&item.spec).into()),
-            wide_column("VIRTUAL IPS", |item, _| text(&item.spec["vipRange"])),
-            wide_column("TRUST DOMAIN", |item, _| cluster(item, |s| s.trust_domain.to_string())),
-        ],
+        Kind::Cluster => cluster_columns(),
         Kind::JoinToken => vec![
             column("ROLE", |item, _| text(&item.spec["role"])),
             column("CLUSTER", |item, _| text(&item.spec["cluster"])),
@@ -67,42 +58,42 @@ fn kind_columns(kind: Kind) -> Vec<Column> {
             column("USED", |item, _| text(&item.spec["usedAt"])),
         ],
         Kind::Workspace => vec![
-            column("NAMESPACES", |item, _| texts(&item.spec["namespaces"])),
+            column("NAMESPACES", |item, _| join_strings(&item.spec["namespaces"])),
             column("DESCRIPTION", |item, _| text(&item.spec["description"])),
         ],
         Kind::Service => vec![
-            column("PORTS", |item, _| service(item, |status| ports(&status.ports))),
-            column("CLUSTERS", |item, _| service(item, exporters)),
-            column("ENDPOINTS", |item, _| service(item, endpoints)),
+            column("PORTS", |item, _| service_cell(item, |status| ports(&status.ports))),
+            column("CLUSTERS", |item, _| service_cell(item, exporters)),
+            column("ENDPOINTS", |item, _| service_cell(item, endpoints)),
             column("CONFLICTS", |item, _| {
-                service(item, |status| status.conflicts.len().to_string())
+                service_cell(item, |status| status.conflicts.len().to_string())
             }),
-            wide_column("DNS NAME", |item, _| service(item, |status| status.dns_name.clone())),
-            wide_column("VIRTUAL IPS", |item, _| service(item, virtual_ips)),
+            wide_column("DNS NAME", |item, _| service_cell(item, |status| status.dns_name.clone())),
+            wide_column("VIRTUAL IPS", |item, _| service_cell(item, virtual_ips)),
         ],
         Kind::ServiceExport => {
-            vec![column("CLUSTERS", |item, _| match texts(&item.spec["clusters"]) {
+            vec![column("CLUSTERS", |item, _| match join_strings(&item.spec["clusters"]) {
                 text if text.is_empty() => "every cluster that has it".to_string(),
                 text => text,
             })]
         }
         Kind::HttpRoute | Kind::GrpcRoute | Kind::TcpRoute | Kind::TlsRoute | Kind::UdpRoute => {
             vec![
-                column("PARENTS", |item, _| names(&item.spec["parentRefs"])),
+                column("PARENTS", |item, _| join_names(&item.spec["parentRefs"])),
                 column("RULES", |item, _| list(&item.spec["rules"]).len().to_string()),
                 column("BACKENDS", |item, _| backends(&item.spec)),
             ]
         }
         Kind::FailoverPolicy => vec![
-            column("TARGETS", |item, _| names(&item.spec["targetRefs"])),
-            column("ORDER", |item, _| texts(&item.spec["order"])),
+            column("TARGETS", |item, _| join_names(&item.spec["targetRefs"])),
+            column("ORDER", |item, _| join_strings(&item.spec["order"])),
             wide_column("OVERPROVISIONING", |item, _| {
                 let percent = item.spec["overprovisioningPercent"].as_u64();
                 percent.map_or_else(String::new, |percent| format!("{percent} %"))
             }),
         ],
         Kind::TrafficPolicy => vec![
-            column("TARGETS", |item, _| names(&item.spec["targetRefs"])),
+            column("TARGETS", |item, _| join_names(&item.spec["targetRefs"])),
             column("STATES", |item, _| {
                 let parts = item.spec.as_object().into_iter().flat_map(|spec| spec.keys());
                 let parts = parts.filter(|part| *part != "targetRefs").map(String::as_str);
@@ -110,11 +101,26 @@ fn kind_columns(kind: Kind) -> Vec<Column> {
             }),
         ],
         Kind::AccessPolicy => vec![
-            column("TARGETS", |item, _| names(&item.spec["targetRefs"])),
+            column("TARGETS", |item, _| join_names(&item.spec["targetRefs"])),
             column("ACTION", |item, _| text(&item.spec["action"])),
             column("RULES", |item, _| list(&item.spec["rules"]).len().to_string()),
         ],
     }
+}
+
+fn cluster_columns() -> Vec<Column> {
+    vec![
+        column("REGION", |item, _| text(&item.spec["region"])),
+        column("AGENT", |item, _| cluster_cell(item, |status| format_contact(&status.agent))),
+        column("GATEWAYS", |item, _| {
+            cluster_cell(item, |status| status.gateways.len().to_string())
+        }),
+        column("SERVICES", |item, _| cluster_cell(item, |status| status.services.to_string())),
+        column("EXPORTS", |item, _| cluster_cell(item, |status| status.exports.to_string())),
+        column("DRAINED", |item, _| drained(&item.spec).into()),
+        wide_column("VIRTUAL IPS", |item, _| text(&item.spec["vipRange"])),
+        wide_column("TRUST DOMAIN", |item, _| cluster_cell(item, |s| s.trust_domain.to_string())),
+    ]
 }
 
 /// `http:9080/http`, one per port
@@ -167,12 +173,12 @@ fn backends(spec: &Value) -> String {
     rules.collect::<Vec<_>>().join("; ")
 }
 
-fn cluster(item: &Document, cell: impl FnOnce(&ClusterStatus) -> String) -> String {
-    status(item).as_ref().map_or_else(String::new, cell)
+fn cluster_cell(item: &Document, cell: impl FnOnce(&ClusterStatus) -> String) -> String {
+    parse_status(item).as_ref().map_or_else(String::new, cell)
 }
 
-fn service(item: &Document, cell: impl FnOnce(&ServiceStatus) -> String) -> String {
-    status(item).as_ref().map_or_else(String::new, cell)
+fn service_cell(item: &Document, cell: impl FnOnce(&ServiceStatus) -> String) -> String {
+    parse_status(item).as_ref().map_or_else(String::new, cell)
 }
 
 fn drained(spec: &Value) -> &'static str {
@@ -191,10 +197,10 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-fn texts(value: &Value) -> String {
+fn join_strings(value: &Value) -> String {
     list(value).iter().map(text).collect::<Vec<_>>().join(",")
 }
 
-fn names(value: &Value) -> String {
+fn join_names(value: &Value) -> String {
     list(value).iter().map(|item| text(&item["name"])).collect::<Vec<_>>().join(",")
 }

@@ -2,7 +2,7 @@ use expect_test::{Expect, expect};
 use rialto_types::object::{Document, Kind};
 use serde_json::{Value, json};
 
-use super::{empty, rows};
+use super::{empty_message, render_rows};
 use crate::print::{OutputFormat, Printer, Style};
 
 fn document(kind: Kind, name: &str, spec: Value, status: Value) -> Document {
@@ -23,7 +23,7 @@ fn printer(format: OutputFormat) -> Printer {
 }
 
 fn check(kind: Kind, format: OutputFormat, items: &[Document], expect: Expect) {
-    expect.assert_eq(&rows(kind, items, &printer(format)).0);
+    expect.assert_eq(&render_rows(kind, items, &printer(format)).0);
 }
 
 fn service() -> Document {
@@ -119,10 +119,10 @@ fn every_kind_has_columns_and_a_hint_when_empty() {
     for kind in Kind::ALL {
         let item = document(kind, "x", Value::Null, Value::Null);
         assert_eq!(
-            rows(kind, &[item], &printer(OutputFormat::Wide)).0.lines().count(),
+            render_rows(kind, &[item], &printer(OutputFormat::Wide)).0.lines().count(),
             2,
             "{kind}"
         );
-        assert!(empty(kind, None).contains("`rialto "), "{kind}");
+        assert!(empty_message(kind, None).contains("`rialto "), "{kind}");
     }
 }

@@ -6,7 +6,7 @@ use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::{Document, Key, Kind};
 use rialto_wire::client::{RestClient, WatchEvents};
 
-use super::rows;
+use super::render_rows;
 use crate::failure::{CliError, Exit};
 use crate::print::{self, OutputFormat, Printer};
 
@@ -33,7 +33,7 @@ pub(super) async fn run(
     let mut events = client.watch(kind, namespace.as_ref(), None).await?;
     loop {
         while let Some(event) = events.next().await {
-            watch.event(event)?;
+            watch.on_event(event)?;
         }
         print::note("the watch was interrupted; reconnecting");
         watch.on_disconnect();
@@ -68,9 +68,9 @@ impl WatchPrinter<'_> {
         }
     }
 
-    fn event(&mut self, event: WatchEvent) -> Result<(), CliError> {
+    fn on_event(&mut self, event: WatchEvent) -> Result<(), CliError> {
         match event {
-            WatchEvent::Put(document) if self.is_selected(&document) => self.put(*document),
+            WatchEvent::Put(document) if self.is_selected(&document) => self.on_put(*document),
             WatchEvent::Put(_) => Ok(()),
             WatchEvent::Delete(key) => {
                 if self.key.as_ref().is_some_and(|meant| *meant != key) {
@@ -79,7 +79,7 @@ impl WatchPrinter<'_> {
                 if self.printer.is_structured() {
                     return self.print_structured(&WatchEvent::Delete(key));
                 }
-                self.printer.data(&format!("{key} deleted\n"))
+                self.printer.write(&format!("{key} deleted\n"))
             }
             WatchEvent::Bookmark(revision) => {
                 self.bookmark = Some(revision);
@@ -99,7 +99,7 @@ impl WatchPrinter<'_> {
         })
     }
 
-    fn put(&mut self, document: Document) -> Result<(), CliError> {
+    fn on_put(&mut self, document: Document) -> Result<(), CliError> {
         if self.printer.is_structured() {
             return self.print_structured(&WatchEvent::Put(Box::new(document)));
         }
@@ -108,17 +108,17 @@ impl WatchPrinter<'_> {
                 first.push(document);
                 Ok(())
             }
-            None => self.printer.data(&rows(self.kind, &[document], self.printer).1),
+            None => self.printer.write(&render_rows(self.kind, &[document], self.printer).1),
         }
     }
 
     /// Prints one event as a line of JSON or a YAML document.
     fn print_structured(&self, event: &WatchEvent) -> Result<(), CliError> {
         if self.printer.format == OutputFormat::Yaml {
-            return self.printer.data(&format!("---\n{}", print::yaml(event)?));
+            return self.printer.write(&format!("---\n{}", print::yaml(event)?));
         }
         let line = serde_json::to_string(event).expect("events have text keys only");
-        self.printer.data(&format!("{line}\n"))
+        self.printer.write(&format!("{line}\n"))
     }
 
     /// Prints the table once the initial list is complete.
@@ -130,7 +130,7 @@ impl WatchPrinter<'_> {
         if first.is_empty() {
             print::note(&format!("no {} yet; waiting for one", self.kind.plural()));
         }
-        self.printer.data(&rows(self.kind, &first, self.printer).0)
+        self.printer.write(&render_rows(self.kind, &first, self.printer).0)
     }
 }
 

@@ -41,7 +41,7 @@ pub(crate) struct KubeCluster {
     client: Client,
     /// The API server's URL, for telling users where a command acts.
     pub(crate) server: String,
-    pub(crate) place: KubeOptions,
+    pub(crate) options: KubeOptions,
 }
 
 const MCS_GROUP: &str = "multicluster.x-k8s.io";
@@ -49,7 +49,7 @@ const MCS_GROUP: &str = "multicluster.x-k8s.io";
 const MCS_VERSIONS: [&str; 2] = ["v1beta1", "v1alpha1"];
 
 impl KubeOptions {
-    pub(crate) async fn open(self) -> Result<KubeCluster, CliError> {
+    pub(crate) async fn connect(self) -> Result<KubeCluster, CliError> {
         let options = KubeConfigOptions { context: self.context.clone(), ..Default::default() };
         let config = match &self.kubeconfig {
             Some(path) => match Kubeconfig::read_from(path) {
@@ -63,7 +63,7 @@ impl KubeOptions {
                 .with_hint("pass `--kubeconfig` and `--context`, as for kubectl")
         })?;
         let server = config.cluster_url.to_string();
-        Ok(KubeCluster { client: Client::try_from(config)?, server, place: self })
+        Ok(KubeCluster { client: Client::try_from(config)?, server, options: self })
     }
 }
 
@@ -106,7 +106,7 @@ impl KubeCluster {
 
     /// Runs a program in the agent's pod. The error contains its stderr.
     pub(crate) async fn run_in_agent(&self, program: &[&str]) -> Result<(), CliError> {
-        let KubeOptions { namespace, release, .. } = &self.place;
+        let KubeOptions { namespace, release, .. } = &self.options;
         let deployment: Deployment =
             self.namespaced(namespace).get(&format!("{release}-agent")).await?;
         let selector = deployment.spec.selector.match_labels;
@@ -142,10 +142,10 @@ impl KubeCluster {
     /// Runs `helm` and returns its stdout. The error contains its stderr.
     pub(crate) async fn helm(&self, arguments: &[&str]) -> Result<String, CliError> {
         let mut command = Command::new("helm");
-        if let Some(path) = &self.place.kubeconfig {
+        if let Some(path) = &self.options.kubeconfig {
             command.arg("--kubeconfig").arg(path);
         }
-        if let Some(name) = &self.place.context {
+        if let Some(name) = &self.options.context {
             command.args(["--kube-context", name]);
         }
         command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());

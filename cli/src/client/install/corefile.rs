@@ -22,7 +22,7 @@ pub(crate) enum Error {
 
 /// The server block without markers. It has no cache, because names change within seconds. `other`
 /// is the Corefile that it goes into or next to.
-pub(crate) fn block(other: &str, proxies: IpAddr) -> String {
+pub(crate) fn server_block(other: &str, proxies: IpAddr) -> String {
     let port = port(other);
     // A node-local cache shares the host's addresses, so keep its `bind` line.
     let bind = other.lines().map(str::trim).find(|line| line.starts_with("bind "));
@@ -31,17 +31,17 @@ pub(crate) fn block(other: &str, proxies: IpAddr) -> String {
 }
 
 /// The block between the markers that identify it later.
-pub(crate) fn marked(other: &str, proxies: IpAddr) -> String {
-    format!("{BEGIN}\n{}{END}\n", block(other, proxies))
+pub(crate) fn marked_block(other: &str, proxies: IpAddr) -> String {
+    format!("{BEGIN}\n{}{END}\n", server_block(other, proxies))
 }
 
 /// Adds the block that forwards to `proxies`. Idempotent.
 pub(crate) fn with_block(corefile: &str, proxies: IpAddr) -> Result<String, Error> {
     let rest = without_block(corefile)?;
-    if let Some(block) = keys(&rest).find(|line| zones(line).any(|name| name == ZONE)) {
+    if let Some(block) = block_keys(&rest).find(|line| zones(line).any(|name| name == ZONE)) {
         return Err(Error::Taken(block.to_owned()));
     }
-    Ok(marked(&rest, proxies) + &rest)
+    Ok(marked_block(&rest, proxies) + &rest)
 }
 
 /// Removes the block. Idempotent.
@@ -63,31 +63,32 @@ pub(crate) fn without_block(corefile: &str) -> Result<String, Error> {
 /// Whether the Corefile imports server blocks from `coredns-custom`, as on platforms that manage
 /// the rest of it. Imports of snippets or other files do not count.
 pub(crate) fn imports_custom_blocks(corefile: &str) -> bool {
-    let between = lines(corefile).filter(|(depth, _)| *depth == 0);
+    let between = lines_with_depth(corefile).filter(|(depth, _)| *depth == 0);
     let mut imported = between.filter_map(|(_, line)| line.strip_prefix("import "));
     imported.any(|files| files.trim().ends_with("custom/*.server"))
 }
 
 /// Whether CoreDNS reloads its configuration automatically.
-pub(crate) fn reloads(corefile: &str) -> bool {
+pub(crate) fn has_reload(corefile: &str) -> bool {
     corefile.lines().map(str::trim).any(|line| line == "reload" || line.starts_with("reload "))
 }
 
 /// The port that CoreDNS serves: that of the root zone's block.
 fn port(corefile: &str) -> u16 {
-    let roots = keys(corefile).flat_map(|line| line.split([' ', ',', '\t']));
-    let ports = roots.filter_map(|key| plain(key).strip_prefix(".:")?.parse().ok());
+    let roots = block_keys(corefile).flat_map(|line| line.split([' ', ',', '\t']));
+    let ports = roots.filter_map(|key| strip_scheme(key).strip_prefix(".:")?.parse().ok());
     ports.max().unwrap_or(53)
 }
 
 /// The lines that begin a block.
-fn keys(corefile: &str) -> impl Iterator<Item = &str> {
-    let begins = lines(corefile).filter(|(depth, line)| *depth == 0 && line.ends_with('{'));
+fn block_keys(corefile: &str) -> impl Iterator<Item = &str> {
+    let begins =
+        lines_with_depth(corefile).filter(|(depth, line)| *depth == 0 && line.ends_with('{'));
     begins.map(|(_, line)| line.trim_end_matches('{').trim())
 }
 
 /// Lines without comments, each with its nesting depth.
-fn lines(corefile: &str) -> impl Iterator<Item = (usize, &str)> {
+fn lines_with_depth(corefile: &str) -> impl Iterator<Item = (usize, &str)> {
     let mut depth = 0_usize;
     corefile.lines().map(move |line| {
         let line = line.split('#').next().unwrap_or_default().trim();
@@ -101,13 +102,13 @@ fn lines(corefile: &str) -> impl Iterator<Item = (usize, &str)> {
 /// The zones of a line that begins a block.
 fn zones(line: &str) -> impl Iterator<Item = &str> {
     line.split([' ', ',', '\t']).map(|key| {
-        let key = plain(key);
+        let key = strip_scheme(key);
         let name = key.rsplit_once(':').map_or(key, |(name, _)| name);
         name.trim_end_matches('.')
     })
 }
 
-fn plain(key: &str) -> &str {
+fn strip_scheme(key: &str) -> &str {
     key.strip_prefix("dns://").unwrap_or(key)
 }
 

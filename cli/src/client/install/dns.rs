@@ -36,14 +36,14 @@ pub(crate) struct Arguments {
     cluster: KubeOptions,
 }
 
-const SYSTEM: &str = "kube-system";
+const KUBE_SYSTEM: &str = "kube-system";
 
 pub(crate) async fn install(arguments: &Arguments) -> Result<Exit, CliError> {
     let Arguments { cluster, dry_run, force, wait } = arguments;
-    let cluster = &cluster.clone().open().await?;
-    let proxies = proxies(cluster).await?;
+    let cluster = &cluster.clone().connect().await?;
+    let proxies = dns_proxy_ip(cluster).await?;
     let found = inspect(cluster).await?;
-    if let Some(ManualSteps { why, what }) =
+    if let Some(ManualSteps { why, instructions: what }) =
         platform::manual_steps(&found, proxies).filter(|_| !force)
     {
         print::note(&format!("Nothing was changed: {why}. This does the same:\n"));
@@ -57,7 +57,7 @@ pub(crate) async fn install(arguments: &Arguments) -> Result<Exit, CliError> {
     if before == after {
         print::note("The block is there already.");
     } else {
-        write(cluster, map, &after, *dry_run).await?;
+        patch_corefile(cluster, map, &after, *dry_run).await?;
         let verb = if *dry_run { "would get" } else { "got" };
         print::note(&format!("ConfigMap kube-system/coredns {verb} this block in front:\n"));
         let rest = corefile::without_block(before).unwrap_or_default();
@@ -66,12 +66,12 @@ pub(crate) async fn install(arguments: &Arguments) -> Result<Exit, CliError> {
     if *dry_run || wait.is_zero() {
         return Ok(Exit::Done);
     }
-    until_answered(cluster, *wait, corefile::reloads(&after)).await
+    wait_for_dns(cluster, *wait, corefile::has_reload(&after)).await
 }
 
 /// Removes Rialto's block and nothing else.
 pub(crate) async fn uninstall(cluster: &KubeCluster, dry_run: bool) -> Result<(), CliError> {
-    let map = cluster.namespaced::<ConfigMap>(SYSTEM).get_opt("coredns").await?;
+    let map = cluster.namespaced::<ConfigMap>(KUBE_SYSTEM).get_opt("coredns").await?;
     let before = map.as_ref().and_then(|map| Some((map, corefile_of(map)?)));
     let Some((map, before)) = before else {
         print::note("There is no Corefile in ConfigMap kube-system/coredns: nothing to undo.");
@@ -85,14 +85,14 @@ pub(crate) async fn uninstall(cluster: &KubeCluster, dry_run: bool) -> Result<()
         );
         return Ok(());
     }
-    write(cluster, map, &after, dry_run).await?;
+    patch_corefile(cluster, map, &after, dry_run).await?;
     let verb = if dry_run { "would be taken" } else { "was taken" };
     print::note(&format!("Rialto's block {verb} out of ConfigMap kube-system/coredns."));
     Ok(())
 }
 
 /// Fails if the ConfigMap was modified concurrently.
-async fn write(
+async fn patch_corefile(
     cluster: &KubeCluster,
     map: &ConfigMap,
     corefile: &str,
@@ -103,7 +103,7 @@ async fn write(
         "data": {COREFILE: corefile},
     }));
     let written = PatchParams { dry_run, ..PatchParams::apply("rialto-install") };
-    let maps = cluster.namespaced::<ConfigMap>(SYSTEM);
+    let maps = cluster.namespaced::<ConfigMap>(KUBE_SYSTEM);
     maps.patch("coredns", &written, &patch).await?;
     Ok(())
 }
@@ -113,8 +113,8 @@ fn corefile_of(map: &ConfigMap) -> Option<&String> {
 }
 
 /// The ClusterIP of the DNS proxies' Service.
-async fn proxies(cluster: &KubeCluster) -> Result<IpAddr, CliError> {
-    let KubeOptions { namespace, release, .. } = &cluster.place;
+async fn dns_proxy_ip(cluster: &KubeCluster) -> Result<IpAddr, CliError> {
+    let KubeOptions { namespace, release, .. } = &cluster.options;
     let name = format!("{release}-dns");
     let service = cluster.namespaced::<Service>(namespace).get_opt(&name).await?;
     let address = service.and_then(|service| service.spec?.cluster_ip?.parse().ok());
@@ -129,19 +129,23 @@ async fn proxies(cluster: &KubeCluster) -> Result<IpAddr, CliError> {
 
 async fn inspect(cluster: &KubeCluster) -> Result<DnsSetup, CliError> {
     let mut found = DnsSetup {
-        kube_dns: cluster.namespaced::<Deployment>(SYSTEM).get_opt("kube-dns").await?.is_some(),
+        kube_dns: cluster
+            .namespaced::<Deployment>(KUBE_SYSTEM)
+            .get_opt("kube-dns")
+            .await?
+            .is_some(),
         openshift: cluster.all::<Namespace>().get_opt("openshift-dns").await?.is_some(),
         ..DnsSetup::default()
     };
     for name in platform::MAPS {
-        let map = cluster.namespaced::<ConfigMap>(SYSTEM).get_opt(name).await?;
+        let map = cluster.namespaced::<ConfigMap>(KUBE_SYSTEM).get_opt(name).await?;
         found.maps.extend(map.map(|map| (name.to_owned(), map)));
     }
     Ok(found)
 }
 
 /// Queries the cluster's DNS from the agent's pod until it answers.
-async fn until_answered(
+async fn wait_for_dns(
     cluster: &KubeCluster,
     within: Duration,
     reloads: bool,
@@ -152,13 +156,13 @@ async fn until_answered(
         "CoreDNS has no `reload` in its configuration: `kubectl --namespace kube-system rollout \
          restart deployment coredns`"
     };
-    let longest = print::age(within);
+    let longest = print::format_age(within);
     print::note(&format!("Waiting up to {longest} until a pod gets an answer. {when}."));
     let began = Instant::now();
     loop {
         let last_error = match cluster.run_in_agent(&["/usr/bin/rialto", "probe-names"]).await {
             Ok(()) => {
-                let age = print::age(began.elapsed());
+                let age = print::format_age(began.elapsed());
                 print::note(&format!("A pod got an answer through the cluster's DNS after {age}."));
                 return Ok(Exit::Done);
             }

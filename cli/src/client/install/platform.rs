@@ -47,12 +47,12 @@ pub(super) const COREFILE: &str = "Corefile";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ManualSteps {
     pub(super) why: &'static str,
-    pub(super) what: String,
+    pub(super) instructions: String,
 }
 
 /// The commands that add a server to OpenShift's DNS operator. A JSON patch can only append to an
 /// existing list, so a second one creates the list if there is none.
-fn openshift(proxies: IpAddr) -> String {
+fn openshift_commands(proxies: IpAddr) -> String {
     let server = json!({
         "name": "rialto",
         "zones": ["clusterset.local"],
@@ -68,7 +68,7 @@ fn openshift(proxies: IpAddr) -> String {
 }
 
 /// The command that sets one key of a ConfigMap, creating the ConfigMap if needed.
-fn apply(map: &str, key: &str, text: &str) -> String {
+fn apply_command(map: &str, key: &str, text: &str) -> String {
     let text: String = text.lines().map(|line| format!("    {line}\n")).collect();
     format!(
         "kubectl apply --server-side --force-conflicts --filename - <<'END'\n\
@@ -80,28 +80,32 @@ fn apply(map: &str, key: &str, text: &str) -> String {
 }
 
 /// The command that adds a kube-dns stub domain and keeps the existing ones.
-fn stub_domains(found: &DnsSetup, proxies: IpAddr) -> String {
+fn stub_domain_command(found: &DnsSetup, proxies: IpAddr) -> String {
     let current = found.text("kube-dns", "stubDomains");
     let mut domains: BTreeMap<String, Value> =
         current.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
     domains.insert("clusterset.local".into(), json!([proxies]));
-    apply("kube-dns", "stubDomains", &json!(domains).to_string())
+    apply_command("kube-dns", "stubDomains", &json!(domains).to_string())
 }
 
 /// The manual steps for this cluster; `None` if Rialto can write the Corefile itself.
 pub(super) fn manual_steps(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSteps> {
-    let manual = |why, what| Some(ManualSteps { why, what });
+    let manual = |why, what| Some(ManualSteps { why, instructions: what });
     if found.openshift {
-        return manual("OpenShift's DNS operator writes the configuration", openshift(proxies));
+        return manual(
+            "OpenShift's DNS operator writes the configuration",
+            openshift_commands(proxies),
+        );
     }
     // Its node-local caches read their stub domains from the same ConfigMap.
     if found.kube_dns && found.corefile().is_none() {
         let why = "the cluster's DNS is kube-dns, not CoreDNS";
-        return manual(why, stub_domains(found, proxies));
+        return manual(why, stub_domain_command(found, proxies));
     }
     let caches = ["node-local-dns", "nodelocaldns"];
     if let Some(cache) = caches.into_iter().find(|name| found.maps.contains_key(*name)) {
-        let block = corefile::block(found.text(cache, COREFILE).unwrap_or_default(), proxies);
+        let block =
+            corefile::server_block(found.text(cache, COREFILE).unwrap_or_default(), proxies);
         let what = format!(
             "Add this block to the Corefile of the ConfigMap `{cache}` in kube-system, and restart \
              the DaemonSet of that name:\n\n{block}"
@@ -109,21 +113,21 @@ pub(super) fn manual_steps(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSt
         let why = "pods ask a cache on their node, which forwards other names past CoreDNS";
         return manual(why, what);
     }
-    managed(found, proxies)
+    coredns_steps(found, proxies)
 }
 
 /// The manual steps for a cluster whose pods query CoreDNS directly.
-fn managed(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSteps> {
-    let manual = |why, what| Some(ManualSteps { why, what });
+fn coredns_steps(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSteps> {
+    let manual = |why, what| Some(ManualSteps { why, instructions: what });
     let corefile = found.corefile().or_else(|| found.text("coredns-base", COREFILE));
-    let block = corefile::block(corefile.unwrap_or_default(), proxies);
+    let block = corefile::server_block(corefile.unwrap_or_default(), proxies);
     let takes_custom = match corefile {
         Some(corefile) => corefile::imports_custom_blocks(corefile),
         None => found.maps.contains_key("coredns-custom"),
     };
     if takes_custom {
         let restart = "kubectl --namespace kube-system rollout restart deployment coredns\n";
-        let what = apply("coredns-custom", "rialto.server", &block) + restart;
+        let what = apply_command("coredns-custom", "rialto.server", &block) + restart;
         let why = "the platform manages CoreDNS and reads extra blocks from `coredns-custom`";
         return manual(why, what);
     }

@@ -63,14 +63,14 @@ pub(crate) struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     if arguments.install {
         return install(&client, &arguments).await.map(|()| Exit::Done);
     }
-    let issued = issue(&client, &arguments).await?;
+    let issued = add_cluster_and_token(&client, &arguments).await?;
     if !arguments.secret {
         print::note("Without a checkout, `rialto generate charts deploy/helm` writes the chart.");
-        printer.value(&issued, |_| format!("{}\n", issued.command))?;
+        printer.print(&issued, |_| format!("{}\n", issued.command))?;
         return Ok(Exit::Done);
     }
     let KubeOptions { namespace, release, .. } = &arguments.place;
@@ -86,12 +86,15 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     print::note(&format!(
         "Render the chart with `--set cluster={cluster},joinTokenSecret={name}`."
     ));
-    printer.value(&secret, |_| yaml.clone())?;
+    printer.print(&secret, |_| yaml.clone())?;
     Ok(Exit::Done)
 }
 
 /// Adds the Cluster if it is missing, and issues its token.
-async fn issue(client: &RestClient, arguments: &Arguments) -> Result<JoinTokenIssued, CliError> {
+async fn add_cluster_and_token(
+    client: &RestClient,
+    arguments: &Arguments,
+) -> Result<JoinTokenIssued, CliError> {
     let ttl = check_ttl(arguments.issue.ttl.unwrap_or(match arguments.secret {
         true => limits::JOIN_SECRET_TTL_DEFAULT,
         false => limits::JOIN_TOKEN_TTL_DEFAULT,
@@ -123,8 +126,8 @@ async fn issue(client: &RestClient, arguments: &Arguments) -> Result<JoinTokenIs
 
 async fn install(client: &RestClient, arguments: &Arguments) -> Result<(), CliError> {
     let name = &arguments.cluster;
-    let cluster = arguments.place.clone().open().await?;
-    let KubeOptions { namespace, release, .. } = &cluster.place;
+    let cluster = arguments.place.clone().connect().await?;
+    let KubeOptions { namespace, release, .. } = &cluster.options;
     let exists = is_installed(&cluster, name).await?;
     check_agent_is_here(client, &cluster, name).await?;
     let directory = tempfile::tempdir()
@@ -148,20 +151,20 @@ async fn install(client: &RestClient, arguments: &Arguments) -> Result<(), CliEr
         return Ok(());
     }
     arguments.consent.ask(&plan)?;
-    let token = issue(client, arguments).await?.token;
+    let token = add_cluster_and_token(client, arguments).await?.token;
     let anchor = cluster_status(client, name).await?.and_then(|status| status.anchor_fingerprint);
     // In a file, because other users of this machine can read a command line.
     let secret = json!({ "joinToken": token, "joinTokenSecret": "", "anchor": anchor }).to_string();
     file::write_private(values.as_ref(), secret.as_bytes()).map_err(CliError::caused_by)?;
     cluster.helm(&[&helm[..], &["--values", &values]].concat()).await?;
     print::note("The chart is installed. Waiting for the agent and a gateway.");
-    until_joined(client, name, namespace).await?;
+    wait_until_joined(client, name, namespace).await?;
     print::note(&format!("{name} has joined. Next, for the same cluster: `rialto install dns`."));
     Ok(())
 }
 
 fn plan(arguments: &Arguments, cluster: &KubeCluster, exists: bool) -> String {
-    let KubeOptions { namespace, release, .. } = &cluster.place;
+    let KubeOptions { namespace, release, .. } = &cluster.options;
     let verb = if exists { "upgrades" } else { "installs" };
     let mut plan = format!(
         "This {verb} release `{namespace}/{release}` in {} as cluster {}:\n  \
@@ -176,7 +179,7 @@ fn plan(arguments: &Arguments, cluster: &KubeCluster, exists: bool) -> String {
     plan
 }
 
-async fn until_joined(
+async fn wait_until_joined(
     client: &RestClient,
     name: &ClusterName,
     namespace: &str,

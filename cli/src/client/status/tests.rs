@@ -2,7 +2,7 @@ use expect_test::expect;
 use rialto_types::api::FederationStatus;
 use serde_json::json;
 
-use super::{render, transports};
+use super::{render, render_transports};
 use crate::print::Style;
 
 pub(crate) fn status() -> FederationStatus {
@@ -79,9 +79,13 @@ fn the_transport_is_shown_with_its_reason() {
         calls by quic (long path): east → west, west → east
         calls by tcp (udp blocked): east → vms
     "#]]
-    .assert_eq(&transports(&links));
+    .assert_eq(&render_transports(&links));
     let many: Vec<_> =
         (10..90).map(|number| link("east", &format!("c{number}"), "tcp", "shortPath")).collect();
-    assert!(transports(&many).ends_with(", east → c17, and 72 more\n"), "{}", transports(&many));
-    assert_eq!(transports(&[]), "");
+    assert!(
+        render_transports(&many).ends_with(", east → c17, and 72 more\n"),
+        "{}",
+        render_transports(&many)
+    );
+    assert_eq!(render_transports(&[]), "");
 }

@@ -4,16 +4,16 @@ use serde_json::Value;
 
 const REDACTED: &str = "(left out)";
 /// Token prefixes. A token ends at the first character that tokens cannot contain.
-const TOKENS: [&str; 3] = ["rialto-admin.", "rialto1.", "Bearer "];
+const TOKEN_PREFIXES: [&str; 3] = ["rialto-admin.", "rialto1.", "Bearer "];
 const KEY_BEGINS: &str = "-----BEGIN ";
 const KEY_ENDS: &str = "-----END ";
 /// JSON fields whose whole value is redacted.
-const FIELDS: [&str; 4] = ["secretHash", "token", "sealKey", "adminTokenHash"];
+const SECRET_FIELDS: [&str; 4] = ["secretHash", "token", "sealKey", "adminTokenHash"];
 
 /// Redacts recognisable secrets and the caller's own token from a text.
 pub(super) fn redact(text: &str, own: &str) -> String {
     let mut text = if own.is_empty() { text.to_string() } else { text.replace(own, REDACTED) };
-    for begin in TOKENS {
+    for begin in TOKEN_PREFIXES {
         text = redact_tokens(&text, begin);
     }
     redact_keys(&text)
@@ -62,7 +62,8 @@ pub(super) fn redact_json(value: &mut Value) {
             // Any header or parameter value may be a credential.
             let is_pair = fields.contains_key("name");
             for (field, value) in fields {
-                let is_secret = FIELDS.contains(&field.as_str()) || (is_pair && field == "value");
+                let is_secret =
+                    SECRET_FIELDS.contains(&field.as_str()) || (is_pair && field == "value");
                 if is_secret && value.is_string() {
                     *value = REDACTED.into();
                 } else {

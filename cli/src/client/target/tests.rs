@@ -1,10 +1,10 @@
 use expect_test::{Expect, expect};
 use rialto_types::object::Kind;
 
-use super::{key, kind};
+use super::{parse_key, parse_kind};
 
 fn check_kind(text: &str, expect: Expect) {
-    expect.assert_eq(&match kind(text) {
+    expect.assert_eq(&match parse_kind(text) {
         Ok(kind) => format!("{kind}"),
         Err(reason) => reason,
     });
@@ -32,7 +32,7 @@ fn kinds_accept_every_spelling_and_typos_get_a_suggestion() {
 
 fn check_key(wanted: Kind, namespace: Option<&str>, text: &str, expect: Expect) {
     let namespace = namespace.map(|text| text.parse().expect("a namespace"));
-    expect.assert_eq(&match key(wanted, namespace.as_ref(), text) {
+    expect.assert_eq(&match parse_key(wanted, namespace.as_ref(), text) {
         Ok(key) => key.to_string(),
         Err(failure) => failure.render(),
     });

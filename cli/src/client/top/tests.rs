@@ -53,7 +53,7 @@ fn each_flow_has_a_row_and_unknown_values_are_not_zero() {
         east   books/ledger   (nowhere)  0.0   0.0%  –      –     –
         east   (others)       (nowhere)  0.0   0.0%  –      –     –
     "#]]
-    .assert_eq(&super::flows(&traffic, Columns::Default, Style::default()));
+    .assert_eq(&super::render_flows(&traffic, Columns::Default, Style::default()));
     expect![[r#"
         FROM   SERVICE        TO         RPS   ERR   P50    P95   P99   REFUSED  BYTES/S
         east   books/reviews  west       20.0  2.0%  2.0ms  45ms  1.2s  0.1/s    12.3 kB
@@ -61,15 +61,16 @@ fn each_flow_has_a_row_and_unknown_values_are_not_zero() {
         east   books/ledger   (nowhere)  0.0   0.0%  –      –     –     0.0/s    0
         east   (others)       (nowhere)  0.0   0.0%  –      –     –     0.0/s    0
     "#]]
-    .assert_eq(&super::flows(&traffic, Columns::All, Style::default()));
+    .assert_eq(&super::render_flows(&traffic, Columns::All, Style::default()));
 }
 
 #[test]
 fn no_traffic_is_distinguished_from_no_data() {
     let style = Style::default();
-    let nothing = super::flows(&traffic(vec![], Some(Rates::default())), Columns::Default, style);
+    let nothing =
+        super::render_flows(&traffic(vec![], Some(Rates::default())), Columns::Default, style);
     assert_eq!(nothing, "no traffic in the last 30s\n");
-    let not_known = super::flows(&traffic(vec![], None), Columns::Default, style);
+    let not_known = super::render_flows(&traffic(vec![], None), Columns::Default, style);
     assert_eq!(not_known, "not known: no gateway has reported in the last 6s\n");
 }
 
@@ -94,5 +95,5 @@ fn links_show_round_trip_time_and_loss() {
         FROM     TO       CONNECTIONS  ROUND TRIP  LOST   PACKETS/S  CARRIER
         east/g1  west/g2  4            42ms        1.23%  250        quic (long path)
     "#]]
-    .assert_eq(&links(&[link]));
+    .assert_eq(&render_links(&[link]));
 }

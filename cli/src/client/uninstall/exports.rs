@@ -16,7 +16,7 @@ const MANAGER: &str = "rialto-agent";
 
 /// Removes the agent's conditions from all exports, and returns the exports that had any. A
 /// concurrent write can defeat the patch, so only the next call confirms the removal.
-pub(super) async fn clear(cluster: &KubeCluster) -> Result<Vec<String>, CliError> {
+pub(super) async fn clear_conditions(cluster: &KubeCluster) -> Result<Vec<String>, CliError> {
     let Some((kind, exports)) = cluster.list_mcs(KIND).await? else {
         return Ok(Vec::new());
     };
@@ -25,7 +25,7 @@ pub(super) async fn clear(cluster: &KubeCluster) -> Result<Vec<String>, CliError
     for export in exports {
         let export: ExportObject =
             serde_json::to_value(export).and_then(serde_json::from_value).map_err(unreadable)?;
-        let Some(patch) = export.without_ours() else { continue };
+        let Some(patch) = export.removal_patch() else { continue };
         let ExportObjectMeta { namespace, name, .. } = &export.metadata;
         let objects = cluster.dynamic(&kind, namespace);
         let patch = Patch::Merge(patch);
@@ -68,8 +68,8 @@ struct ManagedFieldsEntry {
 impl ExportObject {
     /// The merge patch that keeps only other managers' conditions, guarded by the resource version;
     /// `None` if the agent set none.
-    fn without_ours(&self) -> Option<Value> {
-        let ours = self.ours();
+    fn removal_patch(&self) -> Option<Value> {
+        let ours = self.agent_condition_types();
         let current = self.status["conditions"].as_array()?;
         let is_ours =
             |condition: &&Value| condition["type"].as_str().is_some_and(|kind| ours.contains(kind));
@@ -88,7 +88,7 @@ impl ExportObject {
     }
 
     /// The condition types that `managedFields` attributes to the agent.
-    fn ours(&self) -> BTreeSet<String> {
+    fn agent_condition_types(&self) -> BTreeSet<String> {
         let managed = self.metadata.managed_fields.iter();
         let conditions = managed
             .filter(|managed| managed.manager == MANAGER)

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Pod, Secret};
-use rialto_core::check::text::status;
+use rialto_core::check::text::parse_status;
 use rialto_types::cluster::{ClusterStatus, ContactState};
 use rialto_types::id::ClusterName;
 use rialto_types::object::{Key, Kind};
@@ -19,7 +19,7 @@ pub(crate) async fn cluster_status(
 ) -> Result<Option<ClusterStatus>, CliError> {
     let name = name.as_str().parse().expect("a cluster's name is a resource's");
     match client.get(&Key { kind: Kind::Cluster, namespace: None, name }).await {
-        Ok(document) => Ok(status(&document)),
+        Ok(document) => Ok(parse_status(&document)),
         Err(Error::Refused(problem)) if problem.code.status() == 404 => Ok(None),
         Err(error) => Err(error.into()),
     }
@@ -35,7 +35,7 @@ pub(crate) async fn check_agent_is_here(
     let Some(status) = status.filter(|status| status.agent.state == ContactState::Connected) else {
         return Ok(());
     };
-    let KubeOptions { namespace, release, .. } = &cluster.place;
+    let KubeOptions { namespace, release, .. } = &cluster.options;
     let is_here = match status.examined.and_then(|examined| examined.pod) {
         Some(pod) => cluster.namespaced::<Pod>(namespace).get_opt(&pod).await?.is_some(),
         // An agent of an earlier release does not name its pod. Only one that joined has the CA.
@@ -66,7 +66,7 @@ pub(super) async fn check_no_agent_runs(
     cluster: &KubeCluster,
     name: &ClusterName,
 ) -> Result<(), CliError> {
-    let KubeOptions { namespace, release, .. } = &cluster.place;
+    let KubeOptions { namespace, release, .. } = &cluster.options;
     let deployments = cluster.namespaced::<Deployment>(namespace);
     if deployments.get_opt(&format!("{release}-agent")).await?.is_none() {
         return Ok(());

@@ -60,5 +60,5 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
 fn service(name: &str, cluster: &ClusterName) -> anyhow::Result<ServiceEntry> {
     let port = NonZeroU16::new(80).expect("not 0");
     let port = ServicePort { name: None, port, app_protocol: AppProtocol::Tcp };
-    Ok(super::entry(format!("bench/{name}").parse()?, port, cluster))
+    Ok(super::service_entry(format!("bench/{name}").parse()?, port, cluster))
 }

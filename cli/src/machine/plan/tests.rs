@@ -48,7 +48,7 @@ fn a_machine_with_the_package_needs_only_config_start_and_dns() {
         "#]],
     );
     check(
-        &leave(&MachineState { registry: Some(NO_SERVICES.into()), ..machine() }),
+        &leave(&MachineState { registry: Some(EMPTY_REGISTRY.into()), ..machine() }),
         &expect![[r#"
             plan:
               remove  /etc/systemd/resolved.conf.d/rialto.conf
@@ -151,7 +151,7 @@ fn an_existing_registry_file_is_preserved() {
 fn a_hand_written_resolver_list_is_left_alone() {
     let machine = MachineState { has_global_dns: true, ..machine() };
     let plan = joined(&machine, 53);
-    assert_eq!((written(&plan, RESOLVED), written(&plan, RESOLV_CONF)), (None, None));
+    assert_eq!((written(&plan, RESOLVED_DROP_IN), written(&plan, RESOLV_CONF)), (None, None));
     for (settings, expect) in [
         ("[Resolve]\nDNS=192.0.2.53\n", true),
         ("[Resolve]\n DNS = 192.0.2.53\r\n", true),

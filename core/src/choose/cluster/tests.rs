@@ -36,10 +36,10 @@ proptest! {
         for draw in 0..DRAWS {
             let draw = super::super::mix(draw, 7);
             let key = AffinityKey::from_number(draw);
-            let standing = key.draw(1) % FULL;
+            let standing = key.draw(1) % FULL_LOAD;
             let pick =
                 if is_by_caller { Pick::Affinity { key, position: standing } } else { Pick::Random(draw) };
-            if let Some(cluster) = spill(&group, overprovisioning, pick) {
+            if let Some(cluster) = pick_with_spillover(&group, overprovisioning, pick) {
                 *chosen.entry(cluster).or_default() += 1;
             }
         }

@@ -96,7 +96,7 @@ fn the_routes_cors_headers_replace_the_services() {
     }));
     apply(&cors, &asks(&headers), &mut answer);
     assert!(answer.replaces(b"Access-Control-Allow-Origin") && answer.replaces(b"x-inner"));
-    let written: Vec<HeaderField> = answer.written().cloned().collect();
+    let written: Vec<HeaderField> = answer.headers_to_write().cloned().collect();
     assert_eq!(
         self::written(&written),
         [

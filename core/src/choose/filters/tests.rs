@@ -30,7 +30,7 @@ fn a_prefix_is_replaced_by_whole_segments() {
         let modifier = json!({ "type": "ReplacePrefixMatch", "replacePrefixMatch": replacement });
         let rule = rule(json!({ "type": "URLRewrite", "urlRewrite": { "path": modifier } }));
         assert_eq!(
-            RouteFilters { rule: &rule }.path(path).as_deref(),
+            RouteFilters { rule: &rule }.rewritten_path(path).as_deref(),
             Some(expect),
             "{replacement}"
         );

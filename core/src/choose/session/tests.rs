@@ -17,10 +17,12 @@ fn check(stated: &SessionPersistence, sent: &[(&str, &str)], now_s: u64) -> (u64
     let headers: Vec<(&str, &[u8])> = sent.iter().map(|(n, v)| (*n, v.as_bytes())).collect();
     let http = HttpRequest::new("GET", "/", None, &headers);
     let rule = RouteRule { session: Some(stated.clone()), ..RouteRule::default() };
-    let session = StickySession::of(&rule, &http, at(now_s), 0xab).expect("the rule has sessions");
+    let session = StickySession::resume_or_start(&rule, &http, at(now_s), 0xab)
+        .expect("the rule has sessions");
     let mut answer = HeaderModifier::default();
-    session.apply(&mut answer);
-    let reported = answer.written().next().map(|field| format!("{}: {}", field.name, field.value));
+    session.write_token(&mut answer);
+    let reported =
+        answer.headers_to_write().next().map(|field| format!("{}: {}", field.name, field.value));
     (session.draw(), reported)
 }
 
@@ -75,7 +77,7 @@ const SHOP: &str = "own east
     route shop/cart http sessions to=shop/v1*1";
 
 fn shop() -> World {
-    let mut world = World::of(SHOP);
+    let mut world = World::from_script(SHOP);
     edit_rules(&mut world, |rules| {
         rules.iter_mut().for_each(|rule| rule.session_secret = Some(SessionSecret([7; 16])));
     });
@@ -125,7 +127,7 @@ impl Browser {
         };
         let served = ServedBy { backend: choice.backend, port: choice.port, cluster, endpoint };
         let mut response = HeaderModifier::default();
-        session.pinned_to(&served, 80).apply(&mut response);
+        session.pinned_to(&served, 80).write_token(&mut response);
         if let Some(header) = response.add.first() {
             self.cookie = header.value.split(';').next().expect("a cookie").to_owned();
         }
@@ -227,6 +229,6 @@ fn a_response_that_names_no_endpoint_keeps_the_pin() {
     let backend = &parse("shop/v1");
     let served = ServedBy { backend, port: 80, cluster: &parse("east"), endpoint: None };
     let mut response = HeaderModifier::default();
-    session.pinned_to(&served, 80).apply(&mut response);
+    session.pinned_to(&served, 80).write_token(&mut response);
     assert_eq!(response, HeaderModifier::default());
 }

@@ -3,7 +3,7 @@
 //! Pins are encrypted, because a client could try all private addresses against a plain hash. The
 //! tag authenticates the whole token and is the nonce of the key stream (the SIV construction of
 //! RFC 5297, with SipHash-2-4 as the pseudorandom function). A token without pins ends after
-//! `USED` or `KEY`, as the tokens of earlier releases do.
+//! `USED` or `WEBSOCKET_KEY`, as the tokens of earlier releases do.
 
 use std::fmt::Write as _;
 use std::hash::Hasher as _;
@@ -20,8 +20,8 @@ use crate::limits::SESSION_PINS_MAX;
 pub(super) struct SessionToken {
     pub(super) key: u64,
     /// Seconds since the Unix epoch.
-    pub(super) begun_s: u64,
-    pub(super) used_s: u64,
+    pub(super) created_s: u64,
+    pub(super) last_used_s: u64,
     /// Rules with different backends may share a session name; each keeps its own pin.
     pins: [Pin; SESSION_PINS_MAX],
     pin_count: usize,
@@ -78,7 +78,7 @@ fn short_hash(parts: &[&[u8]]) -> u64 {
 impl SessionToken {
     pub(super) fn new(key: u64, now_s: u64) -> Self {
         let pins = [Pin::default(); SESSION_PINS_MAX];
-        Self { key, begun_s: now_s, used_s: now_s, pins, pin_count: 0 }
+        Self { key, created_s: now_s, last_used_s: now_s, pins, pin_count: 0 }
     }
 
     /// Oldest first.
@@ -100,7 +100,7 @@ impl SessionToken {
     }
 
     pub(super) fn encode(&self, secret: Option<SessionSecret>) -> String {
-        let mut text = format!("{:016x}-{:x}-{:x}", self.key, self.begun_s, self.used_s);
+        let mut text = format!("{:016x}-{:x}-{:x}", self.key, self.created_s, self.last_used_s);
         let Some(secret) = secret.filter(|_| self.pin_count > 0) else { return text };
         let tag = self.tag(secret);
         write!(text, "-{tag:016x}-").expect("a String takes all");
@@ -117,7 +117,7 @@ impl SessionToken {
         let key = number(parts.next().filter(|key| key.len() == 16)?)?;
         // A token without times is from a rule without timeouts, and has outlived any later ones.
         let mut token = Self::new(key, parts.next().map_or(Some(0), number)?);
-        token.used_s = parts.next().map_or(Some(0), number)?;
+        token.last_used_s = parts.next().map_or(Some(0), number)?;
         let Some(tag) = parts.next() else { return Some(token) };
         let tag = number(tag)?;
         let secret = secret?;
@@ -137,7 +137,7 @@ impl SessionToken {
     }
 
     fn tag(&self, secret: SessionSecret) -> u64 {
-        let fields = [self.key, self.begun_s, self.used_s];
+        let fields = [self.key, self.created_s, self.last_used_s];
         keyed_hash(secret, b't', fields.into_iter().chain(self.pin_words()))
     }
 }

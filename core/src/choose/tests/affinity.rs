@@ -28,7 +28,7 @@ fn east(endpoints: usize, more: &str) -> World {
     for at in 0..endpoints {
         writeln!(lines, "endpoint b/s 10.9.0.{at} 80=8080 healthy").expect("a String");
     }
-    World::of(&lines)
+    World::from_script(&lines)
 }
 
 fn address(at: usize) -> SocketAddr {
@@ -172,7 +172,7 @@ fn remote(counts: &[u32]) -> World {
         }
         writeln!(lines, "summary {name} b/s 80 {count}/{count}").expect("a String");
     }
-    World::of(&lines)
+    World::from_script(&lines)
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn equal_priority_clusters_get_callers_in_proportion_to_their_endpoints() {
 fn backends_get_callers_by_weight_and_a_shift_moves_as_few_as_possible() {
     let world = |weights: [u32; 2]| {
         let [one, two] = weights;
-        World::of(&format!(
+        World::from_script(&format!(
             "own east\n\
              service b/s ports=80/tcp clusters=east sticky\n\
              service b/v1 ports=80/tcp clusters=east\n\

@@ -15,7 +15,7 @@ fn world(endpoints: impl IntoIterator<Item = usize>, balance: &str) -> World {
     for at in endpoints {
         writeln!(lines, "endpoint b/s 10.9.0.{at} 80=80 healthy").expect("a String");
     }
-    World::of(&format!("{lines}balance b/s {balance}"))
+    World::from_script(&format!("{lines}balance b/s {balance}"))
 }
 
 fn chosen(world: &World, user: &str, draw: u64) -> SocketAddr {

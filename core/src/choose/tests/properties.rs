@@ -95,7 +95,7 @@ fn build(plan: &Plan) -> World {
         line(&mut lines, format_args!("endpoint b/s 10.9.0.{at} 80=8080 {health}"));
         line(&mut lines, format_args!("outcome 10.9.0.{at}:8080 {outcome} times={times}"));
     }
-    World::of(&lines)
+    World::from_script(&lines)
 }
 
 fn address(at: usize) -> std::net::SocketAddr {
@@ -120,7 +120,7 @@ impl Truth<'_> {
             let ejected = self
                 .world
                 .health
-                .endpoints(Transport::Tcp)
+                .outliers(Transport::Tcp)
                 .ejected_until(address(*at), self.world.now);
             *health != "unhealthy" && ejected.is_none() && !self.is_tried(*at)
         });
@@ -152,7 +152,7 @@ impl Truth<'_> {
             }
             RouteTarget::Remote { cluster, gateway, .. } => {
                 let peer = PeerRef { cluster, gateway };
-                let state = self.world.health.gateway(peer, self.world.now);
+                let state = self.world.health.gateway_state(peer, self.world.now);
                 let is_fit = matches!(state, GatewayState::Up { .. } | GatewayState::Unknown);
                 assert!(is_fit, "{gateway} is {state:?}");
                 let at = CLUSTERS.iter().position(|name| *name == cluster.as_str());
@@ -239,7 +239,7 @@ proptest! {
             writeln!(lines, "endpoint b/s{at} 10.0.0.{at} 80=80").expect("a String");
             write!(route, "b/s{at}*{weight},").expect("a String");
         }
-        let world = World::of(&format!("{lines}{route}"));
+        let world = World::from_script(&format!("{lines}{route}"));
         let service: ServiceName = parse("b/p");
         let http = HttpRequest::new("GET", "/", None, &[]);
         let service = &service;

@@ -19,7 +19,7 @@ fn is_ejected(latency_ms: Option<u64>, waited_ms: u64, serves_others: bool) -> b
         response.into_iter().filter(|_| serves_others).for_each(|event| health.observe(event, now));
         let outcome = Outcome::Failed(Cause::NoResponse { waited });
         health.observe(HealthEvent::Call { address, outcome }, now);
-        health.endpoints(Transport::Tcp).ejected_until(address, now).is_some()
+        health.outliers(Transport::Tcp).ejected_until(address, now).is_some()
     })
 }
 

@@ -27,13 +27,13 @@ impl Gateway {
         let arrived = window.outstanding().min(bytes_max);
         let mut left = arrived;
         while left > 0 {
-            let piece = left.min(window.step());
+            let piece = left.min(window.read_size());
             left -= piece;
-            let before = window.reserved();
+            let before = window.reserved_bytes();
             if window.consume(piece) {
                 window.update(self.path, self.usage, self.now);
             }
-            self.usage.used = self.usage.used + window.reserved() - before;
+            self.usage.used = self.usage.used + window.reserved_bytes() - before;
         }
         self.now += self.path.round_trip;
         arrived
@@ -41,7 +41,7 @@ impl Gateway {
 
     fn open(&mut self) -> ReceiveWindow {
         let window = ReceiveWindow::default();
-        self.usage.used += window.reserved();
+        self.usage.used += window.reserved_bytes();
         window
     }
 
@@ -71,7 +71,7 @@ fn a_fast_reader_fills_a_gigabit_link_of_20_ms_in_its_second_round_trip() {
     let mut window = gateway.open();
     let spare = gateway.path.spare_credit(0, gateway.usage);
     window.handle_borrowed(SendCredit::default().borrow(16 * MIB, spare));
-    gateway.usage.used = window.reserved();
+    gateway.usage.used = window.reserved_bytes();
     assert!(gateway.round(&mut window, 2_500_000) > 1_500_000);
     assert_eq!(gateway.round(&mut window, 2_500_000), 2_500_000);
     // Without spare credit it takes four more.

@@ -106,7 +106,7 @@ impl Federation {
         });
         let clusters = clusters.collect::<String>();
         let service = format!("service b/reviews ports=80/http clusters={names}");
-        let mut snapshot = World::of(&format!("{clusters}{service}")).snapshot;
+        let mut snapshot = World::from_script(&format!("{clusters}{service}")).snapshot;
         let limits = json!({ "policy": "limits", "says": [self.limit] });
         let entry = json!({ "service": "b/reviews", "limits": limits });
         snapshot.insert(SnapshotEntry::Traffic(serde_json::from_value(entry).expect("an entry")));
@@ -175,7 +175,8 @@ impl Federation {
         self.world.now += STEP;
         self.deliver();
         self.call();
-        let every = u32::try_from(limits::QUOTA_STEP.as_millis() / STEP.as_millis()).expect("few");
+        let every =
+            u32::try_from(limits::QUOTA_INTERVAL.as_millis() / STEP.as_millis()).expect("few");
         let now = self.world.now;
         for (at, (name, member)) in (0..).zip(&mut self.gateways) {
             let Some(holder) = &mut member.holder else { continue };

@@ -27,6 +27,6 @@ fn large_changes_evict_old_ones_to_limit_memory() {
             refused: None,
         });
     }
-    assert_eq!(history.floor(), Revision::new(1, 2));
+    assert_eq!(history.oldest_revision(), Revision::new(1, 2));
     assert_eq!(history.newest(9).items.len(), 3);
 }

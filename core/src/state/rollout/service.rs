@@ -10,7 +10,9 @@ use rialto_types::rollout::RolloutPlan;
 use rialto_types::route::BackendRef;
 use serde::{Deserialize, Serialize};
 
-use super::{RolloutRecord, has_others, nothing_to_move, serving, shift_error, start_summary};
+use super::{
+    RolloutRecord, active_weights, has_other_backends, nothing_to_move, shift_error, start_summary,
+};
 use crate::limits;
 use crate::state::shift::ShiftProposal;
 use crate::state::shift::rules::{self, RuleId};
@@ -43,7 +45,7 @@ struct MovedRule {
 
 impl RolloutScope {
     /// The backends of each rule at the rollout's current step.
-    pub(super) fn step(&self, rollout: &RolloutRecord) -> Vec<(RuleId, Vec<BackendRef>)> {
+    pub(super) fn step_backends(&self, rollout: &RolloutRecord) -> Vec<(RuleId, Vec<BackendRef>)> {
         let step = |moved: &MovedRule| {
             let backends = rollout.step_weights(&moved.before);
             (moved.rule.clone(), crate::state::shift::with_weights(&moved.before, backends))
@@ -88,13 +90,13 @@ impl State {
             return Err(shift_error(parent, reason, "a step lasts at least as long as `every`"));
         }
         let shift = self.plan_shift(parent, std::slice::from_ref(&to))?;
-        let moved = shift.moved.into_iter().filter(|rule| has_others(&rule.backends, &to));
+        let moved = shift.moved.into_iter().filter(|rule| has_other_backends(&rule.backends, &to));
         let rules = moved.map(|rule| MovedRule { rule: rule.id, before: rule.backends });
         let rules: Vec<MovedRule> = rules.collect();
         let Some(first) = rules.first() else { return Err(nothing_to_move(parent, &to)) };
         let max = limits::ROUTE_BACKENDS_MAX;
         let others = |moved: &MovedRule| {
-            moved.before.iter().filter(|backend| !super::is_same(backend, &to)).count()
+            moved.before.iter().filter(|backend| !super::is_same_backend(backend, &to)).count()
         };
         if rules.iter().any(|moved| others(moved) >= max) {
             let reason = format!("a rule would have more than {max} backends");
@@ -108,7 +110,7 @@ impl State {
         let scope =
             RolloutScope { rules, created, unmoved: shift.unmoved, deadline, resumed: None };
         let mut effect =
-            self.rewrite_rules(scope.step(&rollout), &shift.created, &[], at).audited();
+            self.rewrite_rules(scope.step_backends(&rollout), &shift.created, &[], at).audited();
         effect.summary = start_summary(parent, &rollout);
         rollout.scope = Some(scope);
         self.rollouts.insert(parent.clone(), rollout);
@@ -117,9 +119,11 @@ impl State {
 
     /// Whether every rule still has the weights that the last step gave it.
     pub(super) fn has_step_weights(&self, rollout: &RolloutRecord, scope: &RolloutScope) -> bool {
-        scope.step(rollout).iter().all(|(id, backends)| {
+        scope.step_backends(rollout).iter().all(|(id, backends)| {
             let mut current = self.objects.get(&id.route).into_iter().flat_map(rules::from_route);
-            current.any(|rule| rule.id == *id && serving(&rule.backends) == serving(backends))
+            current.any(|rule| {
+                rule.id == *id && active_weights(&rule.backends) == active_weights(backends)
+            })
         })
     }
 

@@ -3,7 +3,7 @@
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::ServiceName;
 use rialto_types::object::{Key, Resource, Spec};
-use rialto_types::route::{BY_HEADER, BackendRef};
+use rialto_types::route::{BackendRef, HEADER_SHIFT_RULE};
 
 use super::has_parent;
 use super::rules::{self, ShiftRule};
@@ -37,7 +37,8 @@ pub fn unshift(
     let own = vec![BackendRef::new(service.name.clone(), 1)];
     let mut unshift = Unshift::default();
     if scope == UnshiftScope::All {
-        let Some(selection) = rules::select(service, &after.iter().collect::<Vec<_>>()) else {
+        let Some(selection) = rules::select_moved(service, &after.iter().collect::<Vec<_>>())
+        else {
             let text = format!(
                 "{service} has no rule for all requests, and its rules do not share backends"
             );
@@ -72,7 +73,9 @@ pub fn unshift(
 fn without_by_header(route: &Resource) -> Resource {
     let mut route = route.clone();
     if let Spec::HttpRoute(spec) = &mut route.spec {
-        spec.rules.retain(|rule| rule.name.as_ref().is_none_or(|name| name.as_str() != BY_HEADER));
+        spec.rules.retain(|rule| {
+            rule.name.as_ref().is_none_or(|name| name.as_str() != HEADER_SHIFT_RULE)
+        });
     }
     route
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use rialto_types::id::{ClusterName, ResourceName, ServiceName};
 use rialto_types::object::{Key, Kind, Resource};
-use rialto_types::route::{BY_HEADER, BackendRef, HttpMatch};
+use rialto_types::route::{BackendRef, HEADER_SHIFT_RULE, HttpMatch};
 use serde::{Deserialize, Serialize};
 
 /// Identifies a rule by its matches, which do not change when other rules are added.
@@ -48,16 +48,16 @@ pub(super) struct Selection {
 }
 
 /// Partitions the rules. Returns `None` if there are routes but no clear default rule.
-pub(super) fn select(service: &ServiceName, routes: &[&Resource]) -> Option<Selection> {
+pub(super) fn select_moved(service: &ServiceName, routes: &[&Resource]) -> Option<Selection> {
     let mut rules: Vec<ShiftRule> = routes.iter().flat_map(|route| from_route(route)).collect();
     if routes.is_empty() {
         return Some(Selection::default());
     }
     rules.sort_by_key(|rule| (rule.scope != MatchScope::Everything, rule.id.route.kind));
     let default = rules.iter().find(|rule| !rule.is_pinned())?.clone();
-    rules.retain(|rule| rule.id == default.id || !rule.serving().is_empty());
+    rules.retain(|rule| rule.id == default.id || !rule.active_backends().is_empty());
     let (moved, unmoved): (Vec<ShiftRule>, Vec<ShiftRule>) =
-        rules.into_iter().partition(|rule| rule.follows(&default, service));
+        rules.into_iter().partition(|rule| rule.moves_with(&default, service));
     let is_clear =
         default.scope == MatchScope::Everything || unmoved.iter().all(ShiftRule::is_pinned);
     is_clear.then_some(Selection { moved, unmoved })
@@ -142,20 +142,21 @@ pub(super) fn is_removable(route: &Resource, routes: &[&Resource]) -> bool {
 
 impl ShiftRule {
     /// The backends that get traffic.
-    fn serving(&self) -> BTreeSet<(&ResourceName, Option<&ClusterName>)> {
+    fn active_backends(&self) -> BTreeSet<(&ResourceName, Option<&ClusterName>)> {
         let serving = self.backends.iter().filter(|backend| backend.weight > 0);
         serving.map(|backend| (&backend.name, backend.cluster.as_ref())).collect()
     }
 
     /// Whether it gives some callers a backend of their own, such as a preview for testers.
     fn is_pinned(&self) -> bool {
-        let is_by_header = self.name.as_ref().is_some_and(|name| name.as_str() == BY_HEADER);
+        let is_by_header =
+            self.name.as_ref().is_some_and(|name| name.as_str() == HEADER_SHIFT_RULE);
         is_by_header || (self.scope == MatchScope::Callers && self.backends.len() == 1)
     }
 
-    fn follows(&self, default: &Self, service: &ServiceName) -> bool {
-        let own = self.serving();
-        let defaults = default.serving();
+    fn moves_with(&self, default: &Self, service: &ServiceName) -> bool {
+        let own = self.active_backends();
+        let defaults = default.active_backends();
         let is_unrouted = own == BTreeSet::from([(&service.name, None)]);
         let is_same = match self.scope {
             MatchScope::Everything => own == defaults || !own.is_disjoint(&defaults),
@@ -165,11 +166,11 @@ impl ShiftRule {
     }
 
     /// The rule's backends after a shift to `shares`.
-    pub(super) fn shifted(&self, shares: &[BackendRef]) -> Vec<BackendRef> {
+    pub(super) fn shifted_backends(&self, shares: &[BackendRef]) -> Vec<BackendRef> {
         let mut backends = super::with_weights(&self.backends, shares.to_vec());
         // With a single backend it would look pinned, and the next shift would leave it behind.
         if let ([only], MatchScope::Callers) = (&backends[..], self.scope) {
-            let former = self.backends.iter().find(|it| it.share_name() != only.share_name());
+            let former = self.backends.iter().find(|it| it.shift_name() != only.shift_name());
             backends.extend(former.map(|former| BackendRef { weight: 0, ..former.clone() }));
         }
         backends
@@ -188,7 +189,7 @@ impl ShiftRule {
     /// The warning for a rule that is not moved. Rollouts store it, so its wording must not change.
     pub(super) fn unmoved_warning(&self) -> String {
         let serving = self.backends.iter().filter(|backend| backend.weight > 0);
-        let names: Vec<String> = serving.map(|backend| backend.share_name().to_string()).collect();
+        let names: Vec<String> = serving.map(|backend| backend.shift_name().to_string()).collect();
         format!("{} stays with {}", self.label(), names.join(", "))
     }
 }

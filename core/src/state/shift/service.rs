@@ -47,7 +47,7 @@ impl State {
         let warnings = self.shift_warnings(parent, &backends, stored);
         let parent = parent.clone();
         let weights = weights.clone();
-        let action = match (is_single, self.names_clusters(&parent, &weights)) {
+        let action = match (is_single, self.is_cluster_split(&parent, &weights)) {
             (false, _) => Action::ShiftService { parent, backends },
             (true, true) => Action::ShiftClusters { parent, weights },
             (true, false) => Action::Shift { parent, weights },
@@ -62,7 +62,7 @@ impl State {
         stored: Format,
     ) -> bool {
         let has_route = !self.routes_of(parent).is_empty();
-        stored < Format::EIGHTH && (!has_route || self.single_rule(parent).is_ok())
+        stored < Format::EIGHTH && (!has_route || self.single_rule_backends(parent).is_ok())
     }
 
     /// Warnings about the traffic that a shift to these backends does not move.
@@ -102,11 +102,12 @@ impl State {
         backends: &[BackendRef],
         at: ApplyContext,
     ) -> Result<Effect, ApplyError> {
-        let weights = backends.iter().map(|backend| (backend.share_name(), backend.weight));
+        let weights = backends.iter().map(|backend| (backend.shift_name(), backend.weight));
         let weights: BTreeMap<ResourceName, u32> = weights.collect();
         check_weights(parent, &weights)?;
         let plan = self.plan_shift(parent, backends)?;
-        let changes = plan.moved.iter().map(|rule| (rule.id.clone(), rule.shifted(backends)));
+        let changes =
+            plan.moved.iter().map(|rule| (rule.id.clone(), rule.shifted_backends(backends)));
         let mut effect = self.rewrite_rules(changes.collect(), &plan.created, &[], at);
         let shares: Vec<String> = weights.iter().map(|(n, w)| format!("{n}={w}")).collect();
         let routes: Vec<String> = effect.changes.iter().map(|it| it.key.to_string()).collect();
@@ -126,7 +127,7 @@ impl State {
         backends: &[BackendRef],
     ) -> Result<ShiftPlan, ApplyError> {
         let routes = self.routes_of(parent);
-        let selection = rules::select(parent, &routes).ok_or_else(|| {
+        let selection = rules::select_moved(parent, &routes).ok_or_else(|| {
             let reason = "it has no rule for all requests, and its rules do not share backends";
             shift_error(parent, reason.into(), "edit the weights in the rule that you mean")
         })?;
@@ -136,7 +137,8 @@ impl State {
         }
         let mut unmoved: Vec<String> =
             selection.unmoved.iter().map(ShiftRule::unmoved_warning).collect();
-        let is_routed = |port: &ServicePort| routes.iter().any(|route| covers(route, parent, port));
+        let is_routed =
+            |port: &ServicePort| routes.iter().any(|route| covers_port(route, parent, port));
         let mut unrouted: Vec<&ServicePort> = ports.iter().filter(|it| !is_routed(it)).collect();
         let mut moved = selection.moved;
 
@@ -149,7 +151,7 @@ impl State {
             let route = self.objects.get(&rule.id.route)?;
             self.backend_without_ports(
                 parent,
-                &rule.shifted(backends),
+                &rule.shifted_backends(backends),
                 &self.routed_ports(parent, route),
             )
         };
@@ -242,12 +244,16 @@ impl State {
                 ));
             }
             self.check_quota(kind)?;
-            created.push(new_route(parent, kind, self.free_name(parent, kind)?, &ports));
+            created.push(new_route(parent, kind, self.unused_route_name(parent, kind)?, &ports));
         }
         Ok(created)
     }
 
-    fn free_name(&self, parent: &ServiceName, kind: Kind) -> Result<ResourceName, ApplyError> {
+    fn unused_route_name(
+        &self,
+        parent: &ServiceName,
+        kind: Kind,
+    ) -> Result<ResourceName, ApplyError> {
         let key = |name: &ResourceName| Key {
             kind,
             namespace: Some(parent.namespace.clone()),
@@ -287,11 +293,11 @@ impl State {
             let mut warnings = self.warnings(&route);
             let effect = if removed.contains(&key) {
                 warnings.clear();
-                self.remove(&key)
+                self.remove_object(&key)
             } else if current.is_some_and(|current| object::is_same_config(current, &route)) {
-                self.unchanged(&key)
+                self.no_op_effect(&key)
             } else {
-                self.write(route, at)
+                self.write_object(route, at)
             };
             let is_first_change = total.changes.is_empty() && !effect.changes.is_empty();
             if is_first_change || total.success == Success::Accepted {
@@ -334,7 +340,7 @@ fn handles_all_traffic(kind: Kind, port: &ServicePort) -> bool {
     }
 }
 
-fn covers(route: &Resource, parent: &ServiceName, port: &ServicePort) -> bool {
+fn covers_port(route: &Resource, parent: &ServiceName, port: &ServicePort) -> bool {
     names_port(route, parent, port) && handles_all_traffic(route.key().kind, port)
 }
 

@@ -14,7 +14,7 @@ use super::{check_weights, new_route, shift_error, unknown_protocol, with_weight
 use crate::state::{ApplyContext, ApplyError, Effect, State, object};
 
 impl State {
-    pub(in crate::state) fn shift(
+    pub(in crate::state) fn shift_single_rule(
         &mut self,
         parent: &ServiceName,
         weights: &BTreeMap<ResourceName, u32>,
@@ -24,7 +24,7 @@ impl State {
         self.split_traffic(parent, weights, backends.collect(), at)
     }
 
-    /// Like `shift`, but splits the traffic between clusters that have the service.
+    /// Like `shift_single_rule`, but splits the traffic between clusters that have the service.
     pub(in crate::state) fn shift_clusters(
         &mut self,
         parent: &ServiceName,
@@ -53,9 +53,9 @@ impl State {
         let warnings = self.warnings(&resource);
         let mut effect =
             if current.is_some_and(|current| object::is_same_config(current, &resource)) {
-                self.unchanged(&key)
+                self.no_op_effect(&key)
             } else {
-                let mut effect = self.write(resource, at);
+                let mut effect = self.write_object(resource, at);
                 let shares: Vec<String> = weights.iter().map(|(n, w)| format!("{n}={w}")).collect();
                 effect.summary = format!("shifted {parent} to {} by {key}", shares.join(", "));
                 effect
@@ -66,7 +66,7 @@ impl State {
 
     /// The backends that a shift would reweight: those of the service's only route, or the service
     /// itself. Fails as the shift would.
-    pub(in crate::state) fn single_rule(
+    pub(in crate::state) fn single_rule_backends(
         &self,
         parent: &ServiceName,
     ) -> Result<Vec<BackendRef>, ApplyError> {

@@ -31,7 +31,7 @@ fn number(table: &Allocator<ServiceName>, service: &ServiceName) -> Option<u64> 
 
 fn step(table: &mut Allocator<ServiceName>, now: &mut Timestamp, step: &Step) {
     match step {
-        Step::Bind(at) => drop(table.bind(&service(*at), CAPACITY, *now)),
+        Step::Bind(at) => drop(table.allocate(&service(*at), CAPACITY, *now)),
         Step::Release(at) => drop(table.release(&service(*at), *now)),
         Step::Wait(seconds) => *now = now.plus(std::time::Duration::from_secs(*seconds)),
     }
@@ -75,7 +75,7 @@ proptest! {
         for at in &steps {
             step(&mut first, &mut now, at);
             step(&mut second, &mut later, at);
-            second.rebuild();
+            second.rebuild_indexes();
         }
         prop_assert_eq!(first, second);
     }
@@ -90,7 +90,7 @@ fn the_first_and_last_address_of_a_range_are_never_allocated() {
     let capacity = capacity(&spec);
     assert_eq!(capacity, 14);
     for at in 0..20 {
-        table.bind(&service(at), capacity, now);
+        table.allocate(&service(at), capacity, now);
     }
     let given: Vec<IpAddr> = (0..20).flat_map(|at| table.addresses(&service(at), &spec)).collect();
     let v4: Vec<&IpAddr> = given.iter().filter(|address| address.is_ipv4()).collect();
@@ -114,30 +114,33 @@ fn the_smaller_range_determines_the_capacity() {
 fn gateway_ports_are_unique_non_ephemeral_and_quarantined_before_reuse() {
     let mut table = Allocator::<PortKey>::default();
     let mut now = Timestamp::default();
-    assert!(table.set(&service(1), &[80, 443].into(), now));
-    assert!(table.set(&service(2), &[80].into(), now));
-    assert!(!table.set(&service(2), &[80].into(), now), "it is there");
+    assert!(table.reconcile_ports(&service(1), &[80, 443].into(), now));
+    assert!(table.reconcile_ports(&service(2), &[80].into(), now));
+    assert!(!table.reconcile_ports(&service(2), &[80].into(), now), "it is there");
     let first = table.gateway_ports(&service(1));
     assert_eq!(first, [(80, 20_000), (443, 20_001)].into());
     assert_eq!(table.gateway_ports(&service(2)), [(80, 20_002)].into());
     const { assert!(limits::GATEWAY_PORT_FIRST + (limits::GATEWAY_PORTS_MAX - 1) < 30_000) };
 
-    assert!(table.set(&service(1), &[443].into(), now));
+    assert!(table.reconcile_ports(&service(1), &[443].into(), now));
     assert_eq!(table.gateway_ports(&service(1)), [(443, 20_001)].into());
-    assert!(table.set(&service(1), &[80, 443].into(), now), "the same number comes back");
+    assert!(
+        table.reconcile_ports(&service(1), &[80, 443].into(), now),
+        "the same number comes back"
+    );
     assert_eq!(table.gateway_ports(&service(1)), first);
 
-    assert!(table.set(&service(1), &[].into(), now));
+    assert!(table.reconcile_ports(&service(1), &[].into(), now));
     for other in 3..3 + u64::from(limits::GATEWAY_PORTS_MAX) - 3 {
-        table.set(&service(usize::try_from(other).expect("small")), &[80].into(), now);
+        table.reconcile_ports(&service(usize::try_from(other).expect("small")), &[80].into(), now);
     }
-    table.set(&service(100_000), &[80].into(), now);
+    table.reconcile_ports(&service(100_000), &[80].into(), now);
     assert!(table.gateway_ports(&service(100_000)).is_empty(), "all are taken or rest");
     now = now.plus(limits::VIP_QUARANTINE);
-    table.set(&service(100_000), &[80].into(), now);
+    table.reconcile_ports(&service(100_000), &[80].into(), now);
     assert_eq!(table.gateway_ports(&service(100_000)), [(80, 20_000)].into());
     let text = serde_json::to_string(&table).expect("text keys");
     let mut read: Allocator<PortKey> = serde_json::from_str(&text).expect("own text");
-    read.rebuild();
+    read.rebuild_indexes();
     assert_eq!(read, table);
 }

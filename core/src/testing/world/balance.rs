@@ -67,7 +67,7 @@ impl World {
     }
 
     /// `treat NS/NAME JSON`: sets a service's whole traffic entry, in snapshot format.
-    pub(super) fn treat(&mut self, words: &mut Words<'_>) {
+    pub(super) fn set_traffic_entry(&mut self, words: &mut Words<'_>) {
         let service: ServiceName = parse(words.next());
         let mut says: Value = serde_json::from_str(words.next()).expect("JSON without spaces");
         says["service"] = service.to_string().into();
@@ -88,11 +88,11 @@ impl World {
     }
 
     /// `serve NS/NAME PORT ADDRESS [times=N]`: starts calls that stay in flight.
-    pub(super) fn serve(&mut self, words: &mut Words<'_>) -> String {
+    pub(super) fn start_calls(&mut self, words: &mut Words<'_>) -> String {
         let times: usize = words.option("times").map_or(1, parse);
         let (service, port): (ServiceName, u16) = (parse(words.next()), parse(words.next()));
         let address: SocketAddr = parse(words.next());
-        words.end();
+        words.assert_consumed();
         for _ in 0..times {
             let names = (&service, &service);
             let guard = choose::track_load(self.view(), names, (port, address), self.now);
@@ -109,22 +109,22 @@ impl World {
         update: impl Fn(&LoadGuard, Instant),
     ) -> String {
         let address: SocketAddr = parse(words.next());
-        words.end();
+        words.assert_consumed();
         let calls = self.balance.in_flight.iter().filter(|(at, _)| *at == address);
         calls.for_each(|(_, guard)| update(guard, self.now));
         String::new()
     }
 
     /// `answered ADDRESS [5xx]`: ends all calls to the endpoint.
-    pub(super) fn answered(&mut self, words: &mut Words<'_>) -> String {
+    pub(super) fn end_calls(&mut self, words: &mut Words<'_>) -> String {
         let outcome =
             if words.flag("5xx") { EndpointOutcome::ServerError } else { EndpointOutcome::Success };
         let address: SocketAddr = parse(words.next());
-        words.end();
+        words.assert_consumed();
         let now = self.now;
         self.balance.in_flight.retain(|(at, guard)| {
             if *at == address {
-                guard.end(outcome, now);
+                guard.record_outcome(outcome, now);
             }
             *at != address
         });
@@ -135,7 +135,7 @@ impl World {
     pub(super) fn stream(&mut self, words: &mut Words<'_>) -> String {
         let (service, count): (ServiceName, usize) = (parse(words.next()), parse(words.next()));
         let end = self.now + duration(words.next());
-        words.end();
+        words.assert_consumed();
         let caller =
             CallerInfo { identity: None, cluster: self.table.cluster.clone(), address: None };
         let operation = Operation { service: &service, backend: &service, http: None };
@@ -152,7 +152,7 @@ impl World {
             }
         }
         let opened = format!("{} of {count} open", streams.len());
-        if !rate::bytes::are_limited(view, &call) {
+        if !rate::bytes::is_limited(view, &call) {
             streams.clear();
         }
         while let Some((at, sent)) = streams.iter_mut().min().filter(|(at, _)| *at < end) {
@@ -179,7 +179,7 @@ impl World {
         let (service, from): (ServiceName, ClusterName) =
             (parse(words.next()), parse(words.next()));
         let count: u32 = parse(words.next());
-        words.end();
+        words.assert_consumed();
         let mut taken = 0;
         let mut refusal = None;
         for nth in 0..count {

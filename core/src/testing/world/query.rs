@@ -49,16 +49,16 @@ impl World {
         match command {
             "choose" => self.choose(words),
             "spread" => self.spread(words),
-            "arrive" => self.arrive(words),
+            "arrive" => self.choose_inbound(words),
             "explain" => self.explain(words),
             "authorize" => self.authorize(words),
             "believe" => self.identify(words),
             "ask" => self.resolve(words),
             "timeout" => self.timeout(),
-            "serve" => self.serve(words),
-            "sent" => self.update_calls(words, LoadGuard::sent),
-            "begins" => self.update_calls(words, LoadGuard::responded),
-            "answered" => self.answered(words),
+            "serve" => self.start_calls(words),
+            "sent" => self.update_calls(words, LoadGuard::record_sent),
+            "begins" => self.update_calls(words, LoadGuard::record_response),
+            "answered" => self.end_calls(words),
             "offer" => self.offer(words),
             "stream" => self.stream(words),
             "gateways" => self.gateways(),
@@ -104,7 +104,7 @@ impl World {
     }
 
     /// `arrive NS/NAME PORT [from=IP] [draw=N] [not=TRIED,...]`
-    fn arrive(&self, words: &mut Words<'_>) -> String {
+    fn choose_inbound(&self, words: &mut Words<'_>) -> String {
         let parsed = ParsedRequest::read(words);
         parsed.with(|request| {
             let RouteRequest { service, port, caller, excluded, flow } = *request;
@@ -152,7 +152,7 @@ impl World {
             server_name,
             gateway: None,
         };
-        words.end();
+        words.assert_consumed();
         let view = LocalView { table: &self.table, health: &self.health };
         let view = (!is_blind).then_some(view);
         let time = Timestamp::default();
@@ -177,7 +177,7 @@ impl World {
             cluster: words.option("from").map_or_else(|| parse("east"), parse),
             address: None,
         };
-        words.end();
+        words.assert_consumed();
         let operation = Operation { service: &service, backend: &backend, http };
         let verdict = authorize::authorize(&self.snapshot, &caller, &operation);
         assert_eq!(verdict.allowed, verdict.code().is_none());
@@ -192,8 +192,10 @@ impl World {
     fn identify(&self, words: &mut Words<'_>) -> String {
         let first = words.next();
         let caller = match words.next_if_any() {
-            Some("none") => authorize::check_caller(&self.snapshot, &parse(first), None),
-            Some(id) => authorize::check_caller(&self.snapshot, &parse(first), Some(parse(id))),
+            Some("none") => authorize::verify_peer_caller(&self.snapshot, &parse(first), None),
+            Some(id) => {
+                authorize::verify_peer_caller(&self.snapshot, &parse(first), Some(parse(id)))
+            }
             None => Ok(authorize::local_caller(&self.snapshot, &self.table, parse(first))),
         };
         match caller {
@@ -221,13 +223,13 @@ impl World {
         let draw = words.option("draw").map_or(0, parse);
         let routed =
             if words.flag("ipv4-only") { RoutedFamilies::Ipv4Only } else { RoutedFamilies::Both };
-        words.end();
+        words.assert_consumed();
         let question = DnsQuestion { name, kind };
         let reverse_index = ReverseIndex::default();
         let snapshot = &self.snapshot;
         let table = Some(&self.table);
         let zone = ZoneData { snapshot, table, routed, reverse_index: &reverse_index };
-        match answer::answer(&zone, &question) {
+        match answer::resolve(&zone, &question) {
             DnsAnswer::OutOfZone => "NOT OURS".into(),
             DnsAnswer::NoData { soa } => format!("NODATA\n  {}", show_record(&soa)),
             DnsAnswer::NxDomain { soa } => format!("NXDOMAIN\n  {}", show_record(&soa)),
@@ -275,7 +277,7 @@ impl World {
         for (cluster, entry) in &self.snapshot.clusters {
             for gateway in &entry.gateways {
                 let peer = PeerRef { cluster, gateway: &gateway.id };
-                let state = self.health.gateway(peer, self.now);
+                let state = self.health.gateway_state(peer, self.now);
                 writeln!(text, "{cluster} {}: {state:?}", gateway.id).expect("a String takes all");
             }
         }
@@ -283,7 +285,7 @@ impl World {
     }
 
     fn summaries(&self) -> String {
-        let summaries = self.health.summaries(&self.snapshot, &self.table, self.now);
+        let summaries = self.health.local_summaries(&self.snapshot, &self.table, self.now);
         let lines = summaries.iter().map(|summary| {
             let healthy = summary.healthy;
             let total = summary.total;
@@ -306,7 +308,7 @@ impl World {
             };
             self.check = Some(ActiveHealthCheck::new(config, now));
         }
-        words.end();
+        words.assert_consumed();
         let check = self.check.as_mut().expect("a check was started");
         match command {
             "start" | "tick" => check.handle_timeout(now),
@@ -356,7 +358,7 @@ impl<'a> ParsedRequest<'a> {
             server_name,
             draw: words.option("draw").map_or(0, parse),
         };
-        words.end();
+        words.assert_consumed();
         parsed
     }
 

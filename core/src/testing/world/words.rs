@@ -46,7 +46,7 @@ impl<'a> Words<'a> {
     }
 
     /// Panics if arguments are left over, so that a typo cannot go unnoticed.
-    pub(super) fn end(&self) {
+    pub(super) fn assert_consumed(&self) {
         assert!(self.positional.is_empty() && self.named.is_empty(), "left over: {self:?}");
     }
 }

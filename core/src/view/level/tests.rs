@@ -4,7 +4,7 @@ use super::CallCounts;
 
 #[test]
 fn failures_affect_health_even_with_few_requests() {
-    let judged = |requests, errors| CallCounts { requests, errors }.problem();
+    let judged = |requests, errors| CallCounts { requests, errors }.error_level();
     let expected = |level, text: &str| Some((level, text.to_owned()));
     assert_eq!(judged(0, 0), None);
     // A single failure may be chance, but is still shown.

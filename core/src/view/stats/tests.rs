@@ -20,7 +20,7 @@ fn parse<T: std::str::FromStr<Err = rialto_types::id::Error>>(text: &str) -> T {
 
 fn entry(service: &str, backend: &str, to: &str, requests: u64, errors: u64) -> TrafficRecord {
     let mut latency = Histogram::default();
-    (0..requests).for_each(|_| latency.add(Duration::from_millis(20)));
+    (0..requests).for_each(|_| latency.record(Duration::from_millis(20)));
     let key = TrafficKey {
         service: parse(service),
         backend: Some(parse(backend)),
@@ -75,7 +75,7 @@ fn window_with(gateways_of: &[&str], other: TrafficCounts) -> (Arc<MetricsWindow
     }
     let expected: BTreeSet<GatewayKey> =
         gateways_of.iter().map(|cluster| gateway(cluster)).collect();
-    let sources = WindowSources { rings: &[&rings], expected, unreachable: Vec::new() };
+    let sources = WindowSources { stores: &[&rings], expected, unreachable: Vec::new() };
     let window = MetricsWindow::merge(&sources, start + Duration::from_secs(10));
     (Arc::new(window), Catalog::new(&session.state, &Catalog::default()))
 }
@@ -124,8 +124,8 @@ fn a_different_time_window_changes_rates_but_not_health_levels() {
 #[test]
 fn an_uncalled_service_is_zero_if_all_gateways_report_and_otherwise_unknown() {
     let requests = |metrics: ViewMetrics| {
-        let idle = metrics.of_service(&parse("books/idle")).map(|rates| rates.requests);
-        (idle, metrics.of_cluster(&parse("elsewhere")).map(|rates| rates.requests))
+        let idle = metrics.service_rates(&parse("books/idle")).map(|rates| rates.requests);
+        (idle, metrics.cluster_rates(&parse("elsewhere")).map(|rates| rates.requests))
     };
     let (all, catalog) = window(&["east"]);
     let metrics = ViewMetrics::new(all, &catalog);
@@ -152,7 +152,7 @@ fn an_uncalled_service_is_zero_if_all_gateways_report_and_otherwise_unknown() {
 #[test]
 fn a_window_is_aggregated_by_the_dimensions_that_views_use() {
     let metrics = view_metrics();
-    let requests = |service: &str| metrics.of_service(&parse(service)).map(|r| r.requests);
+    let requests = |service: &str| metrics.service_rates(&parse(service)).map(|r| r.requests);
     assert_eq!(requests("books/reviews"), Some(20), "dialled");
     assert_eq!(requests("books/v1"), Some(20), "by a route alone");
     assert_eq!(requests("books/productpage"), Some(30));
@@ -160,7 +160,7 @@ fn a_window_is_aggregated_by_the_dimensions_that_views_use() {
     assert_eq!(metrics.remote_share(&parse("books/reviews")), Some(1.0));
     assert_eq!(metrics.remote_share(&parse("books/productpage")), Some(0.0));
     assert_eq!(metrics.remote_share(&parse("books/v1")), None, "nobody dials it");
-    let west = metrics.served[&parse::<ClusterName>("west")].as_ref().map(|r| r.requests);
+    let west = metrics.by_cluster[&parse::<ClusterName>("west")].as_ref().map(|r| r.requests);
     assert_eq!(west, Some(30), "what is gone was served, too");
     assert_eq!(metrics.total.as_ref().map(|rates| rates.requests), Some(60));
     let gaps: Vec<_> = metrics.gaps.iter().filter_map(|gap| gap.cluster.clone()).collect();

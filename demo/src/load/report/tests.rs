@@ -5,7 +5,7 @@ const MS: Duration = Duration::from_millis(1);
 fn good(at: u32, took: u32, version: &str) -> Observation {
     let body = format!(r#"{{"service":"reviews","version":"{version}","cluster":"west"}}"#);
     let outcome = RequestOutcome::Good(Responder::from_body(body.as_bytes(), body.len() as u64));
-    Observation { at: at * MS, took: took * MS, outcome }
+    Observation { at: at * MS, latency: took * MS, outcome }
 }
 
 #[test]
@@ -16,7 +16,7 @@ fn responses_are_counted_by_server_and_failures_by_kind() {
     report.observe(good(3, 1, "v3"));
     let refused = RequestOutcome::Refused { status: 503, reason: "busy".into() };
     for outcome in [refused, RequestOutcome::Failed(RequestFailure::NoAnswer)] {
-        report.observe(Observation { at: 4 * MS, took: MS, outcome });
+        report.observe(Observation { at: 4 * MS, latency: MS, outcome });
     }
     assert_eq!(report.good, 3);
     assert_eq!(report.versions["v3"], 2);
@@ -33,7 +33,7 @@ fn the_longest_gap_includes_the_final_gap_and_ignores_failures() {
     report.observe(good(10, 1, "v1"));
     report.observe(Observation {
         at: 20 * MS,
-        took: MS,
+        latency: MS,
         outcome: RequestOutcome::Failed(RequestFailure::Connect),
     });
     report.observe(good(50, 1, "v1"));

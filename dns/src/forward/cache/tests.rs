@@ -59,7 +59,7 @@ fn cached_ttls_count_down() {
     let start = Instant::now();
     cache.insert(key(1), &answer(0, &[address(300), address(20)], None), start);
     let bytes = cache.get(&key(1), start + Duration::from_secs(7)).expect("still good");
-    let layout = packet::layout(&bytes).expect("whole");
+    let layout = packet::parse_layout(&bytes).expect("whole");
     assert_eq!(layout.ttls.iter().map(|(_, ttl)| *ttl).collect::<Vec<_>>(), [293, 13]);
 }
 

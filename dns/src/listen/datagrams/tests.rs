@@ -62,6 +62,6 @@ fn a_waiting_receiver_is_woken() {
         let mut batch = ReceiveBatch::new(&waiting);
         let _ = batch.receive(&waiting, |bytes, _| assert!(bytes.is_empty()));
     });
-    socket.wake();
+    socket.shutdown_read();
     thread.join().expect("woken");
 }

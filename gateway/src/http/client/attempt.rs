@@ -98,44 +98,48 @@ pub(super) struct OutboundRequest<'s, 'a, 'r, 't, R, W> {
 impl<R: ChunkSource, W: ChunkSink> CallProtocol for OutboundRequest<'_, '_, '_, '_, R, W> {
     type Done = Result<Response, RequestAbort>;
 
-    async fn to_endpoint(
+    async fn proxy_to_endpoint(
         &mut self,
         attempt: &EndpointAttempt<'_>,
     ) -> Result<Self::Done, AttemptError> {
         let retry = attempt.retry.expect("the outbound loop has a plan");
-        let should_retry = |status| retry.retries.retries_status(status, Instant::now().into_std());
+        let should_retry =
+            |status| retry.retries.try_retry_status(status, Instant::now().into_std());
         let session =
             self.session.map(|it| SessionHeaders::for_endpoint(it, self.downstream.port, attempt));
         let options = ExchangeOptions {
             session: session.as_ref(),
             should_retry: Some(&should_retry),
-            ..self.options.attempt(self.deadline(retry))
+            ..self.options.for_attempt(self.deadline(retry))
         };
         let RequestIo { request, client, alarm, .. } = &mut *self.io;
         propagation::inject_attempt(attempt.flow, request);
         let call = EndpointCall::new(self.http, attempt, self.head, self.downstream.is_http2);
-        let result = match call.connect(self.options.limits.connect).await {
+        let result = match call.connect(self.options.limits.connect_timeout).await {
             Some(connection) => call.exchange(connection, request, *client, &options, alarm).await,
             None => Err(ExchangeError::NotSent),
         };
-        self.classify(attempt.flow, result)
+        self.finish_attempt(attempt.flow, result)
     }
 
-    async fn hold(&mut self, _: HoldReason) -> CallAbort {
+    async fn aborted_while_held(&mut self, _: HoldReason) -> CallAbort {
         self.io.request.cancelled(self.io.client).await;
         CallAbort::CallerClosed
     }
 }
 
 impl<R: ChunkSource, W: ChunkSink> PeerProtocol for OutboundRequest<'_, '_, '_, '_, R, W> {
-    async fn to_peer(&mut self, attempt: &PeerAttempt<'_>) -> Result<Self::Done, AttemptError> {
+    async fn proxy_to_peer(
+        &mut self,
+        attempt: &PeerAttempt<'_>,
+    ) -> Result<Self::Done, AttemptError> {
         let mut is_revoked = false;
         let result = self.exchange_with_peer(attempt, &mut is_revoked).await;
         if is_revoked {
             let abort = CallAbort::Revoked(outbound::revoked_by_peer());
             return Ok(Err(RequestAbort::from_abort(abort, attempt.flow)));
         }
-        self.classify(attempt.flow, result)
+        self.finish_attempt(attempt.flow, result)
     }
 }
 
@@ -177,10 +181,10 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
             session: session.as_ref(),
             accept_timeout: Some(accept_timeout),
             should_retry: Some(&|status| {
-                retry.retries.retries_status(status, Instant::now().into_std())
+                retry.retries.try_retry_status(status, Instant::now().into_std())
             }),
             observer: Some(&flow.observer(None)),
-            ..self.options.attempt(deadline)
+            ..self.options.for_attempt(deadline)
         };
         let mut source = TunnelSource::new(recv);
         let mut sink = TunnelSink::new(send);
@@ -192,7 +196,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         let response = result.inspect_err(|_| *is_revoked = source.is_revoked)?;
         if response.is_reusable && source.is_reusable {
             let opened = OpenedStream { send: sink.stream, recv: source.stream, connection };
-            streams.put(&pool, opened, opened_at);
+            streams.checkin(&pool, opened, opened_at);
         } else {
             sink.finish();
         }
@@ -213,7 +217,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         let sent = upstream::client_protocol(self.head, self.downstream.is_http2);
         let upstream =
             || detect::upstream_protocol(&tables.snapshot, &chosen.backend, chosen.port, sent);
-        if pool.supports(peer, Format::CURRENT) || pool.supports(peer, upstream().format()) {
+        if pool.supports(peer, Format::CURRENT) || pool.supports(peer, upstream().min_format()) {
             return Ok(());
         }
         let text = format!("{peer} runs an earlier release; reconnect, or upgrade it");
@@ -247,11 +251,11 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
             affinity,
             is_http2,
         };
-        Rc::clone(self.io.pool.insert(self.http.streams.pool(key)))
+        Rc::clone(self.io.pool.insert(self.http.streams.get_or_create(key)))
     }
 
     /// Separates final results from failures that `core::retry` may retry.
-    fn classify(
+    fn finish_attempt(
         &self,
         flow: &FlowInfo,
         result: Result<Response, ExchangeError>,

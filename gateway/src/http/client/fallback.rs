@@ -50,7 +50,7 @@ impl RoutedRequest<'_> {
                 admitted.map_err(|rejection| RequestAbort::Local(rejection.into()))?;
                 let check = |view: GatewayView<'_>| admission::check_access(view.snapshot, &call);
                 let sent = {
-                    let sending = pin!(self.send_to(other, flow, options, io));
+                    let sending = pin!(self.send_to_fallback(other, flow, options, io));
                     permit::until_revoked(shared, checked, check, sending).await
                 };
                 match sent {
@@ -71,7 +71,7 @@ impl RoutedRequest<'_> {
         }
     }
 
-    async fn send_to<R: ChunkSource, W: ChunkSink>(
+    async fn send_to_fallback<R: ChunkSource, W: ChunkSink>(
         &self,
         service: &ServiceName,
         flow: &mut FlowInfo,

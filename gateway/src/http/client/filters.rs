@@ -41,8 +41,8 @@ pub(super) fn request_changes<'a>(
     head: &RequestHead,
 ) -> RequestChanges<'a> {
     RequestChanges {
-        path: changes.path(head.path()),
-        host: changes.hostname(),
+        path: changes.rewritten_path(head.path()),
+        host: changes.rewritten_host(),
         headers: changes.request_headers(),
     }
 }
@@ -60,7 +60,7 @@ pub(super) fn route_response(
     (head, http): (&RequestHead, HttpRequest<'_>),
 ) -> Option<RouteResponse> {
     let ClientInfo { service, port, .. } = downstream;
-    if let Some(headers) = choose::preflight(&tables.snapshot, service, port, http) {
+    if let Some(headers) = choose::preflight_headers(&tables.snapshot, service, port, http) {
         return Some(RouteResponse { status: 204, headers });
     }
     let changes = changes.filter(|changes| changes.redirects())?;

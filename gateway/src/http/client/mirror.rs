@@ -38,12 +38,12 @@ pub(super) fn send<'a>(
     request: &ProxyRequest<'_, impl ChunkSource>,
 ) {
     for mirror in mirrors {
-        let Some((head, body)) = request.copy() else {
-            count(http, "not_kept");
+        let Some((head, body)) = request.buffered_copy() else {
+            count_mirrored(http, "not_kept");
             continue;
         };
         if http.active_mirrors.get() >= limits::MIRRORED_REQUESTS_MAX {
-            count(http, "too_many");
+            count_mirrored(http, "too_many");
             continue;
         }
         let snapshot = choose::mirror_snapshot(&tables.snapshot, &mirror.service);
@@ -60,12 +60,12 @@ pub(super) fn send<'a>(
         http.shared.flows.spawn(async move {
             let http = &guard.0;
             let responded = timeout(limits::MIRROR_TIME_MAX, copy.send(http)).await;
-            count(http, if responded == Ok(true) { "answered" } else { "failed" });
+            count_mirrored(http, if responded == Ok(true) { "answered" } else { "failed" });
         });
     }
 }
 
-fn count(http: &HttpContext, reason: &'static str) {
+fn count_mirrored(http: &HttpContext, reason: &'static str) {
     http.shared.metrics.mirrored.get_or_create(&ReasonLabel { reason }).inc();
 }
 
@@ -118,7 +118,7 @@ impl MirrorRequest {
             shared: &http.shared,
             flow: &mut flow,
             query: TargetQuery { service, port, flow: kind, caller: address, draw },
-            request: Some(policy::view(&head)),
+            request: Some(policy::request_view(&head)),
             routed_by: Some(tables),
             timeout: head.grpc_timeout(),
             retries: Retries::new(RetryKind::Mirror, draw),

@@ -102,7 +102,7 @@ impl<'a> RoutedRequest<'a> {
             shared: &http.shared,
             flow: &mut *flow,
             query,
-            request: Some(policy::view(head)),
+            request: Some(policy::request_view(head)),
             routed_by: Some(tables),
             timeout: head.grpc_timeout(),
             retries: Retries::new(kind, draw),
@@ -128,7 +128,7 @@ impl<'a> RoutedRequest<'a> {
                 reply.headers = changes.local_reply_headers(&request);
             }
             (Ok(_), Some(changes)) => {
-                mirror::send(http, tables, downstream, changes.mirrors(draw), io.request);
+                mirror::send(http, tables, downstream, changes.sample_mirrors(draw), io.request);
             }
             (_, _) => {}
         }

@@ -38,7 +38,7 @@ impl Http1Request {
             } else {
                 BodyOutput::DataOnly
             };
-            self.body = Some(BodyDecoder::verified(head.framing(), output));
+            self.body = Some(BodyDecoder::prevalidated(head.framing(), output));
         }
         Ok(())
     }
@@ -67,7 +67,7 @@ pub(super) fn client_framing(
 }
 
 /// Creates a decoder that converts a response body from the framing `from` to `to`.
-pub(super) fn response_body(
+pub(super) fn response_decoder(
     from: Framing,
     to: Framing,
     options: &RequestOptions<'_>,
@@ -85,7 +85,7 @@ pub(super) fn response_body(
 }
 
 /// Encodes the response head for the client. The body can be appended to the result.
-pub(super) fn response_head(
+pub(super) fn encode_response_head(
     head: &ResponseHead,
     client_framing: Framing,
     connection: ClientConnection,

@@ -11,16 +11,16 @@ use crate::http::error::CodecError;
 #[derive(Debug, Default)]
 pub(super) struct ExchangeProgress {
     pub(super) accepted: Cell<bool>,
-    pub(super) acceptance: Notify,
+    pub(super) on_accept: Notify,
     pub(super) uploaded: Cell<bool>,
     /// Whether everything read of the request is still in the replay buffer.
     pub(super) can_replay: Cell<bool>,
     /// The connection was upgraded, so request timeouts no longer apply.
     pub(super) upgraded: Cell<bool>,
-    pub(super) upgrade: Notify,
+    pub(super) on_upgrade: Notify,
     pub(super) responded: Cell<bool>,
     /// Set once the response has started to reach the client.
-    pub(super) started: Cell<Option<(u16, Truncation)>>,
+    pub(super) response_started: Cell<Option<(u16, Truncation)>>,
     /// The upload is waiting for the client's body.
     pub(super) awaits_body: Cell<bool>,
     /// Whether the request body has no idle timeout.
@@ -39,19 +39,19 @@ impl ExchangeProgress {
         self.activity.set(self.activity.get() + 1);
     }
 
-    pub(super) fn accept(&self) {
+    pub(super) fn mark_accepted(&self) {
         self.accepted.set(true);
-        self.acceptance.notify_one();
+        self.on_accept.notify_one();
     }
 
-    pub(super) fn upgrade(&self) {
+    pub(super) fn mark_upgraded(&self) {
         self.upgraded.set(true);
-        self.upgrade.notify_one();
+        self.on_upgrade.notify_one();
     }
 
     /// Once the response has started, the client can no longer get an error response.
     pub(super) fn bad_request(&self, error: CodecError) -> ExchangeError {
-        if self.started.get().is_some() {
+        if self.response_started.get().is_some() {
             ExchangeError::ClientGone
         } else {
             ExchangeError::BadRequest(error)
@@ -59,7 +59,7 @@ impl ExchangeProgress {
     }
 
     pub(super) fn or_interrupted(&self, failure: ExchangeError) -> ExchangeError {
-        match self.started.get() {
+        match self.response_started.get() {
             Some((status, truncation)) => ExchangeError::Interrupted { status, truncation },
             None => failure,
         }
@@ -68,6 +68,6 @@ impl ExchangeProgress {
     /// Whether the attempt is waiting for more of the client's request. Other waits have no idle
     /// timeout: a client may read slowly, and the route's timeout limits the service.
     pub(super) fn is_client_late(&self) -> bool {
-        !self.may_pause.get() && self.awaits_body.get() && self.started.get().is_none()
+        !self.may_pause.get() && self.awaits_body.get() && self.response_started.get().is_none()
     }
 }

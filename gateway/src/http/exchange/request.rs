@@ -17,7 +17,7 @@ pub(crate) struct ProxyRequest<'a, C> {
     pub(crate) source: &'a mut C,
     /// The encoded head to forward.
     pub(super) head: Bytes,
-    pub(super) is_traced: bool,
+    pub(super) is_head_replaced: bool,
     pub(super) body: BodyDecoder,
     pub(super) replay: ReplayBuffer,
     /// Bytes that the client sent after a protocol upgrade.
@@ -33,7 +33,7 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
         Self {
             source,
             head,
-            is_traced: false,
+            is_head_replaced: false,
             body,
             replay: ReplayBuffer::default(),
             upgraded_bytes: 0,
@@ -47,11 +47,11 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
     }
 
     /// Raises the replay buffer limit, for an endpoint that may refuse the request unprocessed.
-    pub(crate) fn extend_buffer(&mut self, budget: &MemoryBudget) {
+    pub(crate) fn raise_replay_limit(&mut self, budget: &MemoryBudget) {
         self.replay.allow_excess(budget);
     }
 
-    /// Whether the request is fully buffered, including under the limit of [`Self::extend_buffer`].
+    /// Whether the request is fully buffered, including under [`Self::raise_replay_limit`].
     pub(crate) fn is_buffered(&self) -> bool {
         self.replay.chunks().is_some()
     }
@@ -62,7 +62,7 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
     }
 
     /// Returns the head and body if the request is complete and buffered.
-    pub(crate) fn copy(&self) -> Option<(Bytes, Vec<Bytes>)> {
+    pub(crate) fn buffered_copy(&self) -> Option<(Bytes, Vec<Bytes>)> {
         let body = self.replay.chunks().filter(|_| self.can_replay() && self.is_consumed())?;
         Some((self.head.clone(), body.to_vec()))
     }
@@ -119,7 +119,7 @@ impl<C> ProxyRequest<'_, C> {
     pub(crate) fn replace_head(&mut self, head: Bytes) {
         if RequestHead::parse(head.clone()).is_ok() {
             self.head = head;
-            self.is_traced = true;
+            self.is_head_replaced = true;
         }
     }
 
@@ -131,7 +131,7 @@ impl<C> ProxyRequest<'_, C> {
     /// Parses the replacement head, if there is one. HTTP/2 conversion must use it instead of the
     /// original.
     pub(crate) fn replaced_head(&self) -> Option<RequestHead> {
-        self.is_traced.then(|| RequestHead::parse(self.head.clone()).ok()).flatten()
+        self.is_head_replaced.then(|| RequestHead::parse(self.head.clone()).ok()).flatten()
     }
 }
 

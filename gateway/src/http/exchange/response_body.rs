@@ -5,7 +5,7 @@ use std::io;
 use std::pin::pin;
 use std::task::Poll;
 
-use super::{ExchangeError, ExchangeProgress, Truncation, read_more};
+use super::{ExchangeError, ExchangeProgress, Truncation, try_read_more};
 use crate::http::body::BodyDecoder;
 use crate::http::chunks::Chunks;
 use crate::http::error::CodecError;
@@ -39,7 +39,7 @@ impl BodyRelay<'_> {
             self.decode(progress)?;
             let mut arrived = None;
             if !self.body.is_complete() && !self.out.is_empty() {
-                arrived = read_more(source, &mut self.inbox, &self.out);
+                arrived = try_read_more(source, &mut self.inbox, &self.out);
             }
             // Forward body bytes that arrived before a failure, but not a head without any body.
             let should_write = match arrived {
@@ -48,7 +48,7 @@ impl BodyRelay<'_> {
                 Some(Ok(false) | Err(_)) => self.body.body_bytes() > 0,
             };
             if should_write && !self.out.is_empty() {
-                progress.started.set(Some(self.started));
+                progress.response_started.set(Some(self.started));
                 client.write(&mut self.out).await.map_err(|_| ExchangeError::ClientGone)?;
                 self.observer.inspect(|observer| observer.on_body_relayed(self.body.body_bytes()));
                 progress.record_activity();
@@ -79,7 +79,7 @@ impl BodyRelay<'_> {
     fn decode(&mut self, progress: &ExchangeProgress) -> Result<(), ExchangeError> {
         while let Some(mut chunk) = self.inbox.pop() {
             self.body.decode(&mut chunk, &mut self.out).map_err(|defect| {
-                if progress.started.get().is_some() {
+                if progress.response_started.get().is_some() {
                     // It is too late to send the client an error response.
                     tracing::info!(%defect, "aborted a response that is not valid");
                 }

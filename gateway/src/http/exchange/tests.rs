@@ -227,7 +227,7 @@ async fn a_malformed_body_ends_the_request() {
     assert_eq!(case.run().await, Err(ExchangeError::BadRequest(CodecError::Truncated)));
     let mut case = Case::new(POST, [Step::Wait]);
     case.content = vec![Step::Bytes("hi"), Step::Wait];
-    case.limits.idle = Duration::from_millis(1);
+    case.limits.body_idle_timeout = Duration::from_millis(1);
     assert_eq!(case.run().await, Err(ExchangeError::SlowRequest));
     let mut case = Case::new(POST, [Step::Wait]);
     case.content = vec![Step::Break];
@@ -273,7 +273,7 @@ async fn a_retry_resends_the_whole_request() {
     let bytes = Bytes::copy_from_slice(POST.as_bytes());
     let mut request = ProxyRequest::new(&mut client_source, bytes, head.framing());
     let options = RequestOptions::new(&head, RequestLimits::default());
-    let options = options.attempt(None);
+    let options = options.for_attempt(None);
     let timer = pin!(LazyAlarm::timer());
     let mut alarm = LazyAlarm::new(timer);
     for steps in [vec![Step::End], vec![Step::Bytes(OK)]] {
@@ -348,7 +348,7 @@ impl<'a> Case<'a> {
         let options = ExchangeOptions {
             accept_timeout: silence,
             is_accept_deferred: is_acceptance_held,
-            ..options.attempt(deadline)
+            ..options.for_attempt(deadline)
         };
         let upstream = (&mut self.upstream, &mut self.upstream_sink);
         let timer = pin!(LazyAlarm::timer());
@@ -463,7 +463,7 @@ impl ChunkSource for Script {
         matches!(self.steps.front(), Some(Owned::Bytes(_)))
     }
 
-    async fn accepted(&mut self) -> Result<(), AcceptError> {
+    async fn wait_accepted(&mut self) -> Result<(), AcceptError> {
         match &self.accepts {
             Accepts::AtOnce => Ok(()),
             Accepts::Never => std::future::pending().await,

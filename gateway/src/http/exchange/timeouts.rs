@@ -42,9 +42,10 @@ impl Watchdog<'_, '_> {
         }
         if options.is_accept_deferred {
             self.wait(limits::HTTP_ACCEPT_DELAY_MAX).await?;
-            self.request_check().await;
+            self.trigger_liveness_check().await;
         }
-        let period = options.request.limits.idle.min(limits::HTTP_CLIENT_CHECK_INTERVAL);
+        let period =
+            options.request.limits.body_idle_timeout.min(limits::HTTP_CLIENT_CHECK_INTERVAL);
         let mut idle = Duration::ZERO;
         loop {
             let activity = self.progress.activity.get();
@@ -62,11 +63,11 @@ impl Watchdog<'_, '_> {
                 continue;
             }
             idle += step;
-            if idle >= options.request.limits.idle && self.progress.is_client_late() {
+            if idle >= options.request.limits.body_idle_timeout && self.progress.is_client_late() {
                 return Ok(ExchangeError::SlowRequest);
             }
             self.progress.is_stalled.set(true);
-            self.request_check().await;
+            self.trigger_liveness_check().await;
         }
     }
 
@@ -124,7 +125,7 @@ impl Watchdog<'_, '_> {
     }
 
     /// Makes the download check the client and the service when it is next polled.
-    async fn request_check(&self) {
+    async fn trigger_liveness_check(&self) {
         self.progress.check_client.set(true);
         tokio::task::yield_now().await;
     }

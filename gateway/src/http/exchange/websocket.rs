@@ -22,7 +22,7 @@ use crate::shared::FlowTracker;
 const CLOSE_FRAME: [u8; 4] = [0x88, 2, 0x03, 0xe9];
 
 /// Resolves when the gateway drains, or after an idle time between `idle_max` and twice that.
-pub(super) async fn should_close(
+pub(super) async fn wait_drain_or_idle(
     progress: &ExchangeProgress,
     flows: &FlowTracker,
     idle_max: Option<Duration>,
@@ -38,7 +38,7 @@ pub(super) async fn should_close(
         }
     };
     tokio::select! {
-        () = flows.draining() => {}
+        () = flows.drain_started() => {}
         () = idle => {}
     }
 }
@@ -104,9 +104,9 @@ pub(super) async fn relay(
 struct FrameTracker {
     head: [u8; Self::LONGEST_HEADER],
     /// How many bytes of the frame header have arrived.
-    seen: usize,
+    header_bytes: usize,
     /// Remaining payload bytes of the current frame.
-    left: u64,
+    payload_left: u64,
 }
 
 impl FrameTracker {
@@ -114,29 +114,29 @@ impl FrameTracker {
 
     fn advance(&mut self, mut bytes: &[u8]) {
         while let Some((first, rest)) = bytes.split_first() {
-            if self.left > 0 {
-                let count =
-                    usize::try_from(self.left).map_or(bytes.len(), |it| it.min(bytes.len()));
-                self.left -= count as u64;
+            if self.payload_left > 0 {
+                let count = usize::try_from(self.payload_left)
+                    .map_or(bytes.len(), |it| it.min(bytes.len()));
+                self.payload_left -= count as u64;
                 bytes = &bytes[count..];
                 continue;
             }
-            self.head[self.seen] = *first;
-            self.seen += 1;
+            self.head[self.header_bytes] = *first;
+            self.header_bytes += 1;
             bytes = rest;
-            if let Some(length) = self.length() {
-                (self.seen, self.left) = (0, length);
+            if let Some(length) = self.payload_length() {
+                (self.header_bytes, self.payload_left) = (0, length);
             }
         }
     }
 
     fn is_at_boundary(&self) -> bool {
-        self.seen == 0 && self.left == 0
+        self.header_bytes == 0 && self.payload_left == 0
     }
 
     /// The payload length, once the frame header is complete.
-    fn length(&self) -> Option<u64> {
-        let [_, second, rest @ ..] = &self.head[..self.seen] else { return None };
+    fn payload_length(&self) -> Option<u64> {
+        let [_, second, rest @ ..] = &self.head[..self.header_bytes] else { return None };
         let short = second & 0x7f;
         let mask = if second & 0x80 == 0 { 0 } else { 4 };
         let extended = match short {

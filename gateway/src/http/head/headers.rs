@@ -49,7 +49,7 @@ const UPGRADE_PROTOCOLS: [&[u8]; 3] = [WEBSOCKET, b"SPDY/3.1", b"tcp"];
 pub(crate) const WEBSOCKET: &[u8] = b"websocket";
 
 impl HeaderList {
-    pub(super) fn check(
+    pub(super) fn from_http1(
         head: Bytes,
         parsed: &[httparse::Header<'_>],
         version: HttpVersion,
@@ -58,8 +58,8 @@ impl HeaderList {
         for header in parsed {
             let name = header.name.as_bytes();
             list.push(HeaderEntry {
-                name: ByteRange::of(name, &head),
-                value: ByteRange::of(header.value, &head),
+                name: ByteRange::locate(name, &head),
+                value: ByteRange::locate(header.value, &head),
                 kind: classify(name),
             });
         }
@@ -77,8 +77,8 @@ impl HeaderList {
             let colon = line.iter().position(|&byte| byte == b':').ok_or(CodecError::HeaderName)?;
             let name = &line[..colon];
             list.push(HeaderEntry {
-                name: ByteRange::of(name, head),
-                value: ByteRange::of(line[colon + 1..].trim_ascii(), head),
+                name: ByteRange::locate(name, head),
+                value: ByteRange::locate(line[colon + 1..].trim_ascii(), head),
                 kind: classify_neutral(name)?,
             });
             lines = rest;
@@ -152,7 +152,7 @@ impl HeaderList {
     /// The authority of an absolute-form target overrides Host (RFC 9112 section 3.2.2), for rules
     /// and for the endpoint. `authority` must be a slice of the head.
     pub(super) fn replace_host(&mut self, authority: &[u8]) {
-        let authority = ByteRange::of(authority, &self.head);
+        let authority = ByteRange::locate(authority, &self.head);
         for header in self.list.iter_mut().filter(|header| header.kind == HeaderKind::Host) {
             header.value = authority;
         }
@@ -207,7 +207,7 @@ impl HeaderList {
                 if option_count > limits::HTTP_CONNECTION_OPTIONS_MAX {
                     return Err(CodecError::Connection);
                 }
-                self.apply_option(option, &head)?;
+                self.apply_connection_option(option, &head)?;
             }
         }
         Ok(())
@@ -215,7 +215,7 @@ impl HeaderList {
 
     /// Applies one Connection option. It must not strip a header that determines routing or
     /// identity, because the endpoint must get what the rules evaluated.
-    fn apply_option(&mut self, option: &[u8], head: &[u8]) -> Result<(), CodecError> {
+    fn apply_connection_option(&mut self, option: &[u8], head: &[u8]) -> Result<(), CodecError> {
         const MUST_FORWARD: [&[u8]; 4] =
             [b"authorization", b"cookie", b"content-type", b"set-cookie"];
         if option.eq_ignore_ascii_case(b"close") {

@@ -26,7 +26,7 @@ pub(crate) struct Flags {
 
 impl Flags {
     /// `None` if `head` is not in the neutral form.
-    pub(crate) fn of(head: &[u8]) -> Option<Self> {
+    pub(crate) fn parse(head: &[u8]) -> Option<Self> {
         let byte = head.first().filter(|byte| *byte & !(HAS_BODY | IS_LAST) == MARK)?;
         Some(Self { has_body: byte & HAS_BODY != 0, is_last: byte & IS_LAST != 0 })
     }

@@ -28,7 +28,7 @@ impl RequestHead {
     /// Parses a head in HTTP/1.1 or the neutral form. `head` spans from the request line to the
     /// empty line, as [`crate::http::head_reader::HeadReader`] returns it.
     pub(crate) fn parse(head: Bytes) -> Result<Self, CodecError> {
-        if let Some(flags) = Flags::of(&head) {
+        if let Some(flags) = Flags::parse(&head) {
             return Self::parse_neutral(&head, flags);
         }
         if head.starts_with(b"PRI * HTTP/2.0\r\n") {
@@ -53,7 +53,7 @@ impl RequestHead {
                 return Err(CodecError::Connect);
             }
             let version = HttpVersion::from_minor(parsed.version);
-            let headers = HeaderList::check(head.clone(), parsed.headers, version)?;
+            let headers = HeaderList::from_http1(head.clone(), parsed.headers, version)?;
             Self::assemble(&head, method, target, version, headers)
         })
     }
@@ -90,10 +90,10 @@ impl RequestHead {
         }
         let host = headers.of_kind(HeaderKind::Host).next();
         Ok(Self {
-            method: ByteRange::of(method.as_bytes(), head),
-            path: ByteRange::of(target.path, head),
-            query: target.query.map(|query| ByteRange::of(query, head)),
-            host: host.map(|host| ByteRange::of(host, head)),
+            method: ByteRange::locate(method.as_bytes(), head),
+            path: ByteRange::locate(target.path, head),
+            query: target.query.map(|query| ByteRange::locate(query, head)),
+            host: host.map(|host| ByteRange::locate(host, head)),
             version,
             expects_continue: expects_continue(&headers, version)?,
             headers,
@@ -140,7 +140,7 @@ impl RequestHead {
 
     pub(crate) fn framing(&self) -> Framing {
         match self.headers.content_length {
-            length if Flags::of(&self.head).is_some_and(|it| it.has_body) => {
+            length if Flags::parse(&self.head).is_some_and(|it| it.has_body) => {
                 Framing::Frames(length)
             }
             _ if self.headers.chunked => Framing::Chunked,

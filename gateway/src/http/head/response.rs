@@ -22,7 +22,7 @@ impl ResponseHead {
     /// `head` is the output of [`crate::http::head_reader::HeadReader`].
     pub(crate) fn parse(head: Bytes) -> Result<Self, CodecError> {
         const VERSION_END: usize = b"HTTP/1.1".len();
-        if let Some(flags) = Flags::of(&head) {
+        if let Some(flags) = Flags::parse(&head) {
             return Self::parse_neutral(head, flags);
         }
         let head = if head.len() > VERSION_END { as_http11(head, VERSION_END) } else { head };
@@ -40,12 +40,12 @@ impl ResponseHead {
                 return Err(CodecError::StatusLine);
             }
             let version = HttpVersion::from_minor(parsed.version);
-            Ok((status, version, HeaderList::check(head.clone(), parsed.headers, version)?))
+            Ok((status, version, HeaderList::from_http1(head.clone(), parsed.headers, version)?))
         })?;
         if status == 101 && headers.upgrade().is_none() {
             return Err(CodecError::UnexpectedUpgrade);
         }
-        Ok(Self { reason: ByteRange::of(reason(&head), &head), status, version, headers, head })
+        Ok(Self { reason: ByteRange::locate(reason(&head), &head), status, version, headers, head })
     }
 
     fn parse_neutral(head: Bytes, flags: Flags) -> Result<Self, CodecError> {
@@ -118,7 +118,7 @@ impl ResponseHead {
         if is_head_request || self.status < 200 || matches!(self.status, 204 | 304) {
             return Framing::None;
         }
-        if let Some(flags) = Flags::of(&self.head) {
+        if let Some(flags) = Flags::parse(&self.head) {
             let frames = Framing::Frames(self.headers.content_length);
             return if flags.has_body { frames } else { Framing::None };
         }

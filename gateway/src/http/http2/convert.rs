@@ -18,12 +18,12 @@ use crate::http::target::percent_encoded;
 const WEBSOCKET: &[u8] = b"connection: upgrade\r\nupgrade: websocket\r\n";
 /// HTTP/1.1 requires a key, but any value works. An HTTP/2 client's own key is kept, because some
 /// clients verify the response against it.
-const KEY: (&str, &[u8]) = ("sec-websocket-key", b"dGhlIHNhbXBsZSBub25jZQ==");
+const WEBSOCKET_KEY: (&str, &[u8]) = ("sec-websocket-key", b"dGhlIHNhbXBsZSBub25jZQ==");
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
 /// Encodes a request head in the neutral form. A WebSocket request is encoded as HTTP/1.1, which is
 /// how every endpoint gets it.
-pub(super) fn request_head<T>(request: &Request<T>, has_body: bool) -> Bytes {
+pub(super) fn encode_request_head<T>(request: &Request<T>, has_body: bool) -> Bytes {
     let uri = request.uri();
     let headers = request.headers();
     let target = match (uri.path_and_query(), uri.authority()) {
@@ -36,8 +36,8 @@ pub(super) fn request_head<T>(request: &Request<T>, has_body: bool) -> Bytes {
         for part in [b"GET ", target.as_bytes(), b" HTTP/1.1\r\n", WEBSOCKET] {
             head.put_slice(part);
         }
-        if !headers.contains_key(KEY.0) {
-            write_header(KEY.0.as_bytes(), KEY.1, &mut head);
+        if !headers.contains_key(WEBSOCKET_KEY.0) {
+            write_header(WEBSOCKET_KEY.0.as_bytes(), WEBSOCKET_KEY.1, &mut head);
         }
     } else {
         Flags { has_body, is_last: false }.write(&mut head);
@@ -74,17 +74,21 @@ fn is_grpc(headers: &HeaderMap) -> bool {
 }
 
 /// Encodes a response head in the neutral form.
-pub(super) fn response_head(status: StatusCode, headers: &HeaderMap, has_body: bool) -> Bytes {
+pub(super) fn encode_response_head(
+    status: StatusCode,
+    headers: &HeaderMap,
+    has_body: bool,
+) -> Bytes {
     let mut head = BytesMut::with_capacity(512);
     Flags { has_body, is_last: false }.write(&mut head);
     head.put_slice(status.as_str().as_bytes());
     head.put_slice(b"\r\n");
-    pairs(headers).for_each(|(name, value)| write_header(name, value, &mut head));
+    header_pairs(headers).for_each(|(name, value)| write_header(name, value, &mut head));
     head.put_slice(b"\r\n");
     head.freeze()
 }
 
-pub(super) fn pairs(headers: &HeaderMap) -> impl Iterator<Item = (&[u8], &[u8])> {
+pub(super) fn header_pairs(headers: &HeaderMap) -> impl Iterator<Item = (&[u8], &[u8])> {
     headers.iter().map(|(name, value)| (name.as_str().as_bytes(), value.as_bytes()))
 }
 
@@ -99,14 +103,14 @@ pub(super) fn grpc_trailers(status: u16, message: &str) -> HeaderMap {
 }
 
 /// Builds the request for an HTTP/2 endpoint. `time_left` returns the time until its deadline.
-pub(super) fn request(
+pub(super) fn to_h2_request(
     head: &RequestHead,
     time_left: impl FnOnce() -> Option<Duration>,
 ) -> Result<Request<()>, CodecError> {
     let uri = Uri::builder()
         .scheme(Scheme::HTTP)
         .authority(head.host().unwrap_or(&b"localhost"[..]))
-        .path_and_query(target(head)?)
+        .path_and_query(escape_target(head)?)
         .build()
         .map_err(|_| CodecError::HostInvalid)?;
     let method =
@@ -129,13 +133,13 @@ pub(super) fn request(
     if head.is_grpc() {
         // gRPC servers use this header to detect proxies that drop trailers. This gateway forwards
         // them.
-        headers.try_insert(TE, HeaderValue::from_static("trailers")).map_err(too_many)?;
+        headers.try_insert(TE, HeaderValue::from_static("trailers")).map_err(too_many_headers)?;
     }
     if let (Some(requested), Some(left)) = (head.grpc_timeout(), time_left())
         && left < requested
         && let Ok(value) = HeaderValue::try_from(grpc::format_timeout(left))
     {
-        headers.try_insert(GRPC_TIMEOUT, value).map_err(too_many)?;
+        headers.try_insert(GRPC_TIMEOUT, value).map_err(too_many_headers)?;
     }
     let mut request = Request::new(());
     *request.method_mut() = method;
@@ -145,7 +149,7 @@ pub(super) fn request(
 }
 
 /// Percent-encodes the few characters that HTTP/1.1 clients send and the `http` crate refuses.
-fn target(head: &RequestHead) -> Result<PathAndQuery, CodecError> {
+fn escape_target(head: &RequestHead) -> Result<PathAndQuery, CodecError> {
     let mut target =
         Vec::with_capacity(head.path().len() + head.query().map_or(0, |it| it.len() + 1));
     let mut append = |part: &str, is_refused: fn(u8) -> bool| {
@@ -166,7 +170,7 @@ fn target(head: &RequestHead) -> Result<PathAndQuery, CodecError> {
 }
 
 /// Builds the response for an HTTP/2 client.
-pub(super) fn response(
+pub(super) fn to_h2_response(
     head: &ResponseHead,
     is_websocket: bool,
 ) -> Result<Response<()>, CodecError> {
@@ -204,7 +208,7 @@ pub(super) fn response(
     Ok(response)
 }
 
-pub(super) fn trailers<'a>(
+pub(super) fn to_h2_trailers<'a>(
     entries: impl Iterator<Item = (&'a [u8], &'a [u8])>,
 ) -> Result<HeaderMap, CodecError> {
     let mut trailers = HeaderMap::new();
@@ -217,11 +221,11 @@ pub(super) fn trailers<'a>(
 fn append_header(name: &[u8], value: &[u8], headers: &mut HeaderMap) -> Result<(), CodecError> {
     let name = HeaderName::from_bytes(name).map_err(|_| CodecError::HeaderName)?;
     let value = HeaderValue::from_bytes(value).map_err(|_| CodecError::HeaderValue)?;
-    headers.try_append(name, value).map_err(too_many)?;
+    headers.try_append(name, value).map_err(too_many_headers)?;
     Ok(())
 }
 
-fn too_many(_: ::http::header::MaxSizeReached) -> CodecError {
+fn too_many_headers(_: ::http::header::MaxSizeReached) -> CodecError {
     CodecError::Http2TooManyHeaders
 }
 

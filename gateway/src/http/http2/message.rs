@@ -69,16 +69,16 @@ impl<'a> RecvBody<'a> {
 
     /// Moves received data out of `h2`, where each small frame costs hundreds of bytes and counts
     /// towards flood detection. The owner calls this even while its reader is blocked.
-    pub(super) fn fill(&mut self, context: &mut Context<'_>) {
+    pub(super) fn poll_fill(&mut self, context: &mut Context<'_>) {
         while matches!(self.state, RecvBodyState::Open) {
             match self.stream.poll_data(context) {
                 Poll::Pending => return,
                 Poll::Ready(Some(Ok(data))) => {
                     self.set_unreleased(self.unreleased + data.len());
                     if self.is_framed {
-                        self.queue.data(data);
+                        self.queue.push_data(data);
                     } else {
-                        self.queue.raw(&data);
+                        self.queue.push_raw(&data);
                     }
                 }
                 Poll::Ready(Some(Err(error))) => self.state = RecvBodyState::Ending(Err(error)),
@@ -91,7 +91,7 @@ impl<'a> RecvBody<'a> {
     }
 
     /// Releases flow control capacity for the data that has left the queue.
-    pub(super) fn release(&mut self) {
+    pub(super) fn release_capacity(&mut self) {
         let forwarded = self.unreleased.saturating_sub(self.queue.queued_bytes());
         if forwarded > 0 && matches!(self.state, RecvBodyState::Open) {
             self.set_unreleased(self.unreleased - forwarded);
@@ -119,7 +119,7 @@ impl<'a> RecvBody<'a> {
         out: &mut Chunks,
         on_end: impl FnOnce(StreamEnd, &mut frames::FrameEncoder) -> io::Result<()>,
     ) -> Poll<io::Result<bool>> {
-        self.fill(context);
+        self.poll_fill(context);
         let is_drained = self.queue.queued_bytes() == 0;
         let is_due = matches!(&self.state, RecvBodyState::Ending(end) if end.is_ok() || is_drained);
         if is_due
@@ -159,7 +159,7 @@ impl<'a> SendBody<'a> {
         Self {
             stream,
             budget,
-            body: BodyDecoder::verified(framing, BodyOutput::DataOnly),
+            body: BodyDecoder::prevalidated(framing, BodyOutput::DataOnly),
             has_ended,
         }
     }
@@ -167,7 +167,7 @@ impl<'a> SendBody<'a> {
     pub(super) async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
         let mut data = Chunks::default();
         while let Some(mut chunk) = chunks.pop() {
-            self.body.decode(&mut chunk, &mut data).map_err(invalid)?;
+            self.body.decode(&mut chunk, &mut data).map_err(invalid_data)?;
         }
         let is_ending = self.body.is_complete() && !self.has_ended;
         let reset_code = self.body.reset_code();
@@ -189,7 +189,7 @@ impl<'a> SendBody<'a> {
         if let Some(code) = reset_code {
             self.reset(code.into()).await;
         } else if has_more {
-            let trailers = convert::trailers(self.body.trailers()).map_err(invalid)?;
+            let trailers = convert::to_h2_trailers(self.body.trailers()).map_err(invalid_data)?;
             self.stream.send_trailers(trailers).map_err(io_error)?;
         } else if !ends_with_data {
             self.stream.send_data(Bytes::new(), true).map_err(io_error)?;
@@ -247,6 +247,6 @@ fn poll_send(
     Poll::Ready(Ok(()))
 }
 
-pub(super) fn invalid(defect: CodecError) -> io::Error {
+pub(super) fn invalid_data(defect: CodecError) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, defect)
 }

@@ -26,7 +26,7 @@ use crate::http::transport::ChunkSource;
 use crate::memory::MemoryBudget;
 
 /// Shared by the exchange, which reads it as a [`ChunkSource`], and by the future around the
-/// exchange, which calls [`Self::fill`].
+/// exchange, which calls [`Self::poll_fill`].
 pub(super) struct ResponseReader<'a> {
     state: RefCell<ResponseState<'a>>,
     budget: &'a MemoryBudget,
@@ -65,9 +65,9 @@ impl<'a> ResponseReader<'a> {
         self.is_unprocessed.get()
     }
 
-    pub(super) fn fill(&self, context: &mut Context<'_>) {
+    pub(super) fn poll_fill(&self, context: &mut Context<'_>) {
         if let ResponseState::Body(body) = &mut *self.state.borrow_mut() {
-            body.fill(context);
+            body.poll_fill(context);
         }
     }
 
@@ -85,7 +85,7 @@ impl<'a> ResponseReader<'a> {
         };
         // Polling the final response reports any error again.
         if let Some(Ok(interim)) = ready!(response.poll_informational(context)) {
-            out.push(convert::response_head(interim.status(), interim.headers(), false));
+            out.push(convert::encode_response_head(interim.status(), interim.headers(), false));
             return Poll::Ready(Ok(true));
         }
         match ready!(Pin::new(response).poll(context)) {
@@ -94,7 +94,7 @@ impl<'a> ResponseReader<'a> {
                 let is_bodiless = self.options.request.is_head_request
                     || matches!(head.status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
                 let has_body = !is_bodiless && !stream.is_end_stream();
-                out.push(convert::response_head(head.status, &head.headers, has_body));
+                out.push(convert::encode_response_head(head.status, &head.headers, has_body));
                 let framing = if has_body { Framing::Frames(None) } else { Framing::None };
                 *state = ResponseState::Body(RecvBody::new(stream, framing, self.budget));
             }
@@ -114,7 +114,7 @@ impl<'a> ResponseReader<'a> {
         let trailers = self.grpc_trailers_for(&error).filter(|_| !is_refused);
         let mut headers = trailers.ok_or_else(|| io_error(error))?;
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-        Ok(convert::response_head(StatusCode::OK, &headers, false))
+        Ok(convert::encode_response_head(StatusCode::OK, &headers, false))
     }
 
     fn queue_end(&self, end: StreamEnd, queue: &mut frames::FrameEncoder) -> io::Result<()> {
@@ -123,21 +123,22 @@ impl<'a> ResponseReader<'a> {
             Err(error) => match (self.grpc_trailers_for(&error), reset_code(&error)) {
                 (Some(trailers), _) => Some(trailers),
                 (None, Some(code)) if self.options.request.client_version == HttpVersion::Http2 => {
-                    queue.reset(code);
+                    queue.push_reset(code);
                     return Ok(());
                 }
                 (None, _) => return Err(io_error(error)),
             },
         };
-        queue.end(trailers.iter().flat_map(convert::pairs));
+        queue.push_end(trailers.iter().flat_map(convert::header_pairs));
         Ok(())
     }
 
     /// Replaces oversized gRPC trailers with a status that names the limit. Other responses with
     /// oversized trailers are aborted later.
     fn limit_trailers(&self, trailers: HeaderMap) -> HeaderMap {
-        let bytes: usize =
-            convert::pairs(&trailers).map(|(name, value)| name.len() + value.len() + 4).sum();
+        let bytes: usize = convert::header_pairs(&trailers)
+            .map(|(name, value)| name.len() + value.len() + 4)
+            .sum();
         if !self.is_grpc || bytes <= self.options.request.limits.headers.http2.bytes {
             return trailers;
         }
@@ -150,7 +151,7 @@ impl<'a> ResponseReader<'a> {
     fn grpc_trailers_for(&self, error: &h2::Error) -> Option<HeaderMap> {
         let code = reset_code(error).filter(|_| self.is_grpc)?;
         let message = format!("the service reset the stream with {:?}", Reason::from(code));
-        Some(convert::grpc_trailers(grpc::status_of_reset(code), &message))
+        Some(convert::grpc_trailers(grpc::status_from_reset(code), &message))
     }
 
     /// After the deadline, the endpoint's own timeout races with the exchange's. The exchange's
@@ -168,7 +169,7 @@ fn reset_code(error: &h2::Error) -> Option<u32> {
 impl ChunkSource for &ResponseReader<'_> {
     async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool> {
         if let ResponseState::Body(body) = &mut *self.state.borrow_mut() {
-            body.release();
+            body.release_capacity();
         }
         poll_fn(|context| self.poll_read(context, chunks)).await
     }

@@ -20,7 +20,7 @@ use rialto_types::id::ServiceName;
 use rialto_types::service::AppProtocol;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::message::{RecvBody, SendBody, invalid};
+use super::message::{RecvBody, SendBody, invalid_data};
 use super::socket::Http2Socket;
 use super::window::StreamWindow;
 use super::{convert, io_error, keep_alive, settings};
@@ -43,7 +43,7 @@ use crate::shared::FlowGuard;
 pub(crate) async fn serve(http: &Rc<HttpContext>, incoming: Downstream, prefix: Bytes) {
     let Downstream { stream, source, service, port } = incoming;
     let protocol =
-        http.shared.tables.with(|tables| choose::protocol(&tables.snapshot, &service, port));
+        http.shared.tables.with(|tables| choose::port_protocol(&tables.snapshot, &service, port));
     let is_translated = protocol == Some(AppProtocol::Http);
     let caller =
         Http2Client { address: source.ip(), service, port, is_translated, active: Cell::new(0) };
@@ -51,7 +51,7 @@ pub(crate) async fn serve(http: &Rc<HttpContext>, incoming: Downstream, prefix: 
     let window =
         StreamWindow::new(http.http2.stream_window_bytes, http.shared.metrics.memory.usage());
     let settings = settings::for_client(&http.http2, window.bytes());
-    let handshake = timeout(http.limits.get().head, settings.handshake(socket.clone()));
+    let handshake = timeout(http.limits.get().header_timeout, settings.handshake(socket.clone()));
     let Ok(Ok(connection)) = socket.drive(handshake).await else {
         return tracing::debug!("a client's HTTP/2 connection failed during its handshake");
     };
@@ -67,11 +67,11 @@ async fn accept_streams(
 ) {
     let shared = &http.shared;
     let Http2Client { service, port, .. } = &**caller;
-    let idle_max = http.limits.get().client_idle;
+    let idle_max = http.limits.get().keep_alive_timeout;
     let upstream = shared.tables.with(|it| {
         detect::upstream_protocol(&it.snapshot, service, *port, DownstreamProtocol::Http2)
     });
-    let mut draining = pin!(shared.flows.draining().fuse());
+    let mut draining = pin!(shared.flows.drain_started().fuse());
     let mut is_ending = false;
     let mut last_request = Instant::now();
     let mut idle = pin!(sleep_until(last_request + idle_max));
@@ -96,14 +96,14 @@ async fn accept_streams(
                 };
                 last_request = Instant::now();
                 if respond.poll_reset(&mut Context::from_waker(Waker::noop())).is_pending() {
-                    start(http, caller, request, respond);
+                    dispatch_request(http, caller, request, respond);
                     guard.warn_if_full(http, caller);
-                } else if guard.is_flood(http, caller, last_request) {
+                } else if guard.record_reset(http, caller, last_request) {
                     connection.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
                 }
                 // With a gateway of an earlier release, the client's next connection is forwarded
                 // unparsed.
-                if !shared.pool.all_support(upstream.format()) {
+                if !shared.pool.all_support(upstream.min_format()) {
                     connection.graceful_shutdown();
                 }
             }
@@ -148,21 +148,21 @@ fn log_failure(caller: &Http2Client, error: &h2::Error) {
 /// Detects rapid reset floods on a connection, and logs when it reaches its stream limit.
 struct FloodGuard {
     /// The start of the current one-second window, in which `resets` streams arrived already reset.
-    second: Instant,
+    window_start: Instant,
     resets: u32,
     has_logged_full: bool,
 }
 
 impl FloodGuard {
     fn new(now: Instant) -> Self {
-        Self { second: now, resets: 0, has_logged_full: false }
+        Self { window_start: now, resets: 0, has_logged_full: false }
     }
 
     /// Counts a stream that was reset before it was accepted. Returns `true` once, when the limit
     /// is exceeded.
-    fn is_flood(&mut self, http: &HttpContext, caller: &Http2Client, now: Instant) -> bool {
-        if now.duration_since(self.second) >= Duration::from_secs(1) {
-            self.second = now;
+    fn record_reset(&mut self, http: &HttpContext, caller: &Http2Client, now: Instant) -> bool {
+        if now.duration_since(self.window_start) >= Duration::from_secs(1) {
+            self.window_start = now;
             self.resets = 0;
         }
         self.resets += 1;
@@ -204,7 +204,7 @@ struct Http2Client {
 }
 
 /// Hands a request to a pooled task.
-fn start(
+fn dispatch_request(
     http: &Rc<HttpContext>,
     caller: &Rc<Http2Client>,
     request: Request<RecvStream>,
@@ -222,7 +222,7 @@ fn start(
     let has_body = !request.body().is_end_stream();
     let accepted = AcceptedRequest {
         is_websocket: convert::is_websocket(&request),
-        head: convert::request_head(&request, has_body),
+        head: convert::encode_request_head(&request, has_body),
         has_body,
         stream: request.into_body(),
         respond,
@@ -260,7 +260,7 @@ async fn serve_requests(http: Rc<HttpContext>) {
         poll_fn(|context| {
             let polled = served.as_mut().poll(context);
             if polled.is_pending() {
-                body.borrow_mut().fill(context);
+                body.borrow_mut().poll_fill(context);
             }
             polled
         })
@@ -325,7 +325,7 @@ impl RequestSource<'_, '_> {
         body.poll_read(context, out, |end, queue| {
             let trailers = end.map_err(io_error)?;
             if is_framed {
-                queue.end(trailers.iter().flat_map(convert::pairs));
+                queue.push_end(trailers.iter().flat_map(convert::header_pairs));
             }
             Ok(())
         })
@@ -334,7 +334,7 @@ impl RequestSource<'_, '_> {
 
 impl ChunkSource for RequestSource<'_, '_> {
     async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool> {
-        self.0.borrow_mut().release();
+        self.0.borrow_mut().release_capacity();
         poll_fn(|context| self.poll_read(context, chunks)).await
     }
 
@@ -368,8 +368,8 @@ fn response_head_reader() -> HeadReader {
 
 impl ResponseSink<'_> {
     fn send_head(&mut self, head: Bytes) -> io::Result<()> {
-        let head = ResponseHead::parse(head).map_err(invalid)?;
-        let response = convert::response(&head, self.is_websocket).map_err(invalid)?;
+        let head = ResponseHead::parse(head).map_err(invalid_data)?;
+        let response = convert::to_h2_response(&head, self.is_websocket).map_err(invalid_data)?;
         if head.is_interim() {
             self.head = response_head_reader();
             return self.respond.send_informational(response).map_err(io_error);
@@ -409,7 +409,7 @@ impl ChunkSink for ResponseSink<'_> {
                 return body.write(chunks).await;
             }
             let Some(mut chunk) = chunks.pop() else { return Ok(()) };
-            let head = self.head.push(&mut chunk).map_err(invalid)?;
+            let head = self.head.push(&mut chunk).map_err(invalid_data)?;
             chunks.push_front(chunk);
             if let Some(head) = head {
                 self.send_head(head)?;

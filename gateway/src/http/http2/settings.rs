@@ -33,7 +33,7 @@ pub(super) fn for_client(config: &Http2Config, stream_window: u32) -> server::Bu
         // `FloodGuard` limits these per second; one turn cannot contain this many.
         .max_pending_accept_reset_streams(limits::HTTP2_READ_TURN_BYTES)
         .max_concurrent_reset_streams(config.streams_max as usize)
-        .reset_stream_duration(limits::HTTP2_RESET_MEMORY)
+        .reset_stream_duration(limits::HTTP2_RESET_STREAM_TTL)
         .max_local_error_reset_streams(Some(limits::HTTP2_STREAM_ERRORS_MAX))
         .data_frame_budget(small_frames * SMALL_FRAME_COST)
         .enable_connect_protocol();
@@ -57,7 +57,7 @@ pub(super) fn for_endpoint(config: &Http2Config, stream_window: u32) -> client::
         .max_concurrent_reset_streams(
             limits::HTTP2_UPSTREAM_STREAMS_MAX + limits::HTTP2_UPSTREAM_CANCELS_MAX,
         )
-        .reset_stream_duration(limits::HTTP2_RESET_MEMORY)
+        .reset_stream_duration(limits::HTTP2_RESET_STREAM_TTL)
         .max_local_error_reset_streams(None)
         // The stream windows bound what small frames cost.
         .data_frame_budget(usize::MAX);

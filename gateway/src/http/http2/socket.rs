@@ -90,7 +90,7 @@ impl Http2Socket {
     }
 
     pub(super) fn tcp_info(&self) -> Option<TcpStats> {
-        TcpStats::of(&self.0.borrow().stream)
+        TcpStats::from_socket(&self.0.borrow().stream)
     }
 
     /// Shuts down both directions, which ends the task that drives the connection.
@@ -152,7 +152,7 @@ impl AsyncRead for Http2Socket {
             buffer.put_slice(&state.prefix.split_to(state.prefix.len().min(buffer.remaining())));
         }
         let read = &mut buffer.filled_mut()[start..];
-        state.empty_frames.hide(read);
+        state.empty_frames.mask_empty_frames(read);
         state.read_bytes_left = state.read_bytes_left.saturating_sub(read.len());
         state.activity += 1;
         Poll::Ready(Ok(()))

@@ -36,7 +36,7 @@ pub(crate) struct StreamSlot {
     requests: SendRequest<Bytes>,
     state: Rc<Http2ConnectionState>,
     /// Whether dropping the request now resets its stream.
-    is_open: bool,
+    resets_on_drop: bool,
 }
 
 /// State shared by a connection's task, its slots and the pool.
@@ -63,14 +63,14 @@ impl Http2ConnectionState {
 impl StreamSlot {
     fn new(requests: SendRequest<Bytes>, state: &Rc<Http2ConnectionState>) -> Self {
         state.active.update(|active| active + 1);
-        Self { requests, state: Rc::clone(state), is_open: false }
+        Self { requests, state: Rc::clone(state), resets_on_drop: false }
     }
 }
 
 impl Drop for StreamSlot {
     fn drop(&mut self) {
         self.state.active.update(|active| active - 1);
-        self.state.cancelled.update(|cancelled| cancelled + usize::from(self.is_open));
+        self.state.cancelled.update(|cancelled| cancelled + usize::from(self.resets_on_drop));
     }
 }
 
@@ -95,7 +95,7 @@ struct Http2Connection {
 
 impl Http2Connection {
     /// Reserves a stream, unless the connection is retired or full.
-    fn reserve(&mut self) -> Option<StreamSlot> {
+    fn reserve_stream(&mut self) -> Option<StreamSlot> {
         let streams_max =
             self.requests.current_max_send_streams().min(limits::HTTP2_UPSTREAM_STREAMS_MAX);
         if self.is_retired() || self.state.active.get() >= streams_max {
@@ -138,7 +138,11 @@ impl Http2Pool {
     }
 
     pub(crate) fn checkout(&self, endpoint: SocketAddr) -> Option<StreamSlot> {
-        self.open.borrow_mut().get_mut(&endpoint)?.iter_mut().find_map(Http2Connection::reserve)
+        self.open
+            .borrow_mut()
+            .get_mut(&endpoint)?
+            .iter_mut()
+            .find_map(Http2Connection::reserve_stream)
     }
 
     /// Waits for a dial in progress and reserves a stream on its connection, so that a burst of
@@ -240,14 +244,15 @@ pub(crate) async fn serve<C: ChunkSource>(
 ) -> Http2Outcome {
     let framing = head.framing();
     let time_left = || Some(options.deadline?.saturating_duration_since(Instant::now()));
-    let sent = match convert::request(request.replaced_head().as_ref().unwrap_or(head), time_left) {
-        Ok(converted) => slot.requests.send_request(converted, framing == Framing::None),
-        Err(error) => return Http2Outcome::Done(Err(ExchangeError::BadRequest(error))),
-    };
+    let sent =
+        match convert::to_h2_request(request.replaced_head().as_ref().unwrap_or(head), time_left) {
+            Ok(converted) => slot.requests.send_request(converted, framing == Framing::None),
+            Err(error) => return Http2Outcome::Done(Err(ExchangeError::BadRequest(error))),
+        };
     let Ok((response, stream)) = sent else { return Http2Outcome::Unprocessed };
-    slot.is_open = true;
+    slot.resets_on_drop = true;
     if framing != Framing::None {
-        request.extend_buffer(&slot.state.budget);
+        request.raise_replay_limit(&slot.state.budget);
     }
     let reader = ResponseReader::new(response, head, options, &slot.state.budget);
     let upstream =
@@ -256,7 +261,7 @@ pub(crate) async fn serve<C: ChunkSource>(
     let result = poll_fn(|context| {
         let polled = exchange.as_mut().poll(context);
         if polled.is_pending() {
-            reader.fill(context);
+            reader.poll_fill(context);
         }
         polled
     })
@@ -264,7 +269,7 @@ pub(crate) async fn serve<C: ChunkSource>(
     if reader.is_unprocessed() && result == Err(ExchangeError::NoResponse) {
         return Http2Outcome::Unprocessed;
     }
-    slot.is_open = !matches!(result, Ok(Response { is_reusable: true, .. }));
+    slot.resets_on_drop = !matches!(result, Ok(Response { is_reusable: true, .. }));
     Http2Outcome::Done(result)
 }
 

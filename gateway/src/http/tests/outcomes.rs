@@ -23,7 +23,7 @@ async fn left_after(
     }
     let patience = tokio::time::timeout(wait, read_all(&mut client.stream)).await;
     patience.expect_err("the response never ends");
-    crate::socket::reset(&client.stream);
+    crate::socket::reset_on_drop(&client.stream);
     drop(client);
     // The source gateway has counted the request by the time the endpoint sees the disconnect.
     progress.notified().await;
@@ -34,7 +34,7 @@ async fn left_after(
 pub(super) fn counts(world: &World) -> TrafficCounts {
     let east = &world.gateways["east"];
     let now = std::time::Instant::now();
-    let report = east.worker.shared.telemetry.traffic.report(&[], &east.metrics.traffic, now);
+    let report = east.worker.shared.telemetry.traffic.take_report(&[], &east.metrics.traffic, now);
     let mut counts = TrafficCounts::default();
     report.entries.iter().for_each(|entry| counts.merge(&entry.counts));
     counts

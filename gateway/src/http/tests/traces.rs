@@ -27,7 +27,7 @@ impl Traced {
     async fn of(mut world: World, share: f64) -> Self {
         let collector = TestCollector::start().await.expect("listens");
         let endpoint = format!("http://{}", collector.address).parse().expect("an address");
-        let settings = OtlpCollector::at(endpoint);
+        let settings = OtlpCollector::new(endpoint);
         let mut exporters = Vec::new();
         for cluster in ["east", "west", "vms"] {
             let source = OtlpResource {
@@ -69,7 +69,7 @@ async fn a_cross_cluster_request_is_one_trace_from_client_to_service() {
         let (status, received) = client.response().await;
         assert_eq!(status, 200);
 
-        let reported = traced.collector.records(3).await;
+        let reported = traced.collector.wait_for_records(3).await;
         assert!(
             reported.iter().all(|span| span.trace == TRACE && span.failure.is_none()),
             "{reported:?}"
@@ -118,7 +118,7 @@ async fn traces_start_here_or_stay_b3_and_unsampled_successes_are_not_exported()
 
         client.send(&with_field(GET, &format!("b3: {TRACE}-{PARENT}-1"))).await;
         assert_eq!(client.response().await.0, 200);
-        let reported = traced.collector.records(2).await;
+        let reported = traced.collector.wait_for_records(2).await;
         assert_eq!(reported.len(), 2, "only the last was to be followed: {reported:#?}");
         assert_eq!(child(&reported, PARENT).trace, TRACE);
     })
@@ -143,7 +143,7 @@ async fn failures_are_exported_with_attempts_and_reasons_at_any_sample_rate() {
         client.send(&GET.replace("/reviews/1", "/reviews/broken")).await;
         assert_eq!(client.response().await.0, 503);
 
-        let reported = traced.collector.records(3).await;
+        let reported = traced.collector.wait_for_records(3).await;
         let request = child(&reported, "");
         assert_eq!(request.failure.as_deref(), Some("503"));
         assert_eq!(request.get("url.path"), Some("/reviews/broken"));
@@ -159,7 +159,7 @@ async fn failures_are_exported_with_attempts_and_reasons_at_any_sample_rate() {
         traced.world.apply();
         client.send(GET).await;
         assert_eq!(client.response().await.0, 503);
-        let reported = traced.collector.records(4).await;
+        let reported = traced.collector.wait_for_records(4).await;
         let refused = reported.last().expect("four");
         assert_eq!(refused.failure.as_deref(), Some("RIA2003 no_choice"));
         assert_eq!(refused.get("error.type"), Some("RIA2003"));
@@ -185,7 +185,7 @@ async fn an_http2_service_also_receives_the_trace_context() {
         let mut client = Client::of(&traced.world).await;
         client.send(GET).await;
         let (_, context) = client.response().await;
-        let reported = traced.collector.records(2).await;
+        let reported = traced.collector.wait_for_records(2).await;
         let attempt = child(&reported, &child(&reported, "").span);
         assert_eq!(context, format!("00-{}-{}-01", attempt.trace, attempt.span));
     })

@@ -31,7 +31,7 @@ impl<'a> EndpointSink<'a> {
     async fn write_blocked(&mut self, chunks: &mut Chunks) -> io::Result<()> {
         let mut is_timeout_lifted = false;
         let mut silence = AckTimer::default();
-        let mut unacked_for = |stream: &TcpStream| match TcpStats::of(stream) {
+        let mut unacked_for = |stream: &TcpStream| match TcpStats::from_socket(stream) {
             Some(info) => silence.observe(&info, Instant::now()),
             None => Duration::ZERO,
         };

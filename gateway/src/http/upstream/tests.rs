@@ -41,7 +41,7 @@ async fn an_idle_connection_is_closed_after_the_configured_time() {
         config.http1.endpoint_idle_time_max = idle_time_max;
         let origins = UpstreamPool::new(&config, MemoryBudget::default());
         let stream = TcpStream::connect(address(&listener)).await.expect("a connection");
-        origins.put(address(&listener), stream);
+        origins.checkin(address(&listener), stream);
         origins.close_expired();
         assert_eq!(origins.count.get(), kept, "{idle_time_max:?}");
     }
@@ -70,7 +70,7 @@ async fn a_connection_with_unexpected_data_is_not_reused() {
         let idle = origins.checkout(address(&listener), limits::HTTP_UPSTREAM_IDLE).expect("kept");
         answered.notify_one();
         idle.readable().await.expect("the bytes arrive");
-        origins.put(address(&listener), idle);
+        origins.checkin(address(&listener), idle);
         let response = ask(&origins, address(&listener), GET).await.expect("a response");
         assert_eq!(response.body_bytes, 2);
     };
@@ -169,10 +169,10 @@ async fn a_connection_with_ntlm_or_negotiate_auth_is_not_pooled() {
 async fn a_non_retryable_request_avoids_connections_that_may_be_about_to_close() {
     let (origins, listener) = start().await;
     let endpoint = address(&listener);
-    let connect_time_max = RequestLimits::default().connect;
+    let connect_time_max = RequestLimits::default().connect_timeout;
     let connection = origins.connect_new(endpoint, AppProtocol::Http, connect_time_max).await;
     let _accepted = listener.accept().await.expect("a connection");
-    origins.put(endpoint, stream_of(connection.expect("connected")));
+    origins.checkin(endpoint, stream_of(connection.expect("connected")));
     for idle in origins.idle.borrow_mut().values_mut().flatten() {
         idle.since -= limits::HTTP_UPSTREAM_IDLE_NO_RETRY;
     }
@@ -190,10 +190,10 @@ async fn idle_connections_are_limited_per_endpoint() {
     let (origins, listener) = start().await;
     let endpoint = address(&listener);
     for _ in 0..limits::HTTP_UPSTREAM_IDLE_PER_ENDPOINT_MAX + 1 {
-        let connect_time_max = RequestLimits::default().connect;
+        let connect_time_max = RequestLimits::default().connect_timeout;
         let connection = origins.connect_new(endpoint, AppProtocol::Http, connect_time_max).await;
         let (accepted, _) = listener.accept().await.expect("a connection");
-        origins.put(endpoint, stream_of(connection.expect("connected")));
+        origins.checkin(endpoint, stream_of(connection.expect("connected")));
         drop(accepted);
     }
     assert_eq!(origins.count.get(), limits::HTTP_UPSTREAM_IDLE_PER_ENDPOINT_MAX);
@@ -233,11 +233,11 @@ async fn ask(
 ) -> Result<Response, ExchangeError> {
     let head = parse(request);
     let options = exchange::RequestOptions::new(&head, RequestLimits::default());
-    let options = options.attempt(None);
+    let options = options.for_attempt(None);
     let mut nothing = Nothing;
     let bytes = Bytes::copy_from_slice(request.as_bytes());
     let mut request = ProxyRequest::new(&mut nothing, bytes, head.framing());
-    let connect_time_max = options.request.limits.connect;
+    let connect_time_max = options.request.limits.connect_timeout;
     let connection = origins.connect(endpoint, AppProtocol::Http, &head, connect_time_max).await;
     let connection = connection.expect("somebody listens");
     let client = &mut Nowhere;

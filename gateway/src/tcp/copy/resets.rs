@@ -27,7 +27,7 @@ pub(super) type WrapError = fn(io::Error) -> TcpRelayError;
 pub(super) struct RelaySocket {
     pub(super) wrap_error: WrapError,
     /// How long its data may take to reach the other end.
-    delivery: Duration,
+    delivery_time: Duration,
     last_read: Cell<Option<Instant>>,
     /// A write consumed the reset's error, so a read will report a normal EOF instead.
     is_reset: Cell<bool>,
@@ -36,8 +36,9 @@ pub(super) struct RelaySocket {
 impl RelaySocket {
     /// `round_trip` is the round-trip time to the other end of the relay.
     pub(super) fn new(wrap_error: WrapError, round_trip: Duration) -> Self {
-        let delivery = limits::RELAY_RESET_DELAY + limits::RELAY_RESET_ROUND_TRIPS * round_trip;
-        Self { wrap_error, delivery, last_read: Cell::new(None), is_reset: Cell::new(false) }
+        let delivery_time =
+            limits::RELAY_RESET_DELAY + limits::RELAY_RESET_ROUND_TRIPS * round_trip;
+        Self { wrap_error, delivery_time, last_read: Cell::new(None), is_reset: Cell::new(false) }
     }
 
     /// Reads the next chunk, which is empty after a FIN. An error is delayed until earlier data has
@@ -57,24 +58,27 @@ impl RelaySocket {
             }
             Err(error) => error,
         };
-        self.delivered().await;
+        self.wait_for_delivery().await;
         Err((self.wrap_error)(error))
     }
 
     /// Delays a write error until the other direction has had time to forward what the socket
     /// received.
-    pub(super) async fn check_write(&self, written: io::Result<()>) -> Result<(), TcpRelayError> {
+    pub(super) async fn delay_write_error(
+        &self,
+        written: io::Result<()>,
+    ) -> Result<(), TcpRelayError> {
         let Err(error) = written else { return Ok(()) };
         // A failed shutdown leaves the socket's error for the next read.
         self.is_reset.set(!follows_fin(&error) && error.kind() != io::ErrorKind::NotConnected);
-        Box::pin(sleep(self.delivery)).await;
-        self.delivered().await;
+        Box::pin(sleep(self.delivery_time)).await;
+        self.wait_for_delivery().await;
         Err((self.wrap_error)(error))
     }
 
-    async fn delivered(&self) {
+    async fn wait_for_delivery(&self) {
         if let Some(last_read) = self.last_read.get() {
-            Box::pin(sleep_until(last_read + self.delivery)).await;
+            Box::pin(sleep_until(last_read + self.delivery_time)).await;
         }
     }
 }
@@ -103,7 +107,7 @@ pub(super) async fn unless_sender_reset<T, F: Future>(
 }
 
 /// Resolves shortly after the connection is reset or times out, even if data is unread.
-pub(super) async fn socket_error(socket: &TcpStream) -> io::Error {
+pub(super) async fn wait_socket_error(socket: &TcpStream) -> io::Error {
     if let Err(error) = socket.ready(Interest::ERROR).await {
         return error;
     }
@@ -115,7 +119,7 @@ pub(super) async fn socket_error(socket: &TcpStream) -> io::Error {
 }
 
 /// Resolves shortly after the peer gateway resets the stream.
-pub(super) async fn stream_reset(recv: &mut RecvStream) -> StreamError {
+pub(super) async fn wait_stream_reset(recv: &mut RecvStream) -> StreamError {
     let error = recv.reset_by_peer().await;
     sleep(limits::RELAY_BROKEN_GRACE).await;
     error

@@ -49,7 +49,10 @@ async fn a_client_hello_may_be_fragmented_and_stays_in_the_socket() -> io::Resul
     };
     let (asked, sent) = tokio::join!(TlsPreread::read(&mut server), send);
     sent?;
-    assert_eq!(asked, TlsPreread { name: Some("db.example.com".into()), is_postgres: false });
+    assert_eq!(
+        asked,
+        TlsPreread { server_name: Some("db.example.com".into()), is_postgres: false }
+    );
     let mut held = vec![0; greeting.len()];
     assert_eq!(server.peek(&mut held).await?, greeting.len());
     Ok(())
@@ -71,6 +74,9 @@ async fn postgresql_clients_request_tls_before_they_send_sni() -> io::Result<()>
     };
     let (asked, sent) = tokio::join!(TlsPreread::read(&mut server), ask);
     sent?;
-    assert_eq!(asked, TlsPreread { name: Some("ledger.example.com".into()), is_postgres: true });
+    assert_eq!(
+        asked,
+        TlsPreread { server_name: Some("ledger.example.com".into()), is_postgres: true }
+    );
     Ok(())
 }

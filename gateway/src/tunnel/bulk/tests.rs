@@ -10,7 +10,7 @@ fn pass(
     count: u32,
 ) -> Instant {
     for number in 1..=count {
-        burst.add(bytes, false, || start + pause * number);
+        burst.record_bytes(bytes, false, || start + pause * number);
     }
     start + pause * count
 }
@@ -44,8 +44,8 @@ fn a_bulk_flow_on_a_slow_path_stays_bulk_under_backpressure() {
     let start = Instant::now();
     let mut flow = BulkDetector::new(start);
     let later = pass(&mut flow, start, (64 * 1024, MILLISECOND), 4);
-    assert!(flow.add(16 * 1024, true, || later + 200 * MILLISECOND));
+    assert!(flow.record_bytes(16 * 1024, true, || later + 200 * MILLISECOND));
     assert!(flow.is_bulk());
-    assert!(flow.add(16 * 1024, false, || later + 400 * MILLISECOND));
+    assert!(flow.record_bytes(16 * 1024, false, || later + 400 * MILLISECOND));
     assert!(!flow.is_bulk());
 }

@@ -36,16 +36,16 @@ impl LossCount {
 }
 
 impl LossTracker {
-    fn count(&mut self, is_queue_full: bool) -> &mut LossCount {
+    fn counts_for(&mut self, is_queue_full: bool) -> &mut LossCount {
         if is_queue_full { &mut self.full } else { &mut self.not_full }
     }
 
     pub(super) fn on_delivered(&mut self, bytes: f64, is_queue_full: bool) {
-        self.count(is_queue_full).delivered += bytes;
+        self.counts_for(is_queue_full).delivered += bytes;
     }
 
     pub(super) fn on_lost(&mut self, bytes: f64, is_queue_full: bool) {
-        self.count(is_queue_full).lost += bytes;
+        self.counts_for(is_queue_full).lost += bytes;
     }
 
     /// Whether losses correlate with a full queue. `share` is this round's loss as a fraction of
@@ -74,7 +74,7 @@ pub(super) struct WindowCeiling {
 }
 
 impl WindowCeiling {
-    pub(super) fn below(window: f64, now: Instant) -> Self {
+    pub(super) fn after_loss(window: f64, now: Instant) -> Self {
         Self { bytes: window * BETA, top: window, cut_at: now }
     }
 
@@ -100,7 +100,7 @@ impl WindowCeiling {
         let time = now.saturating_duration_since(self.cut_at).as_secs_f64();
         let cubic = (top + CUBIC * (time - back_at).powi(3)) * packet;
         // After a long time without loss, assume that the overflow was a brief burst.
-        let is_calm = time > limits::CONGESTION_CALM.as_secs_f64();
+        let is_calm = time > limits::CONGESTION_CALM_TIME.as_secs_f64();
         let faster = if is_calm { self.bytes * 1.05 } else { 0.0 };
         self.bytes = (self.bytes + packet / 2.0).max(cubic).max(faster);
     }

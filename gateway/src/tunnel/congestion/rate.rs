@@ -20,7 +20,7 @@ pub(super) struct DeliveryRate {
     records: VecDeque<SendRecord>,
     /// The latest send time among the packets of the current acknowledgement.
     newest: Option<Instant>,
-    best: [f64; ROUNDS],
+    round_maxima: [f64; ROUNDS],
     round: usize,
 }
 
@@ -41,14 +41,14 @@ impl DeliveryRate {
             delivered_sent: now,
             records: VecDeque::new(),
             newest: None,
-            best: [0.0; ROUNDS],
+            round_maxima: [0.0; ROUNDS],
             round: 0,
         }
     }
 
     /// Bytes per second; 0 before the first sample.
-    pub(super) fn best(&self) -> f64 {
-        self.best.iter().copied().fold(0.0, f64::max)
+    pub(super) fn max_rate(&self) -> f64 {
+        self.round_maxima.iter().copied().fold(0.0, f64::max)
     }
 
     pub(super) fn on_sent(&mut self, now: Instant) {
@@ -89,7 +89,7 @@ impl DeliveryRate {
             let time = acked_in.max(sent_in).as_secs_f64();
             if time > 0.0 {
                 let rate = (self.delivered - record.delivered) / time;
-                self.best[self.round] = self.best[self.round].max(rate);
+                self.round_maxima[self.round] = self.round_maxima[self.round].max(rate);
             }
         }
         self.delivered_at = now;
@@ -99,10 +99,10 @@ impl DeliveryRate {
 
     pub(super) fn end_round(&mut self) {
         self.round = (self.round + 1) % ROUNDS;
-        self.best[self.round] = 0.0;
+        self.round_maxima[self.round] = 0.0;
     }
 
     pub(super) fn reset(&mut self) {
-        self.best = [0.0; ROUNDS];
+        self.round_maxima = [0.0; ROUNDS];
     }
 }

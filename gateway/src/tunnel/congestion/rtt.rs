@@ -15,7 +15,7 @@ pub(super) struct RttTracker {
     /// The slowly decaying maximum, which estimates the RTT at a full queue.
     longest: Duration,
     /// Consecutive packets that saw queueing delay.
-    queued: u32,
+    queued_streak: u32,
 }
 
 impl Default for RttTracker {
@@ -25,7 +25,7 @@ impl Default for RttTracker {
             minima: [Duration::MAX; PROBES],
             probe: 0,
             longest: Duration::ZERO,
-            queued: 0,
+            queued_streak: 0,
         }
     }
 }
@@ -42,11 +42,11 @@ impl RttTracker {
                     limits::CONGESTION_QUEUE_THRESHOLD * 2,
                     limits::CONGESTION_QUEUE_THRESHOLD * 8,
                 );
-        self.queued = if is_queued { self.queued + 1 } else { 0 };
+        self.queued_streak = if is_queued { self.queued_streak + 1 } else { 0 };
     }
 
     pub(super) fn is_queue_growing(&self) -> bool {
-        self.queued >= 8
+        self.queued_streak >= 8
     }
 
     pub(super) fn last(&self) -> Duration {
@@ -76,7 +76,7 @@ impl RttTracker {
     }
 
     /// Drops the oldest minimum, after a probe found no queue.
-    pub(super) fn rotate(&mut self) {
+    pub(super) fn rotate_minima(&mut self) {
         self.probe = (self.probe + 1) % PROBES;
         self.minima[self.probe] = Duration::MAX;
     }

@@ -25,7 +25,7 @@ impl Pair {
     fn exchange(&mut self) -> Vec<CreditKind> {
         let deliver = |from: &mut FlowControl, to: &mut (FlowControl, StreamCredit)| {
             let delivered = from.take_updates().map(|update| {
-                to.0.handle(update, Some(&mut to.1)).expect("within its credit");
+                to.0.apply_update(update, Some(&mut to.1)).expect("within its credit");
                 update.kind
             });
             delivered.collect::<Vec<_>>()
@@ -35,11 +35,11 @@ impl Pair {
     }
 
     fn transfer(&mut self, bytes: usize) -> Vec<CreditKind> {
-        self.sender.0.borrow(1, &mut self.sender.1, bytes);
+        self.sender.0.borrow_spare(1, &mut self.sender.1, bytes);
         self.sender.1.send.spend(bytes);
         let borrowed = self.exchange();
-        self.receiver.1.handle_read(bytes);
-        self.receiver.0.handle_reader(1, &mut self.receiver.1);
+        self.receiver.1.record_read(bytes);
+        self.receiver.0.grant_consumed(1, &mut self.receiver.1);
         [borrowed, self.exchange()].concat()
     }
 }
@@ -81,5 +81,8 @@ fn an_idle_stream_and_an_idle_connection_free_the_budget() {
 fn a_peer_cannot_use_credit_that_it_was_not_granted() {
     let mut pair = Pair::open();
     let update = CreditUpdate { kind: CreditKind::Borrow, stream: 1, bytes: u32::MAX };
-    assert_eq!(pair.receiver.0.handle(update, Some(&mut pair.receiver.1)), Err(CreditExceeded));
+    assert_eq!(
+        pair.receiver.0.apply_update(update, Some(&mut pair.receiver.1)),
+        Err(CreditExceeded)
+    );
 }

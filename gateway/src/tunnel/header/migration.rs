@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{CRITICAL, Error, FieldWriter, KIND_MIGRATION, exact, next_field};
+use super::{CRITICAL, Error, FieldWriter, KIND_MIGRATION, fixed_value, next_field};
 use crate::tunnel::ConnectionId;
 
 const FIELD_CONNECTION: u8 = 1 | CRITICAL;
@@ -31,9 +31,9 @@ impl MigrationHeader {
         while let Some((field, value)) = next_field(&mut fields, &mut seen)? {
             match field {
                 FIELD_CONNECTION => {
-                    connection = Some(u64::from_be_bytes(exact("connection", value)?));
+                    connection = Some(u64::from_be_bytes(fixed_value("connection", value)?));
                 }
-                FIELD_STREAM => stream = Some(u64::from_be_bytes(exact("stream", value)?)),
+                FIELD_STREAM => stream = Some(u64::from_be_bytes(fixed_value("stream", value)?)),
                 unknown if unknown & CRITICAL != 0 => return Err(Error::NotUnderstood(unknown)),
                 _ => {}
             }

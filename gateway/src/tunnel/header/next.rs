@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use super::{
-    CRITICAL, Error, FIELD_DEADLINE, FIELD_FLOW, FieldWriter, HeaderReadError, KIND_NEXT, exact,
-    next_field, read_frame,
+    CRITICAL, Error, FIELD_DEADLINE, FIELD_FLOW, FieldWriter, HeaderReadError, KIND_NEXT,
+    fixed_value, next_field, read_frame,
 };
 use crate::tunnel::RecvStream;
 
@@ -30,9 +30,9 @@ impl NextRequestHeader {
         let mut next = Self { flow: 0, deadline_ms: None };
         while let Some((field, value)) = next_field(&mut fields, &mut seen)? {
             match field {
-                FIELD_FLOW => next.flow = u128::from_be_bytes(exact("flow", value)?),
+                FIELD_FLOW => next.flow = u128::from_be_bytes(fixed_value("flow", value)?),
                 FIELD_DEADLINE => {
-                    next.deadline_ms = Some(u32::from_be_bytes(exact("deadline", value)?));
+                    next.deadline_ms = Some(u32::from_be_bytes(fixed_value("deadline", value)?));
                 }
                 unknown if unknown & CRITICAL != 0 => return Err(Error::NotUnderstood(unknown)),
                 _ => {}

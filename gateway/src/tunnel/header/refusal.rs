@@ -31,6 +31,6 @@ impl From<Rejection> for StreamRefusal {
 impl From<StreamRefusal> for Rejection {
     fn from(refusal: StreamRefusal) -> Self {
         let retry_after = refusal.retry_after_ms.map(|ms| Duration::from_millis(ms.into()));
-        Self { retry_after, ..Self::of_code(refusal.code, refusal.reason) }
+        Self { retry_after, ..Self::from_refusal(refusal.code, refusal.reason) }
     }
 }

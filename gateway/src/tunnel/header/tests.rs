@@ -71,8 +71,8 @@ fn a_reusable_stream_looks_like_plain_http_to_an_older_peer() {
     let plain = open().encode();
     let kept = kept.encode();
     let (known, added) = kept[PREFIX_BYTES..].split_at(plain.len() - PREFIX_BYTES);
-    assert_eq!((known, added), (&plain[PREFIX_BYTES..], &[FIELD_KEEP, 0, 0][..]));
-    assert_eq!(FIELD_KEEP & CRITICAL, 0);
+    assert_eq!((known, added), (&plain[PREFIX_BYTES..], &[FIELD_KEEP_ALIVE, 0, 0][..]));
+    assert_eq!(FIELD_KEEP_ALIVE & CRITICAL, 0);
 }
 
 #[test]
@@ -172,11 +172,11 @@ fn an_over_long_header_is_refused_by_its_length_alone() {
 #[test]
 fn every_error_maps_to_a_retryable_or_non_retryable_refusal() {
     assert_eq!(
-        Error::NotUnderstood(0xff).refusal().code.retry(),
+        Error::NotUnderstood(0xff).refusal().code.retry_scope(),
         rialto_core::refusal::RetryScope::OtherGateway
     );
     assert_eq!(Error::TooManyHops(9).refusal().code, RefusalCode::Loop);
-    assert_eq!(Error::Trace.refusal().code.retry(), rialto_core::refusal::RetryScope::Never);
+    assert_eq!(Error::Trace.refusal().code.retry_scope(), rialto_core::refusal::RetryScope::Never);
 }
 
 proptest! {

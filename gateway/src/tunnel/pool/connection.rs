@@ -17,7 +17,7 @@ use crate::tunnel::{ConnectionLost, SendStream, TransportKind, TunnelConnection,
 
 impl TunnelPool {
     /// Accepts connections, with a limited number of concurrent handshakes.
-    pub(super) async fn accept(self) {
+    pub(super) async fn accept_loop(self) {
         while let Some(incoming) = self.inner.endpoint.accept().await {
             let address = incoming.remote_address();
             let in_progress =
@@ -99,8 +99,8 @@ impl TunnelPool {
             format,
             remote: place,
             outbox,
-            suspected_at: None,
-            packets: (0, 0),
+            bytes_at_timeout: None,
+            sampled_packets: (0, 0),
         };
         pooled.send(self.summary_message());
         pooled.send(self.dead_message());
@@ -137,7 +137,7 @@ impl TunnelPool {
                 connection.closed().await
             }
             () = write_messages(control, messages) => connection.closed().await,
-            () = replace_when_grown(&connection, renew.as_deref()) => connection.closed().await,
+            () = recycle_after_peak(&connection, renew.as_deref()) => connection.closed().await,
             () = retired_and_empty(&connection) => {
                 connection.close("retired");
                 connection.closed().await
@@ -148,11 +148,11 @@ impl TunnelPool {
             if let Some(entry) = peers.get_mut(&peer) {
                 entry.connections.retain(|pooled| pooled.connection.id() != connection.id());
                 if let ConnectionLost::IdleTimeout(idle_time) = reason {
-                    entry.close_idle(connection.transport(), idle_time);
+                    entry.close_idle_siblings(connection.transport(), idle_time);
                 }
                 if !entry.draining && !entry.connections.iter().any(PeerConnection::is_usable) {
                     entry.dial_deadline = Some(Instant::now() + limits::DIAL_WAIT_MAX);
-                    entry.is_lost = true;
+                    entry.was_connected = true;
                     self.inner.has_suspects.set(true);
                 }
                 if entry.connections.is_empty() && entry.address.is_none() {
@@ -216,7 +216,7 @@ impl TunnelPool {
 impl PeerState {
     /// After one connection has timed out, closes the others on the same transport that are almost
     /// as idle. They have most likely failed too, and flows should not try them one by one.
-    fn close_idle(&self, transport: TransportKind, idle_time: Duration) {
+    fn close_idle_siblings(&self, transport: TransportKind, idle_time: Duration) {
         let connections = self.connections.iter().map(|pooled| &pooled.connection);
         for connection in connections.filter(|connection| connection.transport() == transport) {
             if connection.idle_time() > idle_time / 2 {
@@ -244,7 +244,7 @@ async fn write_messages(mut control: SendStream, mut messages: mpsc::Receiver<Pe
 
 /// Makes the dialling side replace an idle QUIC connection that once had many streams, because only
 /// closing it frees their memory. Never resolves.
-async fn replace_when_grown(connection: &TunnelConnection, renew: Option<&Notify>) {
+async fn recycle_after_peak(connection: &TunnelConnection, renew: Option<&Notify>) {
     let load = connection.load();
     if let Some(renew) = renew.filter(|_| connection.transport() == TransportKind::Quic) {
         while load.halves() > 0 || load.halves_peak() < limits::TUNNEL_REPLACE_HALVES_MIN {

@@ -41,7 +41,7 @@ pub(super) struct TransportPreference {
     /// Whether the blocked transport is being retried.
     is_probing: bool,
     /// When the next retry is due, and the backoff after it.
-    retry: Option<Instant>,
+    retry_at: Option<Instant>,
     retry_delay: Duration,
     /// Consecutive evaluations that favoured the other transport.
     switch_votes: u32,
@@ -53,7 +53,7 @@ impl TransportPreference {
             transport,
             reason: Reason::Usual,
             is_probing: false,
-            retry: None,
+            retry_at: None,
             retry_delay: limits::TRANSPORT_RETRY_MIN,
             switch_votes: 0,
         }
@@ -99,32 +99,32 @@ impl TransportPreference {
             // The blocked transport works again.
             *self = Self::new(transport);
         } else {
-            self.block(self.transport, now);
+            self.mark_blocked(self.transport, now);
         }
     }
 
     /// Records that `transport` failed to connect while the other one has a connection.
     pub(super) fn handle_dial_failed(&mut self, transport: TransportKind, now: Instant) {
         if transport == self.probe_transport() {
-            self.block(transport, now);
+            self.mark_blocked(transport, now);
         }
     }
 
-    fn block(&mut self, transport: TransportKind, now: Instant) {
+    fn mark_blocked(&mut self, transport: TransportKind, now: Instant) {
         self.transport = transport.other();
         self.reason = match transport {
             TransportKind::Quic => Reason::UdpBlocked,
             TransportKind::Tcp => Reason::TcpBlocked,
         };
         self.is_probing = false;
-        self.retry = Some(now + self.retry_delay);
+        self.retry_at = Some(now + self.retry_delay);
         self.retry_delay = (2 * self.retry_delay).min(limits::TRANSPORT_RETRY_MAX);
         self.switch_votes = 0;
     }
 
     /// Re-evaluates the preference. Called every `TRANSPORT_CHECK_INTERVAL`.
     pub(super) fn evaluate(&mut self, path: PathSample, now: Instant) {
-        let is_due = self.retry.is_none_or(|retry| retry <= now);
+        let is_due = self.retry_at.is_none_or(|retry| retry <= now);
         match (self.transport, self.reason) {
             (TransportKind::Tcp, Reason::UdpBlocked) => self.is_probing |= is_due,
             (TransportKind::Quic, reason) => {

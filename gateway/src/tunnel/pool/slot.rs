@@ -49,13 +49,13 @@ struct DialTarget {
 
 /// A connection in transit from the dialling task to its slot. It is retired if the slot does not
 /// take it.
-struct Unclaimed {
+struct RetireOnDrop {
     pool: TunnelPool,
     peer: PeerId,
     connection: Option<TunnelConnection>,
 }
 
-impl Drop for Unclaimed {
+impl Drop for RetireOnDrop {
     fn drop(&mut self) {
         if let Some(connection) = &self.connection {
             self.pool.retire(&self.peer, connection);
@@ -80,7 +80,7 @@ impl TunnelPool {
         loop {
             signals.transport.set(None);
             let dialled = match &current {
-                Some(existing) if !is_due => self.try_other(&target, existing).await,
+                Some(existing) if !is_due => self.switch_transport(&target, existing).await,
                 _ => self.dial(&target).await,
             };
             match dialled {
@@ -108,7 +108,7 @@ impl TunnelPool {
             signals.transport.set(Some(connection.transport()));
             if self.endpoint().supports(connection.transport().other()) {
                 let now = Instant::now().into_std();
-                self.with_peer(&target, |peer| peer.evaluate_early(now));
+                self.with_peer(&target, |peer| peer.evaluate_if_short(now));
             }
             is_due = tokio::select! {
                 lost = connection.closed() => {
@@ -153,7 +153,7 @@ impl TunnelPool {
     }
 
     /// Dials with only the other transport. The existing connection keeps serving meanwhile.
-    async fn try_other(
+    async fn switch_transport(
         &self,
         target: &DialTarget,
         existing: &TunnelConnection,
@@ -220,7 +220,7 @@ impl TunnelPool {
                     .await
             });
             let established = established.await.map(Some);
-            let unclaimed = |connection| Unclaimed { pool, peer: target.peer, connection };
+            let unclaimed = |connection| RetireOnDrop { pool, peer: target.peer, connection };
             let _ = result.send(established.map(unclaimed));
         });
         dialled.await.map_err(|_| closed())??.connection.take().ok_or_else(closed)
@@ -263,7 +263,7 @@ impl TunnelPool {
         loop {
             let now = ticks.tick().await.into_std();
             for peer in self.inner.peers.borrow_mut().values_mut() {
-                peer.evaluate(now);
+                peer.evaluate_transport(now);
             }
         }
     }
@@ -277,20 +277,20 @@ impl PeerState {
 
     /// Evaluates immediately if the handshake shows a short path, because flows that start now may
     /// be long-lived. A long RTT is not trusted yet; the peer may only have been busy.
-    fn evaluate_early(&mut self, now: std::time::Instant) {
+    fn evaluate_if_short(&mut self, now: std::time::Instant) {
         let is_short = |entry: &PeerConnection| {
             entry.connection.stats().round_trip_min < limits::TRANSPORT_SHORT_PATH
         };
         if self.preference.is_undecided() && self.connections.iter().any(is_short) {
-            self.evaluate(now);
+            self.evaluate_transport(now);
         }
     }
 
-    fn evaluate(&mut self, now: std::time::Instant) {
+    fn evaluate_transport(&mut self, now: std::time::Instant) {
         let preferred = self.preference.transport();
         let entries = self.connections.iter_mut().filter(|entry| entry.is_usable());
         let on_preferred = entries.filter(|entry| entry.connection.transport() == preferred);
-        let path = on_preferred.map(PeerConnection::measure).reduce(|one, other| PathSample {
+        let path = on_preferred.map(PeerConnection::sample_path).reduce(|one, other| PathSample {
             round_trip: one.round_trip.min(other.round_trip),
             sent: one.sent + other.sent,
             lost: one.lost + other.lost,
@@ -309,10 +309,10 @@ impl PeerState {
 
 impl PeerConnection {
     /// Samples the path since the previous call.
-    fn measure(&mut self) -> PathSample {
+    fn sample_path(&mut self) -> PathSample {
         let stats = self.connection.stats();
         let packets = (stats.packets_sent, stats.packets_lost);
-        PathSample::since(std::mem::replace(&mut self.packets, packets), &stats)
+        PathSample::since(std::mem::replace(&mut self.sampled_packets, packets), &stats)
     }
 }
 

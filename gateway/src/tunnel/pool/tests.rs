@@ -254,7 +254,7 @@ async fn renewal_opens_new_connections_and_drains_the_old_ones() {
         send.write_chunk("before".into()).await.expect("writes");
         let (_, mut inbound_send, mut inbound_recv) = west.until(stream).await;
 
-        east.pool.renew();
+        east.pool.renew_connections();
         east.up(2).await;
         // Of the two old connections, the idle one closes and the one with the flow stays open.
         east.until(|event| matches!(event, PoolEvent::Down { .. }).then_some(())).await;
@@ -345,7 +345,7 @@ async fn a_peer_is_suspect_until_a_packet_arrives_from_it() {
         east.up(2).await;
         west.up(2).await;
         assert_eq!(east.pool.suspects(), []);
-        east.pool.suspect(&west.id);
+        east.pool.mark_suspect(&west.id);
         assert_eq!(east.pool.suspects(), [west.id.clone()]);
         // Any packet from it clears the suspicion: its summary, or an acknowledgement.
         east.pool.publish_summary(Vec::new(), Vec::new());

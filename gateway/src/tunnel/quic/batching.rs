@@ -23,7 +23,7 @@ impl ReceiveBatching {
     }
 
     /// Counts a datagram received on a connection with this RTT.
-    pub(super) fn count(&mut self, round_trip: Duration) {
+    pub(super) fn record_datagram(&mut self, round_trip: Duration) {
         if round_trip < limits::TUNNEL_SHORT_PATH {
             self.from_short_paths += 1;
         } else {

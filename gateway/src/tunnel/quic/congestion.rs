@@ -63,7 +63,7 @@ impl Controller for CongestionAdapter {
             self.controller.on_outage(now);
         } else if lost_bytes == 0 {
             // An ECN mark.
-            self.controller.on_marked(sent, now);
+            self.controller.on_ecn_mark(sent, now);
         } else {
             self.controller.on_lost(lost_bytes, sent, now);
         }

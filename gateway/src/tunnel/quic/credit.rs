@@ -30,7 +30,7 @@ impl QuicState {
             return;
         }
         let Some(id) = self.connection.streams().open(Dir::Uni) else {
-            return self.fail("peer allows no stream for credit");
+            return self.protocol_error("peer allows no stream for credit");
         };
         // The stream was just opened.
         let _ = self.connection.send_stream(id).set_priority(i32::MAX);
@@ -38,7 +38,7 @@ impl QuicState {
         windows.credit_stream =
             Some(CreditStream { id, unsent: Vec::new(), received: BytesMut::new() });
         windows.flow_control = FlowControl::new(TunnelVersion::V2, &windows.budget);
-        windows.flow_control.set_path(path(&self.connection.stats().path));
+        windows.flow_control.set_path(path_rtt(&self.connection.stats().path));
         let window = windows.budget.usage().limit.saturating_mul(2);
         self.set_receive_window(window.max(limits::TUNNEL_CONNECTION_WINDOW_BYTES));
     }
@@ -64,12 +64,12 @@ impl QuicState {
         self.connection.set_send_window(*send_window);
         stream.unsent.drain(..written.unwrap_or(0));
         if stream.unsent.len() > limits::CREDIT_UNSENT_BYTES_MAX {
-            self.fail("peer does not read its credit");
+            self.protocol_error("peer does not read its credit");
         }
     }
 
     /// Runs a write with twice the send window.
-    pub(super) fn with_extra_room<T>(&mut self, write: impl FnOnce(&mut Self) -> T) -> T {
+    pub(super) fn with_double_window<T>(&mut self, write: impl FnOnce(&mut Self) -> T) -> T {
         self.connection.set_send_window(self.windows.send_window.saturating_mul(2));
         let written = write(self);
         self.connection.set_send_window(self.windows.send_window);
@@ -101,21 +101,26 @@ impl QuicState {
 
     fn handle_update(&mut self, update: CreditUpdate) {
         let Ok(id) = VarInt::from_u64(update.stream).map(StreamId::from) else {
-            return self.fail("peer named an invalid stream in its credit");
+            return self.protocol_error("peer named an invalid stream in its credit");
         };
         let ahead = id.index().checked_sub(self.accepted[id.dir() as usize]);
         let is_unaccepted = id.initiator() != self.connection.side()
             && ahead.is_some_and(|ahead| ahead < limits::TUNNEL_STREAMS_MAX.into());
         if update.kind == CreditKind::Borrow && is_unaccepted {
             // The update arrived before the stream was accepted.
-            self.slot(id);
+            self.stream_entry(id);
         }
         if update.kind == CreditKind::Grant {
             self.unblock_writer(id);
         }
-        let slot = self.slots.get_mut(&id);
-        if self.windows.flow_control.handle(update, slot.map(|slot| &mut slot.credit)).is_err() {
-            self.fail("peer used more spare credit than it was granted");
+        let slot = self.streams.get_mut(&id);
+        if self
+            .windows
+            .flow_control
+            .apply_update(update, slot.map(|slot| &mut slot.credit))
+            .is_err()
+        {
+            self.protocol_error("peer used more spare credit than it was granted");
         }
     }
 
@@ -123,17 +128,18 @@ impl QuicState {
     pub(super) fn resize_windows(&mut self, stats: &PathStats, now: Instant) -> bool {
         let windows = &mut self.windows;
         let usage = windows.budget.usage();
-        windows.send_window = send_window(path(stats), stats.cwnd, windows.send_window_min, usage);
+        windows.send_window =
+            send_window(path_rtt(stats), stats.cwnd, windows.send_window_min, usage);
         self.connection.set_send_window(windows.send_window);
-        let has_flows = self.slots.keys().any(|id| id.dir() == Dir::Bi);
+        let has_flows = self.streams.keys().any(|id| id.dir() == Dir::Bi);
         if !has_flows {
-            self.slots.shrink_to(limits::TUNNEL_STREAM_TABLE_ENTRIES);
+            self.streams.shrink_to(limits::TUNNEL_STREAM_TABLE_ENTRIES);
         }
         if !windows.has_credit_stream() {
             return self.resize_shared_window(stats);
         }
-        windows.flow_control.set_path(path(stats));
-        let streams = self.slots.iter_mut().map(|(id, slot)| ((*id).into(), &mut slot.credit));
+        windows.flow_control.set_path(path_rtt(stats));
+        let streams = self.streams.iter_mut().map(|(id, slot)| ((*id).into(), &mut slot.credit));
         windows.flow_control.sweep(streams, has_flows, now);
         windows.flow_control.has_updates()
     }
@@ -141,12 +147,11 @@ impl QuicState {
     /// Sizes the connection window for the data in flight, plus a full stream window for each
     /// reader that may have stalled, within the budget. Returns whether the window has grown.
     fn resize_shared_window(&mut self, stats: &PathStats) -> bool {
-        let busy = self
-            .slots
-            .values()
-            .filter(|slot| slot.reader.is_none() && slot.read >= limits::TUNNEL_V1_STALL_BYTES_MIN);
+        let busy = self.streams.values().filter(|slot| {
+            slot.reader.is_none() && slot.bytes_read >= limits::TUNNEL_V1_STALL_BYTES_MIN
+        });
         let stalled = busy.count() * limits::TUNNEL_STREAM_WINDOW_BYTES as usize;
-        let shared = &mut self.windows.shared;
+        let shared = &mut self.windows.v1_window;
         let total = self.connection.stats().udp_rx.bytes;
         let received = u128::from(total - std::mem::replace(&mut shared.received, total));
         let in_flight = received * stats.rtt.as_micros() / limits::TUNNEL_TICK.as_micros();
@@ -157,14 +162,14 @@ impl QuicState {
         let size = shared.reservation.usage().shared_window(current, wanted);
         shared.reservation.resize(size);
         let is_short = size < stalled && size - current.min(size) < limits::TUNNEL_READ_BYTES_MIN;
-        if is_short && !shared.is_short {
+        if is_short && !shared.is_undersized {
             tracing::warn!(
                 peer = %self.connection.remote_address(),
                 "stalled readers may hold up other flows from a gateway of an older release; \
                  upgrade it, or raise memoryBudgetBytes"
             );
         }
-        shared.is_short = is_short || (shared.is_short && stalled > 0);
+        shared.is_undersized = is_short || (shared.is_undersized && stalled > 0);
         self.set_receive_window(size + limits::TUNNEL_V1_CONNECTION_WINDOW_BYTES as usize);
         size > current
     }
@@ -175,12 +180,12 @@ impl QuicState {
         self.connection.set_receive_window(VarInt::from_u64(bytes).expect("below the maximum"));
     }
 
-    fn fail(&mut self, reason: &'static str) {
+    fn protocol_error(&mut self, reason: &'static str) {
         self.connection.close(super::now(), CLOSE_PROTOCOL, Bytes::from_static(reason.as_bytes()));
-        self.end(ConnectionLost::Transport(reason.into()));
+        self.set_lost(ConnectionLost::Transport(reason.into()));
     }
 }
 
-fn path(stats: &PathStats) -> PathRtt {
+fn path_rtt(stats: &PathStats) -> PathRtt {
     PathRtt { round_trip: stats.rtt, round_trip_min: stats.min_rtt }
 }

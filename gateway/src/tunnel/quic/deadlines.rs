@@ -28,13 +28,13 @@ impl DeadlineQueue {
         }
     }
 
-    pub(super) fn next(&self) -> Option<Instant> {
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
         self.queue.peek().map(|Reverse((at, _))| *at)
     }
 
     /// Pops one connection that is due. The caller must schedule its next deadline.
-    pub(super) fn pop(&mut self, now: Instant) -> Option<ConnectionHandle> {
-        while self.next().is_some_and(|at| at <= now) {
+    pub(super) fn pop_due(&mut self, now: Instant) -> Option<ConnectionHandle> {
+        while self.next_deadline().is_some_and(|at| at <= now) {
             let Reverse((at, index)) = self.queue.pop()?;
             if self.scheduled[index] == Some(at) {
                 self.scheduled[index] = None;

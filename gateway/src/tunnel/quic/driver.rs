@@ -48,9 +48,9 @@ pub(super) struct ConnectionTable {
     connections: Vec<Option<Arc<SharedConnection>>>,
     /// Incoming connections not yet accepted, at most `TUNNEL_HANDSHAKES_MAX`.
     pub(super) incoming: VecDeque<quinn_proto::Incoming>,
-    pub(super) accepting: WakerSet,
+    pub(super) accept_wakers: WakerSet,
     /// Tasks that wait for the last connection to close.
-    pub(super) emptying: WakerSet,
+    pub(super) empty_wakers: WakerSet,
     pub(super) is_closed: bool,
     /// The number of live `EndpointHandle`s.
     pub(super) handles: usize,
@@ -70,8 +70,8 @@ impl ConnectionTable {
             endpoint,
             connections: Vec::new(),
             incoming: VecDeque::new(),
-            accepting: WakerSet::default(),
-            emptying: WakerSet::default(),
+            accept_wakers: WakerSet::default(),
+            empty_wakers: WakerSet::default(),
             is_closed: false,
             handles: 0,
             budget: options.budget.clone(),
@@ -113,7 +113,7 @@ impl ConnectionTable {
             if event.is_drained() {
                 self.connections[state.handle.0] = None;
                 if self.is_empty() {
-                    self.emptying.wake();
+                    self.empty_wakers.wake();
                 }
             }
             if let Some(response) = self.endpoint.handle_event(state.handle, event) {
@@ -170,14 +170,14 @@ impl Drop for QuicDriver {
         for entry in table.connections() {
             entry
                 .lock()
-                .end(ConnectionLost::Transport("the tunnel's driver task has stopped".into()));
+                .set_lost(ConnectionLost::Transport("the tunnel's driver task has stopped".into()));
         }
         let ConnectionTable { incoming, endpoint, .. } = &mut *table;
         incoming.drain(..).for_each(|incoming| endpoint.ignore(incoming));
         table.is_closed = true;
         table.connections.clear();
-        table.accepting.wake();
-        table.emptying.wake();
+        table.accept_wakers.wake();
+        table.empty_wakers.wake();
     }
 }
 
@@ -225,7 +225,8 @@ impl DriverState {
             context.waker().wake_by_ref();
         }
         let tick = (!table.is_empty()).then_some(self.next_tick);
-        let deadlines = [self.deadlines.next(), self.duplicates.next(), next_read, tick];
+        let deadlines =
+            [self.deadlines.next_deadline(), self.duplicates.next_deadline(), next_read, tick];
         if let Some(at) = deadlines.into_iter().flatten().min() {
             ready!(self.timer.poll(context, at, now));
             context.waker().wake_by_ref();
@@ -234,7 +235,7 @@ impl DriverState {
     }
 
     fn handle_timeouts(&mut self, table: &mut ConnectionTable, now: Instant) {
-        while let Some(handle) = self.deadlines.pop(now) {
+        while let Some(handle) = self.deadlines.pop_due(now) {
             let Some(entry) = table.connections.get(handle.0).and_then(Option::as_ref) else {
                 continue;
             };
@@ -242,7 +243,7 @@ impl DriverState {
             match state.connection.poll_timeout() {
                 Some(at) if at <= now => {
                     state.connection.handle_timeout(now);
-                    self.queue(&mut state);
+                    self.queue_transmit(&mut state);
                 }
                 Some(at) => self.deadlines.schedule(handle, at),
                 None => {}
@@ -254,7 +255,7 @@ impl DriverState {
         }
     }
 
-    fn queue(&mut self, state: &mut QuicState) {
+    fn queue_transmit(&mut self, state: &mut QuicState) {
         if !state.is_queued {
             state.is_queued = true;
             self.queued.push(state.handle);
@@ -274,7 +275,7 @@ impl DriverState {
             self.unsent = Some(transmit);
             return SendStatus::Full;
         }
-        while let Some((transmit, packets)) = self.duplicates.pop(now) {
+        while let Some((transmit, packets)) = self.duplicates.pop_due(now) {
             // Already sent once, so the duplicate is dropped if the socket is full.
             shared.socket.send(&transmit, &packets);
         }
@@ -291,7 +292,7 @@ impl DriverState {
                 self.deadlines.schedule(handle, at);
             }
             if sent == SendStatus::Full {
-                self.queue(&mut state);
+                self.queue_transmit(&mut state);
                 self.queued.drain(..=index);
                 return SendStatus::Full;
             }
@@ -311,7 +312,7 @@ impl DriverState {
         for count in 0..limits::TUNNEL_SENDS_PER_TURN {
             self.packets.clear();
             let mtu = state.connection.current_mtu();
-            let segments = shared.socket.segments(mtu);
+            let segments = shared.socket.max_segments(mtu);
             let packets = state.connection.poll_transmit(now, segments, &mut self.packets);
             let Some(transmit) = packets else {
                 if let Some((transmit, packets)) = lone {
@@ -327,7 +328,7 @@ impl DriverState {
             lone = (count == 0 && state.should_duplicate(size))
                 .then(|| (transmit, self.packets.clone()));
         }
-        self.queue(state);
+        self.queue_transmit(state);
         SendStatus::Sent
     }
 
@@ -362,7 +363,7 @@ impl DriverState {
             }
         }
         if !table.incoming.is_empty() {
-            table.accepting.wake();
+            table.accept_wakers.wake();
         }
         if is_empty {
             self.batching.handle_drained(now);
@@ -399,7 +400,7 @@ impl DriverState {
                     };
                     let mut state = entry.lock();
                     state.connection.handle_event(event);
-                    self.batching.count(state.connection.rtt());
+                    self.batching.record_datagram(state.connection.rtt());
                     if !state.is_queued {
                         state.is_queued = true;
                         self.queued.push(handle);
@@ -443,6 +444,6 @@ fn tick_connection(entry: &SharedConnection, now: Instant) {
     }
     state.loss.update(stats.path.sent_packets, stats.path.lost_packets);
     if state.resize_windows(&stats.path, now) {
-        entry.queue(&mut state);
+        entry.queue_transmit(&mut state);
     }
 }

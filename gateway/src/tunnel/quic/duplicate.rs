@@ -82,12 +82,12 @@ impl DuplicateQueue {
         self.0.push_back((now + limits::TUNNEL_DUPLICATE_DELAY, transmit, packets));
     }
 
-    pub(super) fn next(&self) -> Option<Instant> {
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
         self.0.front().map(|(at, ..)| *at)
     }
 
-    pub(super) fn pop(&mut self, now: Instant) -> Option<(Transmit, Vec<u8>)> {
-        self.next().filter(|at| *at <= now)?;
+    pub(super) fn pop_due(&mut self, now: Instant) -> Option<(Transmit, Vec<u8>)> {
+        self.next_deadline().filter(|at| *at <= now)?;
         self.0.pop_front().map(|(_, transmit, packets)| (transmit, packets))
     }
 }

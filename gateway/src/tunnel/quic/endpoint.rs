@@ -16,7 +16,7 @@ use super::socket::QuicSocket;
 use super::state::{ConnectionGuard, TransmitQueue};
 use super::steer::WorkerSocket;
 use super::stray::{self, ConnectionIdKey};
-use super::{CLOSE_NORMAL, PROTOCOLS, QuicConnection, congestion, convert_lost};
+use super::{CLOSE_NORMAL, PROTOCOLS, QuicConnection, congestion, to_connection_lost};
 use crate::tunnel::ConnectionLost;
 
 /// Client and server TLS configuration. The caller provides verifiers and certificates.
@@ -83,9 +83,9 @@ impl SocketEndpoint {
         tls: &TunnelTls,
     ) -> Result<Self, BindError> {
         let socket_error = |source| BindError::Socket { address: options.listen, source };
-        let socket = worker.socket().and_then(QuicSocket::new).map_err(socket_error)?;
-        let transport = Arc::new(transport(options));
-        let ids = options.secret.ids().for_worker(worker.steering);
+        let socket = worker.clone_socket().and_then(QuicSocket::new).map_err(socket_error)?;
+        let transport = Arc::new(transport_config(options));
+        let ids = options.secret.connection_id_key().for_worker(worker.steering);
         let tls = tls.with_protocols(PROTOCOLS.up_to(options.version_max));
         let crypto = QuicServerConfig::try_from(tls.server).map_err(|_| BindError::Tls)?;
         let mut server = quinn_proto::ServerConfig::with_crypto(Arc::new(crypto));
@@ -145,7 +145,7 @@ impl SocketEndpoint {
             match table.incoming.pop_front() {
                 Some(incoming) => Poll::Ready(Some(incoming)),
                 None if table.is_closed => Poll::Ready(None),
-                None => table.accepting.wait(context),
+                None => table.accept_wakers.wait(context),
             }
         })
         .await
@@ -163,14 +163,14 @@ impl SocketEndpoint {
         {
             let mut table = self.handle.0.table.lock();
             table.is_closed = true;
-            table.accepting.wake();
+            table.accept_wakers.wake();
             for shared in table.connections() {
                 shared.close(CLOSE_NORMAL, reason.as_bytes(), ConnectionLost::ClosedLocally, now);
             }
         }
         std::future::poll_fn(|context| {
             let mut table = self.handle.0.table.lock();
-            if table.is_empty() { Poll::Ready(()) } else { table.emptying.wait(context) }
+            if table.is_empty() { Poll::Ready(()) } else { table.empty_wakers.wait(context) }
         })
         .await;
     }
@@ -268,7 +268,7 @@ impl QuicIncoming {
                 if let Some(transmit) = error.response {
                     socket.send(&transmit, &response);
                 }
-                Err(convert_lost(&error.cause))
+                Err(to_connection_lost(&error.cause))
             }
         }
     }
@@ -296,7 +296,7 @@ fn endpoint_config(options: &QuicOptions, ids: ConnectionIdKey) -> quinn_proto::
     config
 }
 
-fn transport(options: &QuicOptions) -> TransportConfig {
+fn transport_config(options: &QuicOptions) -> TransportConfig {
     let mut discovery = quinn_proto::MtuDiscoveryConfig::default();
     discovery.upper_bound(options.mtu_max);
     let idle = VarInt::from_u32(limits::TUNNEL_IDLE_TIMEOUT_MS).into();

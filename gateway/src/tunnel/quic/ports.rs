@@ -16,7 +16,7 @@ pub struct QuicEndpoint {
     listener: endpoint::SocketEndpoint,
     /// The private port for dialling. `None` if this is the only worker.
     dialer: Option<endpoint::SocketEndpoint>,
-    peer_connections: usize,
+    connections_per_peer: usize,
 }
 
 impl QuicEndpoint {
@@ -39,7 +39,7 @@ impl QuicEndpoint {
             None => None,
         };
         let listener = endpoint::SocketEndpoint::bind(options, &socket, tls)?;
-        Ok(Self { listener, dialer, peer_connections: socket.peer_connections() })
+        Ok(Self { listener, dialer, connections_per_peer: socket.connections_per_peer() })
     }
 
     /// The address that peers dial.
@@ -48,8 +48,8 @@ impl QuicEndpoint {
     }
 
     /// How many connections to keep to each peer gateway.
-    pub fn peer_connections(&self) -> usize {
-        self.peer_connections
+    pub fn connections_per_peer(&self) -> usize {
+        self.connections_per_peer
     }
 
     pub async fn dial(

@@ -34,7 +34,7 @@ impl ResetSecret {
 
     /// Loads the secret from `dir`, or creates it there. Errors are only logged, because stateless
     /// resets are an optimization.
-    pub fn load(dir: &Path) -> Self {
+    pub fn load_or_create(dir: &Path) -> Self {
         let path = dir.join(FILE);
         match file::read_private(&path, BYTES as u64) {
             Ok(bytes) if bytes.len() == BYTES => {
@@ -62,7 +62,7 @@ impl ResetSecret {
         Arc::new(hmac::Key::new(hmac::HMAC_SHA256, self.derive(b"stateless resets").as_ref()))
     }
 
-    pub(super) fn ids(&self) -> ConnectionIdKey {
+    pub(super) fn connection_id_key(&self) -> ConnectionIdKey {
         let derived = self.derive(b"connection ids");
         let bytes = derived.as_ref().first_chunk().expect("SHA-256 has 32 bytes");
         ConnectionIdKey::new(u64::from_be_bytes(*bytes))

@@ -71,7 +71,7 @@ impl QuicSocket {
     }
 
     /// Datagrams of this size that one call can send.
-    pub(super) fn segments(&self, datagram_bytes: u16) -> usize {
+    pub(super) fn max_segments(&self, datagram_bytes: u16) -> usize {
         let fitting = MESSAGE_BYTES / usize::from(datagram_bytes.max(1));
         self.state.max_gso_segments().min(fitting).max(1)
     }

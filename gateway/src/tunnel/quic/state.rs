@@ -14,7 +14,7 @@ use rustc_hash::FxHashMap;
 
 use super::duplicate::{RecentLoss, TransmitSize};
 use super::windows::{CREDIT_STREAM_INDEX, QuicWindows};
-use super::{CLOSE_NORMAL, convert_lost};
+use super::{CLOSE_NORMAL, to_connection_lost};
 use crate::limits;
 use crate::tunnel::ConnectionLost;
 use crate::tunnel::credit::StreamCredit;
@@ -63,12 +63,12 @@ pub(super) struct QuicState {
     pub(super) liveness: IdleTracker,
     pub(super) loss: RecentLoss,
     /// Out-of-order bytes that readers are buffering.
-    pub(super) reordered: usize,
+    pub(super) reorder_bytes: usize,
     pub(super) windows: QuicWindows,
     /// The number of accepted peer streams, by direction.
     pub(super) accepted: [u64; 2],
     /// The number of STREAM frames sent as of the last `should_duplicate` call.
-    frames: u64,
+    stream_frames_sent: u64,
     tickets: u64,
     /// Writers to wake, with their tickets. Empty outside `dispatch_events`.
     writable: Vec<(Option<u64>, Waker)>,
@@ -76,14 +76,14 @@ pub(super) struct QuicState {
     lost: Option<ConnectionLost>,
     /// The control stream, which stays open as long as the connection.
     control: Option<StreamId>,
-    pub(super) slots: FxHashMap<StreamId, QuicStreamState>,
+    pub(super) streams: FxHashMap<StreamId, QuicStreamState>,
     /// Tasks that wait to accept or to open a stream, by direction.
-    accepting: [WakerSet; 2],
-    opening: [WakerSet; 2],
+    accept_wakers: [WakerSet; 2],
+    open_wakers: [WakerSet; 2],
     /// Tasks that wait for the handshake to complete or the connection to close.
-    changing: WakerSet,
+    state_wakers: WakerSet,
     /// Tasks that wait until the peer has acknowledged all data.
-    draining: WakerSet,
+    drain_wakers: WakerSet,
 }
 
 /// Per-stream credit and wakers.
@@ -92,7 +92,7 @@ pub(super) struct QuicStreamState {
     pub(super) halves: u8,
     pub(super) credit: StreamCredit,
     /// Bytes that the reader has taken. Reset to zero when the stream ends.
-    pub(super) read: u64,
+    pub(super) bytes_read: u64,
     pub(super) reader: Option<Waker>,
     /// Waits for a reset without reading. Unlike `reader`, it does not mean that the flow is making
     /// progress.
@@ -126,20 +126,20 @@ impl SharedConnection {
             is_queued: true,
             liveness: IdleTracker::new(now),
             loss: RecentLoss::default(),
-            reordered: 0,
+            reorder_bytes: 0,
             windows,
             accepted: [0; 2],
-            frames: 0,
+            stream_frames_sent: 0,
             tickets: 0,
             writable: Vec::new(),
             is_connected: false,
             lost: None,
             control: None,
-            slots: FxHashMap::default(),
-            accepting: Default::default(),
-            opening: Default::default(),
-            changing: WakerSet::default(),
-            draining: WakerSet::default(),
+            streams: FxHashMap::default(),
+            accept_wakers: Default::default(),
+            open_wakers: Default::default(),
+            state_wakers: WakerSet::default(),
+            drain_wakers: WakerSet::default(),
         };
         queue.push(handle);
         Self { state: Mutex::new(state), queue }
@@ -150,7 +150,7 @@ impl SharedConnection {
     }
 
     /// Queues the connection for the driver to send its data.
-    pub(super) fn queue(&self, state: &mut QuicState) {
+    pub(super) fn queue_transmit(&self, state: &mut QuicState) {
         if !state.is_queued {
             state.is_queued = true;
             self.queue.push(state.handle);
@@ -161,8 +161,8 @@ impl SharedConnection {
         let mut state = self.lock();
         if state.lost.is_none() {
             state.connection.close(now, code, Bytes::copy_from_slice(reason));
-            state.end(lost);
-            self.queue(&mut state);
+            state.set_lost(lost);
+            self.queue_transmit(&mut state);
         }
     }
 
@@ -172,7 +172,7 @@ impl SharedConnection {
             match &state.lost {
                 Some(lost) => Poll::Ready(Err(lost.clone())),
                 None if state.is_connected => Poll::Ready(Ok(())),
-                None => state.changing.wait(context),
+                None => state.state_wakers.wait(context),
             }
         })
         .await
@@ -183,7 +183,7 @@ impl SharedConnection {
             let mut state = self.lock();
             match &state.lost {
                 Some(lost) => Poll::Ready(lost.clone()),
-                None => state.changing.wait(context),
+                None => state.state_wakers.wait(context),
             }
         })
         .await
@@ -204,7 +204,7 @@ impl SharedConnection {
                     }
                     Poll::Ready(Ok(id))
                 }
-                None => state.opening[direction as usize].wait(context),
+                None => state.open_wakers[direction as usize].wait(context),
             }
         })
         .await
@@ -230,7 +230,7 @@ impl SharedConnection {
                     Poll::Ready(Ok(id))
                 }
                 (None, Some(lost)) => Poll::Ready(Err(lost.clone())),
-                (None, None) => state.accepting[direction as usize].wait(context),
+                (None, None) => state.accept_wakers[direction as usize].wait(context),
             }
         })
         .await
@@ -244,7 +244,7 @@ impl SharedConnection {
     /// Queues the connection if it has credit updates to send.
     pub(super) fn queue_credit(&self, state: &mut QuicState) {
         if state.windows.flow_control.has_updates() {
-            self.queue(state);
+            self.queue_transmit(state);
         }
     }
 
@@ -254,7 +254,7 @@ impl SharedConnection {
             let mut state = self.lock();
             match state.lost.is_some() || state.is_delivered() {
                 true => Poll::Ready(()),
-                false => state.draining.wait(context),
+                false => state.drain_wakers.wait(context),
             }
         })
         .await;
@@ -277,38 +277,38 @@ impl QuicState {
             return false;
         }
         let frames = self.connection.stats().frame_tx.stream;
-        let has_data = std::mem::replace(&mut self.frames, frames) != frames;
+        let has_data = std::mem::replace(&mut self.stream_frames_sent, frames) != frames;
         has_data && self.loss.should_duplicate(size, self.connection.rtt())
     }
 
-    pub(super) fn slot(&mut self, id: StreamId) -> &mut QuicStreamState {
-        self.slots.entry(id).or_default()
+    pub(super) fn stream_entry(&mut self, id: StreamId) -> &mut QuicStreamState {
+        self.streams.entry(id).or_default()
     }
 
-    pub(super) fn slot_of(&mut self, id: StreamId) -> Option<&mut QuicStreamState> {
-        self.slots.get_mut(&id)
+    pub(super) fn stream_mut(&mut self, id: StreamId) -> Option<&mut QuicStreamState> {
+        self.streams.get_mut(&id)
     }
 
     pub(super) fn block_writer(&mut self, id: StreamId, waker: &Waker) {
         self.tickets += 1;
-        let slot = self.slots.entry(id).or_default();
+        let slot = self.streams.entry(id).or_default();
         slot.ticket.get_or_insert(self.tickets);
         store_waker(&mut slot.writer, waker);
     }
 
     /// Makes `dispatch_events` wake the stream's writer, in ticket order.
     pub(super) fn unblock_writer(&mut self, id: StreamId) {
-        if let Some(slot) = self.slots.get_mut(&id) {
+        if let Some(slot) = self.streams.get_mut(&id) {
             self.writable.extend(slot.writer.take().map(|writer| (slot.ticket, writer)));
         }
     }
 
     /// Releases one half of a stream, and removes its state after the second.
     pub(super) fn release_half(&mut self, id: StreamId) {
-        if let Some(slot) = self.slots.get_mut(&id) {
+        if let Some(slot) = self.streams.get_mut(&id) {
             slot.halves = slot.halves.saturating_sub(1);
             if slot.halves == 0 {
-                self.slots.remove(&id);
+                self.streams.remove(&id);
             }
         }
     }
@@ -323,15 +323,15 @@ impl QuicState {
     }
 
     /// Marks the connection as lost and wakes all waiting tasks.
-    pub(super) fn end(&mut self, lost: ConnectionLost) {
+    pub(super) fn set_lost(&mut self, lost: ConnectionLost) {
         self.lost.get_or_insert(lost);
         self.windows.flow_control.handle_lost();
-        for slot in self.slots.values_mut() {
+        for slot in self.streams.values_mut() {
             slot.reader.take().into_iter().chain(slot.writer.take()).for_each(Waker::wake);
         }
-        self.accepting.iter_mut().chain(&mut self.opening).for_each(WakerSet::wake);
-        self.changing.wake();
-        self.draining.wake();
+        self.accept_wakers.iter_mut().chain(&mut self.open_wakers).for_each(WakerSet::wake);
+        self.state_wakers.wake();
+        self.drain_wakers.wake();
     }
 
     /// Polls the connection's events and wakes the affected tasks.
@@ -341,11 +341,11 @@ impl QuicState {
                 Event::Connected => {
                     self.is_connected = true;
                     self.start_credit();
-                    self.changing.wake();
+                    self.state_wakers.wake();
                 }
-                Event::ConnectionLost { reason } => self.end(convert_lost(&reason)),
+                Event::ConnectionLost { reason } => self.set_lost(to_connection_lost(&reason)),
                 Event::Stream(event) => self.handle_stream_event(&event),
-                Event::DatagramReceived => self.take_datagrams(),
+                Event::DatagramReceived => self.route_datagrams(),
                 Event::HandshakeDataReady | Event::DatagramsUnblocked => {}
             }
         }
@@ -353,17 +353,17 @@ impl QuicState {
         // first, which would let a few of them starve the rest.
         self.writable.sort_unstable_by_key(|(ticket, _)| *ticket);
         self.writable.drain(..).for_each(|(_, writer)| writer.wake());
-        if !self.draining.is_empty() && self.is_delivered() {
-            self.draining.wake();
+        if !self.drain_wakers.is_empty() && self.is_delivered() {
+            self.drain_wakers.wake();
         }
     }
 
     /// Routes received datagrams by the stream ID that each begins with. Drops those of ended
     /// streams.
-    fn take_datagrams(&mut self) {
+    fn route_datagrams(&mut self) {
         while let Some(mut datagram) = self.connection.datagrams().recv() {
             let Ok(id) = VarInt::decode(&mut datagram) else { continue };
-            let Some(slot) = self.slots.get_mut(&StreamId::from(id)) else { continue };
+            let Some(slot) = self.streams.get_mut(&StreamId::from(id)) else { continue };
             let Some(waiting) = &mut slot.datagrams else { continue };
             if waiting.len() < limits::UDP_QUEUE_MAX {
                 // Copy it, because a slice would keep the whole packet allocated.
@@ -380,13 +380,13 @@ impl QuicState {
             // The first data of a stream is reported as its opening.
             StreamEvent::Opened { dir: Dir::Uni } => {
                 self.receive_credit();
-                self.accepting[Dir::Uni as usize].wake();
+                self.accept_wakers[Dir::Uni as usize].wake();
             }
             StreamEvent::Readable { id } if self.windows.is_credit_stream(id) => {
                 self.receive_credit();
             }
-            StreamEvent::Opened { dir } => self.accepting[dir as usize].wake(),
-            StreamEvent::Available { dir } => self.opening[dir as usize].wake(),
+            StreamEvent::Opened { dir } => self.accept_wakers[dir as usize].wake(),
+            StreamEvent::Available { dir } => self.open_wakers[dir as usize].wake(),
             StreamEvent::Readable { id } => self.wake_reader(id),
             StreamEvent::Writable { id } | StreamEvent::Stopped { id, .. } => {
                 self.unblock_writer(id);
@@ -396,7 +396,7 @@ impl QuicState {
     }
 
     fn wake_reader(&mut self, id: StreamId) {
-        let Some(slot) = self.slots.get_mut(&id) else { return };
+        let Some(slot) = self.streams.get_mut(&id) else { return };
         slot.is_drained = false;
         slot.reader.take().into_iter().chain(slot.reset_watcher.take()).for_each(Waker::wake);
     }

@@ -80,12 +80,12 @@ impl WorkerSocket {
         self.socket.local_addr()
     }
 
-    pub(super) fn socket(&self) -> io::Result<std::net::UdpSocket> {
+    pub(super) fn clone_socket(&self) -> io::Result<std::net::UdpSocket> {
         self.socket.try_clone()
     }
 
     /// How many connections this worker keeps to each peer gateway.
-    pub(super) fn peer_connections(&self) -> usize {
+    pub(super) fn connections_per_peer(&self) -> usize {
         let share = limits::PEER_CONNECTIONS_TOTAL / usize::from(self.steering.count);
         share.clamp(1, limits::PEER_CONNECTIONS)
     }
@@ -110,7 +110,7 @@ pub fn bind_worker_sockets(address: SocketAddr, workers: usize) -> io::Result<Ve
     };
     let sockets: Vec<std::net::UdpSocket> =
         std::iter::once(Ok(first)).chain((1..count).map(join)).collect::<io::Result<_>>()?;
-    attach(&sockets[0], count)?;
+    attach_bpf_program(&sockets[0], count)?;
     let first_prefix: u8 = rand::random();
     let worker_socket = |(index, socket)| {
         let steering = Steering { index, count, dial_prefix: first_prefix.wrapping_add(index) };
@@ -119,15 +119,15 @@ pub fn bind_worker_sockets(address: SocketAddr, workers: usize) -> io::Result<Ve
     Ok((0..count).zip(sockets).map(worker_socket).collect())
 }
 
-fn attach(socket: &std::net::UdpSocket, workers: u8) -> io::Result<()> {
-    let mut program = program(workers);
+fn attach_bpf_program(socket: &std::net::UdpSocket, workers: u8) -> io::Result<()> {
+    let mut program = bpf_program(workers);
     let length = u16::try_from(program.len()).expect("ten instructions");
     let program = sock_fprog { len: length, filter: program.as_mut_ptr() };
     Ok(setsockopt(socket, sockopt::AttachReusePortCbpf, &program)?)
 }
 
 /// The steering rule from the module documentation. The kernel runs it on each UDP payload.
-fn program(workers: u8) -> [sock_filter; 10] {
+fn bpf_program(workers: u8) -> [sock_filter; 10] {
     /// No socket has this number; the kernel then chooses by its hash.
     const NONE: u32 = u32::MAX;
     let load = libc::BPF_LD | libc::BPF_B | libc::BPF_ABS;

@@ -25,7 +25,7 @@ pub(in crate::tunnel) struct QuicSendStream {
 
 impl QuicSendStream {
     pub(super) fn new(id: StreamId, connection: Arc<QuicConnection>) -> Self {
-        connection.shared.lock().slot(id).halves += 1;
+        connection.shared.lock().stream_entry(id).halves += 1;
         Self { id, connection, ended: false }
     }
 
@@ -52,14 +52,14 @@ impl QuicSendStream {
         }
         let wanted = chunks.iter().map(Bytes::len).sum();
         let written = if wanted < limits::TUNNEL_SMALL_WRITE_BYTES {
-            state.with_extra_room(|state| write(state, self.id, chunks, wanted))
+            state.with_double_window(|state| write(state, self.id, chunks, wanted))
         } else {
             write(&mut state, self.id, chunks, wanted)
         };
         shared.queue_credit(&mut state);
         match written {
             Ok(written) => {
-                shared.queue(&mut state);
+                shared.queue_transmit(&mut state);
                 Poll::Ready(Ok(written))
             }
             Err(WriteError::Blocked) => {
@@ -87,7 +87,7 @@ impl QuicSendStream {
         framed.extend_from_slice(datagram);
         // If the send buffer is full, the oldest datagram is dropped.
         let sent = state.connection.datagrams().send(framed.freeze(), true);
-        shared.queue(&mut state);
+        shared.queue_transmit(&mut state);
         sent.is_ok()
     }
 
@@ -97,7 +97,7 @@ impl QuicSendStream {
         let finished = state.connection.send_stream(self.id).finish();
         // A stream that the peer has stopped must be reset, or draining would wait for it forever.
         self.ended = finished.is_ok();
-        shared.queue(&mut state);
+        shared.queue_transmit(&mut state);
         finished.map_err(|_| StreamError::Closed)
     }
 
@@ -107,7 +107,7 @@ impl QuicSendStream {
         let mut state = shared.lock();
         // An error means that the stream has already ended.
         if state.connection.send_stream(self.id).reset(code.number().into()).is_ok() {
-            shared.queue(&mut state);
+            shared.queue_transmit(&mut state);
         }
     }
 }
@@ -119,7 +119,7 @@ fn write(
     chunks: &mut [Bytes],
     wanted: usize,
 ) -> Result<ChunksWritten, WriteError> {
-    let QuicState { connection, windows, slots, .. } = state;
+    let QuicState { connection, windows, streams: slots, .. } = state;
     let mut stream = connection.send_stream(id);
     let slot = slots.get_mut(&id).ok_or(WriteError::ClosedStream)?;
     if !windows.has_credit_stream() {
@@ -127,7 +127,7 @@ fn write(
         slot.ticket = None;
         return Ok(ChunksWritten { bytes: written.bytes, chunks: written.chunks });
     }
-    windows.flow_control.borrow(id.into(), &mut slot.credit, wanted);
+    windows.flow_control.borrow_spare(id.into(), &mut slot.credit, wanted);
     let mut left = slot.credit.send.available();
     let fits =
         |chunk: &&Bytes| left.checked_sub(chunk.len()).inspect(|rest| left = *rest).is_some();
@@ -190,7 +190,7 @@ impl RecvEnd {
 
 impl QuicRecvStream {
     pub(super) fn new(id: StreamId, connection: Arc<QuicConnection>) -> Self {
-        connection.shared.lock().slot(id).halves += 1;
+        connection.shared.lock().stream_entry(id).halves += 1;
         Self { id, connection, reorder: ReorderBuffer::default(), end: None }
     }
 
@@ -209,9 +209,9 @@ impl QuicRecvStream {
         let mut state = shared.lock();
         let buffered = self.reorder.bytes();
         let mut taken = self.reorder.take(out);
-        let mut is_drained = state.slot(self.id).is_drained;
+        let mut is_drained = state.stream_entry(self.id).is_drained;
         if self.end.is_none() && taken < out.len() && !is_drained {
-            let may_buffer = state.reordered < limits::TUNNEL_REORDER_BYTES_MAX;
+            let may_buffer = state.reorder_bytes < limits::TUNNEL_REORDER_BYTES_MAX;
             let mut stream = state.connection.recv_stream(self.id);
             let Ok(mut chunks) = stream.read(false) else {
                 return Poll::Ready(Err(StreamError::Closed));
@@ -238,20 +238,20 @@ impl QuicRecvStream {
                 }
             }
             if chunks.finalize().should_transmit() {
-                shared.queue(&mut state);
+                shared.queue_transmit(&mut state);
             }
-            state.slot(self.id).is_drained = is_drained;
+            state.stream_entry(self.id).is_drained = is_drained;
         }
-        state.reordered = state.reordered + self.reorder.bytes() - buffered;
+        state.reorder_bytes = state.reorder_bytes + self.reorder.bytes() - buffered;
         self.record_read(&mut state, &out[..taken]);
         shared.queue_credit(&mut state);
         match self.end {
             _ if taken > 0 => {
                 let usage = state.windows.flow_control.usage();
-                Poll::Ready(Ok(Some(compact_if_short(&mut out[..taken], usage))))
+                Poll::Ready(Ok(Some(compact_if_low_memory(&mut out[..taken], usage))))
             }
             Some(end) => Poll::Ready(end.result()),
-            None => wait(&mut state, self.id, context),
+            None => park_reader(&mut state, self.id, context),
         }
     }
 
@@ -263,27 +263,27 @@ impl QuicRecvStream {
             && let Ok(Some(code)) = state.connection.recv_stream(self.id).received_reset()
         {
             self.end = Some(RecvEnd::Reset(code));
-            shared.queue(&mut state);
+            shared.queue_transmit(&mut state);
         }
         if let Some(RecvEnd::Reset(code)) = self.end {
             return Poll::Ready(convert_code(code));
         }
-        store_waker(&mut state.slot(self.id).reset_watcher, context.waker());
+        store_waker(&mut state.stream_entry(self.id).reset_watcher, context.waker());
         Poll::Pending
     }
 
     /// Grants credit for the previous read and records this one.
     fn record_read(&self, state: &mut QuicState, taken: &[Bytes]) {
-        let QuicState { windows, slots, .. } = state;
+        let QuicState { windows, streams: slots, .. } = state;
         let Some(slot) = slots.get_mut(&self.id) else { return };
         let bytes: usize = taken.iter().map(Bytes::len).sum();
-        slot.read += bytes as u64;
+        slot.bytes_read += bytes as u64;
         if self.end.is_some() && taken.is_empty() {
-            windows.flow_control.close(&mut slot.credit);
-            slot.read = 0;
+            windows.flow_control.close_stream(&mut slot.credit);
+            slot.bytes_read = 0;
         } else if self.end.is_none() && windows.has_credit_stream() {
-            windows.flow_control.handle_reader(self.id.into(), &mut slot.credit);
-            slot.credit.handle_read(bytes);
+            windows.flow_control.grant_consumed(self.id.into(), &mut slot.credit);
+            slot.credit.record_read(bytes);
         }
     }
 
@@ -291,19 +291,19 @@ impl QuicRecvStream {
         &self,
         work: impl FnOnce(&mut ReceiveWindow) -> T,
     ) -> Option<T> {
-        self.connection.shared.lock().slot_of(self.id).map(|slot| work(&mut slot.credit.window))
+        self.connection.shared.lock().stream_mut(self.id).map(|slot| work(&mut slot.credit.window))
     }
 
     /// Takes the received datagrams. Their arrival wakes the stream's reader.
     pub(in crate::tunnel) fn take_datagrams(&mut self, into: &mut Vec<Bytes>) {
         let mut state = self.connection.shared.lock();
-        let waiting = state.slot_of(self.id).and_then(|slot| slot.datagrams.as_mut());
+        let waiting = state.stream_mut(self.id).and_then(|slot| slot.datagrams.as_mut());
         into.extend(waiting.into_iter().flat_map(|waiting| waiting.drain(..)));
     }
 
     /// Starts queueing datagrams for this stream.
     pub(in crate::tunnel) fn expect_datagrams(&mut self) {
-        if let Some(slot) = self.connection.shared.lock().slot_of(self.id) {
+        if let Some(slot) = self.connection.shared.lock().stream_mut(self.id) {
             slot.datagrams.get_or_insert_default();
         }
     }
@@ -317,14 +317,14 @@ impl QuicRecvStream {
         let mut state = shared.lock();
         // An error means that the stream has already ended.
         if state.connection.recv_stream(self.id).stop(code.number().into()).is_ok() {
-            shared.queue(&mut state);
+            shared.queue_transmit(&mut state);
         }
     }
 }
 
 /// While its reader waits, each chunk holds a packet's allocation, and in `h2` a frame as well.
 /// When memory is short, the chunks are copied into one. Returns how many are left.
-fn compact_if_short(chunks: &mut [Bytes], usage: MemoryUsage) -> usize {
+fn compact_if_low_memory(chunks: &mut [Bytes], usage: MemoryUsage) -> usize {
     if usage.has_room_for(limits::TUNNEL_RECEIVE_BYTES) {
         return chunks.len();
     }
@@ -336,7 +336,7 @@ fn compact_if_short(chunks: &mut [Bytes], usage: MemoryUsage) -> usize {
 
 /// Registers the reader, or fails if the connection is lost. Call it after reading, so data that
 /// arrived before the loss is still delivered.
-fn wait<T>(
+fn park_reader<T>(
     state: &mut QuicState,
     id: StreamId,
     context: &Context<'_>,
@@ -344,7 +344,7 @@ fn wait<T>(
     if let Some(lost) = state.lost() {
         return Poll::Ready(Err(StreamError::ConnectionLost(lost.clone())));
     }
-    store_waker(&mut state.slot(id).reader, context.waker());
+    store_waker(&mut state.stream_entry(id).reader, context.waker());
     Poll::Pending
 }
 
@@ -352,7 +352,7 @@ impl Drop for QuicRecvStream {
     fn drop(&mut self) {
         self.stop(ResetCode::Cancelled);
         let mut state = self.connection.shared.lock();
-        state.reordered -= self.reorder.bytes();
+        state.reorder_bytes -= self.reorder.bytes();
         self.record_read(&mut state, &[]);
         state.release_half(self.id);
     }

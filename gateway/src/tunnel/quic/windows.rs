@@ -21,7 +21,7 @@ pub(super) struct QuicWindows {
     pub(super) send_window: u64,
     pub(super) send_window_min: u64,
     /// Only in version 1.
-    pub(super) shared: QuicV1Window,
+    pub(super) v1_window: QuicV1Window,
 }
 
 #[derive(Debug)]
@@ -38,7 +38,7 @@ pub(super) struct QuicV1Window {
     pub(super) reservation: Reservation,
     /// Bytes of UDP received until the last tick.
     pub(super) received: u64,
-    pub(super) is_short: bool,
+    pub(super) is_undersized: bool,
 }
 
 impl QuicWindows {
@@ -49,7 +49,11 @@ impl QuicWindows {
             credit_stream: None,
             send_window,
             send_window_min: send_window,
-            shared: QuicV1Window { reservation: budget.reserve(0), received: 0, is_short: false },
+            v1_window: QuicV1Window {
+                reservation: budget.reserve(0),
+                received: 0,
+                is_undersized: false,
+            },
         }
     }
 
@@ -72,7 +76,8 @@ pub(super) fn send_window(
     if path.round_trip < limits::TUNNEL_SHORT_PATH {
         return minimum;
     }
-    let maximum = limits::TUNNEL_SEND_WINDOW_BYTES_MAX.min(usage.share(Priority::Shared) as u64);
+    let maximum =
+        limits::TUNNEL_SEND_WINDOW_BYTES_MAX.min(usage.buffer_limit(Priority::Shared) as u64);
     congestion_window.saturating_mul(2).min(maximum).max(minimum)
 }
 

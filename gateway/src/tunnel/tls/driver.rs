@@ -81,7 +81,7 @@ impl TlsDriver {
             }
             ConnectionLost::ClosedByPeer(_) => {}
             ConnectionLost::IdleTimeout(_) | ConnectionLost::Transport(_) => {
-                crate::socket::reset(&self.socket);
+                crate::socket::reset_on_drop(&self.socket);
             }
         }
     }
@@ -132,7 +132,7 @@ impl TlsDriver {
             if count == 0 {
                 return Err(DriverError::Io(io::ErrorKind::UnexpectedEof.into()));
             }
-            shared.received.fetch_add(count as u64, Ordering::Relaxed);
+            shared.bytes_received.fetch_add(count as u64, Ordering::Relaxed);
             left = left.saturating_sub(count);
             if left == 0 {
                 // Yield to the other tasks on this thread.
@@ -148,7 +148,7 @@ impl TlsDriver {
             {
                 let mut mux = self.shared.mux();
                 while self.session.unsent() < limits::TLS_UNSENT_BYTES_MAX
-                    && mux.fill(&mut self.record)
+                    && mux.fill_record(&mut self.record)
                 {
                     self.session.write(&self.record)?;
                 }
@@ -168,9 +168,9 @@ impl TlsDriver {
     /// Ends the connection when nothing is received for too long.
     fn poll_liveness(&mut self, context: &mut Context<'_>) -> Option<ConnectionLost> {
         while let Poll::Ready(now) = self.ticks.poll_tick(context) {
-            let received = self.shared.received.load(Ordering::Relaxed);
+            let received = self.shared.bytes_received.load(Ordering::Relaxed);
             let idle_time = self.liveness.update(received, now.into_std());
-            let timeout = self.shared.update_stats(TcpStats::of(&self.socket), idle_time);
+            let timeout = self.shared.update_stats(TcpStats::from_socket(&self.socket), idle_time);
             if idle_time >= limits::PEER_SILENCE_MIN.max(limits::PEER_SILENCE_PTOS * timeout) {
                 return Some(ConnectionLost::IdleTimeout(idle_time));
             }
@@ -212,7 +212,7 @@ fn handle_frames(
     while let Some(part) =
         decoder.next(&mut plaintext).map_err(|e| DriverError::Frames(e.into()))?
     {
-        mux.handle(part).map_err(DriverError::Frames)?;
+        mux.handle_frame(part).map_err(DriverError::Frames)?;
     }
     if mux.is_drained() {
         shared.changed.notify_waiters();

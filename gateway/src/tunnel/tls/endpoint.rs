@@ -150,7 +150,7 @@ impl TlsContext {
         tls: rustls::Connection,
     ) -> Result<TunnelConnection, ConnectionLost> {
         let failed = |error: io::Error| ConnectionLost::Transport(error.to_string());
-        prepare(&socket).map_err(failed)?;
+        configure_socket(&socket).map_err(failed)?;
         let mut session = TlsSession::new(tls);
         session.handshake(&socket).await.map_err(failed)?;
         let version = session.tls().alpn_protocol().and_then(|name| PROTOCOLS.version_of(name));
@@ -175,7 +175,7 @@ impl TlsContext {
 }
 
 /// Whether a TCP listener can be bound to the address.
-pub fn is_free(address: SocketAddr) -> bool {
+pub fn is_port_free(address: SocketAddr) -> bool {
     listen(address).is_ok()
 }
 
@@ -190,7 +190,7 @@ fn listen(address: SocketAddr) -> io::Result<Socket> {
     Ok(socket)
 }
 
-fn prepare(socket: &TcpStream) -> io::Result<()> {
+fn configure_socket(socket: &TcpStream) -> io::Result<()> {
     socket.set_nodelay(true)?;
     // New flows wait behind the kernel's unsent data, so keep it small.
     SockRef::from(socket).set_tcp_notsent_lowat(limits::TLS_KERNEL_UNSENT_BYTES_MAX)

@@ -127,7 +127,7 @@ pub(super) struct TlsFrameDecoder {
     /// The current data frame and its remaining payload length.
     data: Option<(DataHeader, usize)>,
     /// Remaining bytes of an unknown frame.
-    skipped: usize,
+    bytes_to_skip: usize,
 }
 
 impl TlsFrameDecoder {
@@ -152,15 +152,15 @@ impl TlsFrameDecoder {
                     piece,
                 )));
             }
-            self.skipped -= take(input, self.skipped).len();
-            if self.skipped > 0 || !self.fill(HEADER_BYTES, input) {
+            self.bytes_to_skip -= take(input, self.bytes_to_skip).len();
+            if self.bytes_to_skip > 0 || !self.fill(HEADER_BYTES, input) {
                 return Ok(None);
             }
             let header = TlsFrameHeader::parse(&self.partial);
             match header.kind {
                 DATA => {
                     self.partial.clear();
-                    let data = header.data();
+                    let data = header.data_header();
                     if header.length == 0 {
                         return Ok(Some(DecodedFrame::Data(data, &[])));
                     }
@@ -175,13 +175,13 @@ impl TlsFrameDecoder {
                     if !self.fill(HEADER_BYTES + header.length, input) {
                         return Ok(None);
                     }
-                    let frame = header.frame(&self.partial[HEADER_BYTES..]);
+                    let frame = header.control_frame(&self.partial[HEADER_BYTES..]);
                     self.partial.clear();
                     return Ok(Some(DecodedFrame::Frame(frame)));
                 }
                 _ => {
                     self.partial.clear();
-                    self.skipped = header.length;
+                    self.bytes_to_skip = header.length;
                 }
             }
         }
@@ -239,7 +239,7 @@ impl TlsFrameHeader {
         }
     }
 
-    fn data(&self) -> DataHeader {
+    fn data_header(&self) -> DataHeader {
         DataHeader {
             stream: self.stream,
             is_first: self.flags & FIRST != 0,
@@ -247,7 +247,7 @@ impl TlsFrameHeader {
         }
     }
 
-    fn frame(&self, payload: &[u8]) -> ControlFrame {
+    fn control_frame(&self, payload: &[u8]) -> ControlFrame {
         let stream = self.stream;
         if let Some(kind) = credit::CreditKind::from_number(self.kind) {
             return ControlFrame::Credit(CreditUpdate {

@@ -47,16 +47,16 @@ pub(super) struct Mux {
     streams: FxHashMap<u32, MuxStream>,
     /// The next local stream ID to try: odd on the dialling side, even on the accepting side.
     next_id: u32,
-    opened: usize,
-    openers: VecDeque<Waker>,
+    local_streams: usize,
+    open_wakers: VecDeque<Waker>,
     accepted: VecDeque<u32>,
-    acceptor: Option<Waker>,
+    accept_waker: Option<Waker>,
     peer_opens: u32,
     /// Round-robin queue of the streams that have data to send. Each appears at most once.
     ready: VecDeque<u32>,
-    queued: usize,
+    queued_bytes: usize,
     /// Encoded control frames, which are sent before any data.
-    frames: Vec<u8>,
+    control_frames: Vec<u8>,
     flow_control: FlowControl,
     /// Only in version 1.
     shared_window: Option<TlsV1Window>,
@@ -86,14 +86,14 @@ impl Mux {
         Self {
             streams,
             next_id: if has_dialled { 1 } else { 2 },
-            opened: 0,
-            openers: VecDeque::new(),
+            local_streams: 0,
+            open_wakers: VecDeque::new(),
             accepted: VecDeque::new(),
-            acceptor: None,
+            accept_waker: None,
             peer_opens: 0,
             ready: VecDeque::new(),
-            queued: 0,
-            frames: Vec::new(),
+            queued_bytes: 0,
+            control_frames: Vec::new(),
             flow_control: FlowControl::new(version, budget),
             shared_window: (version == TunnelVersion::V1).then(|| TlsV1Window::new(budget)),
             pings: 0,
@@ -118,7 +118,11 @@ impl Mux {
         self.lost = Some(lost);
         self.flow_control.handle_lost();
         self.streams.values_mut().for_each(MuxStream::wake);
-        self.acceptor.take().into_iter().chain(self.openers.drain(..)).for_each(Waker::wake);
+        self.accept_waker
+            .take()
+            .into_iter()
+            .chain(self.open_wakers.drain(..))
+            .for_each(Waker::wake);
         self.wake_driver();
     }
 
@@ -126,8 +130,8 @@ impl Mux {
         if let Some(lost) = &self.lost {
             return Poll::Ready(Err(lost.clone()));
         }
-        if self.opened >= limits::TUNNEL_STREAMS_MAX as usize {
-            self.openers.push_back(context.waker().clone());
+        if self.local_streams >= limits::TUNNEL_STREAMS_MAX as usize {
+            self.open_wakers.push_back(context.waker().clone());
             return Poll::Pending;
         }
         while self.next_id == CONTROL || self.streams.contains_key(&self.next_id) {
@@ -135,7 +139,7 @@ impl Mux {
         }
         let id = self.next_id;
         self.next_id = id.wrapping_add(2);
-        self.opened += 1;
+        self.local_streams += 1;
         self.streams.insert(id, MuxStream::new(false, self.flow_control.version()));
         self.flow_control.handle_opened();
         Poll::Ready(Ok(id))
@@ -151,7 +155,7 @@ impl Mux {
         if let Some(lost) = &self.lost {
             return Poll::Ready(Err(lost.clone()));
         }
-        self.acceptor = Some(context.waker().clone());
+        self.accept_waker = Some(context.waker().clone());
         Poll::Pending
     }
 
@@ -168,42 +172,43 @@ impl Mux {
         if let Some(error) = sending.write_error(self.lost.as_ref()) {
             return Poll::Ready(Err(error));
         }
-        let limit = if self.queued < limits::TLS_QUEUE_BYTES {
+        let limit = if self.queued_bytes < limits::TLS_QUEUE_BYTES {
             limits::TLS_STREAM_QUEUE_BYTES_MAX
         } else {
             limits::TLS_STREAM_QUEUE_BYTES_MIN
         };
-        let room = limit.saturating_sub(sending.queued);
+        let room = limit.saturating_sub(sending.queued_bytes);
         // The peer cannot apply borrowed credit to a stream that it does not know yet.
         if sending.is_announced {
             let wanted = chunks.iter().map(Bytes::len).sum::<usize>().min(room);
-            self.flow_control.borrow(id.into(), &mut stream.credit, wanted);
+            self.flow_control.borrow_spare(id.into(), &mut stream.credit, wanted);
         }
         let room = room.min(stream.credit.send.available());
         if room == 0 {
             sending.waker = Some(context.waker().clone());
             return Poll::Pending;
         }
-        let written = sending.put(chunks, room);
+        let written = sending.enqueue(chunks, room);
         stream.credit.send.spend(written.bytes);
-        self.queued += written.bytes;
-        self.send_soon(id);
+        self.queued_bytes += written.bytes;
+        self.schedule_send(id);
         Poll::Ready(Ok(written))
     }
 
     pub(super) fn finish(&mut self, id: u32) -> Result<(), StreamError> {
         let stream = self.streams.get_mut(&id).ok_or(StreamError::Closed)?;
         if stream.sending.finish()? {
-            self.send_soon(id);
+            self.schedule_send(id);
         }
         Ok(())
     }
 
     pub(super) fn reset(&mut self, id: u32, code: ResetCode) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
-        self.queued -= stream.sending.queued;
+        self.queued_bytes -= stream.sending.queued_bytes;
         if stream.reset(code) {
-            ControlFrame::Reset { stream: id, code: code.number() }.encode(&mut self.frames);
+            ControlFrame::Reset { stream: id, code: code.number() }
+                .encode(&mut self.control_frames);
             self.wake_driver();
         }
     }
@@ -218,20 +223,20 @@ impl Mux {
             return Poll::Ready(Err(StreamError::Closed));
         };
         if receiving.is_open() {
-            self.flow_control.handle_reader(id.into(), credit);
+            self.flow_control.grant_consumed(id.into(), credit);
         }
         let taken = receiving.take(room, credit.read_size());
-        credit.handle_read(taken.bytes);
+        credit.record_read(taken.bytes);
         let poll = if taken.chunks > 0 {
             Poll::Ready(Ok(Some(taken.chunks)))
-        } else if let Some(end) = receiving.end(self.lost.as_ref()) {
-            self.flow_control.close(credit);
+        } else if let Some(end) = receiving.end_result(self.lost.as_ref()) {
+            self.flow_control.close_stream(credit);
             Poll::Ready(end)
         } else {
             store_waker(&mut receiving.waker, context.waker());
             Poll::Pending
         };
-        if self.consume(taken.bytes) || self.flow_control.has_updates() {
+        if self.release_window(taken.bytes) || self.flow_control.has_updates() {
             self.wake_driver();
         }
         poll
@@ -241,7 +246,7 @@ impl Mux {
         let Some(MuxStream { receiving, .. }) = self.streams.get_mut(&id) else {
             return Poll::Pending;
         };
-        if let Some(Err(StreamError::Reset(code))) = receiving.end(None) {
+        if let Some(Err(StreamError::Reset(code))) = receiving.end_result(None) {
             return Poll::Ready(code);
         }
         store_waker(&mut receiving.waker, context.waker());
@@ -255,13 +260,13 @@ impl Mux {
     /// Stops reading: discards unread data and tells the peer.
     pub(super) fn stop(&mut self, id: u32, code: ResetCode) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
-        self.flow_control.close(&mut stream.credit);
+        self.flow_control.close_stream(&mut stream.credit);
         let must_notify = stream.sending.is_announced && stream.receiving.is_open();
         let Some(unread) = stream.receiving.stop(code) else { return };
         if must_notify {
-            ControlFrame::Stop { stream: id, code: code.number() }.encode(&mut self.frames);
+            ControlFrame::Stop { stream: id, code: code.number() }.encode(&mut self.control_frames);
         }
-        self.consume(unread);
+        self.release_window(unread);
         self.wake_driver();
     }
 
@@ -287,24 +292,24 @@ impl Mux {
         }
         self.streams.remove(&id);
         if id % 2 == self.next_id % 2 && id != CONTROL {
-            self.opened -= 1;
-            self.openers.drain(..).for_each(Waker::wake);
+            self.local_streams -= 1;
+            self.open_wakers.drain(..).for_each(Waker::wake);
         }
     }
 
-    fn send_soon(&mut self, id: u32) {
+    fn schedule_send(&mut self, id: u32) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
-        if !std::mem::replace(&mut stream.sending.is_ready, true) {
+        if !std::mem::replace(&mut stream.sending.is_scheduled, true) {
             self.ready.push_back(id);
         }
         self.wake_driver();
     }
 
     /// Counts consumed bytes. Returns whether that queued a connection credit frame.
-    fn consume(&mut self, bytes: usize) -> bool {
+    fn release_window(&mut self, bytes: usize) -> bool {
         let grant = self.shared_window.as_mut().and_then(|window| window.consume(bytes));
         let Some(bytes) = grant else { return false };
-        ControlFrame::ConnectionCredit { bytes }.encode(&mut self.frames);
+        ControlFrame::ConnectionCredit { bytes }.encode(&mut self.control_frames);
         true
     }
 
@@ -327,7 +332,7 @@ impl Mux {
     /// Applies the kernel's latest path statistics and returns unused credit. Called at the start
     /// of a turn, so the driver need not be woken.
     pub(super) fn handle_tick(&mut self, path: PathRtt, now: Instant) {
-        self.flow_control.set_path(self.probe.correct(path));
+        self.flow_control.set_path(self.probe.adjust_rtt(path));
         if self.probe.is_due(now) {
             self.ping();
             self.probe.handle_ping(self.pings, now);
@@ -344,12 +349,12 @@ impl Mux {
     /// Queues a ping.
     pub(super) fn ping(&mut self) {
         self.pings = self.pings.wrapping_add(1);
-        ControlFrame::Ping { number: self.pings }.encode(&mut self.frames);
+        ControlFrame::Ping { number: self.pings }.encode(&mut self.control_frames);
         self.wake_driver();
     }
 
     /// Starts checking that the peer has received all queued data; see `is_drained`.
-    pub(super) fn drain(&mut self) {
+    pub(super) fn send_drain_ping(&mut self) {
         self.drain = DrainPing::Due;
         self.wake_driver();
     }
@@ -365,18 +370,18 @@ impl Mux {
 
     /// Whether so many control frames are queued that the driver should stop reading.
     pub(super) fn is_flooded(&self) -> bool {
-        self.frames.len() > limits::TLS_FRAMES_BYTES_MAX
+        self.control_frames.len() > limits::TLS_FRAMES_BYTES_MAX
     }
 
     /// Puts the next frames into an empty record; `false` if there is nothing to send.
-    pub(super) fn fill(&mut self, record: &mut RecordBuilder) -> bool {
+    pub(super) fn fill_record(&mut self, record: &mut RecordBuilder) -> bool {
         record.clear();
         if let Some(number) = self.pong_due.take() {
-            ControlFrame::Pong { number }.encode(&mut self.frames);
+            ControlFrame::Pong { number }.encode(&mut self.control_frames);
         }
         self.encode_updates();
-        let taken = record.put_frames(&self.frames);
-        self.frames.drain(..taken);
+        let taken = record.put_frames(&self.control_frames);
+        self.control_frames.drain(..taken);
         while record.room() > 0
             && let Some(id) = self.ready.pop_front()
         {
@@ -397,7 +402,7 @@ impl Mux {
 
     fn encode_updates(&mut self) {
         for update in self.flow_control.take_updates() {
-            ControlFrame::Credit(update).encode(&mut self.frames);
+            ControlFrame::Credit(update).encode(&mut self.control_frames);
         }
     }
 
@@ -407,19 +412,19 @@ impl Mux {
         let Some(stream) = self.streams.get_mut(&id) else { return true };
         let sending = &mut stream.sending;
         let credit = self.shared_window.as_ref().map_or(usize::MAX, |window| window.credit);
-        if credit == 0 && sending.queued > 0 {
+        if credit == 0 && sending.queued_bytes > 0 {
             return false;
         }
-        sending.is_ready = false;
+        sending.is_scheduled = false;
         if sending.is_closed() {
             return true;
         }
-        let length = record.room().min(credit).min(sending.queued);
-        let is_last = sending.is_finishing() && length == sending.queued;
+        let length = record.room().min(credit).min(sending.queued_bytes);
+        let is_last = sending.is_finishing() && length == sending.queued_bytes;
         let is_first = !std::mem::replace(&mut sending.is_announced, true);
         record.put_header(DataHeader { stream: id, is_first, is_last }, length);
-        sending.take(length, |piece| record.put_payload(piece));
-        self.queued -= length;
+        sending.dequeue(length, |piece| record.put_payload(piece));
+        self.queued_bytes -= length;
         if let Some(window) = &mut self.shared_window {
             window.credit -= length;
         }
@@ -427,33 +432,33 @@ impl Mux {
             sending.wake_writer();
         }
         if is_first && let Some(code) = stream.receiving.stopped() {
-            ControlFrame::Stop { stream: id, code: code.number() }.encode(&mut self.frames);
+            ControlFrame::Stop { stream: id, code: code.number() }.encode(&mut self.control_frames);
         }
         if is_last {
-            sending.end();
+            sending.mark_closed();
             self.remove_if_done(id);
-        } else if sending.queued > 0 {
-            sending.is_ready = true;
+        } else if sending.queued_bytes > 0 {
+            sending.is_scheduled = true;
             self.ready.push_back(id);
         }
         true
     }
 
-    pub(super) fn handle(&mut self, part: DecodedFrame<'_>) -> Result<(), MuxError> {
+    pub(super) fn handle_frame(&mut self, part: DecodedFrame<'_>) -> Result<(), MuxError> {
         match part {
             DecodedFrame::Data(data, bytes) => return self.handle_data(data, bytes),
             DecodedFrame::Frame(ControlFrame::Reset { stream: id, code }) => {
                 if let Some(stream) = self.streams.get_mut(&id) {
                     let unread = stream.receiving.handle_reset(ResetCode::from_number(code.into()));
-                    self.consume(unread);
+                    self.release_window(unread);
                     self.remove_if_done(id);
                 }
             }
             DecodedFrame::Frame(ControlFrame::Stop { stream: id, code }) => {
                 if let Some(stream) = self.streams.get_mut(&id) {
-                    self.queued -= stream.sending.queued;
+                    self.queued_bytes -= stream.sending.queued_bytes;
                     if stream.sending.handle_stop(ResetCode::from_number(code.into())) {
-                        ControlFrame::Reset { stream: id, code }.encode(&mut self.frames);
+                        ControlFrame::Reset { stream: id, code }.encode(&mut self.control_frames);
                     }
                     self.remove_if_done(id);
                 }
@@ -484,7 +489,7 @@ impl Mux {
     fn handle_credit(&mut self, update: CreditUpdate) -> Result<(), MuxError> {
         let mut stream = u32::try_from(update.stream).ok().and_then(|id| self.streams.get_mut(&id));
         let credit = stream.as_mut().map(|stream| &mut stream.credit);
-        self.flow_control.handle(update, credit).map_err(|_| MuxError::Credit)?;
+        self.flow_control.apply_update(update, credit).map_err(|_| MuxError::Credit)?;
         if let Some(stream) = stream {
             stream.check_credit()?;
             if update.kind == CreditKind::Grant {
@@ -513,7 +518,7 @@ impl Mux {
             // The stream was refused or already removed.
             None => 0,
         };
-        self.consume(bytes.len() - taken);
+        self.release_window(bytes.len() - taken);
         if data.is_last {
             self.remove_if_done(id);
         }
@@ -526,18 +531,18 @@ impl Mux {
         }
         // The peer enforces the limit itself. Allow twice as many, because ended streams may be
         // removed later on this side.
-        let theirs = self.streams.len() - self.opened;
+        let theirs = self.streams.len() - self.local_streams;
         if theirs > 2 * limits::TUNNEL_STREAMS_MAX as usize {
             let code = ResetCode::Overloaded.number();
-            ControlFrame::Stop { stream: id, code }.encode(&mut self.frames);
-            ControlFrame::Reset { stream: id, code }.encode(&mut self.frames);
+            ControlFrame::Stop { stream: id, code }.encode(&mut self.control_frames);
+            ControlFrame::Reset { stream: id, code }.encode(&mut self.control_frames);
             return Ok(());
         }
         self.streams.insert(id, MuxStream::new(true, self.flow_control.version()));
         self.flow_control.handle_opened();
         self.accepted.push_back(id);
         self.peer_opens = self.peer_opens.wrapping_add(1);
-        self.acceptor.take().into_iter().for_each(Waker::wake);
+        self.accept_waker.take().into_iter().for_each(Waker::wake);
         Ok(())
     }
 }

@@ -72,7 +72,7 @@ impl RecordBuilder {
     }
 
     /// Fills `slices` with the record's bytes in order, and returns the number of slices.
-    pub(super) fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>; SLICES]) -> usize {
+    pub(super) fn fill_slices<'a>(&'a self, slices: &mut [IoSlice<'a>; SLICES]) -> usize {
         let mut count = 0;
         let mut from = 0;
         let mut put = |bytes: &'a [u8]| {

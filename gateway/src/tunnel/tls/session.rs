@@ -105,7 +105,7 @@ impl TlsSession {
 
     pub(super) fn write(&mut self, record: &RecordBuilder) -> io::Result<()> {
         let mut slices = [IoSlice::new(&[]); SLICES];
-        let count = record.slices(&mut slices);
+        let count = record.fill_slices(&mut slices);
         let written = self.tls.writer().write_vectored(&slices[..count])?;
         if written != record.length() {
             return Err(io::ErrorKind::WriteZero.into());

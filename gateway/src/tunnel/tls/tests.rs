@@ -56,10 +56,10 @@ async fn path_statistics_are_read_from_the_kernel() {
     let mut inbound = inbound.expect("accepts").0;
     outbound.write_all(b"x").await.expect("writes");
     inbound.read_exact(&mut [0]).await.expect("reads");
-    let facts = TcpStats::of(&outbound).expect("known");
+    let facts = TcpStats::from_socket(&outbound).expect("known");
     assert!(facts.round_trip > Duration::ZERO && facts.round_trip < Duration::from_secs(1));
     assert!(facts.round_trip_min > Duration::ZERO && facts.round_trip_min <= facts.round_trip);
-    assert!(facts.timeout >= Duration::from_millis(100), "{facts:?}");
+    assert!(facts.rto >= Duration::from_millis(100), "{facts:?}");
     assert!(facts.segments_sent > 0 && facts.segments_retransmitted <= facts.segments_sent);
     assert!(facts.mtu > 500, "{facts:?}");
 }

@@ -19,7 +19,7 @@ fn seen(own: &str, shown: &str) -> SourceAddresses {
 
 /// A healthy cluster.
 fn facts() -> ClusterFacts {
-    let granted = READ.iter().chain(WRITE);
+    let granted = READ_RULES.iter().chain(WRITE_RULES);
     let mut rules: Vec<RbacRule> =
         granted.map(|(group, resource, verbs)| rule(group, resource, None, verbs)).collect();
     rules.push(rule("", "secrets", Some("rialto-agent"), &["get", "patch"]));
@@ -29,8 +29,8 @@ fn facts() -> ClusterFacts {
         secret: "rialto-agent".into(),
         lease: "rialto-agent".into(),
         rules: Ok(rules),
-        exports: Ok(vec!["v1beta1".into(), "v1alpha1".into()]),
-        names: Some(Ok(ForwardingStatus::Forwarded)),
+        mcs_versions: Ok(vec!["v1beta1".into(), "v1alpha1".into()]),
+        dns_forwarding: Some(Ok(ForwardingStatus::Forwarded)),
         sources: Some(Ok(vec![seen("10.0.0.7", "10.0.0.7")])),
         unaddressed: Vec::new(),
         imports: Some(ImportHealth::default()),
@@ -57,7 +57,7 @@ fn a_healthy_cluster_needs_no_action() {
     assert_eq!(evaluate(&facts()).len(), 6);
     let watching = ClusterFacts {
         mode: AgentMode::Observe,
-        names: None,
+        dns_forwarding: None,
         sources: None,
         imports: None,
         ..facts()
@@ -81,8 +81,8 @@ fn missing_permissions_are_reported() {
 fn a_check_that_could_not_run_is_not_reported_as_ok() {
     let facts = ClusterFacts {
         rules: Err(Unchecked("it is silent".into())),
-        exports: Err(Unchecked("it is silent".into())),
-        names: Some(Err(Unchecked("10.0.0.10:53 did not answer in time".into()))),
+        mcs_versions: Err(Unchecked("it is silent".into())),
+        dns_forwarding: Some(Err(Unchecked("10.0.0.10:53 did not answer in time".into()))),
         sources: Some(Err(Unchecked("no answer in time".into()))),
         ..facts()
     };
@@ -100,8 +100,8 @@ fn a_check_that_could_not_run_is_not_reported_as_ok() {
 #[test]
 fn an_unsupported_cluster_is_reported() {
     let facts = ClusterFacts {
-        exports: Ok(vec!["v1".into()]),
-        names: Some(Ok(ForwardingStatus::NxDomain)),
+        mcs_versions: Ok(vec!["v1".into()]),
+        dns_forwarding: Some(Ok(ForwardingStatus::NxDomain)),
         sources: Some(Ok(vec![seen("10.0.0.7", "10.0.0.7"), seen("10.0.0.7", "10.0.0.1")])),
         unaddressed: vec!["rialto-gateway-1".parse().expect("an id")],
         ..facts()
@@ -124,7 +124,7 @@ fn an_unsupported_cluster_is_reported() {
 #[test]
 fn other_controllers_that_create_imports_are_reported() {
     let stopped = Some("`other-mcs` makes ServiceImports here, such as shop/web".to_owned());
-    let imports = Some(ImportHealth { stopped, ..ImportHealth::default() });
+    let imports = Some(ImportHealth { stop_reason: stopped, ..ImportHealth::default() });
     let reported = "Failed ServiceImports: `other-mcs` makes ServiceImports here, such as shop/web, so \
                 the agent writes none";
     check(&ClusterFacts { imports, ..facts() }, &[reported]);
@@ -146,7 +146,7 @@ fn headless_services_need_pod_networks_that_are_routed() {
     let west: ClusterName = "west".parse().expect("a cluster");
     let pod: SocketAddr = "10.2.0.1:42".parse().expect("an address");
     let imports =
-        Some(ImportHealth { pods: [(west.clone(), pod)].into(), ..ImportHealth::default() });
+        Some(ImportHealth { sample_pods: [(west.clone(), pod)].into(), ..ImportHealth::default() });
     let reached = ClusterFacts { imports, ..facts() };
     check(&reached, &[]);
     assert_eq!(evaluate(&reached).len(), 7);

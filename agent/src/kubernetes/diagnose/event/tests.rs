@@ -8,17 +8,17 @@ fn finding(about: &str, level: FindingLevel, text: &str) -> Finding {
 fn failures_and_recoveries_are_each_reported_once() {
     use FindingLevel::{Failed, Good, Unknown, Warning};
     let all_good = [finding("names", Good, "well"), finding("permissions", Good, "well")];
-    assert!(changed(&[], &all_good).is_empty(), "nobody asks for good news");
+    assert!(changed_findings(&[], &all_good).is_empty(), "nobody asks for good news");
     let bad = [finding("names", Failed, "no block"), finding("permissions", Good, "well")];
-    assert_eq!(changed(&all_good, &bad), [&bad[0]]);
-    assert!(changed(&bad, &bad).is_empty());
+    assert_eq!(changed_findings(&all_good, &bad), [&bad[0]]);
+    assert!(changed_findings(&bad, &bad).is_empty());
     let other = [finding("names", Warning, "another"), finding("permissions", Good, "well")];
-    assert_eq!(changed(&bad, &other), [&other[0]]);
-    assert_eq!(changed(&bad, &all_good), [&all_good[0]]);
+    assert_eq!(changed_findings(&bad, &other), [&other[0]]);
+    assert_eq!(changed_findings(&bad, &all_good), [&all_good[0]]);
 
     let unseen = [finding("names", Unknown, "silent"), finding("permissions", Good, "well")];
-    assert!(changed(&bad, &unseen).is_empty());
-    assert_eq!(baseline(bad.to_vec(), &unseen), bad, "what was wrong is still known");
+    assert!(changed_findings(&bad, &unseen).is_empty());
+    assert_eq!(next_baseline(bad.to_vec(), &unseen), bad, "what was wrong is still known");
 }
 
 #[test]

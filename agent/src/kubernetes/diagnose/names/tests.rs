@@ -29,7 +29,7 @@ async fn a_resolver_is_recognized_by_its_version_record() -> std::io::Result<()>
     let server = UdpSocket::bind("127.0.0.1:0").await?;
     for (code, text, expected) in cases {
         let (asked, served) =
-            tokio::join!(exchange(server.local_addr()?), serve(&server, code, text));
+            tokio::join!(query_server(server.local_addr()?), serve(&server, code, text));
         served?;
         assert_eq!(asked?, expected, "{code} {text:?}");
     }

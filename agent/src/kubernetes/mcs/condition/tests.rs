@@ -37,7 +37,7 @@ fn state(validity: ExportValidity) -> ExportState {
 fn condition_lines(validity: ExportValidity, entry: Option<&ImportEntry>, of: &str) -> Vec<String> {
     let claims = for_export(&state(validity), entry, &cluster(of));
     let line = |claim: &ConditionSpec| {
-        let ConditionSpec { kind, holds, reason, message } = claim;
+        let ConditionSpec { kind, is_true: holds, reason, message } = claim;
         format!("{kind}={holds} {reason}: {message}")
     };
     claims.iter().map(line).collect()

@@ -112,14 +112,14 @@ fn an_import_has_the_properties_of_the_exported_service() {
     assert_eq!(import.labels["app"], "web");
     assert_eq!(import.annotations["example.com/note"], "any text");
     assert_eq!(import.clusters, ["east", "west"]);
-    assert_eq!((import.ready.holds, &*import.ready.message), (true, ""));
+    assert_eq!((import.ready.is_true, &*import.ready.message), (true, ""));
 }
 
 #[test]
 fn without_its_address_an_import_is_not_ready() {
     let desired = build(&snapshot(None, traits()), &VirtualIps::new(), &Exports::new());
     let import = only(&desired);
-    assert_eq!((import.ready.holds, &*import.ready.reason), (false, "Pending"));
+    assert_eq!((import.ready.is_true, &*import.ready.reason), (false, "Pending"));
     assert_eq!(import.spec.get("ips"), None);
     assert!(desired.slices.is_empty());
 }
@@ -246,12 +246,13 @@ fn unsupported_ports_and_one_pod_per_remote_cluster_are_recorded() {
     with_sctp.ports.push(port("calls", PortProtocol::Sctp, 42));
     let desired = build(&snapshot(None, with_sctp), &VirtualIps::new(), &Exports::new());
     assert_eq!(desired.unsupported, ["shop/web calls 42/SCTP"]);
-    assert!(desired.pods.is_empty());
+    assert!(desired.sample_pods.is_empty());
     let mut moved = endpoint("west", None, "10.2.0.1");
     moved.ports = [(42, 4242)].into();
     let pods = vec![endpoint("north", None, "10.9.0.1"), moved, endpoint("west", None, "10.2.0.2")];
     let desired = build(&snapshot(Some(pods), traits()), &VirtualIps::new(), &Exports::new());
-    let reported: Vec<String> = desired.pods.iter().map(|(of, at)| format!("{of} {at}")).collect();
+    let reported: Vec<String> =
+        desired.sample_pods.iter().map(|(of, at)| format!("{of} {at}")).collect();
     assert_eq!(reported, ["west 10.2.0.1:4242"], "the own cluster's are not asked");
     assert!(desired.unsupported.is_empty(), "pods are dialled themselves");
 }

@@ -7,11 +7,15 @@ fn address(last: u8) -> IpAddr {
 #[test]
 fn an_address_is_retained_while_the_name_resolves_to_it() {
     let of = |last: &[u8]| last.iter().copied().map(address).collect::<BTreeSet<_>>();
-    assert_eq!(pick(None, &of(&[])), None);
-    assert_eq!(pick(None, &of(&[7, 3])), Some(address(3)));
-    assert_eq!(pick(Some(address(7)), &of(&[3, 7])), Some(address(7)));
-    assert_eq!(pick(Some(address(7)), &of(&[3, 4])), Some(address(3)));
-    assert_eq!(pick(Some(address(7)), &of(&[])), Some(address(7)), "a resolver that is away");
+    assert_eq!(pick_address(None, &of(&[])), None);
+    assert_eq!(pick_address(None, &of(&[7, 3])), Some(address(3)));
+    assert_eq!(pick_address(Some(address(7)), &of(&[3, 7])), Some(address(7)));
+    assert_eq!(pick_address(Some(address(7)), &of(&[3, 4])), Some(address(3)));
+    assert_eq!(
+        pick_address(Some(address(7)), &of(&[])),
+        Some(address(7)),
+        "a resolver that is away"
+    );
 }
 
 #[tokio::test]

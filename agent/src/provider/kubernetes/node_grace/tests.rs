@@ -39,7 +39,7 @@ fn the_grace_period_lasts_while_local_pods_are_not_ready_and_a_while_after() {
     let start = Instant::now();
     let mut count = |pods: &Pods, after: Duration| {
         pods.values().for_each(|pod| doubt.handle_pod(Some(pod)));
-        (doubt.presumed_ready(pods, &own, start + after, false).len(), doubt.until())
+        (doubt.presumed_ready(pods, &own, start + after, false).len(), doubt.deadline())
     };
     let minute = Duration::from_secs(60);
     let enough = limits::KUBERNETES_NODE_GRACE;
@@ -63,7 +63,7 @@ fn the_grace_period_continues_while_its_cause_persists() {
     for _ in 0..3 {
         assert_eq!(doubt.presumed_ready(&lost, &own, now, false).len(), 1);
         // No event arrives, but the state is evaluated again.
-        now = doubt.until().expect("there is doubt");
+        now = doubt.deadline().expect("there is doubt");
     }
     let liveness = pods(&[("agent", "one", true)]);
     assert_eq!(
@@ -71,5 +71,5 @@ fn the_grace_period_continues_while_its_cause_persists() {
         1,
         "the API server is gone again"
     );
-    assert_eq!(doubt.until(), Some(now + limits::KUBERNETES_NODE_GRACE));
+    assert_eq!(doubt.deadline(), Some(now + limits::KUBERNETES_NODE_GRACE));
 }

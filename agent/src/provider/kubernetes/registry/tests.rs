@@ -53,7 +53,7 @@ impl CachedObjects {
         vouched: &'a BTreeSet<IpAddr>,
     ) -> RegistryInputs<'a> {
         RegistryInputs {
-            home,
+            context: home,
             namespaces: &self.namespaces,
             services: &self.services,
             slices: &self.slices,
@@ -73,11 +73,11 @@ impl CachedObjects {
         };
         let mut doubt = NodeGrace::default();
         doubt.handle_pod(None);
-        let vouched = doubt.presumed_ready(&self.pods, &home.key(), Instant::now(), false);
+        let vouched = doubt.presumed_ready(&self.pods, &home.pod_key(), Instant::now(), false);
         let sources = self.sources(&home, &vouched);
         services.refresh(&sources, &Dirty::All);
-        callers.replace(&self.pods);
-        build(&sources, &services, callers.known())
+        callers.rebuild(&self.pods);
+        build(&sources, &services, callers.callers())
     }
 }
 

@@ -39,7 +39,7 @@ fn list_all(store: &mut ObjectCache) {
         CacheEffect::Registry
     );
     assert_eq!(store.handle(CacheUpdate::Pods(Delta::All(HashMap::new()))), CacheEffect::Registry);
-    assert!(store.registry(&home(), now()).is_none(), "a kind is missing");
+    assert!(store.build_registry(&home(), now()).is_none(), "a kind is missing");
     assert_eq!(
         store.handle(CacheUpdate::Exports(Delta::All(HashMap::new()))),
         CacheEffect::Registry
@@ -52,7 +52,7 @@ fn there_is_no_registry_before_every_kind_was_listed() {
     let (key, object) = namespace("early");
     store.handle(CacheUpdate::Namespaces(Delta::Put(key, object)));
     list_all(&mut store);
-    let registry = store.registry(&home(), now()).expect("all listed").expect("no fault");
+    let registry = store.build_registry(&home(), now()).expect("all listed").expect("no fault");
     assert_eq!(registry.namespaces.map(|known| known.len()), Some(0), "the list counts");
 }
 
@@ -61,7 +61,7 @@ fn watch_events_and_lists_replace_the_stored_objects() {
     let mut store = ObjectCache::default();
     list_all(&mut store);
     let names = |store: &mut ObjectCache| -> Vec<String> {
-        let registry = store.registry(&home(), now()).expect("all listed").expect("no fault");
+        let registry = store.build_registry(&home(), now()).expect("all listed").expect("no fault");
         registry.namespaces.into_iter().flatten().map(|name| name.to_string()).collect()
     };
     let (books, object) = namespace("books");
@@ -232,12 +232,12 @@ proptest! {
         for step in &steps {
             match lists.take(step) {
                 Some(update) => drop(store.handle(update)),
-                None => drop(store.registry(&home(), now())),
+                None => drop(store.build_registry(&home(), now())),
             }
         }
         // Any grace period that began along the way has ended.
         let later = now() + 2 * limits::KUBERNETES_NODE_GRACE;
-        let listed = lists.store().registry(&home(), later);
-        prop_assert_eq!(store.registry(&home(), later), listed);
+        let listed = lists.store().build_registry(&home(), later);
+        prop_assert_eq!(store.build_registry(&home(), later), listed);
     }
 }

@@ -16,7 +16,7 @@ fn a_regular_expression_must_match_the_whole_value() {
         ("/a$", "/a", "/a\n"),
     ] {
         assert_eq!(check("f", pattern), Ok(()), "{pattern}");
-        let patterns = Patterns::of(&of_path(pattern));
+        let patterns = Patterns::compile(&of_path(pattern));
         assert!(patterns.matches_path(fitting.as_bytes()), "{pattern} {fitting}");
         assert!(!patterns.matches_path(other.as_bytes()), "{pattern} {other}");
     }

@@ -27,10 +27,10 @@ fn cluster_capacity_is_shown_next_to_its_load() {
                   flow("east", "east", rates(5.0, 0.0))],
     });
     let traffic: TrafficSummary = serde_json::from_value(traffic).expect("traffic");
-    let text = render(&used(stated.clone(), Some(&traffic)), Style::default());
+    let text = render(&usage_by_cluster(stated.clone(), Some(&traffic)), Style::default());
     assert!(text.contains("100 requests a second  62.0 a second, 62 %"), "{text}");
     assert!(text.contains("20 requests at a time  5.0 a second\n"), "{text}");
     assert!(text.contains("5 requests a second    0.0 a second, 0 %"), "{text}");
-    let text = render(&used(stated, None), Style::default());
+    let text = render(&usage_by_cluster(stated, None), Style::default());
     assert!(text.contains("100 requests a second  Unknown"), "{text}");
 }

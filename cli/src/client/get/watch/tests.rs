@@ -26,7 +26,7 @@ fn a_watch_resumes_from_its_last_bookmark_and_not_from_an_object() {
         spec: Value::Null,
         status: None,
     };
-    watch.event(WatchEvent::Put(Box::new(document))).expect("kept for the table");
+    watch.on_event(WatchEvent::Put(Box::new(document))).expect("kept for the table");
     assert_eq!(watch.bookmark, None);
     watch.on_disconnect();
     assert_eq!(watch.initial, Some(Vec::new()), "the list comes again");

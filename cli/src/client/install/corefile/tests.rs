@@ -70,8 +70,8 @@ fn a_block_without_its_end_marker_is_an_error() {
 
 #[test]
 fn the_reload_plugin_is_detected() {
-    assert!(reloads(USUAL));
-    assert!(!reloads(&USUAL.replace("reload", "")));
+    assert!(has_reload(USUAL));
+    assert!(!has_reload(&USUAL.replace("reload", "")));
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn the_block_copies_the_bind_directive_of_existing_blocks() {
             forward . 10.101.34.7
         }
     "#]]
-    .assert_eq(&block(&other, proxies()));
+    .assert_eq(&server_block(&other, proxies()));
 }
 
 #[test]

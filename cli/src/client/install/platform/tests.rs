@@ -12,7 +12,7 @@ fn found(maps: &str) -> DnsSetup {
 fn tell(found: &DnsSetup) -> String {
     match manual_steps(found, "10.0.0.9".parse().expect("an address")) {
         None => "ours to write\n".into(),
-        Some(ManualSteps { why, what }) => format!("{why}\n\n{what}"),
+        Some(ManualSteps { why, instructions: what }) => format!("{why}\n\n{what}"),
     }
 }
 
@@ -176,13 +176,13 @@ fn no_patch_replaces_a_list_of_servers() {
     let reported =
         manual_steps(&found, "10.0.0.9".parse().expect("an address")).expect("OpenShift writes");
     let patches: Vec<Value> = reported
-        .what
+        .instructions
         .split('\'')
         .skip(1)
         .step_by(2)
         .map(|patch| serde_json::from_str(patch).expect("JSON"))
         .collect();
-    let [added, begun] = &patches[..] else { panic!("{}", reported.what) };
+    let [added, begun] = &patches[..] else { panic!("{}", reported.instructions) };
     assert_eq!(added[0]["path"], "/spec/servers/-");
     assert_eq!(begun[0], json!({"op": "test", "path": "/spec/servers", "value": null}));
     assert_eq!(begun[1]["value"][0], added[0]["value"]);

@@ -32,7 +32,7 @@ fn read(change: impl FnOnce(&mut Value)) -> ExportObject {
 
 #[test]
 fn a_status_with_only_our_conditions_is_removed() {
-    let patch = read(|_| {}).without_ours();
+    let patch = read(|_| {}).removal_patch();
     let expected = json!({"metadata": {"resourceVersion": "812"}, "status": null});
     assert_eq!(patch, Some(expected));
 }
@@ -47,11 +47,11 @@ fn conditions_of_other_controllers_are_preserved() {
     });
     let expected =
         json!({"metadata": {"resourceVersion": "812"}, "status": {"conditions": [theirs]}});
-    assert_eq!(export.without_ours(), Some(expected));
+    assert_eq!(export.removal_patch(), Some(expected));
 
     let export = read(|export| export["status"]["observed"] = json!(7));
     let expected = json!({"metadata": {"resourceVersion": "812"}, "status": {"conditions": null}});
-    assert_eq!(export.without_ours(), Some(expected));
+    assert_eq!(export.removal_patch(), Some(expected));
 }
 
 #[test]
@@ -59,12 +59,12 @@ fn an_export_without_our_conditions_is_not_modified() {
     let others = |export: &mut Value| {
         export["metadata"]["managedFields"][1]["manager"] = "another-controller".into();
     };
-    assert_eq!(read(others).without_ours(), None);
+    assert_eq!(read(others).removal_patch(), None);
     let bare = |export: &mut Value| {
         let export = export.as_object_mut().expect("an object");
         export.remove("status");
     };
-    assert_eq!(read(bare).without_ours(), None);
+    assert_eq!(read(bare).removal_patch(), None);
     let hidden = |export: &mut Value| export["metadata"]["managedFields"] = json!([]);
-    assert_eq!(read(hidden).without_ours(), None);
+    assert_eq!(read(hidden).removal_patch(), None);
 }

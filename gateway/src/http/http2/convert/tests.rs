@@ -19,13 +19,13 @@ fn a_request_keeps_all_its_headers_in_the_neutral_form() {
         .header("cookie", "b=2")
         .header("expect", "anything")
         .header("te", "trailers");
-    let head = request_head(&sent.body(()).expect("a valid request"), true);
+    let head = encode_request_head(&sent.body(()).expect("a valid request"), true);
     assert_eq!(
         text(&head),
         "\x11POST /a?b=c\r\nhost: reviews:9080\r\nproxy-status: 1\r\nexpect: anything\r\n\
          te: trailers\r\ncookie: a=1; b=2\r\n\r\n"
     );
-    let request = request(&RequestHead::parse(head).expect("valid"), || None).expect("fits");
+    let request = to_h2_request(&RequestHead::parse(head).expect("valid"), || None).expect("fits");
     let names: Vec<_> = request.headers().keys().map(HeaderName::as_str).collect();
     assert_eq!(names, ["proxy-status", "expect", "te", "cookie"]);
 }
@@ -36,7 +36,7 @@ fn an_endpoint_gets_a_request_without_hop_by_hop_headers() {
         "POST /a.B/C?d HTTP/1.1\r\nHost: a:1\r\nConnection: x-hop\r\nX-Hop: 1\r\nTE: x\r\n\
          Content-Type: application/grpc\r\nTransfer-Encoding: chunked\r\nX: 1\r\n\r\n",
     );
-    let request = request(&head, || None).expect("fits");
+    let request = to_h2_request(&head, || None).expect("fits");
     assert_eq!(request.uri(), "http://a:1/a.B/C?d");
     let names: Vec<_> = request.headers().keys().map(HeaderName::as_str).collect();
     assert_eq!(names, ["content-type", "x", "te"]);
@@ -45,14 +45,15 @@ fn an_endpoint_gets_a_request_without_hop_by_hop_headers() {
 #[test]
 fn only_target_bytes_that_h2_cannot_send_are_percent_encoded() {
     let head = parse("GET /\u{e9}{\"a\"}`<?b={\"\u{e9}\"}> HTTP/1.1\r\nHost: a\r\n\r\n");
-    let request = request(&head, || None).expect("fits");
+    let request = to_h2_request(&head, || None).expect("fits");
     assert_eq!(request.uri(), "http://a/\u{e9}{\"a\"}%60%3C?b={%22\u{e9}%22}%3E");
 }
 
 #[test]
 fn the_forwarded_timeout_never_exceeds_the_remaining_time() {
     let timeout = |head, left_ms| {
-        let request = request(&parse(head), || Some(Duration::from_millis(left_ms))).expect("fits");
+        let request =
+            to_h2_request(&parse(head), || Some(Duration::from_millis(left_ms))).expect("fits");
         request.headers().get(GRPC_TIMEOUT).cloned()
     };
     let head = "\x10POST /\r\ngrpc-timeout: 500S\r\n\r\n";
@@ -67,7 +68,7 @@ fn the_forwarded_timeout_never_exceeds_the_remaining_time() {
 fn only_a_101_response_opens_the_clients_websocket() {
     let status = |head: &'static str| {
         let head = ResponseHead::parse(head.into()).expect("valid");
-        response(&head, true).expect("fits").status()
+        to_h2_response(&head, true).expect("fits").status()
     };
     assert_eq!(status("HTTP/1.1 101 \r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n"), 200);
     assert_eq!(status("HTTP/1.1 200 OK\r\n\r\n"), 502);
@@ -79,7 +80,7 @@ fn a_websocket_upgrade_has_one_key_whether_or_not_the_client_sent_one() {
     let ask = |request: Builder| {
         let mut request = request.method(Method::CONNECT).body(()).expect("a valid request");
         request.extensions_mut().insert(h2::ext::Protocol::from_static("websocket"));
-        text(&request_head(&request, true)).matches("sec-websocket-key: ").count()
+        text(&encode_request_head(&request, true)).matches("sec-websocket-key: ").count()
     };
     let request = || Request::get("http://a/chat");
     assert_eq!(ask(request()), 1);

@@ -41,7 +41,7 @@ impl EmptyFrames {
 
     /// Rewrites the next `bytes` of the connection in place. A frame whose header is split between
     /// two calls is left unchanged.
-    pub(super) fn hide(&mut self, mut bytes: &mut [u8]) {
+    pub(super) fn mask_empty_frames(&mut self, mut bytes: &mut [u8]) {
         while self.skip < bytes.len() {
             bytes = &mut bytes[self.skip..];
             if let (0, 1.., [0, 0, 0, kind @ DATA, 0, ..]) =

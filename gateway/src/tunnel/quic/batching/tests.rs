@@ -10,7 +10,7 @@ fn waits(round_trips: &[Duration]) -> bool {
     let mut gather = ReceiveBatching::new(now);
     for _ in 0..20 {
         now += Duration::from_millis(1);
-        round_trips.iter().for_each(|round_trip| gather.count(*round_trip));
+        round_trips.iter().for_each(|round_trip| gather.record_datagram(*round_trip));
         gather.handle_drained(now);
     }
     let until = gather.next_read(now);

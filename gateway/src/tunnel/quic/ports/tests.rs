@@ -105,7 +105,8 @@ async fn the_dialling_port_sends_no_reset_for_a_connection_of_the_listener() {
     let socket = bind_worker_sockets(any, 2).expect("binds").remove(0);
     let settings = QuicOptions { socket: Some(socket.clone()), ..QuicOptions::new(any) };
     let worker = QuicEndpoint::bind(&settings, &Authority::new().tls("far")).expect("binds");
-    let id = settings.secret.ids().for_worker(socket.steering).generator().generate_cid();
+    let id =
+        settings.secret.connection_id_key().for_worker(socket.steering).generator().generate_cid();
     let packet = [&[0x40][..], &id, &[0; 100]].concat();
     let client = UdpSocket::bind(any).await.expect("binds");
     let own = worker.dialer.as_ref().expect("two workers").local_address().expect("bound");

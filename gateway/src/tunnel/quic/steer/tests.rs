@@ -76,7 +76,7 @@ fn workers_dial_different_peer_workers_and_share_a_connection_limit() {
             steering: Steering { index: 0, count, dial_prefix: 0 },
             ..first.clone()
         };
-        assert_eq!(socket.peer_connections(), each, "{count}");
+        assert_eq!(socket.connections_per_peer(), each, "{count}");
     }
 }
 

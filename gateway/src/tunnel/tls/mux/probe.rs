@@ -36,7 +36,7 @@ impl RttProbe {
     }
 
     /// The kernel's RTTs, raised to the minimum that pings have measured.
-    pub(super) fn correct(&self, kernel: PathRtt) -> PathRtt {
+    pub(super) fn adjust_rtt(&self, kernel: PathRtt) -> PathRtt {
         let measured = self.round_trip_min.unwrap_or_default();
         PathRtt {
             round_trip: kernel.round_trip.max(measured),

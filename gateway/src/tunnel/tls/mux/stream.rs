@@ -21,11 +21,11 @@ pub(super) struct MuxStream {
 pub(super) struct MuxSend {
     state: SendState,
     queue: VecDeque<Bytes>,
-    pub(super) queued: usize,
+    pub(super) queued_bytes: usize,
     /// Whether the peer knows of the stream.
     pub(super) is_announced: bool,
     /// Whether the stream is in the `ready` queue.
-    pub(super) is_ready: bool,
+    pub(super) is_scheduled: bool,
     pub(super) is_dropped: bool,
     pub(super) waker: Option<Waker>,
 }
@@ -99,7 +99,7 @@ impl MuxStream {
         if self.sending.is_closed() {
             return false;
         }
-        self.sending.clear(SendState::Closed);
+        self.sending.abort(SendState::Closed);
         if !self.sending.is_announced {
             // The peer does not know the stream, so it will never end the other direction.
             self.receiving.handle_reset(code);
@@ -119,7 +119,7 @@ impl MuxSend {
     }
 
     /// Queues up to `room` bytes from the front of `chunks`.
-    pub(super) fn put(&mut self, chunks: &mut [Bytes], room: usize) -> ChunksWritten {
+    pub(super) fn enqueue(&mut self, chunks: &mut [Bytes], room: usize) -> ChunksWritten {
         let mut written = ChunksWritten { bytes: 0, chunks: 0 };
         for chunk in chunks {
             let left = room - written.bytes;
@@ -136,12 +136,12 @@ impl MuxSend {
                 self.queue.push_back(std::mem::take(chunk));
             }
         }
-        self.queued += written.bytes;
+        self.queued_bytes += written.bytes;
         written
     }
 
     /// Dequeues exactly `length` bytes, which must be queued.
-    pub(super) fn take(&mut self, length: usize, mut put: impl FnMut(Bytes)) {
+    pub(super) fn dequeue(&mut self, length: usize, mut put: impl FnMut(Bytes)) {
         let mut left = length;
         while left > 0
             && let Some(chunk) = self.queue.front_mut()
@@ -154,12 +154,12 @@ impl MuxSend {
             left -= piece.len();
             put(piece);
         }
-        self.queued -= length;
+        self.queued_bytes -= length;
     }
 
     /// Wakes the writer if the queue has room for it.
     pub(super) fn wake_writer(&mut self) {
-        if self.queued <= limits::TLS_STREAM_QUEUE_BYTES_MAX / 2 {
+        if self.queued_bytes <= limits::TLS_STREAM_QUEUE_BYTES_MAX / 2 {
             self.waker.take().into_iter().for_each(Waker::wake);
         }
     }
@@ -185,14 +185,14 @@ impl MuxSend {
     }
 
     /// Records that the final frame was sent.
-    pub(super) fn end(&mut self) {
+    pub(super) fn mark_closed(&mut self) {
         self.state = SendState::Closed;
     }
 
-    fn clear(&mut self, state: SendState) {
+    fn abort(&mut self, state: SendState) {
         self.state = state;
         self.queue.clear();
-        self.queued = 0;
+        self.queued_bytes = 0;
         self.waker.take().into_iter().for_each(Waker::wake);
     }
 
@@ -201,14 +201,14 @@ impl MuxSend {
         if self.is_closed() {
             return false;
         }
-        self.clear(SendState::Stopped(code));
+        self.abort(SendState::Stopped(code));
         true
     }
 }
 
 impl MuxRecv {
     /// The result of a read when no data is buffered. `None` if more may arrive.
-    pub(super) fn end(
+    pub(super) fn end_result(
         &self,
         lost: Option<&ConnectionLost>,
     ) -> Option<Result<Option<usize>, StreamError>> {
@@ -229,7 +229,7 @@ impl MuxRecv {
             return None;
         }
         self.stopped = Some(code);
-        Some(self.clear())
+        Some(self.discard_unread())
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -240,7 +240,7 @@ impl MuxRecv {
         self.stopped
     }
 
-    fn clear(&mut self) -> usize {
+    fn discard_unread(&mut self) -> usize {
         self.chunks.clear();
         std::mem::take(&mut self.unread)
     }
@@ -267,7 +267,7 @@ impl MuxRecv {
     fn buffer(&mut self, bytes: &[u8]) {
         self.unread += bytes.len();
         match self.chunks.back_mut() {
-            Some(last) if last.len() + bytes.len() <= limits::TLS_JOINED_BYTES_MAX => {
+            Some(last) if last.len() + bytes.len() <= limits::TLS_MERGED_BYTES_MAX => {
                 let mut joined = BytesMut::from(std::mem::take(last));
                 joined.extend_from_slice(bytes);
                 *last = joined.freeze();
@@ -298,6 +298,6 @@ impl MuxRecv {
         }
         self.state = ReceiveState::Reset(code);
         self.waker.take().into_iter().for_each(Waker::wake);
-        self.clear()
+        self.discard_unread()
     }
 }

@@ -71,18 +71,18 @@ impl Pair {
     /// send.
     fn carry(&mut self, side: usize) -> Result<bool, MuxError> {
         let mut record = RecordBuilder::default();
-        if !self.flows[side].fill(&mut record) {
+        if !self.flows[side].fill_record(&mut record) {
             return Ok(false);
         }
         let mut slices = [IoSlice::new(&[]); SLICES];
-        let count = record.slices(&mut slices);
+        let count = record.fill_slices(&mut slices);
         let mut bytes = Vec::with_capacity(record.length());
         slices[..count].iter().for_each(|slice| bytes.extend_from_slice(slice));
         assert_eq!(bytes.len(), record.length());
         assert!(bytes.len() <= 1 << 14, "{}", bytes.len());
         let mut rest = &bytes[..];
         while let Some(part) = self.decoders[1 - side].next(&mut rest)? {
-            self.flows[1 - side].handle(part)?;
+            self.flows[1 - side].handle_frame(part)?;
         }
         Ok(true)
     }
@@ -118,7 +118,7 @@ fn a_stalled_reader_is_sent_one_window_and_does_not_block_others() {
         let stalled = pair.open(OUTBOUND);
         let lively = pair.open(OUTBOUND);
         assert_eq!(pair.write_until_blocked(OUTBOUND, stalled), window);
-        assert_eq!(pair.flows[OUTBOUND].queued, 0);
+        assert_eq!(pair.flows[OUTBOUND].queued_bytes, 0);
         for _ in 0..10 {
             let written = pair.write_until_blocked(OUTBOUND, lively);
             assert_eq!(pair.read_all(INBOUND, lively), written);
@@ -167,8 +167,8 @@ fn a_peer_that_exceeds_its_credit_or_misuses_stream_ids_is_disconnected() {
         let data = DataHeader { stream, is_first: true, is_last: false };
         let inbound = &mut pair.flows[INBOUND];
         let ended = inbound
-            .handle(DecodedFrame::Data(data, b"x"))
-            .and_then(|()| inbound.handle(DecodedFrame::Data(data, b"x")));
+            .handle_frame(DecodedFrame::Data(data, b"x"))
+            .and_then(|()| inbound.handle_frame(DecodedFrame::Data(data, b"x")));
         assert_eq!(ended, Err(MuxError::InvalidStream(stream)));
     }
 }
@@ -179,10 +179,10 @@ fn streams_over_the_limit_are_refused_and_leave_no_state() {
     let most = 2 * limits::TUNNEL_STREAMS_MAX;
     for number in 0..most + 100 {
         let data = DataHeader { stream: 2 * number + 1, is_first: true, is_last: false };
-        inbound.handle(DecodedFrame::Data(data, b"x")).expect("not worth the connection");
+        inbound.handle_frame(DecodedFrame::Data(data, b"x")).expect("not worth the connection");
     }
     assert_eq!(inbound.streams.len(), most as usize + 1);
-    assert!(inbound.frames.len() > 100);
+    assert!(inbound.control_frames.len() > 100);
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn drained_means_that_the_peer_has_received_everything() {
     let id = pair.open(OUTBOUND);
     let written = pair.write(OUTBOUND, id, 100_000);
     pair.flows[OUTBOUND].finish(id).expect("open");
-    pair.flows[OUTBOUND].drain();
+    pair.flows[OUTBOUND].send_drain_ping();
     while !pair.flows[OUTBOUND].is_drained() {
         pair.carry(OUTBOUND).expect("valid");
         pair.carry(INBOUND).expect("valid");
@@ -298,7 +298,7 @@ proptest! {
             }
         }
         for (outbound, inbound) in [(OUTBOUND, INBOUND), (INBOUND, OUTBOUND)] {
-            let Mux { streams, opened, queued, shared_window, .. } = &pair.flows[outbound];
+            let Mux { streams, local_streams: opened, queued_bytes: queued, shared_window, .. } = &pair.flows[outbound];
             prop_assert_eq!((streams.len(), *opened, *queued), (1, 0, 0), "{:?}", streams);
             // The credit for data that was sent but never read has been returned.
             if let (Some(ours), Some(theirs)) = (shared_window, &pair.flows[inbound].shared_window) {

@@ -13,8 +13,8 @@ fn only_empty_non_final_frames_are_filtered_at_any_split() {
         let mut bytes = sent.clone();
         let mut frames = EmptyFrames::for_endpoint();
         let (first, second) = bytes.split_at_mut(cut);
-        frames.hide(first);
-        frames.hide(second);
+        frames.mask_empty_frames(first);
+        frames.mask_empty_frames(second);
         let third = if (19..23).contains(&cut) { EMPTY } else { HIDDEN };
         assert_eq!(bytes, [NINE, EMPTY, third, END_STREAM].concat(), "cut at {cut}");
     }
@@ -23,6 +23,6 @@ fn only_empty_non_final_frames_are_filtered_at_any_split() {
 #[test]
 fn an_empty_frame_flood_is_passed_to_h2() {
     let mut bytes = [EMPTY, EMPTY, EMPTY, NINE, NINE, EMPTY, EMPTY].concat();
-    EmptyFrames::new(0, 2).hide(&mut bytes);
+    EmptyFrames::new(0, 2).mask_empty_frames(&mut bytes);
     assert_eq!(bytes, [HIDDEN, HIDDEN, EMPTY, NINE, NINE, HIDDEN, EMPTY].concat());
 }

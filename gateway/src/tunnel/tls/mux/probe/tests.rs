@@ -14,7 +14,7 @@ fn the_rtt_of_a_proxied_path_is_that_of_its_fastest_ping() {
     }
     let round_trip = Duration::from_millis(40);
     assert_eq!(
-        probe.correct(PathRtt::default()),
+        probe.adjust_rtt(PathRtt::default()),
         PathRtt { round_trip, round_trip_min: round_trip }
     );
 }
