@@ -183,7 +183,6 @@ impl Link {
         }
     }
 
-    /// Sends the report if one is due.
     async fn send_due_report(
         &mut self,
         sender: &MessageSender,

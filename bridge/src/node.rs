@@ -163,7 +163,6 @@ impl Node {
         liveness.report(Some(member), now)
     }
 
-    /// Returns the liveness reports of all nodes.
     pub(crate) async fn gather_liveness(&self) -> LivenessReports {
         self.members.gather_liveness(self.local_liveness()).await
     }

@@ -30,7 +30,6 @@ mod cursor;
 
 pub use cursor::DeltaCursor;
 
-/// Encoded entries by name.
 type Entries = Map<Arc<str>, Arc<EncodedEntry>>;
 
 /// One entry, encoded for every reader format. Nearly all entries need only one encoding.

@@ -56,7 +56,6 @@ pub(crate) fn create_backup(state: &State, keys: &KeyRing, now: Timestamp) -> Op
     })
 }
 
-/// Reads a backup file.
 pub fn read_backup(path: &Path) -> anyhow::Result<Backup> {
     let bytes = file::read_private(path, limits::BACKUP_BYTES_MAX)?;
     serde_json::from_slice(&bytes)

@@ -99,7 +99,6 @@ fn is_permission_denied(error: &anyhow::Error) -> bool {
     causes.any(|cause| cause.kind() == io::ErrorKind::PermissionDenied)
 }
 
-/// Adds a hint to a permission error.
 pub(crate) fn with_permission_hint(error: anyhow::Error, config: &Config) -> anyhow::Error {
     if !is_permission_denied(&error) {
         return error;

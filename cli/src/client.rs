@@ -114,7 +114,6 @@ impl ApiOptions {
     }
 }
 
-/// Runs a client command and returns its exit code.
 pub(crate) fn run(subcommand: ClientCommand) -> ExitCode {
     block_on(dispatch(subcommand)).map_or_else(|error| print::finish(Err(error)), ExitCode::from)
 }

@@ -75,7 +75,6 @@ fn style(is_terminal: bool) -> Style {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Printer {
     pub(crate) format: OutputFormat,
-    /// The style of stdout.
     pub(crate) style: Style,
     pub(crate) stdout_is_terminal: bool,
     pub(crate) stderr_is_terminal: bool,

@@ -193,7 +193,6 @@ fn record_sample(
 
 struct WindowStats {
     limit: u32,
-    /// The mean latency.
     latency: Duration,
     latency_p10: Duration,
     /// The mean number of outstanding requests, computed from the completed ones.

@@ -420,7 +420,6 @@ impl State {
         self.history.oldest_revision()
     }
 
-    /// Rebuilds the derived indexes.
     fn rebuild_indexes(&mut self) {
         self.holders = Map::default();
         for (cluster, record) in &self.clusters {

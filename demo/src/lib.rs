@@ -231,7 +231,6 @@ fn start(dir: &Path, options: &DemoOptions, program: Program) -> anyhow::Result<
 /// The parameters shared by the outer and the inner process.
 #[derive(Clone, Debug)]
 pub(crate) struct DemoContext {
-    /// The path of this executable.
     exe: PathBuf,
     dir: PathBuf,
     program: Program,

@@ -26,7 +26,6 @@ pub(crate) mod otlp_sink;
 /// One access log entry. It borrows its data because it is serialized immediately.
 #[derive(Debug, Clone)]
 pub struct AccessRecord<'a> {
-    /// Start time.
     pub time: Timestamp,
     /// Whether the source or the destination gateway logs this entry.
     pub side: Side,

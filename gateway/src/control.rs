@@ -65,7 +65,6 @@ pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> 
     gateway.run_until(stop).await
 }
 
-/// A running gateway.
 pub struct Gateway {
     handover_time_max: Duration,
     drain_time_max: Duration,

@@ -73,7 +73,6 @@ pub(crate) fn status_name(status: u16) -> &'static str {
     NAMES.get(usize::from(status)).copied().unwrap_or(NAMES[usize::from(UNKNOWN)])
 }
 
-/// Parses a `grpc-status` value.
 pub(crate) fn parse_status(value: &[u8]) -> Option<u16> {
     std::str::from_utf8(value.trim_ascii()).ok()?.parse().ok()
 }
@@ -110,7 +109,6 @@ pub(crate) fn format_timeout(timeout: Duration) -> String {
     format!("{}H", u128::from(timeout.as_secs().div_ceil(3_600)).min(EIGHT_DIGITS))
 }
 
-/// Percent-encodes text for `grpc-message`.
 pub(crate) fn encode_message(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {

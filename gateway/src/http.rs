@@ -96,7 +96,6 @@ pub(crate) struct HttpContext {
 }
 
 impl HttpContext {
-    /// Creates the context for one of `workers` workers.
     pub(crate) fn new(
         shared: Rc<WorkerState>,
         config: &config::HttpConfig,

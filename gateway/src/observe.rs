@@ -302,7 +302,6 @@ impl FlowInfo {
         self.emit_telemetry(None, shared);
     }
 
-    /// Ends an HTTP request and records it.
     pub(crate) fn end_http(mut self, mut http: HttpRecord<'_>, shared: &WorkerState) {
         // An interrupted response still has a status and a byte count.
         http.status = http.status.or(self.timing.response().map(|(status, _)| status));

@@ -37,7 +37,6 @@ impl Throttle<'_> {
         bytes
     }
 
-    /// Drops the datagrams that exceed the limit.
     pub(crate) fn drop_over_limit(
         &self,
         flow: &DatagramLimiter,

@@ -250,7 +250,6 @@ impl TrafficCounter {
         })
     }
 
-    /// Counts a request and its latency.
     pub(crate) fn record_request(&self, result: Outcome, latency: Duration) {
         self.record_flow(result);
         add(&self.latency[Histogram::bucket_of(latency)], 1);

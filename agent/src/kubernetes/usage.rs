@@ -147,7 +147,6 @@ fn services_to_poll(snapshot: &Snapshot) -> Vec<ServiceName> {
     limited.map(|entry| entry.service.clone()).take(limits::USAGE_SERVICES_MAX).collect()
 }
 
-/// Returns the mean usage of the pods that have metrics.
 fn mean_usage(pods: &[PodResources], measured: &[PodMetrics]) -> Option<EndpointUsage> {
     let by_name: BTreeMap<&str, &PodResources> =
         pods.iter().map(|pod| (&*pod.metadata.name, pod)).collect();

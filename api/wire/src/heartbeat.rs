@@ -15,7 +15,6 @@ pub struct HeartbeatTimer {
 /// What to do at a tick.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HeartbeatTick {
-    /// Send a heartbeat to the peer.
     Send,
     /// End the stream: the peer has sent nothing for too long.
     TimedOut,

@@ -24,7 +24,6 @@ impl BodySchema {
     }
 }
 
-/// The body of a response.
 pub(crate) enum ResponseContent {
     Json(BodySchema),
     Text(&'static str),
@@ -78,7 +77,6 @@ impl ApiOperation {
         self
     }
 
-    /// Adds a text response of this media type.
     pub(crate) fn text_response(mut self, status: u16, media_type: &'static str) -> Self {
         self.responses.push((status, ResponseContent::Text(media_type)));
         self

@@ -49,7 +49,6 @@ pub trait ConfigHandler: Send + Sync + 'static {
         snapshot: Arc<Snapshot>,
     ) -> impl Future<Output = Result<(), HandlerError>> + Send;
 
-    /// Applies the local table.
     fn apply_table(&self, table: Arc<LocalTable>) -> impl Future<Output = ()> + Send;
 
     /// Explains a hypothetical request, using this component's own view of health.

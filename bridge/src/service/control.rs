@@ -543,7 +543,6 @@ impl Subscription {
     }
 }
 
-/// Builds a heartbeat for a component of this cluster.
 fn build_heartbeat(node: &Node, cluster: &ClusterName) -> Heartbeat {
     Heartbeat {
         bridges: node.advertised_addresses(),

@@ -27,7 +27,6 @@ struct WatchCursor {
     sent_revision: Option<Revision>,
 }
 
-/// Streams the events of one kind after `since`.
 pub(super) fn events(
     node: Arc<Node>,
     kind: Kind,

@@ -22,7 +22,6 @@ pub fn with_problems(state: &State, key: &Key) -> Option<Document> {
     Some(document)
 }
 
-/// All problems that the compiler finds in the object.
 pub fn find(state: &State, resource: &Resource) -> Vec<Problem> {
     let mut problems = Vec::new();
     check_references(state, resource, &mut problems);

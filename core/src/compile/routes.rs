@@ -347,7 +347,6 @@ fn check_parent(
     add(Code::Dangling, detail, hint);
 }
 
-/// Whether routes of this kind apply to the port.
 fn applies_to(kind: Kind, port: &ServicePort) -> bool {
     match port.app_protocol {
         AppProtocol::Tcp => matches!(kind, Kind::TcpRoute | Kind::TlsRoute),

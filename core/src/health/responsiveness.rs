@@ -21,7 +21,6 @@ struct RecentResponses {
 }
 
 impl Responsiveness {
-    /// A response began at `at`.
     pub(super) fn record_response(&mut self, address: SocketAddr, took: Duration, at: Instant) {
         if let Some(responses) = self.0.get_mut(&address) {
             responses.latest = responses.latest.max(at);

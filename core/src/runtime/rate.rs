@@ -141,7 +141,6 @@ impl RateLimiter {
         }
     }
 
-    /// The bucket of the callers with this key.
     pub(crate) fn bucket(&self, limit: &LimitEntry, key: u64, now: Instant) -> TokenBucket<'_> {
         let is_common = matches!(limit.each, None | Some(LimitKey::Endpoint));
         let count = if is_common { 1 } else { limits::RATE_BUCKETS_MAX };

@@ -97,7 +97,6 @@ impl Definition {
         self.ports.iter().cloned().chain(udp).collect()
     }
 
-    /// The numbers of all proxied ports.
     pub(crate) fn port_numbers(&self) -> BTreeSet<u16> {
         let tcp = self.ports.iter().map(|port| port.port);
         tcp.chain(self.udp_clusters.keys().copied()).map(NonZeroU16::get).collect()
@@ -188,7 +187,6 @@ fn is_same_port(one: &ImportPort, other: &ImportPort) -> bool {
     (one.port, one.protocol) == (other.port, other.protocol)
 }
 
-/// All ports that an export declares.
 fn declared_ports(service: &ReportedService) -> Vec<ImportPort> {
     match &service.export {
         Some(export) => export.traits.ports.clone(),

@@ -277,7 +277,6 @@ impl MetricsWindow {
         }
     }
 
-    /// The gateways that are currently reporting.
     fn reporting_gateways(&self) -> impl Iterator<Item = &GatewayWindow> {
         self.gateways.iter().filter(|window| window.is_reporting())
     }

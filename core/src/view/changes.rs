@@ -140,7 +140,6 @@ fn add_service_refs(document: &Document, kind: Kind, subjects: &mut BTreeSet<Ref
     references.filter_map(|it| it["name"].as_str()).for_each(add);
 }
 
-/// A reference to a namespaced object.
 pub(super) fn object_ref(kind: Kind, namespace: &Namespace, name: &str) -> Ref {
     let namespace = Some(namespace.clone());
     Ref { kind: kind.to_string(), namespace, name: name.into(), cluster: None }

@@ -131,7 +131,6 @@ impl FederationView {
         gaps
     }
 
-    /// The levels of all services.
     pub(super) fn service_level_counts(&self) -> LevelCounts {
         LevelCounts::from_levels(self.rows.values().map(|row| row.level))
     }

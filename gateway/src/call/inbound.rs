@@ -16,7 +16,6 @@ use crate::observe::FlowInfo;
 use crate::shared::{Tables, WorkerState};
 use crate::tunnel::header::OpenHeader;
 
-/// A call from a peer gateway.
 pub(crate) struct Inbound<'a> {
     pub(crate) shared: &'a WorkerState,
     pub(crate) flow: &'a mut FlowInfo,

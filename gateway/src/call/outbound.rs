@@ -61,7 +61,6 @@ pub(crate) struct RetryContext<'a> {
     pub(crate) deadline: Option<Instant>,
 }
 
-/// An attempt through a peer gateway.
 pub(crate) struct PeerAttempt<'a> {
     pub(crate) shared: &'a WorkerState,
     pub(crate) peer: &'a PeerId,

@@ -138,7 +138,6 @@ impl BodyDecoder {
         trailers::entries(&self.trailers)
     }
 
-    /// The `grpc-status` trailer.
     pub(crate) fn grpc_status(&self) -> Option<u16> {
         self.grpc_status
     }

@@ -38,7 +38,6 @@ pub(crate) struct RelayMeter<'a> {
     pub(crate) bytes: &'a RelayBytes,
     /// Only set at the source gateway, where the first socket is the client's.
     pub(crate) traffic: Option<&'a TrafficCounter>,
-    /// The idle timeout.
     pub(crate) idle_max: Option<Duration>,
     /// The bandwidth limit. Only set at the endpoint's gateway.
     pub(crate) throttle: Option<Throttle<'a>>,
@@ -122,7 +121,6 @@ impl TcpRelayError {
     }
 }
 
-/// Relays between a socket and a tunnel stream.
 pub(crate) async fn relay_tunnel(
     scratch: &ScratchBuffer,
     (socket, owner): (&mut TcpStream, WrapError),

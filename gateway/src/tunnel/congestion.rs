@@ -211,7 +211,6 @@ impl CongestionController {
         }
     }
 
-    /// Handles an ECN congestion mark.
     pub(crate) fn on_ecn_mark(&mut self, sent: Instant, now: Instant) {
         self.reduce_window(0.0, sent, now);
     }

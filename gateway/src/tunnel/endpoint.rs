@@ -32,7 +32,6 @@ impl TunnelOptions {
         Self { transports: TransportMode::default(), quic: quic::QuicOptions::new(listen) }
     }
 
-    /// Returns the options for the worker that owns `socket`.
     pub fn for_worker(&self, socket: quic::WorkerSocket) -> Self {
         let quic = quic::QuicOptions { socket: Some(socket), ..self.quic.clone() };
         Self { quic, ..self.clone() }

@@ -19,7 +19,6 @@ use crate::tcp::detection::{Detection, NOT_HTTP, client_sends_http};
 
 const OLD_PEER: &str = "a connected gateway runs a release that cannot route its requests";
 
-/// The result of protocol detection.
 pub(super) enum DetectedProtocol {
     Http,
     Tcp,

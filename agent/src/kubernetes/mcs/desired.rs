@@ -47,7 +47,6 @@ pub(super) struct Import {
     pub(super) labels: BTreeMap<String, String>,
     pub(super) annotations: BTreeMap<String, String>,
     pub(super) spec: Value,
-    /// The exporting clusters.
     pub(super) clusters: Vec<String>,
     pub(super) ready: ConditionSpec,
 }
@@ -167,7 +166,6 @@ fn ready_condition(
     ConditionSpec::new("Ready", false, "Pending", remarks.join("; "))
 }
 
-/// Builds the ServiceImport manifest to apply.
 pub(super) fn manifest(
     version: &str,
     form: CrdVersion,

@@ -65,7 +65,6 @@ pub(super) struct ObjectCache {
     presumed_ready: BTreeSet<IpAddr>,
     /// Whether exports or host names may have changed since they were last returned.
     unpublished: Unpublished,
-    /// Watch errors by kind.
     watch_errors: BTreeMap<&'static str, String>,
     unreadable: BTreeMap<&'static str, Vec<String>>,
 }

@@ -48,7 +48,6 @@ use crate::provider::{
     RegistryService,
 };
 
-/// Parses the file, or returns its errors.
 pub fn parse(place: &str, text: &str) -> Result<Registry, Vec<RegistryError>> {
     let document =
         deserialize(place, text).map_err(|error| match text::find_nbsp_indent(text) {

@@ -109,3 +109,6 @@ impl fmt::Debug for RestEndpoint {
         fmt::Display::fmt(self, f)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -56,7 +56,6 @@ impl InputError {
     }
 }
 
-/// Parses all documents in a text.
 pub(super) fn parse(text: &str) -> Result<Vec<Located>, InputError> {
     // The text's size is limited, which limits documents and nodes too. Only aliases can expand
     // beyond it.
@@ -130,7 +129,6 @@ impl Located {
         self.lookup(path).position
     }
 
-    /// The position of a key in the mapping at a path.
     pub(super) fn position_of_key(&self, path: &str, name: &str) -> LineColumn {
         let inside = self.lookup(path);
         inside.field(name).map_or(inside.position, |field| field.position)

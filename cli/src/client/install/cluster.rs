@@ -68,7 +68,6 @@ impl KubeOptions {
 }
 
 impl KubeCluster {
-    /// The API for objects in one namespace.
     pub(crate) fn namespaced<K>(&self, namespace: &str) -> Api<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,

@@ -320,7 +320,6 @@ impl State {
     }
 }
 
-/// The kind of route that a shift creates for a port.
 fn kind_for(port: &ServicePort) -> Kind {
     match port.app_protocol {
         AppProtocol::Http | AppProtocol::Http2 | AppProtocol::Auto => Kind::HttpRoute,

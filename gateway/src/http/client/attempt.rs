@@ -90,7 +90,6 @@ pub(super) struct OutboundRequest<'s, 'a, 'r, 't, R, W> {
     pub(super) head: &'s RequestHead,
     pub(super) options: &'s RequestOptions<'s>,
     pub(super) session: Option<&'s StickySession<'s>>,
-    /// The route's per-try timeout.
     pub(super) per_try_timeout: Option<Duration>,
     pub(super) io: &'s mut RequestIo<'a, 'r, 't, R, W>,
 }
@@ -203,7 +202,6 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         Ok(response)
     }
 
-    /// The deadline of this attempt.
     fn deadline(&self, retry: RetryContext<'_>) -> Option<Instant> {
         let per_try = self.per_try_timeout.map(|time_max| Instant::now() + time_max);
         retry.deadline.into_iter().chain(per_try).min()

@@ -142,7 +142,6 @@ impl MirrorRequest {
     }
 }
 
-/// The buffered body of a request.
 struct BufferedBody(std::vec::IntoIter<Bytes>);
 
 impl ChunkSource for BufferedBody {

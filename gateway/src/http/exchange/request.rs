@@ -41,7 +41,6 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
         }
     }
 
-    /// Whether the request can be replayed.
     pub(crate) fn can_replay(&self) -> bool {
         self.replay.can_replay()
     }

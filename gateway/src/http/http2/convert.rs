@@ -169,7 +169,6 @@ fn escape_target(head: &RequestHead) -> Result<PathAndQuery, CodecError> {
     PathAndQuery::from_maybe_shared(Bytes::from(target)).map_err(|_| CodecError::Http2TargetTooLong)
 }
 
-/// Builds the response for an HTTP/2 client.
 pub(super) fn to_h2_response(
     head: &ResponseHead,
     is_websocket: bool,

@@ -192,7 +192,6 @@ impl FloodGuard {
     }
 }
 
-/// The client of a connection.
 struct Http2Client {
     address: IpAddr,
     service: ServiceName,

@@ -20,7 +20,6 @@ pub(super) struct ReorderBuffer {
 }
 
 impl ReorderBuffer {
-    /// Buffered bytes.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

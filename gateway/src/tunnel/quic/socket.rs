@@ -36,7 +36,6 @@ pub(super) enum SendStatus {
     Full,
 }
 
-/// Buffers for one receive call.
 pub(super) struct ReceiveBuffers {
     pub(super) bytes: [Box<[u8]>; MESSAGES],
     pub(super) meta: [RecvMeta; MESSAGES],

@@ -98,7 +98,6 @@ impl ConnectionIdKey {
         Self { key, steering: Steering::single(0) }
     }
 
-    /// Returns the key for one of several workers.
     pub(super) fn for_worker(self, steering: Steering) -> Self {
         Self { steering, ..self }
     }

@@ -8,7 +8,6 @@ use bytes::BufMut;
 use crate::limits;
 use crate::tunnel::credit::{self, CreditUpdate};
 
-/// Size of a frame header.
 pub(super) const HEADER_BYTES: usize = 8;
 
 /// The ID of the control stream, which carries messages between the two gateways.

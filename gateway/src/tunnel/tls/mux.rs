@@ -346,7 +346,6 @@ impl Mux {
         }
     }
 
-    /// Queues a ping.
     pub(super) fn ping(&mut self) {
         self.pings = self.pings.wrapping_add(1);
         ControlFrame::Ping { number: self.pings }.encode(&mut self.control_frames);
