@@ -21,12 +21,8 @@ pub(crate) async fn announce_address(config: &Config, raft_id: u64, node: &Node)
         // A node that is not in the state yet is being added with this address.
         if let Some(stored) = stored {
             let member = Member { address: address.clone(), ..stored };
-            let command = Command {
-                now: now(),
-                actor: node.actor(),
-                reason: None,
-                action: Action::PutMember(member),
-            };
+            let action = Action::PutMember(member);
+            let command = Command { now: now(), actor: node.actor(), reason: None, action };
             let others = node.members.others().into_iter().map(|(id, _)| id);
             let proposed = node.forwarder.propose_via(others, command.encode().into()).await;
             match proposed {

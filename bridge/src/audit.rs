@@ -70,11 +70,8 @@ impl AuditLog {
                 AuditSink::File(Arc::new(Mutex::new(opened.with_context(failed)?)))
             }
             AuditLogTarget::Otlp => {
-                let source = OtlpResource {
-                    component: "rialto-bridge",
-                    id: config.id.clone(),
-                    cluster: None,
-                };
+                let id = config.id.clone();
+                let source = OtlpResource { component: "rialto-bridge", id, cluster: None };
                 let collector = config.otlp.as_ref().context("`auditLog: otlp` needs `otlp`")?;
                 let exporter = Exporter::start(collector, &source, exported.clone());
                 AuditSink::Collector(exporter.context("`otlp` does not name a usable collector")?)
@@ -82,12 +79,8 @@ impl AuditLog {
         };
         let position_path = config.data.join("audit");
         let persisted = std::fs::read_to_string(&position_path).ok();
-        Ok(Self {
-            output,
-            last_logged: persisted.and_then(|text| text.trim().parse().ok()),
-            position_path,
-            is_broken: false,
-        })
+        let last_logged = persisted.and_then(|text| text.trim().parse().ok());
+        Ok(Self { output, last_logged, position_path, is_broken: false })
     }
 
     /// Logs every new revision. Never returns.

@@ -113,7 +113,6 @@ pub(crate) const RAFT_TRAILING_ENTRIES: usize = 2_000;
 pub(crate) const RAFT_TRAILING_BYTES: usize = 16 * 1024 * 1024;
 /// A snapshot file; sender and receiver hold one in memory.
 pub(crate) const RAFT_SNAPSHOT_BYTES_MAX: usize = 256 * 1024 * 1024;
-/// The chunk size of a snapshot transfer.
 pub(crate) const RAFT_SNAPSHOT_CHUNK_BYTES: usize = 256 * 1024;
 /// How long a stopping node waits for the leadership transfer and for in-flight requests: a few
 /// round trips, and less than an election would take.

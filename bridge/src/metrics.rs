@@ -72,12 +72,9 @@ impl Metrics {
         registry.register("raft_proposals", "Changes proposed by this node", proposals.clone());
         let buckets = [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0];
         let proposal_seconds = Histogram::new(buckets);
-        registry.register_with_unit(
-            "raft_proposal_duration",
-            "Time from proposing a change to its result",
-            Unit::Seconds,
-            proposal_seconds.clone(),
-        );
+        let help = "Time from proposing a change to its result";
+        let histogram = proposal_seconds.clone();
+        registry.register_with_unit("raft_proposal_duration", help, Unit::Seconds, histogram);
         let traffic_reports = Family::<ResultLabel, Counter>::default();
         let help = "Traffic reports that gateways sent to this node";
         registry.register("traffic_reports", help, traffic_reports.clone());
@@ -140,9 +137,8 @@ impl Metrics {
             let subject = check.subject.as_ref().unwrap_or(&check.group);
             // The encoder does not escape label values, and agents choose part of a subject.
             let subject = subject.replace(|c: char| c == '"' || c == '\\' || c.is_control(), "?");
-            self.checks
-                .get_or_create(&CheckLabels { group: check.group.clone(), level, subject })
-                .inc();
+            let labels = CheckLabels { group: check.group.clone(), level, subject };
+            self.checks.get_or_create(&labels).inc();
         }
         let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
         self.term.set(number(raft.term));

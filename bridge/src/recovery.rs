@@ -73,11 +73,8 @@ fn decode_backup(backup: &Backup) -> anyhow::Result<(State, SealKey)> {
     let bytes = STANDARD.decode(&backup.state).context(damaged)?;
     ensure!(hex(&sha256(&bytes)) == backup.digest, damaged);
     let state = codec::decode(&bytes)?;
-    let key: [u8; 32] = STANDARD
-        .decode(&backup.seal_key)
-        .ok()
-        .and_then(|key| key.try_into().ok())
-        .context(damaged)?;
+    let decoded = STANDARD.decode(&backup.seal_key).ok();
+    let key: [u8; 32] = decoded.and_then(|key| key.try_into().ok()).context(damaged)?;
     let key = SealKey::from_bytes(key);
     let federation = state.federation().context(damaged)?;
     let authority = CertAuthority::new(key.clone(), std::time::Duration::ZERO);

@@ -15,8 +15,7 @@ use rialto_types::id::{Role, SpiffeId};
 use rialto_wire::admin::{self, StartupAdmin};
 use rialto_wire::enroll::{PeerAddresses, keep_renewed};
 use rialto_wire::identity::{ClientAuth, ExpectedPeer, Identity, file, now};
-use rialto_wire::rest;
-use rialto_wire::transport;
+use rialto_wire::{rest, transport};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -131,12 +130,8 @@ async fn serve(
     let (checked, problems) = watch::channel(Vec::new());
     let services = Services::new(config, node.clone(), checked);
     let serves_tls = config.rest_remote.is_some() || !config.rest.ip().is_loopback();
-    admin.set_running(Arc::new(BridgeAdmin {
-        node: node.clone(),
-        problems,
-        started: Instant::now(),
-        serves_tls,
-    }));
+    let running = BridgeAdmin { node: node.clone(), problems, started: Instant::now(), serves_tls };
+    admin.set_running(Arc::new(running));
     let mut audit = AuditLog::start(config, &node.metrics.otlp_export)?;
     // Run the servers as separate tasks, so that nothing delays accepting. They listen from the
     // start, so joining nodes and agents wait for a leader instead of a port.
@@ -303,18 +298,14 @@ async fn become_voter(config: &Config, prepared: &PreparedNode, node: &Node) -> 
             bootstrap(config, node, issuer).await?;
         }
         let stored = node.store.read().federation().map(|stored| stored.issuer.clone());
-        start::persist_bootstrap(
-            config,
-            prepared,
-            &stored.context("the federation was just made")?,
-        )?;
+        let stored = stored.context("the federation was just made")?;
+        start::persist_bootstrap(config, prepared, &stored)?;
     }
     let member = MemberId::new(own).context("a member id of zero")?;
     let mut status = node.raft.status();
     while status.borrow_and_update().role == RaftRole::Learner {
-        if let Err(error) =
-            node.forwarder.change_membership(MembershipChange::Promote(vec![member])).await
-        {
+        let promotion = MembershipChange::Promote(vec![member]);
+        if let Err(error) = node.forwarder.change_membership(promotion).await {
             tracing::debug!(%error, "not promoted yet");
         }
         tokio::time::sleep(limits::RAFT_LEADER_RETRY_DELAY).await;
@@ -334,12 +325,8 @@ async fn bootstrap(
     }
     node.raft.propose(command.encode().into()).await?;
     let member = Member { raft_id: 1, name: config.id.clone(), address: config.member_address() };
-    let command = Command {
-        now: now(),
-        actor: node.actor(),
-        reason: None,
-        action: Action::PutMember(member),
-    };
+    let action = Action::PutMember(member);
+    let command = Command { now: now(), actor: node.actor(), reason: None, action };
     node.raft.propose(command.encode().into()).await?;
     if config.given_token_file.is_some() {
         return Ok(());

@@ -104,12 +104,11 @@ impl Services {
         let store = node.store.clone();
         let is_removed: server::IsRemoved = Arc::new(move |id| store.read().is_retired(id.get()));
         let join = JoinService { node: node.clone() };
+        let join = JoinServer::new(join).max_decoding_message_size(limits::REST_BODY_BYTES_MAX);
         let control = ControlService { node: node.clone(), subscribers: subscribers.clone() };
         let peers = MembersService { node: node.clone(), subscribers: subscribers.clone() };
         Routes::new(server::RaftService::server(node.raft.clone(), identify, is_removed))
-            .add_service(
-                JoinServer::new(join).max_decoding_message_size(limits::REST_BODY_BYTES_MAX),
-            )
+            .add_service(join)
             .add_service(
                 ControlServer::new(control)
                     .max_decoding_message_size(max)

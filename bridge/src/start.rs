@@ -213,12 +213,8 @@ pub(crate) fn bootstrap_command(
         admin_token_hash: admin.hash(),
         format: Format::CURRENT,
     };
-    let command = Command {
-        now,
-        actor: format!("member:{}", config.id),
-        reason: None,
-        action: Action::Bootstrap(bootstrap),
-    };
+    let actor = format!("member:{}", config.id);
+    let command = Command { now, actor, reason: None, action: Action::Bootstrap(bootstrap) };
     Ok((command, admin))
 }
 

@@ -107,10 +107,8 @@ impl StateMachine for StoreWriter {
             }
             Err(error @ CommandDecodeError::Newer(_)) => return Err(error.into()),
             Err(error @ (CommandDecodeError::Empty | CommandDecodeError::Body(_))) => {
-                CommandOutcome::Refused(Box::new(Problem::new(
-                    Code::Internal,
-                    Chain(&error).to_string(),
-                )))
+                let problem = Problem::new(Code::Internal, Chain(&error).to_string());
+                CommandOutcome::Refused(Box::new(problem))
             }
         };
         Ok(serde_json::to_vec(&outcome).expect("an outcome has text keys only"))

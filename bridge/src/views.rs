@@ -140,11 +140,8 @@ impl Views {
             }
             ViewQuery::Cluster(name, query) => {
                 let fingerprint = trust::anchor_fingerprint(&state, name);
-                let request = ClusterPageQuery {
-                    name,
-                    anchor_fingerprint: fingerprint.as_deref(),
-                    over: query.over,
-                };
+                let anchor_fingerprint = fingerprint.as_deref();
+                let request = ClusterPageQuery { name, anchor_fingerprint, over: query.over };
                 ViewResponse::Cluster(Box::new(picture.cluster_page(&state, request)?))
             }
             ViewQuery::Topology(query) => {

@@ -139,24 +139,19 @@ fn load_as_node_user(config_path: &Path) -> anyhow::Result<Config> {
 }
 
 fn summary(restored: &RecoveryResult) -> String {
-    let RecoveryResult {
-        member,
-        last_revision: kept,
-        removed_members: lost,
-        old_log: aside,
-        finishes_upgrade,
-    } = restored;
+    let RecoveryResult { member, last_revision, removed_members, old_log, finishes_upgrade } =
+        restored;
     let mut text = format!(
-        "{} is the only control plane node, with all changes up to revision {kept}\n",
+        "{} is the only control plane node, with all changes up to revision {last_revision}\n",
         member.name
     );
-    let lost: Vec<&str> =
-        lost.iter().filter(|name| **name != member.name).map(|name| name.as_str()).collect();
+    let others = removed_members.iter().filter(|name| **name != member.name);
+    let lost: Vec<&str> = others.map(|name| name.as_str()).collect();
     if !lost.is_empty() {
         text += &format!("removed nodes: {}\n", lost.join(", "));
     }
-    if let Some(aside) = aside {
-        text += &format!("previous Raft log: {}\n", aside.display());
+    if let Some(old_log) = old_log {
+        text += &format!("previous Raft log: {}\n", old_log.display());
     }
     if *finishes_upgrade {
         text += &format!("{NO_DOWNGRADE_WARNING}\n");

@@ -223,11 +223,8 @@ impl Document {
     pub fn into_resource(self) -> Result<Resource, Error> {
         let kind: Kind = self.kind.parse()?;
         if !kind.api_versions().contains(&&*self.api_version) {
-            return Err(Error::ApiVersion {
-                kind,
-                found: self.api_version,
-                expected: kind.api_version(),
-            });
+            let expected = kind.api_version();
+            return Err(Error::ApiVersion { kind, found: self.api_version, expected });
         }
         let subject = self.subject();
         let to_error =

@@ -269,11 +269,8 @@ fn add_references<'a>(
     rules: impl Iterator<Item = (&'a [BackendRef], &'a [HttpFilter])> + Clone,
 ) {
     for (at, parent) in parents.iter().enumerate() {
-        found.add_service(
-            format!("spec.parentRefs[{at}]"),
-            parent.namespace.as_ref(),
-            &parent.name,
-        );
+        let field = format!("spec.parentRefs[{at}]");
+        found.add_service(field, parent.namespace.as_ref(), &parent.name);
     }
     let backends = rules.clone().enumerate().flat_map(|(rule, (backends, _))| {
         let field = move |at| format!("spec.rules[{rule}].backendRefs[{at}]");

@@ -325,9 +325,8 @@ pub fn check_window(over: Duration) -> Result<Duration, Problem> {
     let text = format!("`over` is {}", duration::format(over));
     let min = duration::format(*bounds.start());
     let max = duration::format(*bounds.end());
-    Err(Problem::new(Code::BadQuery, text)
-        .with_field("over")
-        .with_expected(format!("{min} to {max}")))
+    let expected = format!("{min} to {max}");
+    Err(Problem::new(Code::BadQuery, text).with_field("over").with_expected(expected))
 }
 
 /// Traffic from one cluster to one service in one destination cluster.

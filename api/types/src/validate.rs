@@ -13,7 +13,6 @@ pub struct FieldError {
     pub reason: String,
 }
 
-/// Fails a validation.
 pub(crate) fn invalid(
     field: impl Into<String>,
     reason: impl Into<String>,

@@ -297,11 +297,8 @@ pub async fn redeem(
     .await?;
     let member = credentials.member.take();
     let domain = token.cluster.as_ref().map_or_else(bridge_trust_domain, trust_domain);
-    let contacts = PeerAddresses {
-        cluster: token.cluster.clone(),
-        bridges: token.bridges.clone(),
-        agent: None,
-    };
+    let bridges = token.bridges.clone();
+    let contacts = PeerAddresses { cluster: token.cluster.clone(), bridges, agent: None };
     let enrolled = build_enrolled(request, credentials, contacts)?;
     let is_ours = enrolled.svid.id().trust_domain() == domain
         && enrolled.svid.id().as_component().is_some_and(|(role, _)| role == token.role.role());

@@ -40,12 +40,8 @@ impl DeltaCursor {
     /// Starts from the entries that the subscriber reports having.
     pub fn new(reader: Format, revision: Revision, have: Vec<EntryName>) -> Self {
         let hashes = have.into_iter().map(|entry| (entry.name, entry.hash)).collect();
-        Self {
-            reader_format: reader,
-            revision,
-            baseline: DeltaBaseline::Reported(hashes),
-            ..Self::default()
-        }
+        let baseline = DeltaBaseline::Reported(hashes);
+        Self { reader_format: reader, revision, baseline, ..Self::default() }
     }
 
     /// Returns the parts of the delta that brings the subscriber to `published`, or none if it is

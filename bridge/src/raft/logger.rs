@@ -14,15 +14,12 @@ impl Drain for ToTracing {
     type Err = Never;
 
     fn log(&self, record: &Record<'_>, values: &OwnedKVList) -> Result<(), Never> {
+        let detail = || format_record(record, values);
         match record.level() {
-            Level::Critical | Level::Error => {
-                tracing::error!(detail = format_record(record, values), "raft")
-            }
-            Level::Warning => tracing::warn!(detail = format_record(record, values), "raft"),
-            Level::Info => tracing::debug!(detail = format_record(record, values), "raft"),
-            Level::Debug | Level::Trace => {
-                tracing::trace!(detail = format_record(record, values), "raft")
-            }
+            Level::Critical | Level::Error => tracing::error!(detail = detail(), "raft"),
+            Level::Warning => tracing::warn!(detail = detail(), "raft"),
+            Level::Info => tracing::debug!(detail = detail(), "raft"),
+            Level::Debug | Level::Trace => tracing::trace!(detail = detail(), "raft"),
         }
         Ok(())
     }

@@ -321,11 +321,8 @@ impl Replica {
 
     fn persist(&mut self, output: &ReadyBatch) -> Result<(), FatalError> {
         let Some(hard_state) = output.hard_state.clone() else { return Ok(()) };
-        let mut batch = LogBatch {
-            entries: output.entries.clone(),
-            hard_state: Some(hard_state),
-            ..LogBatch::default()
-        };
+        let entries = output.entries.clone();
+        let mut batch = LogBatch { entries, hard_state: Some(hard_state), ..LogBatch::default() };
         let Some(info) = &output.snapshot else {
             return Ok(self.log.append(self.disk.as_mut(), batch)?);
         };

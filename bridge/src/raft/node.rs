@@ -180,9 +180,8 @@ impl RaftNode {
             return Err(self.not_leader().into());
         }
         // raft would silently replace the proposal with an empty entry.
-        if self.raw.raft.has_pending_conf()
-            || !self.membership.conf_state.voters_outgoing.is_empty()
-        {
+        let is_joint = !self.membership.conf_state.voters_outgoing.is_empty();
+        if self.raw.raft.has_pending_conf() || is_joint {
             return Err(MembershipError::ChangePending);
         }
         let mut proposal = ConfChangeV2::default();
@@ -409,11 +408,8 @@ impl RaftNode {
                 // one means data loss. raft would panic.
                 let last = self.raw.raft.raft_log.last_index();
                 if current && message.commit > last {
-                    return Err(StepError::DataLost {
-                        member: self.member,
-                        known: message.commit,
-                        last,
-                    });
+                    let known = message.commit;
+                    return Err(StepError::DataLost { member: self.member, known, last });
                 }
                 Ok(())
             }
@@ -455,11 +451,8 @@ impl RaftNode {
         // Members join as learners, so a voter without data is one that lost it.
         let conf_state = metadata.get_conf_state();
         if self.is_uninitialized() && conf_state.voters.contains(&self.member.get()) {
-            return Err(StepError::DataLost {
-                member: self.member,
-                known: position.index,
-                last: self.raw.raft.raft_log.last_index(),
-            });
+            let last = self.raw.raft.raft_log.last_index();
+            return Err(StepError::DataLost { member: self.member, known: position.index, last });
         }
         Ok(())
     }
@@ -493,10 +486,8 @@ impl std::fmt::Debug for RaftNode {
 
 impl RequestId {
     fn to_bytes(self) -> Vec<u8> {
-        [self.member, self.boot_count, self.counter]
-            .iter()
-            .flat_map(|part| part.to_le_bytes())
-            .collect()
+        let parts = [self.member, self.boot_count, self.counter];
+        parts.iter().flat_map(|part| part.to_le_bytes()).collect()
     }
 
     fn from_bytes(bytes: &[u8]) -> Option<RequestId> {

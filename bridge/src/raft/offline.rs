@@ -6,9 +6,8 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use super::disk::{self, Disk};
-use super::log;
 use super::node::{Committed, CommittedKind, committed_entry};
-use super::snapshot;
+use super::{log, snapshot};
 
 /// The oldest snapshot that the log continues from, and the later commands with their indexes.
 #[derive(Debug)]

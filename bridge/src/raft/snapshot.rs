@@ -93,10 +93,8 @@ impl RaftSnapshot {
         let body_length = field(24) as usize;
         let length = HEADER_BYTES + body_length + body_length.div_ceil(BLOCK_BYTES) * CRC;
         if file.len() != length {
-            return Err(damage(
-                file.len().min(length),
-                "the file length does not match its header",
-            ));
+            let offset = file.len().min(length);
+            return Err(damage(offset, "the file length does not match its header"));
         }
         let mut body = Vec::with_capacity(body_length);
         let mut offset = HEADER_BYTES;
@@ -118,11 +116,8 @@ impl RaftSnapshot {
             return Err(unreadable);
         };
         let state = body.split_off(state_at);
-        Ok(RaftSnapshot {
-            position: LogPosition { index: field(8), term: field(16) },
-            conf_state,
-            state,
-        })
+        let position = LogPosition { index: field(8), term: field(16) };
+        Ok(RaftSnapshot { position, conf_state, state })
     }
 }
 
@@ -146,11 +141,8 @@ pub(super) fn load(disk: &dyn Disk, position: LogPosition) -> Result<RaftSnapsho
         Error::Damaged { path: path.clone(), offset, what }
     })?;
     if snapshot.position != position {
-        return Err(Error::Damaged {
-            path,
-            offset: 8,
-            what: "its position does not match the file name",
-        });
+        let what = "its position does not match the file name";
+        return Err(Error::Damaged { path, offset: 8, what });
     }
     Ok(snapshot)
 }

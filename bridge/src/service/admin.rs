@@ -101,12 +101,10 @@ impl AdminApi for AdminService {
         let member = member.and_then(|known| MemberId::new(known.raft_id));
         let member = member.ok_or_else(|| Problem::new(Code::NotFound, name.to_string()))?;
         if name == self.node.id {
-            return Err(Problem::new(
-                Code::InUse,
-                format!("{name} is the node that received this request"),
-            )
-            .with_subject(format!("member {name}"))
-            .with_hint("send it to another node with `--server`"));
+            let text = format!("{name} is the node that received this request");
+            return Err(Problem::new(Code::InUse, text)
+                .with_subject(format!("member {name}"))
+                .with_hint("send it to another node with `--server`"));
         }
         let mut staying = self.node.members.fetch_formats().await;
         staying.retain(|member| member.id != name);

@@ -25,10 +25,8 @@ pub(super) fn issue_certificate(
     let request = request.into_inner();
     let id = if request.role.is_empty() { caller } else { delegated_id(&caller, &request)? };
     if id.as_component().is_none() {
-        return Err(Problem::new(
-            Code::IdentityRefused,
-            format!("`{id}` is not a Rialto component"),
-        ));
+        let text = format!("`{id}` is not a Rialto component");
+        return Err(Problem::new(Code::IdentityRefused, text));
     }
     issue_credentials(node, &id, &request.certificate_request)
 }

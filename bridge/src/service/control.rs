@@ -533,9 +533,8 @@ impl Subscription {
             return;
         };
         let pushed = self.subscribers.traffic.push(gateway, document, Instant::now());
-        self.node
-            .metrics
-            .record_traffic_report(pushed.as_ref().map_or_else(PushError::label, |()| "kept"));
+        let result = pushed.as_ref().map_or_else(PushError::label, |()| "kept");
+        self.node.metrics.record_traffic_report(result);
         if let Err(refused) = pushed {
             let error: &dyn std::error::Error = &refused;
             tracing::debug!(%cluster, %id, error, "dropped a traffic report");

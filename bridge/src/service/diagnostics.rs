@@ -174,10 +174,9 @@ impl DiagnosticsService {
 }
 
 fn internal_status(state: &State, gathered: LivenessReports) -> InternalStatus {
-    let nodes = gathered
-        .members
-        .into_iter()
-        .filter_map(|report| Some((state.member(report.raft_id)?.name.clone(), report.own)));
+    let reports = gathered.members.into_iter();
+    let nodes =
+        reports.filter_map(|report| Some((state.member(report.raft_id)?.name.clone(), report.own)));
     let authorities = state.all_cas().filter_map(|(cluster, ca)| {
         let certificate = authority::trust_anchor(&trust::domain_of(cluster), ca.issuer).ok()?;
         let anchor = TrustAnchor::parse(&certificate).ok()?;

@@ -103,9 +103,8 @@ impl JoinService {
         self.node.commit(actor, Some(reason), Action::RedeemToken(redeem.clone())).await?;
         let hint = "join under another name; or, to replace that agent, stop it first and make a \
                     new token: this one is used up";
-        Err(Problem::new(Code::InUse, text)
-            .with_subject(format!("Cluster {cluster}"))
-            .with_hint(hint))
+        let subject = format!("Cluster {cluster}");
+        Err(Problem::new(Code::InUse, text).with_subject(subject).with_hint(hint))
     }
 
     /// Locks out the cluster's previous agent, whose certificate stays valid.

@@ -60,10 +60,8 @@ impl Members for MembersService {
     ) -> Result<Response<ExplainAnswer>, Status> {
         authenticate_member(&request)?;
         let relay = request.into_inner();
-        let cluster = relay
-            .cluster
-            .parse()
-            .map_err(|_| Status::invalid_argument("the request names no cluster"))?;
+        let no_cluster = |_| Status::invalid_argument("the request names no cluster");
+        let cluster = relay.cluster.parse().map_err(no_cluster)?;
         let gateway: Option<InstanceId> = relay.gateway.parse().ok();
         match self.subscribers.explain(&cluster, gateway.as_ref(), relay.request).await {
             Some(response) => Ok(Response::new(response)),

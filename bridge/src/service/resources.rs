@@ -95,11 +95,8 @@ impl ResourceApi for ResourceService {
             let state = self.node.store.copy();
             if state.cluster(&name).is_none() {
                 let domain = trust_domain(&name);
-                fresh_issuer = Some(self.node.authority.create_issuer(
-                    &domain,
-                    state.sealing_key_id(),
-                    now(),
-                )?);
+                let key_id = state.sealing_key_id();
+                fresh_issuer = Some(self.node.authority.create_issuer(&domain, key_id, now())?);
             }
         }
         let put = Put { resource, precondition, fresh_issuer };

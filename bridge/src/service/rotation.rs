@@ -8,10 +8,9 @@ use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rialto_core::rotation::RotationProgress;
-use rialto_core::state::State;
 use rialto_core::state::command::Action;
 use rialto_core::state::rotation::{DomainCas, Reseal, RotationAction};
-use rialto_core::state::trust;
+use rialto_core::state::{State, trust};
 use rialto_core::upgrade;
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::id::{ClusterName, Role, SpiffeId, TrustDomain};
@@ -105,11 +104,8 @@ impl RotationService {
             RotationStep::Request if requested.is_some() => None,
             RotationStep::Request => {
                 let key = Issuer::new_key().map_err(|error| internal_error(&error))?;
-                Some(RotationAction::Request(self.node.authority.seal(
-                    &domain,
-                    &key,
-                    state.sealing_key_id(),
-                )?))
+                let sealed = self.node.authority.seal(&domain, &key, state.sealing_key_id())?;
+                Some(RotationAction::Request(sealed))
             }
             RotationStep::Import => {
                 let requested = requested.ok_or_else(|| {

@@ -7,9 +7,8 @@ use rialto_types::id::Namespace;
 use rialto_types::object::Key;
 use rialto_wire::client::{RestClient, WriteOptions};
 
-use super::ApiOptions;
 use super::converge::WaitOptions;
-use super::documents;
+use super::{ApiOptions, documents};
 use crate::client::diff;
 use crate::failure::{CliError, Exit};
 use crate::limits;
@@ -77,10 +76,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
                 {
                     return Err(failure);
                 }
-                results.record_failure(
-                    failure.exit,
-                    &format!("{origin}: {key}: {}", failure.render()),
-                );
+                let text = format!("{origin}: {key}: {}", failure.render());
+                results.record_failure(failure.exit, &text);
             }
         }
     }

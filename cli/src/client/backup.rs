@@ -31,10 +31,8 @@ pub(crate) struct Arguments {
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let Arguments { file: place, keep, ca_from, api } = arguments;
     if keep.is_some() && !place.is_dir() {
-        return Err(CliError::usage(format!(
-            "`--keep` needs a directory; `{}` is not one",
-            place.display()
-        )));
+        let text = format!("`--keep` needs a directory; `{}` is not one", place.display());
+        return Err(CliError::usage(text));
     }
     let client = match ca_from {
         Some(admin) => api.connection.client_with_ca_from(admin).await?,

@@ -98,21 +98,13 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
 }
 
 fn render(key: &Key, described: &ObjectDetails, style: Style) -> Result<String, CliError> {
-    let ObjectDetails {
-        object,
-        related,
-        failing: failing_in,
-        requests,
-        links,
-        capacity,
-        rollout,
-        changes,
-    } = described;
+    let ObjectDetails { object, related, failing, requests, links, capacity, rollout, changes } =
+        described;
     let mut text = render_overview(key, object, style)?;
     match key.kind.category() {
         Category::Service => {
             text.push_str(&render_service(object, style));
-            text.push_str(&render_failing(failing_in, style));
+            text.push_str(&render_failing(failing, style));
             text.extend(requests.iter().map(|requests| requests.render(style)));
             text.push_str(&capacity::render(capacity, style));
             text.push_str(&render_related(related, style));

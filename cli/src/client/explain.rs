@@ -86,12 +86,11 @@ fn callee(text: &str) -> Result<ExplainTarget, String> {
         return Err(format!("`{protocol}` is neither `tcp` nor `udp`"));
     }
     let service = service.parse().map_err(|error: rialto_types::id::Error| error.to_string())?;
-    let port = port
-        .map(|port| match port.parse() {
-            Ok(0) | Err(_) => Err(format!("`{port}` is not a port, 1 to 65535")),
-            Ok(port) => Ok(port),
-        })
-        .transpose()?;
+    let parse_port = |port: &str| match port.parse() {
+        Ok(0) | Err(_) => Err(format!("`{port}` is not a port, 1 to 65535")),
+        Ok(port) => Ok(port),
+    };
+    let port = port.map(parse_port).transpose()?;
     Ok(ExplainTarget { service, port, udp })
 }
 

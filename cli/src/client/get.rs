@@ -6,8 +6,7 @@ use rialto_types::object::{Category, Document, Kind};
 use rialto_wire::client::RestClient;
 use rialto_wire::identity::now;
 
-use super::ApiOptions;
-use super::target;
+use super::{ApiOptions, target};
 use crate::failure::{CliError, Exit};
 use crate::print::{self, OutputFormat, Printer, TextTable};
 

@@ -5,8 +5,7 @@ use rialto_types::api::{History, HistoryEntry, ObjectChange};
 use rialto_types::id::Revision;
 use rialto_wire::client::RestClient;
 
-use super::ApiOptions;
-use super::diff;
+use super::{ApiOptions, diff};
 use crate::failure::{CliError, Exit};
 use crate::print::{self, Style, TextTable};
 

@@ -222,10 +222,8 @@ impl RotationDriver {
             }
             tokio::time::sleep(limits::ROTATION_POLL_INTERVAL).await;
             let force = is_late && self.options.force;
-            match self
-                .send(RotationRequest { force, ..self.request_for(RotationStep::Continue) })
-                .await
-            {
+            let request = RotationRequest { force, ..self.request_for(RotationStep::Continue) };
+            match self.send(request).await {
                 Ok(next) => status = next,
                 Err(Error::Refused(problem)) if problem.code.is_retryable() && !is_late => {}
                 Err(error) => return Err(error.into()),

@@ -8,11 +8,9 @@ use rialto_types::object::{Key, Kind};
 use rialto_types::rollout::{RolloutPlan, RolloutRequest};
 use rialto_types::route::{HeaderMatch, ValueMatchKind};
 
-use super::ApiOptions;
 use super::apply::{self, ChangeOptions};
-use super::converge;
-use super::explain;
 use super::rollout::RolloutOptions;
+use super::{ApiOptions, converge, explain};
 use crate::failure::{CliError, Exit};
 use crate::print::{self, OutputFormat};
 

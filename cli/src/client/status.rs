@@ -135,11 +135,8 @@ fn render_convergence(status: &FederationStatus, style: Style) -> String {
         format!("gateways and DNS proxies on revision {revision}: {serving} of {total}\n");
     for subscriber in behind {
         let mark = style.warning("!");
-        text.push_str(&format!(
-            "  {mark} {}  {}\n",
-            subscriber_name(subscriber),
-            lag_reason(subscriber)
-        ));
+        let name = subscriber_name(subscriber);
+        text.push_str(&format!("  {mark} {name}  {}\n", lag_reason(subscriber)));
     }
     text
 }

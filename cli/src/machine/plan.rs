@@ -96,10 +96,8 @@ pub(super) fn join(machine: &MachineState, addresses: &NodeAddresses, token: &st
     } else if machine.has_resolved {
         let port = addresses.dns_port;
         let text = format!("[Resolve]\nDNS=127.0.0.1:{port}\nDomains=~clusterset.local\n");
-        add(
-            write(RESOLVED_DROP_IN, text),
-            "resolves names of other clusters here, all others as before",
-        );
+        let why = "resolves names of other clusters here, all others as before";
+        add(write(RESOLVED_DROP_IN, text), why);
         add(PlanStep::Run("systemctl restart systemd-resolved".into()), "");
     } else if addresses.dns_port == 53 && !machine.resolv_conf.contains(NAMESERVER_LINE) {
         let text = format!("{NAMESERVER_LINE}\n{}", machine.resolv_conf);
@@ -121,10 +119,8 @@ pub(super) fn leave(machine: &MachineState) -> MachinePlan {
         add(PlanStep::Write { path: RESOLV_CONF, text, is_secret: false }, "names as before");
     }
     if machine.has_systemd {
-        add(
-            PlanStep::Try("systemctl disable --now rialto-node".into()),
-            "open connections end first",
-        );
+        let stop = PlanStep::Try("systemctl disable --now rialto-node".into());
+        add(stop, "open connections end first");
         if !machine.has_package {
             add(PlanStep::Remove(UNIT), "");
             add(PlanStep::Remove(PROGRAM), "");

@@ -26,10 +26,8 @@ pub(super) fn ensure_config(token_file: Option<&Path>) -> anyhow::Result<PathBuf
              `{CONFIG_FILE}`"
         );
     };
-    let addresses = NodeAddresses::detect(
-        &node_config::read_token(token_file)?,
-        node_config::can_bind_dns_port(),
-    )?;
+    let token = node_config::read_token(token_file)?;
+    let addresses = NodeAddresses::detect(&token, node_config::can_bind_dns_port())?;
     write_new(PATHS.registry, EMPTY_REGISTRY)?;
     write_new(CONFIG_FILE, &node_config::render(&addresses, &PATHS))?;
     print::note(&instructions(&addresses));

@@ -216,9 +216,8 @@ impl Kind {
 
     /// The kinds whose status lists problems: routes, exports and policies.
     pub fn with_problem_status() -> impl Iterator<Item = Kind> {
-        [Category::Route, Category::Export, Category::Policy]
-            .into_iter()
-            .flat_map(Kind::in_category)
+        let categories = [Category::Route, Category::Export, Category::Policy];
+        categories.into_iter().flat_map(Kind::in_category)
     }
 }
 

@@ -128,11 +128,8 @@ impl OutlierDetection {
             check_duration("spec.ejection.latency", latency, limits::EJECTION_TIME_MAX)?;
         }
         if let Some(sample) = self.sample {
-            check_requires(
-                "spec.ejection.sample",
-                "`successPercent` or `latency`",
-                self.uses_sampling(),
-            )?;
+            let required = "`successPercent` or `latency`";
+            check_requires("spec.ejection.sample", required, self.uses_sampling())?;
             check_number("spec.ejection.sample", sample, 1, max)?;
         }
         check_number("spec.ejection.maxPercent", self.max_percent, 0, 100)?;

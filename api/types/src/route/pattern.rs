@@ -62,9 +62,8 @@ impl Patterns {
 
     /// Whether `value` matches the query parameter condition at index `number`.
     pub fn matches_param(&self, number: usize, value: &[u8]) -> bool {
-        self.0
-            .as_ref()
-            .is_some_and(|compiled| is_match(compiled.query_params[number].as_ref(), value))
+        let compiled = self.0.as_ref();
+        compiled.is_some_and(|compiled| is_match(compiled.query_params[number].as_ref(), value))
     }
 }
 

@@ -36,9 +36,8 @@ impl TrafficHistoryQuery {
         let text = format!("`over` is {}", duration::format(self.over));
         let min = duration::format(*bounds.start());
         let max = duration::format(*bounds.end());
-        Err(Problem::new(Code::BadQuery, text)
-            .with_field("over")
-            .with_expected(format!("{min} to {max}")))
+        let expected = format!("{min} to {max}");
+        Err(Problem::new(Code::BadQuery, text).with_field("over").with_expected(expected))
     }
 }
 

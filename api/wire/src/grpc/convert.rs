@@ -65,11 +65,8 @@ impl Entry {
 impl super::Table {
     pub fn from_table(table: &local::LocalTable) -> Self {
         let bytes = serde_json::to_vec(table).expect("a table has text keys only");
-        Self {
-            position: Some(position(table)),
-            hash: sha256(&bytes).to_vec().into(),
-            bytes: bytes.into(),
-        }
+        let hash = sha256(&bytes).to_vec().into();
+        Self { position: Some(position(table)), hash, bytes: bytes.into() }
     }
 
     /// Checks the hash, then decodes.

@@ -4,9 +4,8 @@
 //! intermediates: CAs have path length 0, and other certificates in the chain are not used.
 
 use std::error::Error as StdError;
-use std::fmt;
-use std::io;
 use std::time::Duration;
+use std::{fmt, io};
 
 use crate::limits;
 use rialto_types::id::{self, SpiffeId, Timestamp, TrustDomain};

@@ -98,10 +98,8 @@ impl OtlpTransport {
                 }
             }
         }
-        client
-            .ready()
-            .await
-            .map_err(|error| ExportFailure::unreachable(Chain(&error).to_string()))?;
+        let ready = client.ready().await;
+        ready.map_err(|error| ExportFailure::unreachable(Chain(&error).to_string()))?;
         let path = PathAndQuery::from_static(signal.method);
         match client.unary(request, path, ProstCodec::default()).await {
             Ok(response) => Ok(response.into_inner()),

@@ -130,30 +130,22 @@ fn kind_routes(routes: &mut ApiRoutes, kind: Kind) {
 }
 
 fn action_routes(routes: &mut ApiRoutes) {
-    routes.add(
-        admin::create_token,
-        write_op(Method::POST, "/api/v1/jointokens", "createJoinToken")
-            .summary("Issues a one-use join token.")
-            .body(BodySchema::of::<JoinTokenRequest>())
-            .response::<JoinTokenIssued>(201),
-    );
-    routes.add(
-        traffic::cluster_action,
-        write_op(Method::POST, "/api/v1/clusters/{name}", "drainCluster")
-            .summary(
-                "`NAME:drain` moves a cluster's traffic elsewhere, `NAME:undrain` brings it back.",
-            )
-            .response::<DrainResult>(200),
-    );
+    let operation = write_op(Method::POST, "/api/v1/jointokens", "createJoinToken")
+        .summary("Issues a one-use join token.")
+        .body(BodySchema::of::<JoinTokenRequest>())
+        .response::<JoinTokenIssued>(201);
+    routes.add(admin::create_token, operation);
+    let operation = write_op(Method::POST, "/api/v1/clusters/{name}", "drainCluster")
+        .summary("`NAME:drain` moves a cluster's traffic elsewhere, `NAME:undrain` brings it back.")
+        .response::<DrainResult>(200);
+    routes.add(traffic::cluster_action, operation);
     let service = "/api/v1/namespaces/{namespace}/services/{name}";
-    routes.add(
-        traffic::service_action,
-        write_op(Method::POST, service, "shiftService")
-            .summary("`NAME:shift` divides a service's traffic between backends by weight.")
-            .body(BodySchema::of::<ShiftRequest>())
-            .response::<ShiftResult>(200)
-            .response::<ShiftResult>(201),
-    );
+    let operation = write_op(Method::POST, service, "shiftService")
+        .summary("`NAME:shift` divides a service's traffic between backends by weight.")
+        .body(BodySchema::of::<ShiftRequest>())
+        .response::<ShiftResult>(200)
+        .response::<ShiftResult>(201);
+    routes.add(traffic::service_action, operation);
     // The same handler serves this action, which has another request and response.
     routes.document.add(
         write_op(Method::POST, &format!("{service}:unshift"), "unshiftService")
@@ -161,255 +153,187 @@ fn action_routes(routes: &mut ApiRoutes) {
             .body(BodySchema::of::<UnshiftRequest>())
             .response::<UnshiftResult>(200),
     );
-    routes.add(
-        objects::revision_action,
-        write_op(Method::POST, "/api/v1/revisions/{name}", "revertRevision")
-            .summary(
-                "`REVISION:revert` creates a revision with every object as it was then; \
+    let operation = write_op(Method::POST, "/api/v1/revisions/{name}", "revertRevision")
+        .summary(
+            "`REVISION:revert` creates a revision with every object as it was then; \
                  `REVISION:undo` reverts only the changes of that revision.",
-            )
-            .response::<RevertResult>(200),
-    );
-    routes.add(
-        objects::history,
-        read_op("/api/v1/history", "getHistory")
-            .summary("Lists changes, newest first.")
-            .query::<HistoryQuery>()
-            .response::<History>(200),
-    );
+        )
+        .response::<RevertResult>(200);
+    routes.add(objects::revision_action, operation);
+    let operation = read_op("/api/v1/history", "getHistory")
+        .summary("Lists changes, newest first.")
+        .query::<HistoryQuery>()
+        .response::<History>(200);
+    routes.add(objects::history, operation);
 }
 
 fn status_routes(routes: &mut ApiRoutes) {
-    routes.add(
-        status::status,
-        read_op("/api/v1/status", "getStatus")
-            .summary("The state of the whole federation.")
-            .response::<FederationStatus>(200),
-    );
-    routes.add(
-        status::convergence,
-        read_op("/api/v1/convergence", "getConvergence")
-            .summary("Shows which components serve a revision.")
-            .query::<ConvergenceQuery>()
-            .response::<Convergence>(200),
-    );
-    routes.add(
-        status::explain,
-        ApiOperation::new(Method::POST, "/api/v1/explain", "explainRequest")
-            .summary("Explains how a hypothetical request would be routed.")
-            .body(BodySchema::of::<ExplainRequest>())
-            .response::<Explanation>(200),
-    );
-    routes.add(
-        status::traffic,
-        read_op("/api/v1/traffic", "getTraffic")
-            .summary(
-                "Current traffic: rates, errors, latencies, and the gateways that did not report.",
-            )
-            .query::<TrafficQuery>()
-            .response::<TrafficSummary>(200),
-    );
-    routes.add(
-        status::traffic_history,
-        read_op("/api/v1/traffic/past", "getPastTraffic")
-            .summary("Traffic of the last hours or weeks, from Prometheus.")
-            .query::<TrafficHistoryQuery>()
-            .response::<TrafficHistory>(200),
-    );
+    let operation = read_op("/api/v1/status", "getStatus")
+        .summary("The state of the whole federation.")
+        .response::<FederationStatus>(200);
+    routes.add(status::status, operation);
+    let operation = read_op("/api/v1/convergence", "getConvergence")
+        .summary("Shows which components serve a revision.")
+        .query::<ConvergenceQuery>()
+        .response::<Convergence>(200);
+    routes.add(status::convergence, operation);
+    let operation = ApiOperation::new(Method::POST, "/api/v1/explain", "explainRequest")
+        .summary("Explains how a hypothetical request would be routed.")
+        .body(BodySchema::of::<ExplainRequest>())
+        .response::<Explanation>(200);
+    routes.add(status::explain, operation);
+    let operation = read_op("/api/v1/traffic", "getTraffic")
+        .summary("Current traffic: rates, errors, latencies, and the gateways that did not report.")
+        .query::<TrafficQuery>()
+        .response::<TrafficSummary>(200);
+    routes.add(status::traffic, operation);
+    let operation = read_op("/api/v1/traffic/past", "getPastTraffic")
+        .summary("Traffic of the last hours or weeks, from Prometheus.")
+        .query::<TrafficHistoryQuery>()
+        .response::<TrafficHistory>(200);
+    routes.add(status::traffic_history, operation);
 }
 
 fn rollout_routes(routes: &mut ApiRoutes) {
-    routes.add(
-        rollouts::list,
-        read_op("/api/v1/rollouts", "listRollouts")
-            .summary("Lists rollouts with their progress, and why each is waiting or has ended.")
-            .response::<Rollouts>(200),
-    );
+    let operation = read_op("/api/v1/rollouts", "listRollouts")
+        .summary("Lists rollouts with their progress, and why each is waiting or has ended.")
+        .response::<Rollouts>(200);
+    routes.add(rollouts::list, operation);
     let one = "/api/v1/namespaces/{namespace}/rollouts/{name}";
-    routes.add(
-        rollouts::begin,
-        write_op(Method::PUT, one, "beginRollout")
-            .summary("Starts moving a service's traffic to a backend, step by step.")
-            .body(BodySchema::of::<RolloutRequest>())
-            .response::<WriteResponse>(200)
-            .response::<WriteResponse>(201),
-    );
-    routes.add(
-        rollouts::control,
-        write_op(Method::POST, one, "steerRollout")
-            .summary(
-                "`NAME:pause` and `NAME:resume` control a rollout; `NAME:stop` ends it with the \
+    let operation = write_op(Method::PUT, one, "beginRollout")
+        .summary("Starts moving a service's traffic to a backend, step by step.")
+        .body(BodySchema::of::<RolloutRequest>())
+        .response::<WriteResponse>(200)
+        .response::<WriteResponse>(201);
+    routes.add(rollouts::begin, operation);
+    let operation = write_op(Method::POST, one, "steerRollout")
+        .summary(
+            "`NAME:pause` and `NAME:resume` control a rollout; `NAME:stop` ends it with the \
                  original weights, and `NAME:keep` with the current ones.",
-            )
-            .response::<WriteResponse>(200),
-    );
+        )
+        .response::<WriteResponse>(200);
+    routes.add(rollouts::control, operation);
 }
 
 fn fault_routes(routes: &mut ApiRoutes) {
     let path = "/api/v1/namespaces/{namespace}/faults/{name}";
-    routes.add(
-        traffic::start_fault,
-        write_op(Method::PUT, path, "startFault")
-            .summary("Injects errors or delays into a share of a service's calls.")
-            .body(BodySchema::of::<FaultRequest>())
-            .response::<FaultsChanged>(200),
-    );
-    routes.add(
-        traffic::stop_faults,
-        write_op(Method::DELETE, path, "stopFaults")
-            .summary("Stops fault injection for a service.")
-            .response::<FaultsChanged>(200),
-    );
+    let operation = write_op(Method::PUT, path, "startFault")
+        .summary("Injects errors or delays into a share of a service's calls.")
+        .body(BodySchema::of::<FaultRequest>())
+        .response::<FaultsChanged>(200);
+    routes.add(traffic::start_fault, operation);
+    let operation = write_op(Method::DELETE, path, "stopFaults")
+        .summary("Stops fault injection for a service.")
+        .response::<FaultsChanged>(200);
+    routes.add(traffic::stop_faults, operation);
 }
 
 fn admin_routes(routes: &mut ApiRoutes) {
-    routes.add(
-        admin::remove_member,
-        write_op(Method::DELETE, "/api/v1/members/{name}", "removeMember")
-            .summary("Permanently removes a control plane node and frees its name.")
-            .response::<MemberRemoved>(200),
-    );
-    routes.add(
-        admin::upgrade_status,
-        read_op("/api/v1/upgrade", "getUpgrade")
-            .summary(
-                "Shows whether a downgrade is still possible, and the format that each node reads.",
-            )
-            .response::<Upgrade>(200),
-    );
-    routes.add(
-        admin::finish_upgrade,
-        write_op(Method::POST, "/api/v1/upgrade/finish", "finishUpgrade")
-            .summary(
-                "Lets the nodes store this release's format, which makes a downgrade impossible.",
-            )
-            .response::<Upgrade>(200),
-    );
-    routes.add(
-        admin::replace_token,
-        write_op(Method::POST, "/api/v1/administrator/token", "replaceToken")
-            .summary("Replaces the administrator's token, which ends the old one and all sessions.")
-            .body(BodySchema::of::<TokenReplacement>())
-            .response::<TokenReplaced>(200),
-    );
-    routes.add(
-        admin::backup,
-        ApiOperation::new(Method::POST, "/api/v1/backup", "takeBackup")
-            .summary("Returns the control plane's full state, including keys. Requires a token.")
-            .response::<Backup>(200),
-    );
+    let operation = write_op(Method::DELETE, "/api/v1/members/{name}", "removeMember")
+        .summary("Permanently removes a control plane node and frees its name.")
+        .response::<MemberRemoved>(200);
+    routes.add(admin::remove_member, operation);
+    let operation = read_op("/api/v1/upgrade", "getUpgrade")
+        .summary(
+            "Shows whether a downgrade is still possible, and the format that each node reads.",
+        )
+        .response::<Upgrade>(200);
+    routes.add(admin::upgrade_status, operation);
+    let operation = write_op(Method::POST, "/api/v1/upgrade/finish", "finishUpgrade")
+        .summary("Lets the nodes store this release's format, which makes a downgrade impossible.")
+        .response::<Upgrade>(200);
+    routes.add(admin::finish_upgrade, operation);
+    let operation = write_op(Method::POST, "/api/v1/administrator/token", "replaceToken")
+        .summary("Replaces the administrator's token, which ends the old one and all sessions.")
+        .body(BodySchema::of::<TokenReplacement>())
+        .response::<TokenReplaced>(200);
+    routes.add(admin::replace_token, operation);
+    let operation = ApiOperation::new(Method::POST, "/api/v1/backup", "takeBackup")
+        .summary("Returns the control plane's full state, including keys. Requires a token.")
+        .response::<Backup>(200);
+    routes.add(admin::backup, operation);
 }
 
 fn operation_routes(routes: &mut ApiRoutes) {
-    routes.add(
-        status::check,
-        read_op("/api/v1/check", "check")
-            .summary("Lists problems and their fixes.")
-            .response::<CheckReport>(200),
-    );
-    routes.add(
-        rotation::rotate_ca,
-        write_op(Method::POST, "/api/v1/rotations", "rotateCa")
-            .summary("Advances a CA rotation by one step.")
-            .body(BodySchema::of::<RotationRequest>())
-            .response::<RotationStatus>(200),
-    );
-    routes.add(
-        rotation::replace_seal_key,
-        write_op(Method::POST, "/api/v1/sealing-key", "replaceSealingKey")
-            .summary("Seals the keys of all CAs with a new key; sessions of the web UI end.")
-            .response::<SealKeyReplaced>(200),
-    );
+    let operation = read_op("/api/v1/check", "check")
+        .summary("Lists problems and their fixes.")
+        .response::<CheckReport>(200);
+    routes.add(status::check, operation);
+    let operation = write_op(Method::POST, "/api/v1/rotations", "rotateCa")
+        .summary("Advances a CA rotation by one step.")
+        .body(BodySchema::of::<RotationRequest>())
+        .response::<RotationStatus>(200);
+    routes.add(rotation::rotate_ca, operation);
+    let operation = write_op(Method::POST, "/api/v1/sealing-key", "replaceSealingKey")
+        .summary("Seals the keys of all CAs with a new key; sessions of the web UI end.")
+        .response::<SealKeyReplaced>(200);
+    routes.add(rotation::replace_seal_key, operation);
 }
 
 fn session_routes(routes: &mut ApiRoutes) {
     let path = "/api/v1/session";
-    routes.add(
-        session::sign_in,
-        ApiOperation::new(Method::POST, path, "signIn")
-            .summary("Signs a browser in; the session is a cookie.")
-            .public()
-            .body(BodySchema::of::<SignIn>())
-            .response::<BrowserSession>(200),
-    );
-    routes.add(
-        session::get,
-        read_op(path, "getSession")
-            .summary("Returns the cookie's session.")
-            .response::<BrowserSession>(200),
-    );
-    routes.add(
-        session::sign_out,
-        ApiOperation::new(Method::DELETE, path, "signOut")
-            .summary("Ends the session on every node.")
-            .empty_response(204),
-    );
-    routes.add(
-        session::create_code,
-        ApiOperation::new(Method::POST, "/api/v1/session/codes", "createSignInCode")
-            .summary("Creates a one-use code to sign a browser in. Requires a token.")
-            .response::<SignInCode>(201),
-    );
+    let operation = ApiOperation::new(Method::POST, path, "signIn")
+        .summary("Signs a browser in; the session is a cookie.")
+        .public()
+        .body(BodySchema::of::<SignIn>())
+        .response::<BrowserSession>(200);
+    routes.add(session::sign_in, operation);
+    let operation = read_op(path, "getSession")
+        .summary("Returns the cookie's session.")
+        .response::<BrowserSession>(200);
+    routes.add(session::get, operation);
+    let operation = ApiOperation::new(Method::DELETE, path, "signOut")
+        .summary("Ends the session on every node.")
+        .empty_response(204);
+    routes.add(session::sign_out, operation);
+    let operation = ApiOperation::new(Method::POST, "/api/v1/session/codes", "createSignInCode")
+        .summary("Creates a one-use code to sign a browser in. Requires a token.")
+        .response::<SignInCode>(201);
+    routes.add(session::create_code, operation);
 }
 
 fn view_routes(routes: &mut ApiRoutes) {
-    routes.add(
-        views::overview,
-        read_op("/api/v1/views/overview", "viewOverview")
-            .summary("Overall health, and current problems with their age.")
-            .query::<overview::OverviewQuery>()
-            .response::<Overview>(200),
-    );
-    routes.add(
-        views::services,
-        read_op("/api/v1/views/services", "viewServices")
-            .summary("Services with their health, searched and sorted.")
-            .query::<services::ServicesQuery>()
-            .response::<ServicesView>(200),
-    );
-    routes.add(
-        views::service,
-        read_op("/api/v1/views/namespaces/{namespace}/services/{name}", "viewService")
-            .summary("One service: its clusters, its traffic and its allowed callers.")
-            .query::<service::ServicePageQuery>()
-            .response::<ServicePage>(200),
-    );
-    routes.add(
-        views::clusters,
-        read_op("/api/v1/views/clusters", "viewClusters")
-            .summary("Clusters with their agents and gateways.")
-            .query::<clusters::ClustersQuery>()
-            .response::<Clusters>(200),
-    );
-    routes.add(
-        views::cluster,
-        read_op("/api/v1/views/clusters/{name}", "viewCluster")
-            .summary("One cluster in detail.")
-            .query::<clusters::ClustersQuery>()
-            .response::<ClusterPage>(200),
-    );
-    routes.add(
-        views::topology,
-        read_op("/api/v1/views/topology", "viewTopology")
-            .summary("Clusters, their contents, and the calls between them.")
-            .query::<topology::TopologyQuery>()
-            .response::<Topology>(200),
-    );
-    routes.add(
-        views::changes,
-        read_op("/api/v1/views/changes", "viewChanges")
-            .summary("The history with diffs, newest first.")
-            .query::<changes::ChangesQuery>()
-            .response::<ChangesView>(200),
-    );
-    routes.add(
-        live::subscribe,
-        read_op("/api/v1/live", "followViews")
-            .summary(
-                "Several views as server-sent events: `view` with `{view, data}` at once and at \
+    let operation = read_op("/api/v1/views/overview", "viewOverview")
+        .summary("Overall health, and current problems with their age.")
+        .query::<overview::OverviewQuery>()
+        .response::<Overview>(200);
+    routes.add(views::overview, operation);
+    let operation = read_op("/api/v1/views/services", "viewServices")
+        .summary("Services with their health, searched and sorted.")
+        .query::<services::ServicesQuery>()
+        .response::<ServicesView>(200);
+    routes.add(views::services, operation);
+    let operation = read_op("/api/v1/views/namespaces/{namespace}/services/{name}", "viewService")
+        .summary("One service: its clusters, its traffic and its allowed callers.")
+        .query::<service::ServicePageQuery>()
+        .response::<ServicePage>(200);
+    routes.add(views::service, operation);
+    let operation = read_op("/api/v1/views/clusters", "viewClusters")
+        .summary("Clusters with their agents and gateways.")
+        .query::<clusters::ClustersQuery>()
+        .response::<Clusters>(200);
+    routes.add(views::clusters, operation);
+    let operation = read_op("/api/v1/views/clusters/{name}", "viewCluster")
+        .summary("One cluster in detail.")
+        .query::<clusters::ClustersQuery>()
+        .response::<ClusterPage>(200);
+    routes.add(views::cluster, operation);
+    let operation = read_op("/api/v1/views/topology", "viewTopology")
+        .summary("Clusters, their contents, and the calls between them.")
+        .query::<topology::TopologyQuery>()
+        .response::<Topology>(200);
+    routes.add(views::topology, operation);
+    let operation = read_op("/api/v1/views/changes", "viewChanges")
+        .summary("The history with diffs, newest first.")
+        .query::<changes::ChangesQuery>()
+        .response::<ChangesView>(200);
+    routes.add(views::changes, operation);
+    let operation = read_op("/api/v1/live", "followViews")
+        .summary(
+            "Several views as server-sent events: `view` with `{view, data}` at once and at \
                  every change, `problem` with `{view, problem}`.",
-            )
-            .query::<LiveQuery>()
-            .text_response(200, "text/event-stream"),
-    );
+        )
+        .query::<LiveQuery>()
+        .text_response(200, "text/event-stream");
+    routes.add(live::subscribe, operation);
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::limits;
 use axum::Router;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use rustls::ServerConfig;
@@ -139,13 +139,10 @@ impl RestConnection {
         }
         let Self { router, peer, authenticated, stop } = self;
         let mut builder = Builder::new(TokioExecutor::new());
-        builder
-            .http1()
-            .timer(hyper_util::rt::TokioTimer::new())
-            .header_read_timeout(limits::HTTP_HEAD_TIMEOUT);
+        builder.http1().timer(TokioTimer::new()).header_read_timeout(limits::HTTP_HEAD_TIMEOUT);
         builder
             .http2()
-            .timer(hyper_util::rt::TokioTimer::new())
+            .timer(TokioTimer::new())
             .keep_alive_interval(limits::HTTP_HEAD_TIMEOUT)
             .keep_alive_timeout(limits::HTTP_HEAD_TIMEOUT);
         let service =

@@ -23,7 +23,7 @@ use crate::grpc::control_client::ControlClient;
 use crate::grpc::subscriber_message::Message as ToBridge;
 use crate::grpc::{
     BridgeMessage, Delta, ExplainAnswer, Heartbeat, SnapshotRefused, SubscriberHello,
-    SubscriberMessage,
+    SubscriberMessage, status_to_problem,
 };
 use crate::heartbeat::{HeartbeatTick, HeartbeatTimer};
 
@@ -321,9 +321,7 @@ async fn open_stream(
         .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
     match client.subscribe(ReceiverStream::new(outgoing)).await {
         Ok(response) => Ok((sender, response.into_inner())),
-        Err(status) => {
-            Err(SubscriptionError::Refused(crate::grpc::status_to_problem(&status).into()))
-        }
+        Err(status) => Err(SubscriptionError::Refused(status_to_problem(&status).into())),
     }
 }
 

@@ -85,11 +85,8 @@ pub fn connect_local(path: PathBuf) -> Channel {
 }
 
 fn channel(addresses: Vec<String>, config: ClientConfig) -> Channel {
-    let dialer = Arc::new(Dialer {
-        addresses,
-        next: AtomicUsize::new(0),
-        connector: TlsConnector::from(Arc::new(config)),
-    });
+    let connector = TlsConnector::from(Arc::new(config));
+    let dialer = Arc::new(Dialer { addresses, next: AtomicUsize::new(0), connector });
     endpoint().connect_with_connector_lazy(service_fn(move |_| {
         let dialer = dialer.clone();
         async move { dialer.dial().await.map(TokioIo::new) }

@@ -7,10 +7,8 @@ use super::record::WalRecord;
 pub fn records(bytes: &[u8]) {
     let _ = frame::read(bytes, 0, 1);
     let written = frame::encode(1, bytes);
-    assert_eq!(
-        frame::read(&written, 0, 1),
-        FrameRead::Frame { payload: bytes, next: written.len() }
-    );
+    let expected = FrameRead::Frame { payload: bytes, next: written.len() };
+    assert_eq!(frame::read(&written, 0, 1), expected);
     let Some(records) = WalRecord::decode_all(bytes) else { return };
     let mut again = Vec::new();
     records.iter().for_each(|record| record.encode(&mut again));

@@ -116,10 +116,8 @@ impl Scan {
                 }
                 // A new segment is started only after the previous one is durable.
                 FrameRead::Torn => {
-                    return Err(damaged(
-                        position,
-                        "a record before the last segment is incomplete",
-                    ));
+                    let what = "a record before the last segment is incomplete";
+                    return Err(damaged(position, what));
                 }
                 FrameRead::Damaged { offset, what } => return Err(damaged(offset, what)),
             }

@@ -84,10 +84,8 @@ impl Peers for GrpcPeers {
         let raft = self.raft.clone();
         let dial = self.dial.clone();
         let transfer = async move {
-            let sent = tokio::time::timeout(
-                RAFT_SNAPSHOT_TIMEOUT,
-                send_snapshot(&dial, to, message, &file),
-            );
+            let sending = send_snapshot(&dial, to, message, &file);
+            let sent = tokio::time::timeout(RAFT_SNAPSHOT_TIMEOUT, sending);
             let result = sent.await.unwrap_or(Err(SendSnapshotError::Timeout));
             if let Err(error) = &result {
                 let error = Chain(error);

@@ -128,12 +128,9 @@ async fn dns_proxy_ip(cluster: &KubeCluster) -> Result<IpAddr, CliError> {
 }
 
 async fn inspect(cluster: &KubeCluster) -> Result<DnsSetup, CliError> {
+    let deployments = cluster.namespaced::<Deployment>(KUBE_SYSTEM);
     let mut found = DnsSetup {
-        kube_dns: cluster
-            .namespaced::<Deployment>(KUBE_SYSTEM)
-            .get_opt("kube-dns")
-            .await?
-            .is_some(),
+        kube_dns: deployments.get_opt("kube-dns").await?.is_some(),
         openshift: cluster.all::<Namespace>().get_opt("openshift-dns").await?.is_some(),
         ..DnsSetup::default()
     };

@@ -92,10 +92,8 @@ fn stub_domain_command(found: &DnsSetup, proxies: IpAddr) -> String {
 pub(super) fn manual_steps(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSteps> {
     let manual = |why, what| Some(ManualSteps { why, instructions: what });
     if found.openshift {
-        return manual(
-            "OpenShift's DNS operator writes the configuration",
-            openshift_commands(proxies),
-        );
+        let why = "OpenShift's DNS operator writes the configuration";
+        return manual(why, openshift_commands(proxies));
     }
     // Its node-local caches read their stub domains from the same ConfigMap.
     if found.kube_dns && found.corefile().is_none() {

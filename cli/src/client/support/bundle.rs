@@ -34,10 +34,8 @@ impl Bundle {
         let text = secrets::redact(text, &self.token);
         let length = text.floor_char_boundary(room.min(limits::SUPPORT_FILE_BYTES_MAX));
         if length < text.len() {
-            self.add_missing(
-                name,
-                &format!("{} of {} bytes are left out", text.len() - length, text.len()),
-            );
+            let why = format!("{} of {} bytes are left out", text.len() - length, text.len());
+            self.add_missing(name, &why);
         }
         self.bytes += length;
         self.files.push((name.to_string(), text[..length].to_string()));

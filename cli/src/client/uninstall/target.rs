@@ -40,10 +40,8 @@ pub(crate) async fn check_agent_is_here(
         Some(pod) => cluster.namespaced::<Pod>(namespace).get_opt(&pod).await?.is_some(),
         // An agent of an earlier release does not name its pod. Only one that joined has the CA.
         None => {
-            let secret = cluster
-                .namespaced::<Secret>(namespace)
-                .get_opt(&format!("{release}-agent"))
-                .await?;
+            let secrets = cluster.namespaced::<Secret>(namespace);
+            let secret = secrets.get_opt(&format!("{release}-agent")).await?;
             let anchors = secret.and_then(|secret| secret.data?.remove("anchors.pem"));
             let anchors = TrustBundle::from_pem(&anchors.unwrap_or_default().0);
             let mut trusted = anchors.fingerprints(&status.trust_domain).into_iter();
