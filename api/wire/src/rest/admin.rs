@@ -33,6 +33,7 @@ pub trait AdminApi: Debug + Send + Sync {
         context: WriteContext,
     ) -> ApiResult<MemberRemoved>;
 
+    /// Replaces the administrator's token.
     async fn replace_token(
         &self,
         replacement: TokenReplacement,

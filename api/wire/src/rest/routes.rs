@@ -156,7 +156,7 @@ fn action_routes(routes: &mut ApiRoutes) {
     let operation = write_op(Method::POST, "/api/v1/revisions/{name}", "revertRevision")
         .summary(
             "`REVISION:revert` creates a revision with every object as it was then; \
-                 `REVISION:undo` reverts only the changes of that revision.",
+             `REVISION:undo` reverts only the changes of that revision.",
         )
         .response::<RevertResult>(200);
     routes.add(objects::revision_action, operation);
@@ -209,7 +209,7 @@ fn rollout_routes(routes: &mut ApiRoutes) {
     let operation = write_op(Method::POST, one, "steerRollout")
         .summary(
             "`NAME:pause` and `NAME:resume` control a rollout; `NAME:stop` ends it with the \
-                 original weights, and `NAME:keep` with the current ones.",
+             original weights, and `NAME:keep` with the current ones.",
         )
         .response::<WriteResponse>(200);
     routes.add(rollouts::control, operation);
@@ -331,7 +331,7 @@ fn view_routes(routes: &mut ApiRoutes) {
     let operation = read_op("/api/v1/live", "followViews")
         .summary(
             "Several views as server-sent events: `view` with `{view, data}` at once and at \
-                 every change, `problem` with `{view, problem}`.",
+             every change, `problem` with `{view, problem}`.",
         )
         .query::<LiveQuery>()
         .text_response(200, "text/event-stream");
