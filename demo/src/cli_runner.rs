@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use serde::de::DeserializeOwned;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
@@ -21,7 +21,7 @@ pub(crate) struct CliRunner {
 }
 
 impl CliRunner {
-    async fn run(&self, arguments: &[&str]) -> anyhow::Result<Output> {
+    async fn run(&self, arguments: &[&str]) -> Result<Output> {
         let mut command = Command::new(&self.exe);
         command
             .args(arguments)
@@ -32,7 +32,7 @@ impl CliRunner {
     }
 
     /// Runs a command that must succeed, and returns its stdout.
-    pub(crate) async fn run_ok(&self, arguments: &[&str]) -> anyhow::Result<String> {
+    pub(crate) async fn run_ok(&self, arguments: &[&str]) -> Result<String> {
         let Output { status, stdout, stderr } = self.run(arguments).await?;
         let output = String::from_utf8_lossy(&stdout);
         if !status.success() {
@@ -45,17 +45,14 @@ impl CliRunner {
     }
 
     /// Returns the output of `explain`, whether or not the call would be allowed.
-    pub(crate) async fn explain(&self, caller: &str, service: &str) -> anyhow::Result<String> {
+    pub(crate) async fn explain(&self, caller: &str, service: &str) -> Result<String> {
         let output = self.run(&["explain", "--from", caller, "--to", service]).await?;
         let errors = String::from_utf8_lossy(&output.stderr);
         ensure!(!output.stdout.is_empty(), "`rialto explain` said: {}", errors.trim());
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    pub(crate) async fn run_json<T: DeserializeOwned>(
-        &self,
-        arguments: &[&str],
-    ) -> anyhow::Result<T> {
+    pub(crate) async fn run_json<T: DeserializeOwned>(&self, arguments: &[&str]) -> Result<T> {
         let mut arguments = arguments.to_vec();
         arguments.extend(["-o", "json"]);
         let output = self.run_ok(&arguments).await?;
@@ -64,11 +61,7 @@ impl CliRunner {
     }
 
     /// Retries a command until it succeeds, and returns how long that took.
-    pub(crate) async fn retry(
-        &self,
-        arguments: &[&str],
-        limit: Duration,
-    ) -> anyhow::Result<Duration> {
+    pub(crate) async fn retry(&self, arguments: &[&str], limit: Duration) -> Result<Duration> {
         let begun = Instant::now();
         loop {
             match self.run_ok(arguments).await {
@@ -85,7 +78,7 @@ pub(crate) async fn run_with_timeout(
     command: &mut Command,
     shown: &str,
     limit: Duration,
-) -> anyhow::Result<Output> {
+) -> Result<Output> {
     timeout(limit, command.stdin(Stdio::null()).kill_on_drop(true).output())
         .await
         .with_context(|| format!("`{shown}` did not end"))?

@@ -8,7 +8,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, Result};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpStream, UnixListener};
 
@@ -34,7 +34,7 @@ fn socket(dir: &Path) -> PathBuf {
 
 /// Spawns the relay. Must be called before this process leaves the host's network. The relay exits
 /// when its stdin closes, so it ends with this process.
-pub(crate) fn spawn_relay(file: &Path, dir: &Path, collector: SocketAddr) -> anyhow::Result<Child> {
+pub(crate) fn spawn_relay(file: &Path, dir: &Path, collector: SocketAddr) -> Result<Child> {
     Command::new(file)
         .args(["demo", "outside", "--folder"])
         .arg(dir)
@@ -47,7 +47,7 @@ pub(crate) fn spawn_relay(file: &Path, dir: &Path, collector: SocketAddr) -> any
 }
 
 /// Relays connections until the demo ends.
-pub(crate) fn run_relay(dir: &Path, arguments: &RelayArgs) -> anyhow::Result<()> {
+pub(crate) fn run_relay(dir: &Path, arguments: &RelayArgs) -> Result<()> {
     let runtime = super::runtime()?;
     let collector = arguments.collector;
     let path = socket(dir);

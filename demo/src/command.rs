@@ -7,7 +7,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::net::UnixStream as BlockingStream;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, Result, bail};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufStream};
 use tokio::net::{UnixListener, UnixStream};
@@ -44,7 +44,7 @@ enum ProcessReply {
 }
 
 /// Sends a request to the running demo and returns the text to print.
-pub(crate) fn send(dir: &Path, request: &ProcessRequest) -> anyhow::Result<String> {
+pub(crate) fn send(dir: &Path, request: &ProcessRequest) -> Result<String> {
     super::running::RunningDemo::find(dir)?;
     let mut stream = BlockingStream::connect(socket_path(dir))
         .context("the demo is not accepting commands; it may still be starting")?;
@@ -62,10 +62,7 @@ pub(crate) fn send(dir: &Path, request: &ProcessRequest) -> anyhow::Result<Strin
 }
 
 /// Serves commands one at a time until the future is dropped.
-pub(crate) async fn serve(
-    listener: UnixListener,
-    supervisor: &mut Supervisor,
-) -> anyhow::Result<()> {
+pub(crate) async fn serve(listener: UnixListener, supervisor: &mut Supervisor) -> Result<()> {
     loop {
         let (stream, _) = listener.accept().await.context("could not accept a command")?;
         // A failed or malformed connection affects only that client.
@@ -73,7 +70,7 @@ pub(crate) async fn serve(
     }
 }
 
-pub(crate) fn listen(dir: &Path) -> anyhow::Result<UnixListener> {
+pub(crate) fn listen(dir: &Path) -> Result<UnixListener> {
     let path = socket_path(dir);
     UnixListener::bind(&path).with_context(|| format!("could not bind `{}`", path.display()))
 }
@@ -81,7 +78,7 @@ pub(crate) fn listen(dir: &Path) -> anyhow::Result<UnixListener> {
 async fn handle_connection(
     mut stream: BufStream<UnixStream>,
     supervisor: &mut Supervisor,
-) -> anyhow::Result<()> {
+) -> Result<()> {
     let mut line = String::new();
     let mut bounded = (&mut stream).take(limits::COMMAND_BYTES_MAX as u64);
     timeout(limits::COMMAND_READ_TIMEOUT, bounded.read_line(&mut line)).await??;
@@ -96,7 +93,7 @@ async fn handle_connection(
     Ok(())
 }
 
-async fn execute(request: &ProcessRequest, supervisor: &mut Supervisor) -> anyhow::Result<String> {
+async fn execute(request: &ProcessRequest, supervisor: &mut Supervisor) -> Result<String> {
     match request {
         ProcessRequest::Ps => Ok(table(supervisor)),
         ProcessRequest::Kill { name } => {

@@ -6,7 +6,7 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
 use super::plan::{
@@ -54,7 +54,7 @@ impl Files {
         self.dir.join("data").join(name)
     }
 
-    pub(crate) fn write_bridge(&self, plan: AddressPlan, host: u8) -> anyhow::Result<()> {
+    pub(crate) fn write_bridge(&self, plan: AddressPlan, host: u8) -> Result<()> {
         let name = bridge_name(host);
         let mut config = json!({
             "id": name,
@@ -77,12 +77,7 @@ impl Files {
 
     /// Configures an agent that joins with the named token. One that is not named after its site is
     /// an extra agent, and listens on ephemeral ports.
-    pub(crate) fn write_agent(
-        &self,
-        plan: AddressPlan,
-        site: DemoSite,
-        token: &str,
-    ) -> anyhow::Result<()> {
+    pub(crate) fn write_agent(&self, plan: AddressPlan, site: DemoSite, token: &str) -> Result<()> {
         let anywhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let (listen, admin) = if token == site.name() {
             (plan.agent(site), plan.agent_admin(site))
@@ -102,12 +97,7 @@ impl Files {
         write(&self.config_path(&format!("{token}.agent")), &config)
     }
 
-    pub(crate) fn write_gateway(
-        &self,
-        plan: AddressPlan,
-        site: DemoSite,
-        host: u8,
-    ) -> anyhow::Result<()> {
+    pub(crate) fn write_gateway(&self, plan: AddressPlan, site: DemoSite, host: u8) -> Result<()> {
         let id = gateway_id(host);
         let name = format!("{site}.{id}");
         let mut config = json!({
@@ -124,7 +114,7 @@ impl Files {
         write(&self.config_path(&name), &config)
     }
 
-    pub(crate) fn write_dns(&self, plan: AddressPlan, site: DemoSite) -> anyhow::Result<()> {
+    pub(crate) fn write_dns(&self, plan: AddressPlan, site: DemoSite) -> Result<()> {
         let name = format!("{site}.dns");
         let config = json!({
             "id": "dns",
@@ -139,7 +129,7 @@ impl Files {
     }
 
     /// Writes resources for `rialto apply` and returns the path.
-    pub(crate) fn write_resources(&self, name: &str, resources: &Value) -> anyhow::Result<PathBuf> {
+    pub(crate) fn write_resources(&self, name: &str, resources: &Value) -> Result<PathBuf> {
         let path = self.resource_path(name);
         write(&path, resources)?;
         Ok(path)
@@ -246,7 +236,7 @@ pub(crate) fn account(workload: &Workload) -> &'static str {
     }
 }
 
-pub(crate) fn write(path: &Path, value: &Value) -> anyhow::Result<()> {
+pub(crate) fn write(path: &Path, value: &Value) -> Result<()> {
     let shown = path.display();
     let dir = path.parent().expect("a file is in a directory");
     fs::create_dir_all(dir).with_context(|| format!("could not make `{}`", dir.display()))?;

@@ -10,14 +10,12 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, Result, bail};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::cli_runner::{CliRunner, run_with_timeout};
 use super::config_files::{Files, NAMESPACE, account, bridge_name, cluster_resource, gateway_id};
-use super::limits;
-use super::link;
 use super::load::report::LoadReport;
 use super::namespaces::{HUB, Namespaces};
 use super::plan::{
@@ -25,6 +23,7 @@ use super::plan::{
     Workload, link_hosts,
 };
 use super::process::{ProcessSpec, ReadinessProbe, Supervisor};
+use super::{limits, link};
 
 /// Everything that a scenario step acts on.
 #[derive(Debug)]
@@ -44,14 +43,14 @@ impl DemoFederation {
         plan: AddressPlan,
         namespaces: Option<Namespaces>,
         server: SocketAddr,
-    ) -> anyhow::Result<Self> {
+    ) -> Result<Self> {
         let files = Files::new(dir);
         let cli = CliRunner { exe: exe.clone(), server, token: files.admin_token() };
         let supervisor = Supervisor::new(exe, dir, namespaces)?;
         Ok(Self { plan, supervisor, cli, files, dir: dir.to_owned(), loads_started: 0 })
     }
 
-    pub(crate) async fn start_link(&mut self, seed: u64) -> anyhow::Result<()> {
+    pub(crate) async fn start_link(&mut self, seed: u64) -> Result<()> {
         if self.plan.network == Network::Loopback {
             return Ok(());
         }
@@ -67,12 +66,12 @@ impl DemoFederation {
         &self,
         between: (DemoSite, DemoSite),
         change: link::control::LinkChange,
-    ) -> anyhow::Result<()> {
+    ) -> Result<()> {
         link::control::change_link(&self.dir, between, change).map(drop)
     }
 
     /// Starts everything, and waits until every service responds by name in every cluster.
-    pub(crate) async fn start(&mut self) -> anyhow::Result<()> {
+    pub(crate) async fn start(&mut self) -> Result<()> {
         for workload in WORKLOADS {
             if let Some(spec) = app_spec(workload, self.plan) {
                 self.supervisor.launch(spec)?;
@@ -98,7 +97,7 @@ impl DemoFederation {
         Ok(())
     }
 
-    async fn start_bridges(&mut self) -> anyhow::Result<()> {
+    async fn start_bridges(&mut self) -> Result<()> {
         for host in BRIDGE_HOSTS {
             let name = bridge_name(host);
             self.files.write_bridge(self.plan, host)?;
@@ -113,7 +112,7 @@ impl DemoFederation {
         Ok(())
     }
 
-    async fn join_cluster(&mut self, site: DemoSite) -> anyhow::Result<()> {
+    async fn join_cluster(&mut self, site: DemoSite) -> Result<()> {
         let resource = cluster_resource(site, self.plan);
         self.apply(site.name(), &resource, &[]).await?;
         let token = self.cli.run_ok(&["join", "token", "--cluster", site.name()]).await?;
@@ -125,7 +124,7 @@ impl DemoFederation {
         self.supervisor.launch(spec)
     }
 
-    async fn start_data_plane(&mut self, site: DemoSite) -> anyhow::Result<()> {
+    async fn start_data_plane(&mut self, site: DemoSite) -> Result<()> {
         self.supervisor.wait_ready(&format!("{site}.agent")).await?;
         self.files.write_dns(self.plan, site)?;
         let admin = ReadinessProbe::Http(self.plan.dns_admin(site), "/readyz");
@@ -156,7 +155,7 @@ impl DemoFederation {
         ProcessSpec { resolver_of: None, ..spec }
     }
 
-    fn write_token(&self, name: &str, token: &str) -> anyhow::Result<()> {
+    fn write_token(&self, name: &str, token: &str) -> Result<()> {
         let path = self.files.join_token(name);
         let dir = path.parent().expect("tokens are in a folder");
         fs::create_dir_all(dir).context("could not create the directory for tokens")?;
@@ -168,7 +167,7 @@ impl DemoFederation {
         name: &str,
         resource: &Value,
         options: &[&str],
-    ) -> anyhow::Result<String> {
+    ) -> Result<String> {
         let path = self.files.write_resources(name, resource)?.display().to_string();
         let mut arguments = vec!["apply", "-f", &path];
         arguments.extend(options);
@@ -176,11 +175,7 @@ impl DemoFederation {
     }
 
     /// Waits until a cluster's client gets a successful response from a service.
-    pub(crate) async fn wait_for_service(
-        &self,
-        site: DemoSite,
-        service: &str,
-    ) -> anyhow::Result<Duration> {
+    pub(crate) async fn wait_for_service(&self, site: DemoSite, service: &str) -> Result<Duration> {
         let begun = Instant::now();
         loop {
             let report =
@@ -202,7 +197,7 @@ impl DemoFederation {
         workload: &str,
         url: &str,
         options: &[&str],
-    ) -> anyhow::Result<LoadReport> {
+    ) -> Result<LoadReport> {
         let client_args = self.client_args(site, workload)?;
         let place = NetworkLocation::workload(site, workload);
         let file = self.cli.exe.display().to_string();
@@ -220,7 +215,7 @@ impl DemoFederation {
         workload: &str,
         url: &str,
         options: &[&str],
-    ) -> anyhow::Result<String> {
+    ) -> Result<String> {
         self.loads_started += 1;
         let name = format!("load-{}", self.loads_started);
         let client_args = self.client_args(site, workload)?;
@@ -233,7 +228,7 @@ impl DemoFederation {
         Ok(name)
     }
 
-    pub(crate) async fn end_load(&mut self, name: &str) -> anyhow::Result<LoadReport> {
+    pub(crate) async fn end_load(&mut self, name: &str) -> Result<LoadReport> {
         self.supervisor.stop(name).await?;
         let log = self.supervisor.read_log(name)?;
         let report = log.lines().rev().find_map(|line| serde_json::from_str(line).ok());
@@ -242,7 +237,7 @@ impl DemoFederation {
     }
 
     /// Returns the source address and resolver options that a client needs without namespaces.
-    fn client_args(&self, site: DemoSite, workload: &str) -> anyhow::Result<Vec<String>> {
+    fn client_args(&self, site: DemoSite, workload: &str) -> Result<Vec<String>> {
         if self.plan.network == Network::Namespaces {
             return Ok(Vec::new());
         }
@@ -254,11 +249,7 @@ impl DemoFederation {
     }
 
     /// Runs a program at a location and returns its stdout.
-    pub(crate) async fn run_at(
-        &self,
-        place: &NetworkLocation,
-        command: &[&str],
-    ) -> anyhow::Result<String> {
+    pub(crate) async fn run_at(&self, place: &NetworkLocation, command: &[&str]) -> Result<String> {
         let mut running = self.supervisor.command_at(&place.to_string(), Some(place.site));
         let shown = command.join(" ");
         let output =

@@ -12,7 +12,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, Result};
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::unistd::{Pid, getpid};
 use tokio::runtime::Runtime;
@@ -150,7 +150,7 @@ struct SwitchArgs {
 }
 
 /// Must be called while the process has one thread.
-pub fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
+pub fn run(arguments: Arguments) -> Result<ExitCode> {
     let dir = arguments.folder.unwrap_or_else(running::default_dir);
     match arguments.command {
         None => {
@@ -165,7 +165,7 @@ pub fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     }
 }
 
-fn run_command(dir: &Path, command: DemoCommand) -> anyhow::Result<ExitCode> {
+fn run_command(dir: &Path, command: DemoCommand) -> Result<ExitCode> {
     match command {
         DemoCommand::Exec(arguments) => return Ok(ExitCode::from(attach::run(dir, &arguments)?)),
         DemoCommand::Process(request) => {
@@ -187,13 +187,13 @@ fn run_command(dir: &Path, command: DemoCommand) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn runtime() -> anyhow::Result<Runtime> {
+fn runtime() -> Result<Runtime> {
     Runtime::new().context("could not start the runtime")
 }
 
 /// Runs the outer process: locks the directory, opens the REST port, and waits for the inner
 /// process.
-fn start(dir: &Path, options: &DemoOptions, program: Program) -> anyhow::Result<ExitCode> {
+fn start(dir: &Path, options: &DemoOptions, program: Program) -> Result<ExitCode> {
     if options.prometheus {
         prometheus::ensure_installed()?;
     }
@@ -240,11 +240,11 @@ pub(crate) struct DemoContext {
     has_prometheus: bool,
 }
 
-fn current_exe() -> anyhow::Result<PathBuf> {
+fn current_exe() -> Result<PathBuf> {
     std::env::current_exe().context("could not find the path of this executable")
 }
 
-fn choose_network(file: &Path, options: &DemoOptions) -> anyhow::Result<Network> {
+fn choose_network(file: &Path, options: &DemoOptions) -> Result<Network> {
     match options.network {
         Some(Network::Loopback) => Ok(Network::Loopback),
         Some(Network::Namespaces) => namespaces::probe(file).map(|()| Network::Namespaces),
@@ -259,7 +259,7 @@ fn choose_network(file: &Path, options: &DemoOptions) -> anyhow::Result<Network>
     }
 }
 
-fn run_in_namespaces(started: &DemoContext, rest: TcpListener) -> anyhow::Result<ExitCode> {
+fn run_in_namespaces(started: &DemoContext, rest: TcpListener) -> Result<ExitCode> {
     let user = attach::unprivileged_user();
     namespaces::unshare_user_and_pid()?;
     let blocked =
@@ -283,7 +283,7 @@ fn run_in_namespaces(started: &DemoContext, rest: TcpListener) -> anyhow::Result
 }
 
 /// The first process of the PID namespace.
-fn run_inner_process(dir: &Path, arguments: InsideArgs) -> anyhow::Result<ExitCode> {
+fn run_inner_process(dir: &Path, arguments: InsideArgs) -> Result<ExitCode> {
     signals::unblock()?;
     let stdin = std::io::stdin().as_fd().try_clone_to_owned();
     let rest = TcpListener::from(stdin.context("the REST listener was not inherited")?);
@@ -311,7 +311,7 @@ fn exit_with_parent(dir: &Path) {
     std::process::exit(1);
 }
 
-fn run_on_loopback(started: DemoContext, rest: TcpListener) -> anyhow::Result<ExitCode> {
+fn run_on_loopback(started: DemoContext, rest: TcpListener) -> Result<ExitCode> {
     let plan = AddressPlan { network: Network::Loopback };
     RunningDemo { process: std::process::id(), network: Network::Loopback, user: None }
         .publish(&started.dir)?;

@@ -15,7 +15,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::time::Instant;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, Result};
 use nix::errno::Errno;
 use nix::ifaddrs::getifaddrs;
 use nix::poll::{PollFd, PollFlags, ppoll};
@@ -55,7 +55,7 @@ pub(crate) fn mac(site: DemoSite) -> String {
 }
 
 /// Runs the switch in this process's network namespace until it is killed.
-pub(crate) fn run(command_socket: &Path, seed: u64) -> anyhow::Result<()> {
+pub(crate) fn run(command_socket: &Path, seed: u64) -> Result<()> {
     let mut switch = LinkSwitch::open(command_socket, seed)?;
     writeln!(std::io::stdout(), "{READY_LINE}").context("could not report readiness")?;
     loop {
@@ -81,8 +81,8 @@ struct LinkSwitch {
 }
 
 impl LinkSwitch {
-    fn open(command_socket: &Path, seed: u64) -> anyhow::Result<Self> {
-        let ports = DemoSite::ALL.into_iter().map(open_port).collect::<anyhow::Result<Vec<_>>>()?;
+    fn open(command_socket: &Path, seed: u64) -> Result<Self> {
+        let ports = DemoSite::ALL.into_iter().map(open_port).collect::<Result<Vec<_>>>()?;
         let commands = UnixDatagram::bind(command_socket)
             .with_context(|| format!("could not bind `{}`", command_socket.display()))?;
         commands.set_nonblocking(true).context("could not make the command socket non-blocking")?;
@@ -183,7 +183,7 @@ impl LinkSwitch {
         })
     }
 
-    fn wait(&self) -> anyhow::Result<()> {
+    fn wait(&self) -> Result<()> {
         let now = Instant::now();
         let next = self.shapers.iter().flatten().filter_map(Shaper::poll_timeout).min();
         let timeout = next.map(|due| due.saturating_duration_since(now));
@@ -217,15 +217,11 @@ fn is_udp(frame: &[u8]) -> bool {
     protocol == Some(&UDP)
 }
 
-fn open_port(site: DemoSite) -> anyhow::Result<OwnedFd> {
+fn open_port(site: DemoSite) -> Result<OwnedFd> {
     let name = site.name();
-    let port = socket(
-        AddressFamily::Packet,
-        SockType::Raw,
-        SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC,
-        SockProtocol::EthAll,
-    )
-    .with_context(|| format!("could not open a packet socket for `{name}`"))?;
+    let flags = SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC;
+    let port = socket(AddressFamily::Packet, SockType::Raw, flags, SockProtocol::EthAll)
+        .with_context(|| format!("could not open a packet socket for `{name}`"))?;
     setsockopt(&port, PacketVnetHeader, &true)
         .with_context(|| format!("could not ask for offload headers on `{name}`"))?;
     let buffer = limits::LINK_SOCKET_BYTES;

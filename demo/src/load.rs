@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, Result, ensure};
 use http_body_util::BodyExt as _;
 use hyper::Response;
 use hyper::body::Incoming;
@@ -76,7 +76,7 @@ pub(crate) enum ConnectionMode {
     Hold,
 }
 
-pub(crate) fn runtime() -> anyhow::Result<Runtime> {
+pub(crate) fn runtime() -> Result<Runtime> {
     Builder::new_multi_thread()
         .max_blocking_threads(limits::RESOLVING_MAX)
         .enable_all()
@@ -84,7 +84,7 @@ pub(crate) fn runtime() -> anyhow::Result<Runtime> {
         .context("could not start the runtime")
 }
 
-pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
+pub(crate) async fn run(arguments: Arguments) -> Result<()> {
     let report = generate_load(arguments, signals::shutdown_signal()?).await?;
     let text = serde_json::to_string(&report).context("could not write the report")?;
     writeln!(std::io::stdout(), "{text}").context("could not print the report")
@@ -93,7 +93,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
 pub(crate) async fn generate_load(
     arguments: Arguments,
     interrupted: impl Future<Output = ()>,
-) -> anyhow::Result<LoadReport> {
+) -> Result<LoadReport> {
     let workers = arguments.parallel;
     ensure!(
         (1..=limits::LOAD_PARALLEL_MAX).contains(&workers),

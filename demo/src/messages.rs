@@ -51,10 +51,8 @@ impl MessageClient {
         let exchange = async {
             match self {
                 Self::WebSocket(socket) => {
-                    socket
-                        .send(Message::text("who"))
-                        .await
-                        .map_err(|_| RequestFailure::NoAnswer)?;
+                    let request = Message::text("who");
+                    socket.send(request).await.map_err(|_| RequestFailure::NoAnswer)?;
                     let response =
                         socket.next().await.and_then(Result::ok).ok_or(RequestFailure::NoAnswer)?;
                     Ok(response.into_data())

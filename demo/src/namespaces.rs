@@ -20,7 +20,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
@@ -36,7 +36,7 @@ pub(crate) mod enter;
 ///
 /// Must be called while the process has one thread, and starts no thread afterwards: Linux refuses
 /// both.
-pub(crate) fn unshare_user_and_pid() -> anyhow::Result<()> {
+pub(crate) fn unshare_user_and_pid() -> Result<()> {
     let user = geteuid();
     let group = getegid();
     if unshare(CloneFlags::CLONE_NEWPID).is_ok() {
@@ -48,7 +48,7 @@ pub(crate) fn unshare_user_and_pid() -> anyhow::Result<()> {
 }
 
 /// Maps one user and one group of the parent namespace into this one, which needs no privilege.
-fn map_user(user: u32, outer_user: u32, group: u32, outer_group: u32) -> anyhow::Result<()> {
+fn map_user(user: u32, outer_user: u32, group: u32, outer_group: u32) -> Result<()> {
     let entries = [
         ("/proc/self/setgroups", "deny".to_owned()),
         ("/proc/self/uid_map", format!("{user} {outer_user} 1")),
@@ -62,7 +62,7 @@ fn map_user(user: u32, outer_user: u32, group: u32, outer_group: u32) -> anyhow:
 
 /// Checks in a child process that namespaces are available. The error says what was denied and how
 /// to fix it.
-pub(crate) fn probe(program: &Path) -> anyhow::Result<()> {
+pub(crate) fn probe(program: &Path) -> Result<()> {
     let tried = Command::new(program)
         .args(["demo", "probe"])
         .stdin(Stdio::null())
@@ -75,7 +75,7 @@ pub(crate) fn probe(program: &Path) -> anyhow::Result<()> {
 }
 
 /// The body of `rialto demo probe`.
-pub(crate) fn run_probe() -> anyhow::Result<()> {
+pub(crate) fn run_probe() -> Result<()> {
     unshare_user_and_pid().and_then(|()| unshare_mounts()).with_context(fix_hint)?;
     unshare(CloneFlags::CLONE_NEWNET)
         .context("the kernel refuses a network namespace")
@@ -110,7 +110,7 @@ impl Namespaces {
     /// Builds all networks, and leaves this process in the control plane's network.
     ///
     /// Must be called by the first process of the PID namespace while it has one thread.
-    pub(crate) fn build(dir: &Path, plan: AddressPlan) -> anyhow::Result<Self> {
+    pub(crate) fn build(dir: &Path, plan: AddressPlan) -> Result<Self> {
         unshare_mounts()?;
         // This fails if a container masks parts of /proc. The existing /proc is then good enough.
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
@@ -144,11 +144,7 @@ impl Namespaces {
     }
 
     /// Runs `work` on a thread in the named network; a socket opened by it stays there.
-    pub(crate) fn run_in<T: Send>(
-        &self,
-        name: &str,
-        work: impl FnOnce() -> T + Send,
-    ) -> anyhow::Result<T> {
+    pub(crate) fn run_in<T: Send>(&self, name: &str, work: impl FnOnce() -> T + Send) -> Result<T> {
         std::thread::scope(|scope| {
             let thread = scope.spawn(|| enter_network(&self.dir, name).map(|()| work()));
             thread.join().expect("work in a namespace does not panic")
@@ -160,7 +156,7 @@ impl Namespaces {
         let _ = umount2(&dir.join("netns"), MntFlags::MNT_DETACH);
     }
 
-    fn create(&self, name: &str) -> anyhow::Result<()> {
+    fn create(&self, name: &str) -> Result<()> {
         let path = namespace_path(&self.dir, name);
         File::create(&path).with_context(|| format!("could not make `{}`", path.display()))?;
         unshare(CloneFlags::CLONE_NEWNET)
@@ -175,7 +171,7 @@ impl Namespaces {
         ip(name, "link set lo up\n")
     }
 
-    fn ip(&self, name: &str, commands: &str) -> anyhow::Result<()> {
+    fn ip(&self, name: &str, commands: &str) -> Result<()> {
         enter_network(&self.dir, name)?;
         ip(name, commands)
     }
@@ -245,7 +241,7 @@ fn location_of(workload: &Workload) -> NetworkLocation {
 }
 
 /// Moves the calling thread into the named network.
-fn enter_network(dir: &Path, name: &str) -> anyhow::Result<()> {
+fn enter_network(dir: &Path, name: &str) -> Result<()> {
     let namespace = File::open(namespace_path(dir, name));
     let namespace = namespace.with_context(|| format!("the demo has no network `{name}`"))?;
     setns(namespace, CloneFlags::CLONE_NEWNET)
@@ -257,14 +253,14 @@ fn namespace_path(dir: &Path, name: &str) -> PathBuf {
 }
 
 /// Enters a private mount namespace, so that the host does not see later mounts.
-fn unshare_mounts() -> anyhow::Result<()> {
+fn unshare_mounts() -> Result<()> {
     unshare(CloneFlags::CLONE_NEWNS).context("the kernel refuses a mount namespace")?;
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)
         .context("could not make the mounts private")
 }
 
 /// Runs a batch of iproute2 commands in the network where this process is.
-fn ip(name: &str, commands: &str) -> anyhow::Result<()> {
+fn ip(name: &str, commands: &str) -> Result<()> {
     let mut child = Command::new("ip")
         .args(["-batch", "-"])
         .stdin(Stdio::piped())

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tokio::net::TcpSocket;
@@ -83,14 +83,14 @@ impl Supervisor {
         program: PathBuf,
         dir: &Path,
         namespaces: Option<Namespaces>,
-    ) -> anyhow::Result<Self> {
+    ) -> Result<Self> {
         fs::create_dir_all(dir.join("logs")).context("could not create the directory for logs")?;
         let dir = dir.to_owned();
         Ok(Self { program, dir, namespaces, specs: BTreeMap::new(), running: BTreeMap::new() })
     }
 
     /// Starts a process without waiting for it.
-    pub(crate) fn launch(&mut self, spec: ProcessSpec) -> anyhow::Result<()> {
+    pub(crate) fn launch(&mut self, spec: ProcessSpec) -> Result<()> {
         let name = spec.name.clone();
         ensure!(!self.is_running(&name), "`{name}` is already running");
         ensure!(
@@ -121,7 +121,7 @@ impl Supervisor {
     }
 
     /// Waits until the process is ready. The error names its log file.
-    pub(crate) async fn wait_ready(&mut self, name: &str) -> anyhow::Result<()> {
+    pub(crate) async fn wait_ready(&mut self, name: &str) -> Result<()> {
         let begun = Instant::now();
         while !self.probe_ready(name).await? {
             let log = self.log_path(name).display().to_string();
@@ -135,30 +135,30 @@ impl Supervisor {
         Ok(())
     }
 
-    pub(crate) async fn start(&mut self, spec: ProcessSpec) -> anyhow::Result<()> {
+    pub(crate) async fn start(&mut self, spec: ProcessSpec) -> Result<()> {
         let name = spec.name.clone();
         self.launch(spec)?;
         self.wait_ready(&name).await
     }
 
     /// Restarts a killed or stopped process, and waits until it is ready.
-    pub(crate) async fn restart(&mut self, name: &str) -> anyhow::Result<()> {
+    pub(crate) async fn restart(&mut self, name: &str) -> Result<()> {
         self.start(self.spec(name)?.clone()).await
     }
 
-    pub(crate) fn relaunch(&mut self, name: &str) -> anyhow::Result<()> {
+    pub(crate) fn relaunch(&mut self, name: &str) -> Result<()> {
         self.launch(self.spec(name)?.clone())
     }
 
     /// Sends SIGKILL and waits for the process to exit.
-    pub(crate) async fn kill(&mut self, name: &str) -> anyhow::Result<ExitStatus> {
+    pub(crate) async fn kill(&mut self, name: &str) -> Result<ExitStatus> {
         let mut running = self.take(name)?;
         running.child.start_kill().with_context(|| format!("could not kill `{name}`"))?;
         running.child.wait().await.with_context(|| format!("could not wait for `{name}`"))
     }
 
     /// Sends SIGTERM, then SIGKILL if the process does not exit in time.
-    pub(crate) async fn stop(&mut self, name: &str) -> anyhow::Result<ExitStatus> {
+    pub(crate) async fn stop(&mut self, name: &str) -> Result<ExitStatus> {
         let mut running = self.take(name)?;
         if let Some(process) = running.child.id() {
             // It may have just exited, which is fine.
@@ -189,7 +189,7 @@ impl Supervisor {
     }
 
     /// What the current run of a process has written.
-    pub(crate) fn read_log(&self, name: &str) -> anyhow::Result<String> {
+    pub(crate) fn read_log(&self, name: &str) -> Result<String> {
         let log_start = self.running.get(name).map_or(0, |running| running.log_start);
         let bytes = fs::read(self.log_path(name))
             .with_context(|| format!("could not read the log of `{name}`"))?;
@@ -221,24 +221,24 @@ impl Supervisor {
         command
     }
 
-    fn spec(&self, name: &str) -> anyhow::Result<&ProcessSpec> {
+    fn spec(&self, name: &str) -> Result<&ProcessSpec> {
         self.specs.get(name).with_context(|| {
             let known: Vec<_> = self.names().collect();
             format!("the demo has no process `{name}`; it has {}", known.join(", "))
         })
     }
 
-    fn take(&mut self, name: &str) -> anyhow::Result<ChildProcess> {
+    fn take(&mut self, name: &str) -> Result<ChildProcess> {
         self.spec(name)?;
         self.running.remove(name).with_context(|| format!("`{name}` is not running"))
     }
 
-    fn exit_status(&mut self, name: &str) -> anyhow::Result<Option<ExitStatus>> {
+    fn exit_status(&mut self, name: &str) -> Result<Option<ExitStatus>> {
         let Some(running) = self.running.get_mut(name) else { return Ok(None) };
         running.child.try_wait().with_context(|| format!("could not check the status of `{name}`"))
     }
 
-    async fn probe_ready(&self, name: &str) -> anyhow::Result<bool> {
+    async fn probe_ready(&self, name: &str) -> Result<bool> {
         let spec = self.spec(name)?;
         match &spec.ready {
             ReadinessProbe::Immediate => Ok(true),

@@ -4,7 +4,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::process::Command;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, Result};
 use serde_json::json;
 
 use super::config_files::{Files, write};
@@ -14,13 +14,13 @@ use super::process::{ProcessSpec, ReadinessProbe};
 const PROGRAM: &str = "prometheus";
 const RULES: &str = include_str!("../../deploy/prometheus/rules.yaml");
 
-pub(crate) fn ensure_installed() -> anyhow::Result<()> {
+pub(crate) fn ensure_installed() -> Result<()> {
     let ran = Command::new(PROGRAM).arg("--version").output();
     ran.context("could not run `prometheus`; install it, or leave out `--prometheus`").map(drop)
 }
 
 /// Writes its configuration and returns its process spec.
-pub(crate) fn prepare(files: &Files, plan: AddressPlan) -> anyhow::Result<ProcessSpec> {
+pub(crate) fn prepare(files: &Files, plan: AddressPlan) -> Result<ProcessSpec> {
     let config = files.config_path(PROGRAM);
     let rules = files.config_path("prometheus.rules");
     let scrape = json!({ "job_name": "rialto", "static_configs": [{ "targets": targets(plan) }] });

@@ -7,7 +7,7 @@ use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
@@ -31,7 +31,7 @@ pub(crate) struct RunningDemo {
 }
 
 impl RunningDemo {
-    pub(crate) fn find(dir: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn find(dir: &Path) -> Result<Self> {
         let not_running =
             || format!("no demo is running in `{}`; start one with `rialto demo`", dir.display());
         let lock = File::open(lock_path(dir)).with_context(not_running)?;
@@ -39,12 +39,12 @@ impl RunningDemo {
         Self::read(dir)
     }
 
-    fn read(dir: &Path) -> anyhow::Result<Self> {
+    fn read(dir: &Path) -> Result<Self> {
         let text = fs::read(state_path(dir)).context("the demo is still starting")?;
         serde_json::from_slice(&text).context("`demo.json` could not be read")
     }
 
-    pub(crate) fn publish(&self, dir: &Path) -> anyhow::Result<()> {
+    pub(crate) fn publish(&self, dir: &Path) -> Result<()> {
         let temp = dir.join("demo.json.new");
         fs::write(&temp, serde_json::to_vec(self)?).context("could not write `demo.json`")?;
         fs::rename(&temp, state_path(dir)).context("could not publish `demo.json`")
@@ -57,7 +57,7 @@ pub(crate) fn default_dir() -> PathBuf {
 
 /// Creates the directory or empties an earlier demo's, and locks it until the returned file is
 /// dropped. Refuses any other directory that has files, because the demo removes it at its end.
-pub(crate) fn lock_dir(dir: &Path) -> anyhow::Result<File> {
+pub(crate) fn lock_dir(dir: &Path) -> Result<File> {
     let shown = dir.display();
     DirBuilder::new()
         .recursive(true)
@@ -106,7 +106,7 @@ fn is_empty_or_demo(dir: &Path) -> std::io::Result<bool> {
 }
 
 /// Waits until the outer process is gone.
-pub(crate) fn wait_for_lock(dir: &Path) -> anyhow::Result<File> {
+pub(crate) fn wait_for_lock(dir: &Path) -> Result<File> {
     let opened = OpenOptions::new().write(true).open(lock_path(dir));
     let lock = opened.context("could not open the lock file")?;
     loop {
@@ -122,7 +122,7 @@ pub(crate) fn wait_for_lock(dir: &Path) -> anyhow::Result<File> {
 
 /// Tests the lock without taking it, so that a demo starting at that moment is not blocked. This
 /// needs open file description locks (fcntl(2)); flock(2) can only test by acquiring.
-fn is_locked(lock: &File) -> anyhow::Result<bool> {
+fn is_locked(lock: &File) -> Result<bool> {
     let mut query = whole_file(SHARED);
     fcntl(lock, FcntlArg::F_OFD_GETLK(&mut query)).context("could not test the lock")?;
     Ok(query.l_type != NONE)

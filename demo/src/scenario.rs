@@ -5,7 +5,7 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::{Context as _, Result, anyhow};
 use tokio::time::{Instant, timeout};
 
 use super::Program;
@@ -24,10 +24,7 @@ struct StepReporter {
 }
 
 /// Runs the whole scenario. The exit code is a failure if any step failed.
-pub(crate) async fn run(
-    federation: &mut DemoFederation,
-    program: Program,
-) -> anyhow::Result<ExitCode> {
+pub(crate) async fn run(federation: &mut DemoFederation, program: Program) -> Result<ExitCode> {
     let begun = Instant::now();
     let mut reporter = StepReporter { total: 0, failed: 0 };
     let started = timeout(STEP_TIMEOUT, federation.start()).await;
@@ -46,7 +43,7 @@ async fn run_steps(
     federation: &mut DemoFederation,
     program: Program,
     reporter: &mut StepReporter,
-) -> anyhow::Result<()> {
+) -> Result<()> {
     /// The scenario continues after a failed step.
     macro_rules! step {
         ($name:literal, $step:path) => {
@@ -78,12 +75,7 @@ async fn run_steps(
 }
 
 impl StepReporter {
-    fn write(
-        &mut self,
-        name: &str,
-        begun: Instant,
-        ended: anyhow::Result<String>,
-    ) -> anyhow::Result<()> {
+    fn write(&mut self, name: &str, begun: Instant, ended: Result<String>) -> Result<()> {
         self.total += 1;
         let seconds = begun.elapsed().as_secs_f64();
         match ended {
@@ -96,6 +88,6 @@ impl StepReporter {
     }
 }
 
-fn print(text: &str) -> anyhow::Result<()> {
+fn print(text: &str) -> Result<()> {
     write!(std::io::stdout(), "{text}").context("could not print")
 }

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, Result};
 use rialto_types::session::SignInCode;
 use tokio::time::Instant;
 
@@ -22,7 +22,7 @@ pub(crate) async fn run(
     plan: AddressPlan,
     namespaces: Option<Namespaces>,
     rest: TcpListener,
-) -> anyhow::Result<ExitCode> {
+) -> Result<ExitCode> {
     let shutdown = signals::shutdown_signal()?;
     let outside = rest.local_addr().context("REST has no address")?;
     let bridges: Vec<_> = BRIDGE_HOSTS.map(|host| plan.rest(host)).to_vec();
@@ -59,12 +59,8 @@ pub(crate) async fn run(
                 print_note(&format!("ready after {:.1} s\n\n", begun.elapsed().as_secs_f64()))?;
                 print_note(&web_ui_link(outside, &federation).await?)?;
                 print_note(&what_to_try(&dir, plan, outside, &federation)?)?;
-                federation.begin_load(
-                    DemoSite::East,
-                    "client",
-                    &url("productpage", "/"),
-                    BACKGROUND_LOAD,
-                )?;
+                let page_url = url("productpage", "/");
+                federation.begin_load(DemoSite::East, "client", &page_url, BACKGROUND_LOAD)?;
                 serve_commands(&dir, &mut federation).await
             }
             Program::Script | Program::ShortScript => scenario::run(&mut federation, program).await,
@@ -87,13 +83,13 @@ pub(crate) async fn run(
 /// Enough load to show in the web UI without draining a battery.
 const BACKGROUND_LOAD: &[&str] = &["--rate", "5", "--parallel", "2"];
 
-async fn serve_commands(dir: &Path, federation: &mut DemoFederation) -> anyhow::Result<ExitCode> {
+async fn serve_commands(dir: &Path, federation: &mut DemoFederation) -> Result<ExitCode> {
     command::serve(command::listen(dir)?, &mut federation.supervisor).await?;
     Ok(ExitCode::SUCCESS)
 }
 
 /// Saves the logs for debugging before the directory is removed.
-fn keep_logs(dir: &Path) -> anyhow::Result<()> {
+fn keep_logs(dir: &Path) -> Result<()> {
     let saved = dir.with_extension("logs");
     // Replace only the logs of an earlier demo, which starts one of these processes first.
     if ["link.log", "east.productpage-1.log"].iter().any(|log| saved.join(log).exists()) {
@@ -109,7 +105,7 @@ const NO_WEB_UI: &str = "This binary has no web UI: it was built without `ui/`. 
 
 /// Returns the web UI's URL with a single-use sign-in code. It uses plain HTTP on loopback, so that
 /// browsers show no certificate warning.
-async fn web_ui_link(outside: SocketAddr, federation: &DemoFederation) -> anyhow::Result<String> {
+async fn web_ui_link(outside: SocketAddr, federation: &DemoFederation) -> Result<String> {
     if !rialto_bridge::has_web_ui() {
         return Ok(NO_WEB_UI.into());
     }
@@ -132,7 +128,7 @@ pub(crate) fn loopback_notice(reason: &anyhow::Error) -> String {
 }
 
 /// Prints text for the user to stderr, because stdout is for data.
-pub(crate) fn print_note(text: &str) -> anyhow::Result<()> {
+pub(crate) fn print_note(text: &str) -> Result<()> {
     write!(std::io::stderr(), "{text}").context("could not print")
 }
 

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
+use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::config_files::{DATAGRAM_SERVICE, Files, GRPC_SERVICE};
@@ -14,7 +15,7 @@ pub(crate) fn what_to_try(
     plan: AddressPlan,
     outside: SocketAddr,
     federation: &DemoFederation,
-) -> anyhow::Result<String> {
+) -> Result<String> {
     let policy = federation.files.write_resources("reviews-callers", &reviews_policy())?;
     let limits = federation.files.write_resources("details-bounds", &details_policy())?;
     let fallback = federation.files.write_resources("ratings-fallback", &ratings_policy())?;
@@ -257,10 +258,6 @@ fn capacity_policy() -> Value {
 fn ratings_policy() -> Value {
     let body = "{\"stars\": []}\n";
     let answer = json!({ "status": 200, "body": body, "contentType": "application/json" });
-    policy(
-        "TrafficPolicy",
-        "ratings-fallback",
-        "ratings",
-        json!({ "fallback": { "answer": answer } }),
-    )
+    let spec = json!({ "fallback": { "answer": answer } });
+    policy("TrafficPolicy", "ratings-fallback", "ratings", spec)
 }

@@ -7,13 +7,12 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crate::limits;
 use rialto_core::answer::{self, DnsAnswer, DnsQueryType, DnsQuestion};
 
 use crate::convert::DnsQuery;
 use crate::encode::EncodedAnswer;
-use crate::packet;
 use crate::zone::{DnsZone, ZoneState};
+use crate::{limits, packet};
 
 #[derive(Debug, Default)]
 pub(crate) struct AnswerCache {

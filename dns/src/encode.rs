@@ -83,21 +83,15 @@ impl EncodedAnswer {
                 return reply.finish();
             }
         }
-        if !reply.try_add(
-            Section::Authority,
-            &self.authority,
-            u16::from(!self.authority.is_empty()),
-        ) {
+        let authority_count = u16::from(!self.authority.is_empty());
+        if !reply.try_add(Section::Authority, &self.authority, authority_count) {
             reply.set_truncated();
         }
         // Additional addresses for SRV records are optional (RFC 2782), so omitting them is not
         // truncation.
         for part in rotated().filter(|part| part.additional > 0) {
-            if !reply.try_add(
-                Section::Additional,
-                &self.bytes[part.middle..part.end],
-                part.additional,
-            ) {
+            let records = &self.bytes[part.middle..part.end];
+            if !reply.try_add(Section::Additional, records, part.additional) {
                 break;
             }
         }

@@ -79,11 +79,10 @@ impl HostMonitor {
             let forwarder = &self.server.forwarder;
             let unreachable = forwarder.is_unreachable().then(|| forwarder.upstreams().to_vec());
             let unreachable = unreachable.unwrap_or_default();
+            let routes_file = Path::new(IPV6_ROUTES_FILE);
             let poll = move || HostStatus {
                 resolvers: discovery.map(|discovery| discovery.discover_and_persist()),
-                unrouted_v6: snapshot
-                    .as_ref()
-                    .and_then(|it| unrouted_v6(it, Path::new(IPV6_ROUTES_FILE))),
+                unrouted_v6: snapshot.as_ref().and_then(|it| unrouted_v6(it, routes_file)),
                 unrouted_v4: snapshot.filter(|_| is_colocated).and_then(|it| unrouted_v4(&it)),
                 unreachable,
             };

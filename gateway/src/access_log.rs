@@ -103,12 +103,8 @@ impl AccessLog {
     }
 
     fn new(writer: Option<SyncSender<Vec<u8>>>) -> Self {
-        Self {
-            buffer: RefCell::default(),
-            timestamps: RefCell::default(),
-            writer,
-            dropped: Cell::new(0),
-        }
+        let dropped = Cell::new(0);
+        Self { buffer: RefCell::default(), timestamps: RefCell::default(), writer, dropped }
     }
 
     pub fn write(&self, record: &AccessRecord<'_>) {

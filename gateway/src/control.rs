@@ -15,7 +15,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::limits;
 use anyhow::Context;
 use base64::Engine;
 use futures::FutureExt;
@@ -43,13 +42,13 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
-use crate::handover;
 use crate::metrics::Metrics;
 use crate::outbox::Outbox;
 use crate::quota::LocalQuotas;
 use crate::tunnel::quic;
 use crate::worker::{self, WorkerCommand, WorkerGroup, WorkerOptions};
 use crate::workers::{WorkerThreads, Workers};
+use crate::{handover, limits};
 
 mod telemetry;
 
@@ -188,7 +187,6 @@ impl Gateway {
 
 /// Gateway-wide state, updated by the subscriptions and read by the admin endpoints.
 struct GatewayControl {
-    /// The local cluster's trust domain.
     local_domain: TrustDomain,
     identity: Identity,
     workers: Workers,
@@ -362,9 +360,8 @@ impl GatewayControl {
             let renewed = self.identity.svid();
             let notified = if Arc::ptr_eq(&renewed, &certificate) {
                 let rotated = Arc::new(self.rotated_cas.borrow().clone());
-                self.workers
-                    .broadcast(|| WorkerCommand::RecheckTrust { rotated: Arc::clone(&rotated) })
-                    .await
+                let recheck = || WorkerCommand::RecheckTrust { rotated: Arc::clone(&rotated) };
+                self.workers.broadcast(recheck).await
             } else {
                 self.workers.broadcast(|| WorkerCommand::RenewConnections).await
             };

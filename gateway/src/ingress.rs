@@ -3,14 +3,12 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
+use std::{fmt, io};
 
-use crate::limits;
 use nix::errno::Errno;
 use rialto_core::choose;
 use rialto_types::finding::{Finding, FindingLevel};
@@ -24,9 +22,9 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::AbortHandle;
 
 use crate::config::CaptureMode;
-use crate::datagrams;
 use crate::shared::{Tables, WorkerState};
 use crate::socket::set_options;
+use crate::{datagrams, limits};
 
 /// A connection from a local workload, and the service port that it dialled.
 #[derive(Debug)]
@@ -47,7 +45,6 @@ pub(crate) struct UdpListener {
     pub(crate) host_address: HostAddress,
 }
 
-/// The worker's listeners.
 pub(crate) struct IngressListeners {
     capture: CaptureMode,
     handlers: ListenerHandlers,

@@ -186,11 +186,8 @@ impl Metrics {
         registry.register("uninspected_connections", help, self.uninspected_connections.clone());
         let help = "idle UDP flows closed to make room for new ones";
         registry.register("udp_evictions", help, self.udp_evictions.clone());
-        registry.register(
-            "ejections",
-            "endpoints ejected by outlier detection",
-            self.ejections.clone(),
-        );
+        let help = "endpoints ejected by outlier detection";
+        registry.register("ejections", help, self.ejections.clone());
         let failures = self.listener_failures.clone();
         registry.register("listener_failures", "listeners that could not be opened", failures);
         registry.register("panics", "tasks that panicked", self.panics.clone());
@@ -199,11 +196,8 @@ impl Metrics {
         self.exported.register(registry);
         registry.register_collector(Box::new(IdentityMetrics(identity.clone())));
         let events = self.peer_events.clone();
-        registry.register(
-            "peer_events",
-            "tunnel connections established, closed or failed",
-            events,
-        );
+        let help = "tunnel connections established, closed or failed";
+        registry.register("peer_events", help, events);
         registry.register_collector(Box::new(Arc::clone(&self.workers)));
         registry.register_collector(Box::new(Arc::clone(&self.stray_datagrams)));
         registry.register_collector(Box::new(self.memory.clone()));

@@ -23,11 +23,8 @@ pub(crate) struct LocalQuotas {
 
 impl LocalQuotas {
     pub(crate) fn new(cluster: ClusterName) -> Self {
-        Self {
-            cluster,
-            client: Mutex::new(QuotaClient::new(Instant::now())),
-            demands: Outbox::new(1),
-        }
+        let client = Mutex::new(QuotaClient::new(Instant::now()));
+        Self { cluster, client, demands: Outbox::new(1) }
     }
 
     /// Applies the rate limits of a snapshot. Call it before any worker uses the snapshot.

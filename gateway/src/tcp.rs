@@ -14,6 +14,7 @@ use rialto_types::service::Transport;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use self::copy::TcpRelayError;
 use crate::call::AttemptError;
 use crate::call::outbound::revoked_by_peer;
 use crate::observe::FlowInfo;
@@ -27,20 +28,18 @@ pub(crate) mod outbound;
 mod server_name;
 
 /// The result of relaying a connection that an endpoint accepted.
-type RelayResult = Result<(), copy::TcpRelayError>;
+type RelayResult = Result<(), TcpRelayError>;
 
 fn record_relay_result(flow: &mut FlowInfo, relayed: RelayResult) {
     let Err(broken) = relayed else { return };
     tracing::debug!(error = %Chain(&broken), "flow ended with an error");
     match &broken {
-        copy::TcpRelayError::Tunnel(error) if error.is_revocation() => {
+        TcpRelayError::Tunnel(error) if error.is_revocation() => {
             let rejection = revoked_by_peer();
             flow.record_failure(rejection.code, rejection.reason);
         }
-        copy::TcpRelayError::Client(_) => flow.mark_abandoned(),
-        copy::TcpRelayError::Endpoint(_)
-        | copy::TcpRelayError::Tunnel(_)
-        | copy::TcpRelayError::Idle => {
+        TcpRelayError::Client(_) => flow.mark_abandoned(),
+        TcpRelayError::Endpoint(_) | TcpRelayError::Tunnel(_) | TcpRelayError::Idle => {
             flow.record_failure(Code::UpstreamFailed, broken.label());
         }
     }
@@ -56,11 +55,8 @@ async fn connect(shared: &WorkerState, endpoint: SocketAddr) -> Result<TcpStream
             Ok(stream)
         }
         Ok(Err(_)) | Err(_) => {
-            shared.health.observe_endpoint(
-                Transport::Tcp,
-                endpoint,
-                EndpointOutcome::ConnectFailure,
-            );
+            let outcome = EndpointOutcome::ConnectFailure;
+            shared.health.observe_endpoint(Transport::Tcp, endpoint, outcome);
             Err(AttemptError::new(AttemptFailure::NotConnected, "connect_failed"))
         }
     }

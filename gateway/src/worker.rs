@@ -192,15 +192,12 @@ impl Worker {
                 self.serve_inbound(InboundStream { peer, send, recv })
             }
             PoolEvent::Summary { peer, services } => {
-                shared.health.observe(HealthEvent::Summaries {
-                    cluster: &peer.cluster,
-                    summaries: &services,
-                });
+                let event = HealthEvent::Summaries { cluster: &peer.cluster, summaries: &services };
+                shared.health.observe(event);
             }
             PoolEvent::DeadPorts { peer, ports } => {
-                shared
-                    .health
-                    .observe(HealthEvent::DeadPorts { cluster: &peer.cluster, ports: &ports });
+                let event = HealthEvent::DeadPorts { cluster: &peer.cluster, ports: &ports };
+                shared.health.observe(event);
             }
             PoolEvent::Draining { peer } => {
                 shared.health.observe(HealthEvent::PeerDraining { peer: peer_ref(&peer) });

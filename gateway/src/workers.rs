@@ -10,7 +10,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::limits;
 use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::local::LocalTable;
@@ -18,12 +17,12 @@ use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::TrafficReport;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::traffic;
 use crate::tunnel::bind_worker_sockets;
 use crate::tunnel::quic::{BindError, WorkerSocket};
 use crate::worker::{
     self, WorkerCommand, WorkerDump, WorkerGroup, WorkerOptions, WorkerStartError,
 };
+use crate::{limits, traffic};
 
 /// The command channels to all workers. Clones reach the same workers.
 #[derive(Debug, Clone)]

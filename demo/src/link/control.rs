@@ -7,7 +7,7 @@ use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, Result, bail};
 use serde::{Deserialize, Serialize};
 
 use super::shape::{Counters, Shape, Udp};
@@ -36,15 +36,12 @@ pub(crate) struct LinkArgs {
 
 impl LinkArgs {
     /// Runs the command and returns the table of links to print.
-    pub(crate) fn run(&self, dir: &Path) -> anyhow::Result<String> {
+    pub(crate) fn run(&self, dir: &Path) -> Result<String> {
         let directions = match self.between[..] {
             [one, other] => {
-                let change = LinkChange {
-                    delay: self.delay,
-                    loss_ppm: self.loss.map(|loss| loss.0),
-                    rate: self.rate,
-                    udp: self.udp,
-                };
+                let loss_ppm = self.loss.map(|loss| loss.0);
+                let change =
+                    LinkChange { delay: self.delay, loss_ppm, rate: self.rate, udp: self.udp };
                 let mut directions = change_link(dir, (one, other), change)?;
                 directions.retain(|direction| [one, other].contains(&direction.from));
                 directions.retain(|direction| [one, other].contains(&direction.to));
@@ -152,7 +149,7 @@ pub(crate) fn change_link(
     dir: &Path,
     between: (DemoSite, DemoSite),
     change: LinkChange,
-) -> anyhow::Result<Vec<LinkDirection>> {
+) -> Result<Vec<LinkDirection>> {
     if between.0 == between.1 {
         bail!("a link has two ends; `{}` was given twice", between.0);
     }
@@ -163,7 +160,7 @@ pub(crate) fn command_socket(dir: &Path) -> std::path::PathBuf {
     dir.join("link.sock")
 }
 
-fn send(dir: &Path, request: &LinkRequest) -> anyhow::Result<Vec<LinkDirection>> {
+fn send(dir: &Path, request: &LinkRequest) -> Result<Vec<LinkDirection>> {
     let reply_path = dir.join(format!("link-{}.sock", std::process::id()));
     let reply = exchange(&reply_path, dir, request);
     let _ = std::fs::remove_file(&reply_path);
@@ -173,7 +170,7 @@ fn send(dir: &Path, request: &LinkRequest) -> anyhow::Result<Vec<LinkDirection>>
     }
 }
 
-fn exchange(reply_path: &Path, dir: &Path, request: &LinkRequest) -> anyhow::Result<LinkReply> {
+fn exchange(reply_path: &Path, dir: &Path, request: &LinkRequest) -> Result<LinkReply> {
     let socket = UnixDatagram::bind(reply_path)
         .with_context(|| format!("could not bind `{}`", reply_path.display()))?;
     socket.set_read_timeout(Some(limits::LINK_REPLY_TIMEOUT)).context("could not set a timeout")?;

@@ -7,7 +7,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, Result, bail};
 use nix::sched::{CloneFlags, setns};
 use nix::sys::signal::{SigSet, Signal};
 
@@ -34,7 +34,7 @@ pub(crate) struct Arguments {
 }
 
 /// Runs the command to its end and returns its exit code.
-pub(crate) fn run(dir: &Path, arguments: &Arguments) -> anyhow::Result<u8> {
+pub(crate) fn run(dir: &Path, arguments: &Arguments) -> Result<u8> {
     let running = RunningDemo::find(dir)?;
     let place = target_location(arguments)?;
     let mut command = Command::new(crate::current_exe()?);
@@ -62,7 +62,7 @@ pub(crate) fn run(dir: &Path, arguments: &Arguments) -> anyhow::Result<u8> {
     })
 }
 
-fn target_location(arguments: &Arguments) -> anyhow::Result<NetworkLocation> {
+fn target_location(arguments: &Arguments) -> Result<NetworkLocation> {
     let site = arguments.cluster;
     let default = if site == DemoSite::Control { NODE } else { CONSOLE };
     let name = arguments.workload.as_deref().unwrap_or(default);
@@ -80,7 +80,7 @@ fn target_location(arguments: &Arguments) -> anyhow::Result<NetworkLocation> {
 const NODE: &str = "node";
 
 /// Joins the namespaces of the demo's inner process; children are in its PID namespace.
-fn join_namespaces(process: u32) -> anyhow::Result<()> {
+fn join_namespaces(process: u32) -> Result<()> {
     let here = std::env::current_dir();
     let mut namespaces = Vec::new();
     let kinds = [

@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::{Context as _, Result, anyhow};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::prctl::set_pdeathsig;
@@ -57,7 +57,7 @@ impl std::fmt::Display for HostUser {
 }
 
 /// Execs the command. Returns only on failure.
-pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<std::convert::Infallible> {
+pub(crate) fn run(arguments: &Arguments) -> Result<std::convert::Infallible> {
     set_pdeathsig(Signal::SIGKILL).context("could not tie the program to its parent")?;
     crate::signals::unblock()?;
     if let Some(network) = &arguments.network {
@@ -76,11 +76,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<std::convert::Infalli
 }
 
 /// Writes what programs of a site see as `/etc/resolv.conf` and `/etc/nsswitch.conf`.
-pub(super) fn write_resolver_files(
-    dir: &Path,
-    site: DemoSite,
-    plan: AddressPlan,
-) -> anyhow::Result<()> {
+pub(super) fn write_resolver_files(dir: &Path, site: DemoSite, plan: AddressPlan) -> Result<()> {
     let etc = etc(dir, site);
     fs::create_dir_all(&etc).with_context(|| format!("could not make `{}`", etc.display()))?;
     let resolver = format!(
@@ -98,7 +94,7 @@ pub(super) fn write_resolver_files(
     fs::write(etc.join("nsswitch.conf"), text).context("could not write `nsswitch.conf`")
 }
 
-fn use_resolver_of(dir: &Path, site: DemoSite) -> anyhow::Result<()> {
+fn use_resolver_of(dir: &Path, site: DemoSite) -> Result<()> {
     unshare_mounts()?;
     let etc = etc(dir, site);
     bind_mount(&etc.join("resolv.conf"), "/etc/resolv.conf")
@@ -115,7 +111,7 @@ fn use_resolver_of(dir: &Path, site: DemoSite) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn bind_mount(from: &Path, over: &str) -> anyhow::Result<()> {
+fn bind_mount(from: &Path, over: &str) -> Result<()> {
     mount(Some(from), over, None::<&str>, MsFlags::MS_BIND, None::<&str>)
         .with_context(|| format!("could not put `{}` over `{over}`", from.display()))
 }

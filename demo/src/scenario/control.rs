@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
@@ -13,7 +13,7 @@ use crate::limits;
 use crate::plan::{BRIDGE_HOSTS, DemoSite};
 use crate::process::ReadinessProbe;
 
-pub(super) async fn verify_joined(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn verify_joined(federation: &mut DemoFederation) -> Result<String> {
     let begun = Instant::now();
     let (leader, age) = loop {
         let status = status(federation).await?;
@@ -41,7 +41,7 @@ pub(super) async fn verify_joined(federation: &mut DemoFederation) -> anyhow::Re
 }
 
 /// Starts an agent with another agent's used token, and returns the error code.
-async fn reuse_token(federation: &mut DemoFederation) -> anyhow::Result<String> {
+async fn reuse_token(federation: &mut DemoFederation) -> Result<String> {
     const NAME: &str = "thief.agent";
     let used = federation.files.join_token(DemoSite::East.name());
     std::fs::copy(&used, federation.files.join_token("thief")).context("no token to use again")?;
@@ -74,7 +74,7 @@ fn error_code(log: &str) -> Option<String> {
     code[3..].bytes().all(|byte| byte.is_ascii_digit()).then_some(code)
 }
 
-async fn current_leader(federation: &mut DemoFederation) -> anyhow::Result<String> {
+async fn current_leader(federation: &mut DemoFederation) -> Result<String> {
     let begun = Instant::now();
     loop {
         let status = status(federation).await?;
@@ -86,7 +86,7 @@ async fn current_leader(federation: &mut DemoFederation) -> anyhow::Result<Strin
     }
 }
 
-pub(super) async fn kill_nodes(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn kill_nodes(federation: &mut DemoFederation) -> Result<String> {
     let before = desired_state(federation).await?;
     let leader = current_leader(federation).await?;
     federation.supervisor.kill(&leader).await?;
@@ -112,12 +112,12 @@ pub(super) async fn kill_nodes(federation: &mut DemoFederation) -> anyhow::Resul
 }
 
 /// Retries a write that no step depends on until it succeeds.
-async fn write_until_done(federation: &DemoFederation) -> anyhow::Result<Duration> {
+async fn write_until_done(federation: &DemoFederation) -> Result<Duration> {
     let write = ["join", "token", "--cluster", "vms", "--ttl", "1m"];
     federation.cli.retry(&write, limits::RESUME_TIME_MAX).await
 }
 
-async fn start_bridges(federation: &mut DemoFederation) -> anyhow::Result<()> {
+async fn start_bridges(federation: &mut DemoFederation) -> Result<()> {
     let names = BRIDGE_HOSTS.map(bridge_name);
     for name in &names {
         federation.supervisor.relaunch(name)?;
@@ -129,7 +129,7 @@ async fn start_bridges(federation: &mut DemoFederation) -> anyhow::Result<()> {
 }
 
 /// Returns the desired state, without versions and timestamps.
-async fn desired_state(federation: &DemoFederation) -> anyhow::Result<String> {
+async fn desired_state(federation: &DemoFederation) -> Result<String> {
     let mut text = String::new();
     for kind in ["clusters", "httproutes", "services"] {
         text += &federation.cli.run_ok(&["get", kind, "-o", "name"]).await?;
@@ -142,18 +142,14 @@ async fn desired_state(federation: &DemoFederation) -> anyhow::Result<String> {
     Ok(text)
 }
 
-pub(super) async fn control_plane_down(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn control_plane_down(federation: &mut DemoFederation) -> Result<String> {
     for host in BRIDGE_HOSTS {
         federation.supervisor.stop(&bridge_name(host)).await?;
     }
     let details =
         federation.begin_load(DemoSite::East, "client", &url("details", "/about"), STEADY_LOAD)?;
-    let reviews = federation.begin_load(
-        DemoSite::Vms,
-        "client",
-        &url("reviews-v2", "/about"),
-        STEADY_LOAD,
-    )?;
+    let reviews_url = url("reviews-v2", "/about");
+    let reviews = federation.begin_load(DemoSite::Vms, "client", &reviews_url, STEADY_LOAD)?;
     sleep(limits::BEFORE_FAILURE).await;
     federation.supervisor.kill("east.details-1").await?;
     federation.supervisor.stop("west.gateway-2").await?;
@@ -178,7 +174,7 @@ pub(super) async fn control_plane_down(federation: &mut DemoFederation) -> anyho
     ))
 }
 
-async fn status(federation: &DemoFederation) -> anyhow::Result<Value> {
+async fn status(federation: &DemoFederation) -> Result<Value> {
     federation.cli.run_json(&["status"]).await
 }
 

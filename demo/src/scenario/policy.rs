@@ -1,6 +1,6 @@
 //! Scenario steps for policy: traffic shifts, access control, drains and reverts.
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
 use super::traffic::{STEADY_LOAD, ensure_all_ok, ensure_no_failure, wait_for_cluster};
@@ -8,7 +8,7 @@ use crate::config_files::NAMESPACE;
 use crate::federation::{DemoFederation, REVIEWS_POLICY, reviews_policy, url};
 use crate::plan::DemoSite;
 
-pub(super) async fn shift(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn shift(federation: &mut DemoFederation) -> Result<String> {
     const COUNT: f64 = 10_000.0;
     const SHARE: f64 = 0.1;
     let tenth = ["shift", "books/reviews", "reviews-v1=90", "reviews-v3=10", "--wait"];
@@ -35,7 +35,7 @@ pub(super) async fn shift(federation: &mut DemoFederation) -> anyhow::Result<Str
     ))
 }
 
-pub(super) async fn access(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn access(federation: &mut DemoFederation) -> Result<String> {
     const COUNT: u64 = 50;
     federation.apply(REVIEWS_POLICY, &reviews_policy(), &["--wait"]).await?;
     let reviews = url("reviews", "/about");
@@ -72,16 +72,12 @@ pub(super) async fn access(federation: &mut DemoFederation) -> anyhow::Result<St
 /// The error code for a caller that matches no rule of the service's policy.
 const REFUSED: &str = "RIA2002";
 
-pub(super) async fn drain(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn drain(federation: &mut DemoFederation) -> Result<String> {
     let details = url("details", "/about");
     wait_for_cluster(federation, DemoSite::West, &details, DemoSite::West).await?;
     let shared = federation.begin_load(DemoSite::West, "client", &details, STEADY_LOAD)?;
-    let only_west = federation.begin_load(
-        DemoSite::East,
-        "client",
-        &url("reviews-v2", "/about"),
-        STEADY_LOAD,
-    )?;
+    let reviews_url = url("reviews-v2", "/about");
+    let only_west = federation.begin_load(DemoSite::East, "client", &reviews_url, STEADY_LOAD)?;
     let drained: Value = federation.cli.run_json(&["drain", "west", "--wait"]).await?;
     let left = federation.run_load(DemoSite::West, "client", &details, &["--count", "50"]).await?;
     let undrained = federation.cli.run_ok(&["undrain", "west", "--wait"]).await;
@@ -103,7 +99,7 @@ pub(super) async fn drain(federation: &mut DemoFederation) -> anyhow::Result<Str
     ))
 }
 
-pub(super) async fn revert(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn revert(federation: &mut DemoFederation) -> Result<String> {
     const REASON: &str = "back to the first version";
     let history: Value = federation.cli.run_json(&["history"]).await?;
     let items = history["items"].as_array().context("`history` shows nothing")?;

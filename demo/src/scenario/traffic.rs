@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, Result, ensure};
 use tokio::time::{Instant, sleep};
 
 use crate::config_files::{DATAGRAM_SERVICE, GRPC_SERVICE, PRIVATE_SERVICE};
@@ -12,7 +12,7 @@ use crate::limits;
 use crate::load::report::LoadReport;
 use crate::plan::{CONSOLE, DemoSite, Network, NetworkLocation};
 
-pub(super) async fn resolve_names(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn resolve_names(federation: &mut DemoFederation) -> Result<String> {
     let range = federation.plan.vip_range(DemoSite::East);
     let mut shown = Vec::new();
     for service in ["reviews-v2", "ratings"] {
@@ -30,7 +30,7 @@ pub(super) async fn resolve_names(federation: &mut DemoFederation) -> anyhow::Re
     Ok(format!("{}, {PRIVATE_SERVICE} NXDOMAIN", shown.join(", ")))
 }
 
-async fn dig(federation: &DemoFederation, question: &[&str]) -> anyhow::Result<String> {
+async fn dig(federation: &DemoFederation, question: &[&str]) -> Result<String> {
     let resolver = federation.plan.resolver(DemoSite::East);
     let server = format!("@{}", resolver.ip());
     let port = resolver.port().to_string();
@@ -43,7 +43,7 @@ async fn dig(federation: &DemoFederation, question: &[&str]) -> anyhow::Result<S
     federation.run_at(&place, &command).await.context("`dig` is of the package `bind9-dnsutils`")
 }
 
-pub(super) async fn cross_cluster_calls(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn cross_cluster_calls(federation: &mut DemoFederation) -> Result<String> {
     let there = url("reviews-v2", "/about");
     let many = ["--count", "1000", "--parallel", "4"];
     let requests = federation.run_load(DemoSite::East, "client", &there, &many).await?;
@@ -58,13 +58,13 @@ pub(super) async fn cross_cluster_calls(federation: &mut DemoFederation) -> anyh
     ))
 }
 
-pub(super) async fn download(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn download(federation: &mut DemoFederation) -> Result<String> {
     let megabits = download_rate(federation, 256 * 1024 * 1024).await?;
     Ok(format!("checksum equal, {megabits:.0} Mbit/s"))
 }
 
 /// Downloads `bytes` from west to east, and returns the throughput in Mbit/s.
-pub(super) async fn download_rate(federation: &DemoFederation, bytes: u64) -> anyhow::Result<f64> {
+pub(super) async fn download_rate(federation: &DemoFederation, bytes: u64) -> Result<f64> {
     let download = url("reviews-v2", &format!("/bytes/{bytes}"));
     let report =
         federation.run_load(DemoSite::East, "client", &download, &["--count", "1"]).await?;
@@ -73,7 +73,7 @@ pub(super) async fn download_rate(federation: &DemoFederation, bytes: u64) -> an
     Ok(bytes as f64 * 8.0 / 1e6 / report.seconds)
 }
 
-pub(super) async fn kill_last_endpoint(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn kill_last_endpoint(federation: &mut DemoFederation) -> Result<String> {
     let details = url("details", "/about");
     let load = federation.begin_load(DemoSite::East, "client", &details, STEADY_LOAD)?;
     sleep(limits::BEFORE_FAILURE).await;
@@ -94,7 +94,7 @@ pub(super) async fn kill_last_endpoint(federation: &mut DemoFederation) -> anyho
     ))
 }
 
-pub(super) async fn gateway_killed(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn gateway_killed(federation: &mut DemoFederation) -> Result<String> {
     let there = url("reviews-v2", "/about");
     let load = federation.begin_load(DemoSite::East, "client", &there, STEADY_LOAD)?;
     sleep(limits::BEFORE_FAILURE).await;
@@ -117,7 +117,7 @@ pub(super) async fn gateway_killed(federation: &mut DemoFederation) -> anyhow::R
 }
 
 /// Each gRPC call is load-balanced separately, even on one connection.
-pub(super) async fn grpc_calls(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn grpc_calls(federation: &mut DemoFederation) -> Result<String> {
     let stock = url(GRPC_SERVICE, "/books.Stock/Count");
     let report =
         federation.run_load(DemoSite::Vms, "client", &stock, &["--count", "300", "--grpc"]).await?;
@@ -128,7 +128,7 @@ pub(super) async fn grpc_calls(federation: &mut DemoFederation) -> anyhow::Resul
 }
 
 /// Each client stays with the endpoint that first responded to it.
-pub(super) async fn messages(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn messages(federation: &mut DemoFederation) -> Result<String> {
     let mut results = Vec::new();
     for (service, by) in [("ratings", "--websocket"), (DATAGRAM_SERVICE, "--udp")] {
         let options = ["--count", "200", "--parallel", "8", by];
@@ -150,7 +150,7 @@ pub(super) async fn wait_for_cluster(
     from: DemoSite,
     url: &str,
     by: DemoSite,
-) -> anyhow::Result<Duration> {
+) -> Result<Duration> {
     let begun = Instant::now();
     loop {
         let report = federation.run_load(from, "client", url, &["--count", "4"]).await?;
@@ -165,13 +165,13 @@ pub(super) async fn wait_for_cluster(
     }
 }
 
-pub(super) fn ensure_all_ok(report: &LoadReport, count: u64) -> anyhow::Result<()> {
+pub(super) fn ensure_all_ok(report: &LoadReport, count: u64) -> Result<()> {
     ensure_no_failure(report)?;
     ensure!(report.good == count, "{} of {count} were answered", report.good);
     Ok(())
 }
 
-pub(super) fn ensure_no_failure(report: &LoadReport) -> anyhow::Result<()> {
+pub(super) fn ensure_no_failure(report: &LoadReport) -> Result<()> {
     let failures = report.failures();
     let good = report.good;
     ensure!(failures == 0, "{failures} failed beside {good} good: {:?}", report.failed);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
@@ -13,7 +13,7 @@ use crate::link::control::LinkChange;
 use crate::link::shape::Udp;
 use crate::plan::{DemoSite, Network};
 
-pub(super) async fn udp_blocked(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn udp_blocked(federation: &mut DemoFederation) -> Result<String> {
     if federation.plan.network == Network::Loopback {
         return Ok("skipped: there is no link on loopback".to_owned());
     }
@@ -36,7 +36,7 @@ pub(super) async fn udp_blocked(federation: &mut DemoFederation) -> anyhow::Resu
     ))
 }
 
-pub(super) async fn lossy_download(federation: &mut DemoFederation) -> anyhow::Result<String> {
+pub(super) async fn lossy_download(federation: &mut DemoFederation) -> Result<String> {
     const LOSS_PPM: u32 = 5_000;
     if federation.plan.network == Network::Loopback {
         return Ok("skipped: there is no link on loopback".to_owned());
@@ -62,7 +62,7 @@ async fn wait_for_transport(
     federation: &DemoFederation,
     by: &str,
     because: &str,
-) -> anyhow::Result<Duration> {
+) -> Result<Duration> {
     let begun = Instant::now();
     loop {
         let status: Value = federation.cli.run_json(&["status"]).await?;

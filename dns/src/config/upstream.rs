@@ -38,10 +38,8 @@ impl FromStr for Upstream {
             None => (text, None),
         };
         let name = name.map(|name| ServerName::try_from(name.to_owned())).transpose();
-        Ok(Self {
-            address: address.parse().map_err(|_| error())?,
-            name: name.map_err(|_| error())?,
-        })
+        let address = address.parse().map_err(|_| error())?;
+        Ok(Self { address, name: name.map_err(|_| error())? })
     }
 }
 

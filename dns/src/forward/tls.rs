@@ -6,7 +6,6 @@ use std::pin::pin;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::limits;
 use futures::StreamExt;
 use hickory_server::net::runtime::TokioRuntimeProvider;
 use hickory_server::net::tls::tls_exchange;
@@ -22,7 +21,7 @@ use tokio::time::timeout;
 use super::upstream::{Error, verify};
 use crate::config::Upstream;
 use crate::convert::{DnsQuery, upstream_query};
-use crate::packet;
+use crate::{limits, packet};
 
 #[derive(Default)]
 pub(super) struct DotClient {

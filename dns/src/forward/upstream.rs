@@ -3,13 +3,12 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use crate::limits;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
 use crate::convert::{DnsQuery, upstream_query};
 use crate::metrics::Metrics;
-use crate::packet;
+use crate::{limits, packet};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {

@@ -410,10 +410,8 @@ impl PeerAttempt<'_> {
 pub(crate) fn peer_timed_out() -> AttemptError {
     let text = "a gateway of the service's cluster did not respond, and the request may have been \
          processed; check that the cluster is reachable";
-    AttemptError::with_rejection(
-        AttemptFailure::NotAccepted,
-        Rejection::new(Code::UpstreamTimeout, "silence", text),
-    )
+    let rejection = Rejection::new(Code::UpstreamTimeout, "silence", text);
+    AttemptError::with_rejection(AttemptFailure::NotAccepted, rejection)
 }
 
 /// The destination gateway has reset a call that a configuration change forbids.

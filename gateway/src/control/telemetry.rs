@@ -29,11 +29,8 @@ pub(super) fn start(
     (id, cluster): (&InstanceId, &ClusterName),
     metrics: &Metrics,
 ) -> anyhow::Result<(AccessLog, Option<Tracer>, Telemetry)> {
-    let source = OtlpResource {
-        component: "rialto-gateway",
-        id: id.clone(),
-        cluster: Some(cluster.clone()),
-    };
+    let component = "rialto-gateway";
+    let source = OtlpResource { component, id: id.clone(), cluster: Some(cluster.clone()) };
     let start = |collector| Exporter::start(collector, &source, metrics.exported.clone());
     let exporter = config.otlp.as_ref().map(start).transpose();
     let exporter = exporter.context("the collector configured in `otlp` cannot be used")?;

@@ -26,10 +26,9 @@ use super::stream_pool::StreamPool;
 use super::transport::{ChunkSink, ChunkSource};
 use super::{HttpContext, ResponseStatus, propagation};
 use crate::access_log::HttpRecord;
-use crate::grpc;
-use crate::limits;
 use crate::observe::FlowInfo;
 use crate::shared::Tables;
+use crate::{grpc, limits};
 
 mod attempt;
 mod fallback;

@@ -533,12 +533,8 @@ async fn read_head(
             return Ok(head);
         }
         if options.request.client_version != HttpVersion::Http10 {
-            let mut out = convert::encode_response_head(
-                &head,
-                Framing::None,
-                ClientConnection::KeepAlive,
-                options,
-            );
+            let keep_alive = ClientConnection::KeepAlive;
+            let mut out = convert::encode_response_head(&head, Framing::None, keep_alive, options);
             client.write(&mut out).await.map_err(|_| ExchangeError::ClientGone)?;
         }
     }

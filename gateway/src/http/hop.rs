@@ -129,7 +129,6 @@ impl ClientConnection {
     }
 }
 
-/// Encodes a response in the neutral form.
 pub(crate) fn write_neutral_response(
     response: &ResponseHead,
     flags: Flags,

@@ -274,10 +274,8 @@ impl CallProtocol for InboundRequest<'_, '_> {
             || AttemptError::new(retry::AttemptFailure::NotConnected, "connect_failed");
         let is_http2 = self.mode == StreamMode::Http2Reusable;
         let call = EndpointCall::new(self.http, attempt, self.head, is_http2);
-        let connection = call
-            .connect(self.options.request.limits.connect_timeout)
-            .await
-            .ok_or_else(not_connected)?;
+        let connect_timeout = self.options.request.limits.connect_timeout;
+        let connection = call.connect(connect_timeout).await.ok_or_else(not_connected)?;
         self.queue_accept();
         let is_accept_deferred = can_defer_accept(self.head) && connection.is_reused;
         // Do not forward a cancelled request: the peer may have retried it elsewhere.

@@ -21,7 +21,6 @@ pub(crate) struct LocalResponse {
     /// The `reason` metric label.
     pub(crate) reason: &'static str,
     pub(crate) text: String,
-    /// The value of `Retry-After`.
     pub(crate) retry_after_s: Option<u32>,
     /// A fallback's static response, which replaces the code and text.
     pub(crate) fallback: Option<FixedResponse>,

@@ -13,17 +13,15 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
-use super::HttpContext;
 use super::alarm::LazyAlarm;
 use super::chunks::Chunks;
 use super::client::{ClientHandler, ClientInfo, CloseMode};
 use super::client_sink::ClientSink;
 use super::error::CodecError;
-use super::exchange;
 use super::head::RequestHead;
-use super::http2;
 use super::local_response::LocalResponse;
 use super::transport::{ChunkSource, TcpSource};
+use super::{HttpContext, exchange, http2};
 use crate::ingress::Downstream;
 use crate::shared::FlowTracker;
 use crate::socket::reset_on_drop;

@@ -63,9 +63,8 @@ impl<'a> SessionHeaders<'a> {
                 changes.remove.push(ENDPOINT_HEADER.into());
                 let Some(session) = session else { return };
                 let endpoint = served.endpoint.or_else(|| named_endpoint(response));
-                session
-                    .pinned_to(&ServedBy { endpoint, ..served }, service_port)
-                    .write_token(changes);
+                let served = ServedBy { endpoint, ..served };
+                session.pinned_to(&served, service_port).write_token(changes);
             }
         }
     }

@@ -201,13 +201,8 @@ pub(crate) struct TunnelSource {
 
 impl TunnelSource {
     pub(crate) fn new(stream: RecvStream) -> Self {
-        Self {
-            stream,
-            unread: Chunks::default(),
-            batch: Vec::new(),
-            is_reusable: false,
-            is_revoked: false,
-        }
+        let unread = Chunks::default();
+        Self { stream, unread, batch: Vec::new(), is_reusable: false, is_revoked: false }
     }
 
     /// Returns the stream, after putting unread bytes back into it.

@@ -51,10 +51,8 @@ impl WorkerStatsMap {
     /// Aggregates the workers' gauges. A listener counts only if every worker has opened it.
     fn total(&self) -> WorkerStats {
         let workers = self.0.lock();
-        let mut total = WorkerStats {
-            listeners: workers.values().map(|stats| stats.listeners).min().unwrap_or_default(),
-            ..WorkerStats::default()
-        };
+        let listeners = workers.values().map(|stats| stats.listeners).min().unwrap_or_default();
+        let mut total = WorkerStats { listeners, ..WorkerStats::default() };
         for stats in workers.values() {
             total.access_log_dropped += stats.access_log_dropped;
             for (peer, of_worker) in &stats.peers {

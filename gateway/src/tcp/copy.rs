@@ -163,7 +163,6 @@ pub(crate) async fn relay_tunnel(
     Err(error)
 }
 
-/// Relays between two sockets.
 pub(crate) async fn relay_sockets(
     scratch: &ScratchBuffer,
     client: &mut TcpStream,

@@ -150,12 +150,8 @@ impl PeerProtocol for OutboundTcp<'_> {
             return Ok(Some(Err(TcpRelayError::Endpoint(error))));
         }
         let counter = attempt.flow.traffic_counter(&self.shared.telemetry.traffic);
-        let meter = RelayMeter {
-            bytes: self.bytes,
-            traffic: Some(&counter),
-            idle_max: None,
-            throttle: None,
-        };
+        let traffic = Some(&counter);
+        let meter = RelayMeter { bytes: self.bytes, traffic, idle_max: None, throttle: None };
         let scratch = &self.shared.scratch;
         let client = (&mut self.stream, TcpRelayError::Client as _);
         let relayed = copy::relay_tunnel(scratch, client, &mut send, &mut recv, &meter);

@@ -39,10 +39,8 @@ impl TlsPreread {
                 stream.write_all(&[POSTGRES_AGREED]).await?;
                 hello.is_postgres = true;
             }
-            hello.server_name =
-                peek_until(stream, limits::SERVER_NAME_BYTES_MAX, parse_server_name)
-                    .await?
-                    .flatten();
+            let name = peek_until(stream, limits::SERVER_NAME_BYTES_MAX, parse_server_name).await?;
+            hello.server_name = name.flatten();
             io::Result::Ok(())
         };
         // The relay will hit the same error and report it.

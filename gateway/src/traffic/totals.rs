@@ -248,9 +248,8 @@ impl Collector for Totals {
             }
             let sum = latency_sum.as_secs_f64();
             let buckets = prometheus_buckets(&counts.latency);
-            durations
-                .encode_family(labels)?
-                .encode_histogram::<NoLabelSet>(sum, count, &buckets, None)?;
+            let mut histogram = durations.encode_family(labels)?;
+            histogram.encode_histogram::<NoLabelSet>(sum, count, &buckets, None)?;
         }
         Ok(())
     }

@@ -1,8 +1,7 @@
 //! Errors of tunnel streams and connections, and stream reset codes.
 
-use std::fmt;
-use std::io;
 use std::time::Duration;
+use std::{fmt, io};
 
 /// Why a stream was reset or stopped. [`Self::number`] is the wire encoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -13,7 +12,6 @@ pub enum ResetCode {
     Reset,
     /// The peer violated the stream protocol.
     Protocol,
-    /// A timeout expired.
     TimedOut,
     /// The gateway is stopping and the flow outlasted the drain time.
     ShuttingDown,

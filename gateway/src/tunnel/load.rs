@@ -25,7 +25,6 @@ impl ConnectionLoad {
         self.halves.load(Ordering::Relaxed)
     }
 
-    /// The peak number of open halves.
     pub fn halves_peak(&self) -> usize {
         self.halves_peak.load(Ordering::Relaxed)
     }

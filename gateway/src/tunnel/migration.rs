@@ -56,9 +56,8 @@ impl Migrations {
     ) -> Option<oneshot::Receiver<SendStream>> {
         let (connection, requests) = self.requests.get()?;
         let (reply, next) = oneshot::channel();
-        requests
-            .try_send(MigrationRequest { connection: *connection, stream, is_bulk, reply })
-            .ok()?;
+        let request = MigrationRequest { connection: *connection, stream, is_bulk, reply };
+        requests.try_send(request).ok()?;
         Some(next)
     }
 

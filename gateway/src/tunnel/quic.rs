@@ -97,19 +97,15 @@ impl QuicConnection {
 
     pub(super) async fn open_control(self: &Arc<Self>) -> Result<SendStream, ConnectionLost> {
         let id = self.shared.open(Dir::Uni).await?;
+        let stream = QuicSendStream::new(id, Arc::clone(self));
         // The control stream is not a flow and never ends, so it must not count as load.
-        Ok(SendStream::new(
-            ByTransport::Quic(QuicSendStream::new(id, Arc::clone(self))),
-            &Arc::default(),
-        ))
+        Ok(SendStream::new(ByTransport::Quic(stream), &Arc::default()))
     }
 
     pub(super) async fn accept_control(self: &Arc<Self>) -> Result<RecvStream, ConnectionLost> {
         let id = self.shared.accept(Dir::Uni).await?;
-        Ok(RecvStream::new(
-            ByTransport::Quic(QuicRecvStream::new(id, Arc::clone(self))),
-            &Arc::default(),
-        ))
+        let stream = QuicRecvStream::new(id, Arc::clone(self));
+        Ok(RecvStream::new(ByTransport::Quic(stream), &Arc::default()))
     }
 
     fn stream_pair(self: &Arc<Self>, id: StreamId) -> (SendStream, RecvStream) {

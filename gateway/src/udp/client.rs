@@ -59,14 +59,8 @@ pub(crate) struct UdpClient {
 impl UdpDispatcher {
     pub(crate) fn new(shared: Rc<WorkerState>, port: UdpListener) -> Self {
         let UdpListener { socket, service, port, host_address: callers } = port;
-        Self {
-            shared,
-            socket: Rc::new(socket),
-            service,
-            port,
-            host_address: callers,
-            inboxes: Rc::default(),
-        }
+        let socket = Rc::new(socket);
+        Self { shared, socket, service, port, host_address: callers, inboxes: Rc::default() }
     }
 
     /// Calls `start` for each new client. Dropping this future closes all its clients.
@@ -98,9 +92,8 @@ impl UdpDispatcher {
     }
 
     fn add_client(&self, peer: UdpPeer) -> Option<UdpClient> {
-        let source = self
-            .host_address
-            .caller_ip(peer.address.ip(), peer.local_ip.unwrap_or(peer.address.ip()));
+        let local_ip = peer.local_ip.unwrap_or(peer.address.ip());
+        let source = self.host_address.caller_ip(peer.address.ip(), local_ip);
         let slot = self.shared.udp_flows.add_outbound(source, Instant::now());
         self.shared.metrics.arrivals.set();
         let Some((slot, guard)) = slot.zip(self.shared.flows.track(Side::Near)) else {

@@ -27,12 +27,8 @@ pub(crate) async fn serve(
     let AdmittedStream { guard: _guard, open, caller } = admitted;
     recv.expect_datagrams();
     let mut flow = FlowInfo::inbound(caller, &open);
-    let mut peer = InboundUdp {
-        shared,
-        unaccepted: Some((send, recv)),
-        stream: None,
-        state: UdpFlowState::new(),
-    };
+    let unaccepted = Some((send, recv));
+    let mut peer = InboundUdp { shared, unaccepted, stream: None, state: UdpFlowState::new() };
     let inbound = Inbound { shared, flow: &mut flow, open: &open, request: None };
     match inbound.run(&mut peer).await {
         Ok(()) => peer.stream.into_iter().for_each(UdpTunnelStream::finish),

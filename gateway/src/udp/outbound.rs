@@ -115,10 +115,8 @@ impl PeerProtocol for OutboundUdp<'_> {
     async fn proxy_to_peer(&mut self, attempt: &PeerAttempt<'_>) -> Result<(), AttemptError> {
         let filter = self.start_filter(attempt.flow, RelayPosition::ClientAndPeer);
         if !self.shared.pool.supports(attempt.peer, Format::FIFTH) {
-            return Err(AttemptError::new(
-                AttemptFailure::Refused(RefusalCode::NotUnderstood),
-                "peer_too_old",
-            ));
+            let failure = AttemptFailure::Refused(RefusalCode::NotUnderstood);
+            return Err(AttemptError::new(failure, "peer_too_old"));
         }
         let mut stream = tokio::select! {
             opened = open_peer_flow(attempt, &self.state) => opened?,

@@ -7,9 +7,8 @@ use bytes::Bytes;
 use rialto_core::rate::bytes::DatagramLimiter;
 use tokio::time::Instant;
 
-use crate::limits;
-use crate::observe;
 use crate::traffic::TrafficCounter;
+use crate::{limits, observe};
 
 #[derive(Debug)]
 pub(super) struct UdpFlowState {

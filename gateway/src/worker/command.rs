@@ -1,10 +1,9 @@
 //! Starts a worker's thread and defines the commands that it accepts.
 
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};

@@ -11,11 +11,10 @@ use rialto_types::id::ServiceName;
 use rialto_types::service::AppProtocol;
 use tokio::time::{Instant, timeout};
 
-use crate::http;
 use crate::ingress::Downstream;
-use crate::limits;
 use crate::shared::WorkerState;
 use crate::tcp::detection::{Detection, NOT_HTTP, client_sends_http};
+use crate::{http, limits};
 
 const OLD_PEER: &str = "a connected gateway runs a release that cannot route its requests";
 

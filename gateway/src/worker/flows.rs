@@ -2,7 +2,6 @@
 
 use std::rc::Rc;
 
-use crate::limits;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
@@ -10,16 +9,14 @@ use super::Worker;
 use super::detect::DetectedProtocol;
 use crate::call::peer;
 use crate::config::CaptureMode;
-use crate::http;
 use crate::ingress::{Downstream, UdpListener};
 use crate::metrics::Side;
 use crate::shared::WorkerState;
 use crate::socket::reset_on_drop;
-use crate::tcp;
 use crate::tunnel::header::{self, FirstHeader, RefusalCode, StreamMode, StreamRefusal};
 use crate::tunnel::pool::PeerId;
 use crate::tunnel::{RecvStream, SendStream};
-use crate::udp;
+use crate::{http, limits, tcp, udp};
 
 /// A stream that a peer opened.
 #[derive(Debug)]

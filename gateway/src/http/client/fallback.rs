@@ -6,10 +6,9 @@
 use std::pin::pin;
 use std::time::Instant;
 
-use rialto_core::admission;
 use rialto_core::authorize::{Call, Operation};
-use rialto_core::fallback;
 use rialto_core::runtime::GatewayView;
+use rialto_core::{admission, fallback};
 use rialto_types::error::Code;
 use rialto_types::id::ServiceName;
 use rialto_types::snapshot::FallbackEntry;

@@ -57,8 +57,7 @@ impl<'a> RoutedRequest<'a> {
         let bytes = bytes.freeze();
         let filtered = changes
             .filter(RouteFilters::modifies_request)
-            .map(|_| RequestHead::parse(bytes.clone()));
-        let filtered = filtered
+            .map(|_| RequestHead::parse(bytes.clone()))
             .transpose()
             .map_err(|it| RequestAbort::Local(LocalResponse::from_error(it)))?;
         Ok((Self { http, tables, downstream, original, headers, changes, filtered }, bytes))

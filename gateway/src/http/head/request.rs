@@ -174,11 +174,8 @@ impl RequestHead {
     }
 
     pub(crate) fn is_grpc(&self) -> bool {
-        self.method() == "POST"
-            && self
-                .headers
-                .value(b"content-type")
-                .is_some_and(|kind| kind.starts_with(b"application/grpc"))
+        let is_grpc_type = |kind: &[u8]| kind.starts_with(b"application/grpc");
+        self.method() == "POST" && self.headers.value(b"content-type").is_some_and(is_grpc_type)
     }
 
     /// The client's `grpc-timeout`, which covers the whole response.

@@ -59,13 +59,8 @@ impl ResponseHead {
         };
         let mut headers = HeaderList::parse_neutral(&head, lines)?;
         headers.close = flags.is_last;
-        Ok(Self {
-            reason: ByteRange::default(),
-            status,
-            version: HttpVersion::Http2,
-            headers,
-            head,
-        })
+        let reason = ByteRange::default();
+        Ok(Self { reason, status, version: HttpVersion::Http2, headers, head })
     }
 
     pub(crate) fn version(&self) -> HttpVersion {

@@ -156,12 +156,8 @@ impl<'a> SendBody<'a> {
         budget: &'a MemoryBudget,
     ) -> Self {
         let has_ended = framing == Framing::None;
-        Self {
-            stream,
-            budget,
-            body: BodyDecoder::prevalidated(framing, BodyOutput::DataOnly),
-            has_ended,
-        }
+        let body = BodyDecoder::prevalidated(framing, BodyOutput::DataOnly);
+        Self { stream, budget, body, has_ended }
     }
 
     pub(super) async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {

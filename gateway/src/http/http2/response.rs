@@ -51,13 +51,8 @@ impl<'a> ResponseReader<'a> {
         budget: &'a MemoryBudget,
     ) -> Self {
         let is_grpc = request.headers().value(b"content-type").is_some_and(grpc::is_native);
-        Self {
-            state: RefCell::new(ResponseState::Head(response)),
-            budget,
-            options,
-            is_grpc,
-            is_unprocessed: Cell::new(false),
-        }
+        let state = RefCell::new(ResponseState::Head(response));
+        Self { state, budget, options, is_grpc, is_unprocessed: Cell::new(false) }
     }
 
     /// Whether the endpoint signalled that it did not process the request.

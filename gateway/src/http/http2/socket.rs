@@ -18,8 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 use crate::limits;
-use crate::socket::TcpStats;
-use crate::socket::poll_send_slices;
+use crate::socket::{TcpStats, poll_send_slices};
 
 mod empty_frames;
 

@@ -196,13 +196,9 @@ impl Http2Pool {
             driven.shut_down();
         });
         let slot = StreamSlot::new(requests.clone().ready().await.map_err(io_error)?, &state);
-        let connection = Http2Connection {
-            requests,
-            state,
-            last_used: Instant::now(),
-            socket,
-            ack_monitor: AckTimer::default(),
-        };
+        let last_used = Instant::now();
+        let ack_monitor = AckTimer::default();
+        let connection = Http2Connection { requests, state, last_used, socket, ack_monitor };
         let mut open = self.open.borrow_mut();
         let connections = open.entry(endpoint).or_default();
         connections.retain(|connection| !(connection.is_retired() && connection.is_idle()));

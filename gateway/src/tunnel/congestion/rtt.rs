@@ -36,12 +36,8 @@ impl RttTracker {
         self.minima[self.probe] = self.minima[self.probe].min(rtt);
         self.longest = self.longest.max(rtt);
         let min_rtt = self.min_rtt();
-        let is_queued = rtt
-            > min_rtt
-                + (min_rtt / 8).clamp(
-                    limits::CONGESTION_QUEUE_THRESHOLD * 2,
-                    limits::CONGESTION_QUEUE_THRESHOLD * 8,
-                );
+        let threshold = limits::CONGESTION_QUEUE_THRESHOLD;
+        let is_queued = rtt > min_rtt + (min_rtt / 8).clamp(threshold * 2, threshold * 8);
         self.queued_streak = if is_queued { self.queued_streak + 1 } else { 0 };
     }
 

@@ -14,12 +14,8 @@ use crate::tunnel::migration::MigrationRequest;
 impl TunnelPool {
     pub(super) async fn run_migrations(self, mut requests: mpsc::Receiver<MigrationRequest>) {
         while let Some(request) = requests.recv().await {
-            let better = self
-                .inner
-                .peers
-                .borrow()
-                .values()
-                .find_map(|peer| better_connection(peer, &request));
+            let peers = &self.inner.peers;
+            let better = peers.borrow().values().find_map(|peer| better_connection(peer, &request));
             if let Some((connection, migration)) = better {
                 self.spawn(migrate(request, connection, migration));
             }

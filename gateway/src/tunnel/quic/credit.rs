@@ -113,13 +113,8 @@ impl QuicState {
         if update.kind == CreditKind::Grant {
             self.unblock_writer(id);
         }
-        let slot = self.streams.get_mut(&id);
-        if self
-            .windows
-            .flow_control
-            .apply_update(update, slot.map(|slot| &mut slot.credit))
-            .is_err()
-        {
+        let credit = self.streams.get_mut(&id).map(|slot| &mut slot.credit);
+        if self.windows.flow_control.apply_update(update, credit).is_err() {
             self.protocol_error("peer used more spare credit than it was granted");
         }
     }

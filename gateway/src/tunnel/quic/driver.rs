@@ -10,12 +10,11 @@
 //! with the acknowledgements in the next turn, in as few packets and system calls as possible.
 
 use std::collections::VecDeque;
-use std::fmt;
-use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
+use std::{fmt, io};
 
 use crate::limits;
 use bytes::BytesMut;
@@ -168,9 +167,8 @@ impl Drop for QuicDriver {
     fn drop(&mut self) {
         let mut table = self.shared.table.lock();
         for entry in table.connections() {
-            entry
-                .lock()
-                .set_lost(ConnectionLost::Transport("the tunnel's driver task has stopped".into()));
+            let reason = "the tunnel's driver task has stopped";
+            entry.lock().set_lost(ConnectionLost::Transport(reason.into()));
         }
         let ConnectionTable { incoming, endpoint, .. } = &mut *table;
         incoming.drain(..).for_each(|incoming| endpoint.ignore(incoming));

@@ -24,7 +24,6 @@ const LONG_HEADER_BYTES: usize = 6;
 /// Why a datagram belongs to no connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum StrayReason {
-    /// Not a QUIC packet.
     NotQuic,
     /// A version of QUIC that gateways do not speak.
     Version,

@@ -38,12 +38,8 @@ impl PreciseTimer {
         let timer = KernelTimer(TimerFd::new(ClockId::CLOCK_MONOTONIC, flags)?);
         #[expect(deprecated, reason = "what replaces it is unsafe; this descriptor never changes")]
         let fine = AsyncFd::with_interest(timer, Interest::READABLE)?;
-        Ok(Self {
-            sleep: Box::pin(tokio::time::sleep_until(now.into())),
-            sleep_until: now,
-            fine,
-            fine_until: None,
-        })
+        let sleep = Box::pin(tokio::time::sleep_until(now.into()));
+        Ok(Self { sleep, sleep_until: now, fine, fine_until: None })
     }
 
     /// Ready at `at`, or spuriously earlier; the caller must check the time and poll again.

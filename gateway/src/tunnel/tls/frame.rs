@@ -146,10 +146,8 @@ impl TlsFrameDecoder {
                 if left > 0 {
                     self.data = Some((DataHeader { is_first: false, ..data }, left));
                 }
-                return Ok(Some(DecodedFrame::Data(
-                    DataHeader { is_last: data.is_last && left == 0, ..data },
-                    piece,
-                )));
+                let header = DataHeader { is_last: data.is_last && left == 0, ..data };
+                return Ok(Some(DecodedFrame::Data(header, piece)));
             }
             self.bytes_to_skip -= take(input, self.bytes_to_skip).len();
             if self.bytes_to_skip > 0 || !self.fill(HEADER_BYTES, input) {
@@ -239,21 +237,16 @@ impl TlsFrameHeader {
     }
 
     fn data_header(&self) -> DataHeader {
-        DataHeader {
-            stream: self.stream,
-            is_first: self.flags & FIRST != 0,
-            is_last: self.flags & LAST != 0,
-        }
+        let is_first = self.flags & FIRST != 0;
+        let is_last = self.flags & LAST != 0;
+        DataHeader { stream: self.stream, is_first, is_last }
     }
 
     fn control_frame(&self, payload: &[u8]) -> ControlFrame {
         let stream = self.stream;
         if let Some(kind) = credit::CreditKind::from_number(self.kind) {
-            return ControlFrame::Credit(CreditUpdate {
-                kind,
-                stream: stream.into(),
-                bytes: read_u32(payload),
-            });
+            let bytes = read_u32(payload);
+            return ControlFrame::Credit(CreditUpdate { kind, stream: stream.into(), bytes });
         }
         match self.kind {
             RESET => ControlFrame::Reset { stream, code: read_u32(payload) },
