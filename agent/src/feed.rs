@@ -169,10 +169,8 @@ impl LocalJoin for Feed {
                 return Err(self.refuse("role", Code::Invalid, detail));
             }
         };
-        let id: InstanceId = request
-            .id
-            .parse()
-            .map_err(|error| self.refuse("id", Code::Invalid, format!("id: {error}")))?;
+        let refuse_id = |error| self.refuse("id", Code::Invalid, format!("id: {error}"));
+        let id: InstanceId = request.id.parse().map_err(refuse_id)?;
         match (user, &self.reviewer) {
             (Some(user), _) => self.check_user(user)?,
             (None, Some(reviewer)) => {
@@ -186,11 +184,9 @@ impl LocalJoin for Feed {
         }
         let credentials = self.issue(role, &id, request.certificate_request).await?;
         tracing::info!(%role, %id, "issued the first certificate to a local component");
-        Ok(Response::new(LocalCredentials {
-            credentials: Some(credentials),
-            agent: self.address.clone(),
-            cluster: self.cluster.to_string(),
-        }))
+        let agent = self.address.clone();
+        let cluster = self.cluster.to_string();
+        Ok(Response::new(LocalCredentials { credentials: Some(credentials), agent, cluster }))
     }
 }
 

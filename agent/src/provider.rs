@@ -77,11 +77,8 @@ pub struct RegistryPort {
 impl RegistryPort {
     /// The port as other clusters know it.
     pub fn as_service_port(&self) -> ServicePort {
-        ServicePort {
-            name: self.name.clone(),
-            port: self.number.try_into().expect("a port that was read is not 0"),
-            app_protocol: self.protocol,
-        }
+        let port = self.number.try_into().expect("a port that was read is not 0");
+        ServicePort { name: self.name.clone(), port, app_protocol: self.protocol }
     }
 }
 

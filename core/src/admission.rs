@@ -102,9 +102,8 @@ pub fn recheck(
     }
     check_access(view.snapshot, call)?;
     let backend = call.operation.backend;
-    choose::find_export(view.snapshot, &view.local.cluster, backend, transport, port)
-        .map(drop)
-        .map_err(|refusal| Rejection::from_error(refusal, "not_exported"))
+    let export = choose::find_export(view.snapshot, &view.local.cluster, backend, transport, port);
+    export.map(drop).map_err(|refusal| Rejection::from_error(refusal, "not_exported"))
 }
 
 /// Charges the rate limits of a service for a request that its fallback is to serve. Its other

@@ -98,16 +98,8 @@ impl<'a> CircuitBreaker<'a> {
         let breaker = entry.breaker.as_ref()?;
         let is_request = call.operation.http.is_some();
         let max = if is_request { breaker.says.max_requests } else { breaker.says.max_connections };
-        let percent = adapt::importance_percent(entry, call);
-        Some(Self {
-            index,
-            entry,
-            state,
-            breaker,
-            is_request,
-            max: max?,
-            importance_percent: percent,
-        })
+        let importance_percent = adapt::importance_percent(entry, call);
+        Some(Self { index, entry, state, breaker, is_request, max: max?, importance_percent })
     }
 
     fn acquire(&self) -> Option<ConcurrencySlot> {
@@ -124,9 +116,8 @@ impl<'a> CircuitBreaker<'a> {
     }
 
     fn join_queue(&self) -> Option<QueueTicket> {
-        self.state
-            .queue
-            .join(self.importance_percent, self.scale_by_importance(self.pending_max()?))
+        let max = self.scale_by_importance(self.pending_max()?);
+        self.state.queue.join(self.importance_percent, max)
     }
 
     fn pending_max(&self) -> Option<NonZeroU32> {

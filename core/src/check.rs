@@ -61,11 +61,8 @@ impl StoredObjects {
             document.status = status.and_then(|status| serde_json::to_value(status).ok());
         }
         services.iter_mut().for_each(|document| status::add_health(document, liveness));
-        Self {
-            clusters,
-            services,
-            rules: Kind::with_problem_status().flat_map(documents).collect(),
-        }
+        let rules = Kind::with_problem_status().flat_map(documents).collect();
+        Self { clusters, services, rules }
     }
 }
 

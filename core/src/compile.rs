@@ -83,12 +83,9 @@ fn compile_failover(
             }
             if let Some((_, older)) = &chosen {
                 let detail = format!("{older} is older and already sets the failover of {service}");
-                problems.push(
-                    Problem::new(Code::Shadowed, detail)
-                        .with_subject(resource.key())
-                        .with_field(format!("spec.targetRefs[{at}]"))
-                        .with_hint("delete one of the two, or remove the target from it"),
-                );
+                let hint = "delete one of the two, or remove the target from it";
+                let problem = Problem::new(Code::Shadowed, detail).with_subject(resource.key());
+                problems.push(problem.with_field(format!("spec.targetRefs[{at}]")).with_hint(hint));
                 continue;
             }
             let entry = FailoverEntry {
@@ -103,11 +100,8 @@ fn compile_failover(
 }
 
 fn default_failover() -> FailoverEntry {
-    FailoverEntry {
-        policy: None,
-        order: Vec::new(),
-        overprovisioning_percent: limits::OVERPROVISIONING_PERCENT_DEFAULT,
-    }
+    let overprovisioning_percent = limits::OVERPROVISIONING_PERCENT_DEFAULT;
+    FailoverEntry { policy: None, order: Vec::new(), overprovisioning_percent }
 }
 
 /// Collects the problems that can be found in each object on its own.

@@ -49,11 +49,8 @@ pub fn check_removal(members: &[MemberStatus], removed: &InstanceId) -> Result<(
         let hint = "let another one join first: `rialto join token --member`";
         return refuse(Code::InUse, format!("{removed} is the only member"), hint.into());
     }
-    let unreachable: Vec<&InstanceId> = remaining
-        .iter()
-        .filter(|member| member.state != ContactState::Connected)
-        .map(|member| &member.id)
-        .collect();
+    let disconnected = remaining.iter().filter(|member| member.state != ContactState::Connected);
+    let unreachable: Vec<&InstanceId> = disconnected.map(|member| &member.id).collect();
     let reachable = remaining.len() - unreachable.len();
     let quorum = remaining.len() / 2 + 1;
     match unreachable.first() {

@@ -177,13 +177,8 @@ pub struct Rejection {
 
 impl Rejection {
     pub fn new(code: Code, reason: &'static str, text: impl Into<String>) -> Self {
-        Self {
-            code,
-            refusal: RefusalCode::from_code(code),
-            reason,
-            text: text.into(),
-            retry_after: None,
-        }
+        let refusal = RefusalCode::from_code(code);
+        Self { code, refusal, reason, text: text.into(), retry_after: None }
     }
 
     pub fn from_error(refusal: choose::CallError, reason: &'static str) -> Self {

@@ -54,10 +54,8 @@ impl RotationProgress<'_> {
     }
 
     fn is_agent_skewed(&self, cluster: &ClusterName) -> bool {
-        let skew = self
-            .liveness
-            .agent_diagnostics(cluster)
-            .map_or(0, |it| it.clock_ahead_ms.unsigned_abs());
+        let diagnostics = self.liveness.agent_diagnostics(cluster);
+        let skew = diagnostics.map_or(0, |it| it.clock_ahead_ms.unsigned_abs());
         Duration::from_millis(skew) > limits::CLOCK_SKEW_MAX
     }
 

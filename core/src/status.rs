@@ -68,9 +68,8 @@ pub fn convergence(
     for cluster in state.clusters() {
         let ids = cluster.gateways.iter().map(|gateway| &gateway.id);
         let never_seen = ids.filter(|id| !known.contains(&(cluster.name, Role::Gateway, id)));
-        convergence
-            .unreachable
-            .extend(never_seen.map(|id| liveness::unseen_gateway(cluster.name, id)));
+        let gateways = never_seen.map(|id| liveness::unseen_gateway(cluster.name, id));
+        convergence.unreachable.extend(gateways);
     }
     convergence
 }

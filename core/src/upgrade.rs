@@ -14,10 +14,8 @@ pub const NO_DOWNGRADE_WARNING: &str =
 /// The status of the upgrade, while the control plane stores formats up to `stored`.
 pub fn status(state: &State, stored: Format, members: Vec<MemberFormat>) -> Upgrade {
     let finished = state.agreed_format() == Format::CURRENT;
-    let warnings = members
-        .iter()
-        .filter_map(if finished { left_behind_warning } else { finish_blocker })
-        .collect();
+    let warning = if finished { left_behind_warning } else { finish_blocker };
+    let warnings = members.iter().filter_map(warning).collect();
     let revision = state.revision();
     Upgrade { finished, stored, newest: Format::CURRENT, members, revision, warnings }
 }

@@ -15,11 +15,8 @@ pub fn report_delta(
     let differs = |(name, service): &(_, &_)| {
         base.is_none_or(|base| base.report.services.get(*name) != Some(*service))
     };
-    let services = report
-        .services
-        .iter()
-        .filter(differs)
-        .map(|(name, service)| (name.clone(), (**service).clone()));
+    let changed = report.services.iter().filter(differs);
+    let services = changed.map(|(name, service)| (name.clone(), (**service).clone()));
     let before = base.into_iter().flat_map(|base| base.report.services.keys());
     let removed = before.filter(|name| !report.services.contains_key(*name)).cloned();
     ReportChange {

@@ -70,9 +70,8 @@ pub(super) async fn check(address: SocketAddr, service: &str) -> Result<Endpoint
     match response.get_ref().status {
         SERVING => {
             let header = response.metadata().get(load::HEADER);
-            Ok(header
-                .map(|header| load::parse_usage(header.as_encoded_bytes()))
-                .unwrap_or_default())
+            let usage = header.map(|header| load::parse_usage(header.as_encoded_bytes()));
+            Ok(usage.unwrap_or_default())
         }
         2 => Err(Error::NotServing(address, "NOT_SERVING")),
         3 => Err(Error::NotServing(address, "SERVICE_UNKNOWN")),

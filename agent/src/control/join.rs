@@ -22,11 +22,8 @@ use crate::{limits, link};
 pub(super) async fn load_or_join(config: &Config, dir: &IdentityDir) -> anyhow::Result<Enrolled> {
     let stored = dir.load().context("the identity cannot be loaded")?;
     let is_ours = |stored: &Enrolled| {
-        stored
-            .svid
-            .id()
-            .as_component()
-            .is_some_and(|(role, id)| role == Role::Agent && id == config.id)
+        let spiffe_id = stored.svid.id();
+        spiffe_id.as_component().is_some_and(|(role, id)| role == Role::Agent && id == config.id)
     };
     let is_usable =
         |stored: &Enrolled| !stored.svid.is_past_grace(identity::now(), config.certificate_grace);

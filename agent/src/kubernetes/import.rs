@@ -310,11 +310,9 @@ impl ServiceController {
         match step {
             ServiceWrite::Delete { name } => {
                 let path = format!("{base}/{name}");
-                let deleted = self
-                    .api
-                    .send::<Value>(Method::DELETE, &path, BodyKind::Object, &json!({}))
-                    .await;
-                allow_missing(deleted)?;
+                let body = json!({});
+                let delete = self.api.send::<Value>(Method::DELETE, &path, BodyKind::Object, &body);
+                allow_missing(delete.await)?;
                 tracing::info!(name, "derived Service removed");
             }
             ServiceWrite::Apply { name, derived, addresses } => {

@@ -179,10 +179,8 @@ impl Election {
     }
 
     async fn patch(&self, lease: &Lease) -> Result<(), Error> {
-        self.api
-            .send::<Lease>(Method::PATCH, &self.path, BodyKind::MergePatch, lease)
-            .await
-            .map(drop)
+        self.api.send::<Lease>(Method::PATCH, &self.path, BodyKind::MergePatch, lease).await?;
+        Ok(())
     }
 }
 

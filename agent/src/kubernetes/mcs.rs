@@ -136,13 +136,11 @@ impl McsController {
         Some((snapshot, virtual_ips))
     }
 
-    fn publish_health(&self, desired: &Desired, stopped: Option<String>) {
+    fn publish_health(&self, desired: &Desired, stop_reason: Option<String>) {
         let unsupported = desired.unsupported.clone();
-        let pods = desired.sample_pods.clone();
-        send_if_changed(
-            &self.health,
-            ImportHealth { stop_reason: stopped, refused: None, unsupported, sample_pods: pods },
-        );
+        let sample_pods = desired.sample_pods.clone();
+        let health = ImportHealth { stop_reason, refused: None, unsupported, sample_pods };
+        send_if_changed(&self.health, health);
     }
 }
 

@@ -29,11 +29,8 @@ async fn add_tcp_ports(api: &KubeClient, namespace: &str) -> Result<(), Error> {
     let base = format!("/api/v1/namespaces/{namespace}/services");
     let list: ObjectList<Value> = api.get(&format!("{base}?labelSelector={WANTS_TCP}")).await?;
     for service in list.items.unwrap_or_default() {
-        let Some((name, patch)) =
-            service["metadata"]["name"].as_str().zip(tcp_port_patch(&service))
-        else {
-            continue;
-        };
+        let name = service["metadata"]["name"].as_str();
+        let Some((name, patch)) = name.zip(tcp_port_patch(&service)) else { continue };
         let path = format!("{base}/{name}");
         api.send::<IgnoredAny>(Method::PATCH, &path, BodyKind::MergePatch, &patch).await?;
         tracing::info!(name, "added the TCP port to a gateway's Service");

@@ -127,9 +127,8 @@ pub(super) fn check_connectivity(
                     let at = addresses(&clusters[own], |gateway| gateway.id == id);
                     let fix = format!("allow UDP or TCP between this gateway ({at}) and {other}");
                     let subject = format!("gateway {own}/{id}");
-                    CheckOutcome::new(BETWEEN, Level::Warning, text)
-                        .with_subject(subject)
-                        .with_fix(fix)
+                    let finding = CheckOutcome::new(BETWEEN, Level::Warning, text);
+                    finding.with_subject(subject).with_fix(fix)
                 });
                 findings.extend(warnings);
             }
@@ -143,9 +142,8 @@ pub(super) fn check_connectivity(
             addresses(right)
         );
         let subject = format!("link {left}/{right}");
-        findings.push(
-            CheckOutcome::new(BETWEEN, Level::Failed, text).with_subject(subject).with_fix(fix),
-        );
+        let finding = CheckOutcome::new(BETWEEN, Level::Failed, text);
+        findings.push(finding.with_subject(subject).with_fix(fix));
     }
     if connected_pairs > 0 {
         let pairs =

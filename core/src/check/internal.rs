@@ -58,11 +58,8 @@ impl InternalStatus {
         if let Some(size) = self.group_size.filter(|size| joined < *size) {
             let text = format!("only {joined} of {size} control plane nodes have joined");
             let fix = "the logs of the others say why; all need the current administrator's token";
-            checks.push(
-                CheckOutcome::new(CONTROL_PLANE, Level::Warning, text)
-                    .with_subject("group")
-                    .with_fix(fix),
-            );
+            let check = CheckOutcome::new(CONTROL_PLANE, Level::Warning, text);
+            checks.push(check.with_subject("group").with_fix(fix));
         }
         checks.extend(self.authorities.iter().filter_map(|ca| ca.check(now)));
         checks
@@ -98,10 +95,8 @@ fn clock_check(id: &InstanceId, clock: Timestamp, now: Timestamp) -> Option<Chec
     let (skew, direction) =
         if clock > now { (now.age(clock), "ahead of") } else { (clock.age(now), "behind") };
     let level = if skew > limits::CLOCK_SKEW_MAX { Level::Failed } else { Level::Warning };
-    let text = format!(
-        "{id}  clock: it is {} {direction} that of the node that checks",
-        text::format_age(skew)
-    );
+    let amount = text::format_age(skew);
+    let text = format!("{id}  clock: it is {amount} {direction} that of the node that checks");
     let check =
         CheckOutcome::new(CONTROL_PLANE, level, text).with_fix("synchronise the nodes' clocks");
     (skew > limits::CLOCK_SKEW_WARNING).then_some(check)
@@ -123,11 +118,8 @@ impl CaStatus {
             _ if now < self.not_before => {
                 let text = format!("{name} is not valid before {}", self.not_before);
                 let fix = format!("correct the clocks; if they are right, run `{command}`");
-                return Some(
-                    CheckOutcome::new(CONTROL_PLANE, Level::Failed, text)
-                        .with_subject(name)
-                        .with_fix(fix),
-                );
+                let check = CheckOutcome::new(CONTROL_PLANE, Level::Failed, text);
+                return Some(check.with_subject(name).with_fix(fix));
             }
             _ if end < now => (Level::Failed, format!("{name} expired at {end}")),
             Some(RotationPhase::Requested) => {
@@ -141,10 +133,7 @@ impl CaStatus {
             }
             None => return None,
         };
-        Some(
-            CheckOutcome::new(CONTROL_PLANE, level, text)
-                .with_subject(name)
-                .with_fix(format!("run `{command}{option}`")),
-        )
+        let check = CheckOutcome::new(CONTROL_PLANE, level, text).with_subject(name);
+        Some(check.with_fix(format!("run `{command}{option}`")))
     }
 }

@@ -24,11 +24,8 @@ pub(super) fn check_services(services: &[Document], failing: &[ServiceRow]) -> V
         for conflict in &status.conflicts {
             let finding =
                 CheckOutcome::new(SERVICES, Level::Warning, format!("{name}: {conflict}"));
-            findings.push(
-                finding
-                    .with_code(Code::DefinitionConflict)
-                    .with_fix("give its ports the same definition in every cluster"),
-            );
+            let fix = "give its ports the same definition in every cluster";
+            findings.push(finding.with_code(Code::DefinitionConflict).with_fix(fix));
         }
         let serving = ExportHealth::from_status(&status);
         exported += usize::from(!serving.is_empty());
@@ -117,10 +114,7 @@ impl<'a> ExportHealth<'a> {
             (Level::Warning, format!("{name}: no healthy endpoint in {dead}; {others}"))
         };
         let fix = format!("`rialto describe service {name}` says where it should run, and why not");
-        Some(
-            CheckOutcome::new(SERVICES, level, text)
-                .with_code(Code::NoHealthyEndpoint)
-                .with_fix(fix),
-        )
+        let finding = CheckOutcome::new(SERVICES, level, text);
+        Some(finding.with_code(Code::NoHealthyEndpoint).with_fix(fix))
     }
 }

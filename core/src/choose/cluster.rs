@@ -114,14 +114,12 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     let (serving, drained) = candidates.split_at(drained_from);
     let overprovisioning = u64::from(ctx.service.failover.overprovisioning_percent);
     for group in [serving, drained] {
-        if let Some(mut chosen) =
-            pick_with_spillover(group, overprovisioning, ctx.pick_mode(group, draw))
-        {
+        let mode = ctx.pick_mode(group, draw);
+        if let Some(mut chosen) = pick_with_spillover(group, overprovisioning, mode) {
             if ctx.is_deferred_by(chosen, draw) {
                 let others = ctx.failback_alternatives(group, chosen, trace);
-                let other =
-                    pick_with_spillover(&others, overprovisioning, ctx.pick_mode(&others, draw));
-                chosen = other.unwrap_or(chosen);
+                let mode = ctx.pick_mode(&others, draw);
+                chosen = pick_with_spillover(&others, overprovisioning, mode).unwrap_or(chosen);
             }
             trace.step(Stage::Cluster, format_args!("{chosen}"));
             return Ok(chosen);

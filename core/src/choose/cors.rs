@@ -35,9 +35,8 @@ pub(super) fn preflight(cors: &Cors, http: &HttpRequest<'_>) -> Vec<HeaderField>
         };
         let echoed =
             requested.filter(asks_for_authorization).map(|it| header(HEADERS[3], it.into()));
-        headers.extend(
-            echoed.or_else(|| list_header(HEADERS[3], &cors.allow_headers, cors, requested)),
-        );
+        let listed = || list_header(HEADERS[3], &cors.allow_headers, cors, requested);
+        headers.extend(echoed.or_else(listed));
         headers.extend(list_header(HEADERS[4], &cors.expose_headers, cors, None));
         headers.push(header(HEADERS[5], cors.max_age.to_string()));
     }

@@ -44,9 +44,8 @@ pub(super) fn choose<T: DecisionTrace>(
         Some(key) => {
             let usable = classed().filter(|(class, _)| *class <= best.max(LAST_USABLE_CLASS));
             let pinned = usable.map(|(_, address)| address).find(|it| key.is_pinned_to(*it));
-            pinned
-                .or_else(|| pick_by_affinity(ctx, key, eligible()))
-                .expect("the class is not empty")
+            let picked = pinned.or_else(|| pick_by_affinity(ctx, key, eligible()));
+            picked.expect("the class is not empty")
         }
         None => {
             let nth = |at| eligible().nth(at).expect("below the count");
@@ -181,9 +180,8 @@ impl<'a> Ejections<'a> {
     }
 
     fn is_enforced(&self, address: SocketAddr) -> bool {
-        self.outliers
-            .ejection_sequence(address, self.now)
-            .is_some_and(|sequence| sequence < self.sequence_cutoff)
+        let sequence = self.outliers.ejection_sequence(address, self.now);
+        sequence.is_some_and(|sequence| sequence < self.sequence_cutoff)
     }
 }
 

@@ -59,12 +59,8 @@ pub(super) fn check_operations(state: &State, resource: &Resource, problems: &mu
              {what}",
             port.port
         );
-        problems.push(
-            Problem::new(Code::Ineffective, detail)
-                .with_subject(resource.key())
-                .with_field(format!("spec.rules[{rule}].to"))
-                .with_hint(hint),
-        );
+        let problem = Problem::new(Code::Ineffective, detail).with_subject(resource.key());
+        problems.push(problem.with_field(format!("spec.rules[{rule}].to")).with_hint(hint));
     }
 }
 
@@ -109,11 +105,8 @@ fn compile_policy(name: &ResourceName, spec: &AccessPolicySpec, state: &State) -
         from: rule.from.iter().map(|source| compile_source(source, state)).collect(),
         to: rule.to.clone(),
     };
-    CompiledPolicy {
-        name: name.clone(),
-        action: spec.action,
-        rules: spec.rules.iter().map(rule).collect(),
-    }
+    let rules = spec.rules.iter().map(rule).collect();
+    CompiledPolicy { name: name.clone(), action: spec.action, rules }
 }
 
 /// An unknown workspace has no namespaces, so a source that names only those matches no caller.
@@ -121,11 +114,8 @@ pub(super) fn compile_source(source: &AccessSource, state: &State) -> CompiledSo
     let owned = source.workspaces.iter().flat_map(|workspace| namespaces_of(state, workspace));
     let owned: BTreeSet<Namespace> = owned.cloned().collect();
     let namespaces = (!source.workspaces.is_empty()).then(|| owned.into_iter().collect());
-    CompiledSource {
-        identities: source.identities.clone(),
-        clusters: source.clusters.clone(),
-        namespaces,
-    }
+    let identities = source.identities.clone();
+    CompiledSource { identities, clusters: source.clusters.clone(), namespaces }
 }
 
 fn namespaces_of<'a>(state: &'a State, workspace: &ResourceName) -> &'a [Namespace] {

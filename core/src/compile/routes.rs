@@ -149,16 +149,14 @@ fn http_rules(
         };
         let (mirrors, others): (Vec<HttpFilter>, Vec<HttpFilter>) =
             rule.filters.iter().cloned().partition(|filter| filter.request_mirror.is_some());
+        let mirrors = mirrors.iter().filter_map(|filter| compile_mirror(namespace, filter));
         let compiled = RouteRule {
             source: format!("{key} rule {at}"),
             port,
             http: true,
             backends: compile_backends(namespace, &rule.backend_refs),
             filters: others,
-            mirrors: mirrors
-                .iter()
-                .filter_map(|filter| compile_mirror(namespace, filter))
-                .collect(),
+            mirrors: mirrors.collect(),
             timeout: timeout_of(|timeouts| timeouts.request),
             attempt_timeout: timeout_of(|timeouts| timeouts.backend_request),
             retry: rule.retry.clone(),

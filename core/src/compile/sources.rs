@@ -105,12 +105,8 @@ impl Compilation {
             set_entry(&mut compiled.access, service, entry.map(SnapshotEntry::Access));
         }
         for service in traffic {
-            let entry = traffic::compile(state, &service, problems);
-            set_entry(
-                &mut compiled.traffic,
-                service,
-                entry.map(Box::new).map(SnapshotEntry::Traffic),
-            );
+            let entry = traffic::compile(state, &service, problems).map(Box::new);
+            set_entry(&mut compiled.traffic, service, entry.map(SnapshotEntry::Traffic));
         }
         let owners = Some(traffic::namespace_owners(state)).filter(|owners| !owners.is_empty());
         let owners = owners.map(|workspaces| SnapshotEntry::Owners(OwnersEntry { workspaces }));
@@ -243,14 +239,9 @@ impl Compilation {
         let writes_imports = self.state.has_own_virtual_ips(cluster);
         let import =
             current.filter(|_| writes_imports).map(|service| EntrySource::Import(service.clone()));
+        let new_name = || SnapshotEntry::service_entry_name(name).into();
         [
-            (
-                current.map_or_else(
-                    || SnapshotEntry::service_entry_name(name).into(),
-                    |it| it.entry_name.clone(),
-                ),
-                service,
-            ),
+            (current.map_or_else(new_name, |it| it.entry_name.clone()), service),
             of_kind("route", &self.routes),
             of_kind("access", &self.access),
             (format!("import/{name}").into(), import),

@@ -134,12 +134,9 @@ impl SectionMerger<'_> {
                 "TrafficPolicy {}/{policy} is older and already sets `{field}` for {service}",
                 service.namespace
             );
-            self.problems.push(
-                Problem::new(Code::Shadowed, detail)
-                    .with_subject(self.resource.key())
-                    .with_field(format!("spec.{field}"))
-                    .with_hint("remove it from one of the two"),
-            );
+            let hint = "remove it from one of the two";
+            let problem = Problem::new(Code::Shadowed, detail).with_subject(self.resource.key());
+            self.problems.push(problem.with_field(format!("spec.{field}")).with_hint(hint));
             return;
         }
         let policy = self.resource.metadata.name.clone();
@@ -160,10 +157,8 @@ pub(super) fn check_applicable(state: &State, resource: &Resource, problems: &mu
     balancing::check_applicable(state, (resource, spec), namespace, problems);
     for (service, ports) in targets(state, spec, namespace) {
         let has_http = ports.iter().any(|port| port.app_protocol.is_http());
-        let has_tcp = ports
-            .iter()
-            .map(|port| port.app_protocol)
-            .any(|it| it != AppProtocol::Udp && !it.is_declared_http());
+        let mut protocols = ports.iter().map(|port| port.app_protocol);
+        let has_tcp = protocols.any(|it| it != AppProtocol::Udp && !it.is_declared_http());
         let mut report = |is_unused: bool, field: &str, reason: &str, hint: &str| {
             if is_unused {
                 let problem = Problem::new(Code::Ineffective, format!("{service} has {reason}"));
@@ -185,12 +180,8 @@ pub(super) fn check_applicable(state: &State, resource: &Resource, problems: &mu
         let has_limit = spec.adaptive.is_some() || breaker.max_requests.is_some();
         let is_unused = !spec.importance.is_empty() && !has_limit;
         let no_limit = "no concurrency limit in this policy, so importance has no effect";
-        report(
-            is_unused,
-            "spec.importance",
-            no_limit,
-            "set `adaptive: {}` or `breaker.maxRequests`",
-        );
+        let hint = "set `adaptive: {}` or `breaker.maxRequests`";
+        report(is_unused, "spec.importance", no_limit, hint);
         report(spec.fallback.is_some() && !has_http, "spec.fallback", no_http, HTTP_HINT);
         let no_tcp = "no TCP port, and connection limits apply only to TCP";
         let is_unused = breaker.max_connections.is_some() && !has_tcp;

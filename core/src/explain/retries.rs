@@ -27,23 +27,14 @@ pub(super) fn explain(
         let then = simulation.describe_retries(AttemptFailure::NotAccepted);
         return step(format!("refused, unreachable or unresponsive: {then}"));
     }
-    step(format!(
-        "refused or unreachable: {}",
-        simulation.describe_retries(AttemptFailure::NotConnected)
-    ));
-    step(format!(
-        "reset before a response: {}",
-        simulation.describe_retries(AttemptFailure::Reset)
-    ));
+    let retries_after = |failure| simulation.describe_retries(failure);
+    step(format!("refused or unreachable: {}", retries_after(AttemptFailure::NotConnected)));
+    step(format!("reset before a response: {}", retries_after(AttemptFailure::Reset)));
     let Some(route) = route else { return };
-    step(format!("attempt timed out: {}", simulation.describe_retries(AttemptFailure::TimedOut)));
+    step(format!("attempt timed out: {}", retries_after(AttemptFailure::TimedOut)));
     if !route.codes.is_empty() {
         let codes: Vec<String> = route.codes.iter().map(ToString::to_string).collect();
-        step(format!(
-            "status {}: {}",
-            codes.join(", "),
-            simulation.describe_retries(AttemptFailure::Status)
-        ));
+        step(format!("status {}: {}", codes.join(", "), retries_after(AttemptFailure::Status)));
     }
 }
 

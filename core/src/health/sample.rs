@@ -29,9 +29,8 @@ impl OutlierSampler {
 
     /// Counts a response. Returns whether most responses are too slow.
     pub(super) fn record_latency(&mut self, took: Duration) -> bool {
-        self.rules
-            .latency
-            .is_some_and(|max| self.slow.record_and_check(took > max, 50, &self.rules))
+        let Some(max) = self.rules.latency else { return false };
+        self.slow.record_and_check(took > max, 50, &self.rules)
     }
 }
 

@@ -48,9 +48,8 @@ impl State {
 
     /// The writes that stop all fault injection for the service.
     pub fn plan_fault_stop(&self, service: &ServiceName) -> Result<Vec<Action>, Problem> {
-        self.fault_policies(service)
-            .map(|(policy, spec)| remove_faults(service, policy, spec))
-            .collect()
+        let policies = self.fault_policies(service);
+        policies.map(|(policy, spec)| remove_faults(service, policy, spec)).collect()
     }
 
     fn fault_policies(

@@ -137,9 +137,8 @@ pub(crate) fn merge(mut exports: Vec<ClusterExport<'_>>) -> Definition {
                     let message = format!(
                         "cluster {cluster}: port {name} {why}; {cluster} gets no traffic on it"
                     );
-                    merged
-                        .conflicts
-                        .push(Conflict { reason: ConflictReason::PortConflict, message });
+                    let conflict = Conflict { reason: ConflictReason::PortConflict, message };
+                    merged.conflicts.push(conflict);
                 }
             }
         }

@@ -87,9 +87,8 @@ impl State {
                 .then(|| format!("no cluster is named `{name}`")),
             Reference::Workspace(name) => {
                 let key = Key { kind: Kind::Workspace, namespace: None, name };
-                self.resource(&key)
-                    .is_none()
-                    .then(|| format!("no workspace is named `{}`", key.name))
+                let is_missing = self.resource(&key).is_none();
+                is_missing.then(|| format!("no workspace is named `{}`", key.name))
             }
             Reference::Expiry(_) | Reference::Namespace(_) => None,
         }
@@ -120,11 +119,8 @@ pub(super) fn check_fault_expiry(resource: &Resource, now: Timestamp) -> Result<
     };
     let most = duration::format(limits::FAULT_TIME_MAX);
     let reason = format!("{} is more than {most} ahead; it is {now}", spec.faults[at].until);
-    Err(ApplyError::Field {
-        key: resource.key(),
-        field: format!("spec.faults[{at}].until"),
-        reason,
-    })
+    let field = format!("spec.faults[{at}].until");
+    Err(ApplyError::Field { key: resource.key(), field, reason })
 }
 
 /// Rejects a parent, backend or mirror in another namespace.

@@ -88,9 +88,8 @@ impl State {
             let since = current.and_then(|current| current.exported_since);
             let resolved = reported.export.as_ref().map(|export| export.since);
             let exported_since = reported.exported.then(|| resolved.or(since).unwrap_or(at.now));
-            record
-                .services
-                .insert(service.clone(), ServiceRecord { service: reported, exported_since });
+            let service_record = ServiceRecord { service: reported, exported_since };
+            record.services.insert(service.clone(), service_record);
             self.holders.get_or_default(&service).insert(cluster.clone());
             upserted.push(service);
         }
@@ -204,10 +203,8 @@ fn check_report(
             return Err(invalid_report(cluster, &subject, "namespaces", reason));
         }
     }
-    resolved
-        .upserts
-        .iter()
-        .try_for_each(|(name, service)| check_reported_service(cluster, name, service))
+    let mut upserts = resolved.upserts.iter();
+    upserts.try_for_each(|(name, service)| check_reported_service(cluster, name, service))
 }
 
 /// Validates one reported service. Agents omit invalid services, because one of them would get the

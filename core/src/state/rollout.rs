@@ -99,11 +99,8 @@ impl RolloutRecord {
         let total: u64 = others.iter().map(|backend| u64::from(backend.weight)).sum();
         let rest = others.iter().map(|backend| u64::from(backend.weight) * (100 - percent));
         let weights = normalize_weights(rest.chain([percent * total]).collect());
-        let backends = others.into_iter().chain([&self.to]);
-        backends
-            .zip(weights)
-            .map(|(backend, weight)| BackendRef { weight, ..backend.clone() })
-            .collect()
+        let backends = others.into_iter().chain([&self.to]).zip(weights);
+        backends.map(|(backend, weight)| BackendRef { weight, ..backend.clone() }).collect()
     }
 }
 

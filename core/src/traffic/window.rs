@@ -219,11 +219,8 @@ impl MetricsWindow {
         for window in &self.gateways {
             window.add_to_steps(&mut steps, self.end_age, &filter);
         }
-        let mut series = Series {
-            step_ms: millis(limits::TRAFFIC_INTERVAL),
-            end_age_ms: millis(self.end_age),
-            ..Series::default()
-        };
+        let step_ms = millis(limits::TRAFFIC_INTERVAL);
+        let mut series = Series { step_ms, end_age_ms: millis(self.end_age), ..Series::default() };
         for step in steps.iter().rev() {
             let is_known = step.is_known();
             let value = |rate| is_known.then(|| to_thousandths(rate));
@@ -253,10 +250,8 @@ impl MetricsWindow {
         let all = self.rates_by(over, |flow| {
             filter(flow).then(|| (flow.from.clone(), flow.service.cloned(), flow.to.cloned()))
         });
-        let mut flows: Vec<FlowRates> = all
-            .into_iter()
-            .map(|((from, service, to), rates)| FlowRates { from, service, to, rates })
-            .collect();
+        let to_flow = |((from, service, to), rates)| FlowRates { from, service, to, rates };
+        let mut flows: Vec<FlowRates> = all.into_iter().map(to_flow).collect();
         // Flows with unknown rates come first, because they may matter most.
         let rank = |flow: &FlowRates| flow.rates.as_ref().map_or(u64::MAX, |rates| rates.requests);
         flows.sort_by_key(|flow| std::cmp::Reverse(rank(flow)));

@@ -29,11 +29,8 @@ pub(super) fn access_view(snapshot: &Snapshot, service: &ServiceName) -> AccessV
         action: policy.action,
         rules: policy.rules.iter().map(describe_rule).collect(),
     };
-    AccessView {
-        open: !has(AccessAction::Allow),
-        policies: policies.iter().map(view).collect(),
-        text: text.into(),
-    }
+    let open = !has(AccessAction::Allow);
+    AccessView { open, policies: policies.iter().map(view).collect(), text: text.into() }
 }
 
 fn describe_rule(rule: &CompiledRule) -> String {

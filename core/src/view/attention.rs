@@ -59,16 +59,14 @@ impl FederationView {
     fn service_item(&self, row: &ServiceRow, since: &LevelHistory) -> Attention {
         let service = service_name(row);
         let since = since.service_since(&service);
+        let namespace = Some(service.namespace.clone());
+        let key = Key { kind: Kind::Service, namespace, name: service.name.clone() };
         Attention {
             since,
             since_ms: since.map(|since| self.age_ms(since)),
             services: 1,
             requests_per_second: row.rates.as_ref().map(|rates| rates.requests_per_second),
-            command: Some(command::describe(&Key {
-                kind: Kind::Service,
-                namespace: Some(service.namespace.clone()),
-                name: service.name.clone(),
-            })),
+            command: Some(command::describe(&key)),
             ..item(row.level, Ref::service(&service), service.to_string(), row.text.clone())
         }
     }

@@ -11,10 +11,9 @@ use rialto_types::view::service::{
     CallerLine, RefusalLine, ServiceFlow, ServicePageQuery, ServiceTraffic,
 };
 
-use super::FederationView;
 use super::services::descending;
 use super::stats::involves;
-use super::text;
+use super::{FederationView, text};
 use crate::traffic::FlowSelector;
 
 impl FederationView {

@@ -6,9 +6,8 @@ use rialto_types::traffic::Rates;
 use rialto_types::view::clusters::{ClusterCard, ComponentLine};
 use rialto_types::view::{Level, LevelCounts};
 
-use super::catalog;
 use super::level::{CallCounts, contact_text, group_level, is_connected};
-use super::text;
+use super::{catalog, text};
 use crate::liveness::unseen_gateway;
 
 /// The data that a card is built from.

@@ -163,9 +163,8 @@ fn parse_subject(text: &str) -> Result<Ref, Problem> {
 
 fn not_a_subject(text: &str) -> Problem {
     let shown: String = text.chars().take(limits::ERROR_TEXT_CHARS_MAX).collect();
-    Problem::new(Code::BadQuery, format!("`{shown}` names no object"))
-        .with_field("subject")
-        .with_expected("`KIND/NAME` or `KIND/NAMESPACE/NAME`")
+    let problem = Problem::new(Code::BadQuery, format!("`{shown}` names no object"));
+    problem.with_field("subject").with_expected("`KIND/NAME` or `KIND/NAMESPACE/NAME`")
 }
 
 /// Truncates a diff that is too long to display, and ends it with a note.

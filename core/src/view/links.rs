@@ -43,11 +43,8 @@ impl FederationView {
             if let (Some(to), Some(rates)) = (&flow.to, &flow.rates) {
                 let traffic = traffic.entry((&flow.from, to)).or_default();
                 add_rates(traffic.rates.get_or_insert_default(), rates);
-                traffic
-                    .services
-                    .entry(&flow.service)
-                    .or_default()
-                    .add(CallCounts::from_rates(Some(rates)));
+                let counts = traffic.services.entry(&flow.service).or_default();
+                counts.add(CallCounts::from_rates(Some(rates)));
             }
         }
         let links = pairs.into_iter().map(|(pair, gateways)| {

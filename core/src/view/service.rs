@@ -172,12 +172,8 @@ impl FederationView {
         if views.is_empty() && entry.is_some() {
             let itself =
                 WeightedBackend { service: service.clone(), port: None, cluster: None, weight: 1 };
-            views.push(RouteView {
-                source: None,
-                matches: Vec::new(),
-                port: None,
-                backends: self.backends(&[itself]),
-            });
+            let backends = self.backends(&[itself]);
+            views.push(RouteView { source: None, matches: Vec::new(), port: None, backends });
         }
         views
     }

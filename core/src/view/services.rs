@@ -145,9 +145,8 @@ fn index_after(rows: &[&ServiceRow], token: &str) -> Result<usize, Problem> {
     let place = last.and_then(|last| rows.iter().position(|row| service_name(row) == last));
     place.map(|place| place + 1).ok_or_else(|| {
         let text = "`continue` is not from a page of this list, or its service is gone";
-        Problem::new(Code::BadQuery, text)
-            .with_field("continue")
-            .with_hint("start again without it")
+        let hint = "start again without it";
+        Problem::new(Code::BadQuery, text).with_field("continue").with_hint(hint)
     })
 }
 

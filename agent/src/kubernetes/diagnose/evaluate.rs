@@ -165,10 +165,8 @@ fn check_imports(status: &ImportHealth) -> Finding {
     if status.unsupported.is_empty() {
         return good(ABOUT, "all imported ports are supported");
     }
-    let text = format!(
-        "gateways carry TCP and UDP only: {} are unreachable",
-        join_truncated(&status.unsupported)
-    );
+    let unsupported = join_truncated(&status.unsupported);
+    let text = format!("gateways carry TCP and UDP only: {unsupported} are unreachable");
     let fix = "reach these services by a TCP port";
     Finding::new(ABOUT, FindingLevel::Warning, text).with_fix(fix)
 }

@@ -35,14 +35,12 @@ pub(super) fn merge_conditions(
         let status = if spec.is_true { "True" } else { "False" };
         let before =
             current.iter().find(|current| current.kind == spec.kind && current.status == status);
+        let since = before.map(|it| it.last_transition_time.clone()).filter(|it| !it.is_empty());
         Condition {
             kind: spec.kind.into(),
             status: status.into(),
             observed_generation: generation,
-            last_transition_time: before
-                .map(|before| before.last_transition_time.clone())
-                .filter(|time| !time.is_empty())
-                .unwrap_or_else(|| format_time(now)),
+            last_transition_time: since.unwrap_or_else(|| format_time(now)),
             reason: spec.reason.clone(),
             message: spec.message.clone(),
         }

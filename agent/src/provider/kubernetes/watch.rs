@@ -35,17 +35,14 @@ pub(super) async fn run<T: Watched>(
     wrap: fn(Delta<T>) -> CacheUpdate,
 ) {
     let mut backoff = Backoff::default();
-    let position = None;
-    let watching_since = None;
-    let unreadable = BTreeMap::new();
     let mut reflector = Reflector {
         api,
         updates,
         wrap,
-        resource_version: position,
+        resource_version: None,
         path_index: 0,
-        watching_since,
-        unreadable,
+        watching_since: None,
+        unreadable: BTreeMap::new(),
     };
     loop {
         let began = Instant::now();

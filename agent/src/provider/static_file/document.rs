@@ -504,12 +504,8 @@ impl RegistryValidator<'_> {
 
     fn error_at(&mut self, at: serde_saphyr::Location, field: String, message: String) {
         let position = Some((at.line(), at.column()));
-        self.errors.push(RegistryError {
-            location: self.place.to_owned(),
-            position,
-            field,
-            message,
-        });
+        let location = self.place.to_owned();
+        self.errors.push(RegistryError { location, position, field, message });
     }
 
     fn file_error(&mut self, field: String, message: String) {

@@ -122,10 +122,8 @@ impl SessionToken {
         let tag = number(tag)?;
         let secret = secret?;
         let sealed = parts.next().filter(|it| it.len() % 32 == 0)?;
-        let mut words = (0..sealed.len())
-            .step_by(16)
-            .zip(key_stream(secret, tag))
-            .map(|(at, mask)| Some(number(sealed.get(at..at + 16)?)? ^ mask));
+        let masks = (0..sealed.len()).step_by(16).zip(key_stream(secret, tag));
+        let mut words = masks.map(|(at, mask)| Some(number(sealed.get(at..at + 16)?)? ^ mask));
         while let Some(target) = words.next() {
             token.set_pin(None, Pin { target: target?, endpoint: words.next()?? });
         }

@@ -83,7 +83,7 @@ pub(in crate::state) fn from_route(route: &Resource) -> Vec<ShiftRule> {
     for (index, rule) in http.enumerate().filter(|(_, rule)| !rule.redirects()) {
         let selects_callers =
             |it: &HttpMatch| !it.headers.is_empty() || !it.query_params.is_empty();
-        let (selects, matches) = if rule.matches_everything() {
+        let (scope, matches) = if rule.matches_everything() {
             (MatchScope::Everything, Vec::new())
         } else if rule.matches.iter().all(selects_callers) {
             (MatchScope::Callers, rule.matches)
@@ -92,13 +92,8 @@ pub(in crate::state) fn from_route(route: &Resource) -> Vec<ShiftRule> {
         };
         let id = RuleId { route: key.clone(), matches };
         if rules.iter().all(|earlier| earlier.id != id) {
-            rules.push(ShiftRule {
-                id,
-                backends: rule.backend_refs,
-                index,
-                name: rule.name,
-                scope: selects,
-            });
+            let backends = rule.backend_refs;
+            rules.push(ShiftRule { id, backends, index, name: rule.name, scope });
         }
     }
     rules

@@ -149,11 +149,8 @@ impl State {
         };
         let lacks_ports = |rule: &ShiftRule| {
             let route = self.objects.get(&rule.id.route)?;
-            self.backend_without_ports(
-                parent,
-                &rule.shifted_backends(backends),
-                &self.routed_ports(parent, route),
-            )
+            let shifted = rule.shifted_backends(backends);
+            self.backend_without_ports(parent, &shifted, &self.routed_ports(parent, route))
         };
         let can_move = moved.iter().any(|rule| lacks_ports(rule).is_none())
             || unrouted.iter().any(|port| lacks_port(port).is_none());
@@ -237,11 +234,8 @@ impl State {
             if ports.len() > limits::ROUTE_PARENTS_MAX {
                 let max = limits::ROUTE_PARENTS_MAX;
                 let reason = format!("a new {kind} would have to name more than {max} ports");
-                return Err(shift_error(
-                    parent,
-                    reason,
-                    "apply routes of your own for these ports",
-                ));
+                let hint = "apply routes of your own for these ports";
+                return Err(shift_error(parent, reason, hint));
             }
             self.check_quota(kind)?;
             created.push(new_route(parent, kind, self.unused_route_name(parent, kind)?, &ports));
