@@ -16,7 +16,7 @@ fn one_trace_spans_two_clusters_and_failures_are_always_sampled() -> anyhow::Res
     let runtime = Runtime::new()?;
     let collector = runtime.block_on(TestCollector::start())?;
     let running = RunningDemo::start(&["--traces", &collector.address.to_string()])?;
-    let printed = || runtime.block_on(collector.wait_for_records(0));
+    let spans = || runtime.block_on(collector.wait_for_records(0));
     // `vms` has no local productpage.
     let call =
         |context: &str| running.curl("vms", &["-f", "-H", context, &url("productpage", "/")]);
@@ -26,16 +26,15 @@ fn one_trace_spans_two_clusters_and_failures_are_always_sampled() -> anyhow::Res
         (B3, format!("b3: {B3}-00000000000000aa-1")),
     ] {
         wait_until("a page", || Ok(call(&context).is_ok()))?;
-        let is_it = |far: &ReceivedRecord| far.trace == trace && is_whole(far, &stdout_of());
-        wait_until(&context, || Ok(stdout_of().iter().any(is_it)))
-            .with_context(|| format!("{:#?}", stdout_of()))?;
+        let is_it =
+            |inbound: &ReceivedRecord| inbound.trace == trace && is_whole(inbound, &spans());
+        wait_until(&context, || Ok(spans().iter().any(is_it)))
+            .with_context(|| format!("{:#?}", spans()))?;
     }
 
     running.rialto(&["fault", "books/productpage", "--abort", "503", "--wait"])?;
     ensure!(call(&format!("traceparent: 00-{FAILED}-00000000000000aa-00")).is_err());
-    wait_until("a span that nobody asked for", || {
-        Ok(stdout_of().iter().any(|it| it.trace == FAILED))
-    })?;
+    wait_until("a span that nobody asked for", || Ok(spans().iter().any(|it| it.trace == FAILED)))?;
     let scrape = ["-H", "accept: application/openmetrics-text", "http://127.88.3.11:9903/metrics"];
     let scrape = [&["exec", "vms", "--as", "node", "--", "curl", "-s"], &scrape[..]].concat();
     wait_until("an exemplar", || Ok(running.run(&scrape)?.contains(FAILED)))
@@ -43,14 +42,16 @@ fn one_trace_spans_two_clusters_and_failures_are_always_sampled() -> anyhow::Res
 
 /// Whether a request span at a destination gateway descends from an attempt span, and that from the
 /// span of the same request in another cluster.
-fn is_whole(far: &ReceivedRecord, printed: &[ReceivedRecord]) -> bool {
+fn is_whole(inbound: &ReceivedRecord, spans: &[ReceivedRecord]) -> bool {
     let parent = |span: &ReceivedRecord| {
-        printed.iter().find(|it| it.span == span.parent && !span.parent.is_empty())
+        spans.iter().find(|it| it.span == span.parent && !span.parent.is_empty())
     };
-    let Some(attempt) = parent(far).filter(|_| far.get("rialto.side") == Some("far")) else {
+    let Some(attempt) = parent(inbound).filter(|_| inbound.get("rialto.side") == Some("inbound"))
+    else {
         return false;
     };
-    let clusters = |near: &ReceivedRecord| near.get("rialto.cluster") != far.get("rialto.cluster");
+    let clusters =
+        |near: &ReceivedRecord| near.get("rialto.cluster") != inbound.get("rialto.cluster");
     attempt.get("rialto.decision").is_some()
         && parent(attempt)
             .is_some_and(|near| near.get("rialto.side") == Some("near") && clusters(near))

@@ -221,7 +221,7 @@ fn config(folder: &Path, token: Option<String>) -> Config {
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
     Config {
         id: "agent".parse().expect("an id"),
-        data_dir: folder.join("agent"),
+        data_folder: folder.join("agent"),
         registry: RegistrySource::Static(folder.join("fleet.yaml")),
         socket: folder.join("agent.sock"),
         listen: any,

@@ -43,7 +43,7 @@ fn a_value_can_neither_control_the_terminal_nor_forge_a_row() {
 #[test]
 fn escaping_preserves_values_in_machine_readable_output() {
     for text in ["a\x1b[2K\rb", "a\u{9b}b", "a\x7fb", "a\u{202e}b", "a\nb\x1bc\n", "a\r\nb\r\n"] {
-        let value = serde_json::json!({ text });
+        let value = serde_json::json!({ text: text });
         let as_json = for_terminal(&json(&value), OutputFormat::Json);
         let as_yaml = for_terminal(&yaml(&value).expect("YAML"), OutputFormat::Yaml);
         assert_eq!(serde_json::from_str::<serde_json::Value>(&as_json).expect("JSON"), value);

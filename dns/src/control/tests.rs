@@ -14,7 +14,7 @@ async fn forwarding_does_not_wait_for_a_certificate() {
     let listen = listeners[0].address;
     let config = Config {
         id: Some("one".parse().expect("an id")),
-        data_dir: dir.path().to_owned(),
+        data_folder: dir.path().to_owned(),
         agent_socket: Some(dir.path().join("agent.sock")),
         agent: None,
         listen: vec![listen],

@@ -84,7 +84,7 @@ async fn start(dir: &Path) -> (Running, CancellationToken) {
     let config = Config {
         memory_budget_bytes: None,
         id: Some("g1".parse().expect("valid")),
-        data_dir: dir.join("gateway"),
+        data_folder: dir.join("gateway"),
         agent_socket: Some(dir.join("agent.sock")),
         agent: None,
         udp: crate::config::UdpLimits::default(),
