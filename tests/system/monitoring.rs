@@ -93,8 +93,10 @@ fn every_label_of_the_alerts_and_dashboards_exists() {
         let field = format!(" {label}: ");
         let quoted = format!("(\"{label}\"");
         let mut labelled = sources.iter().filter(|file| file.text.contains("EncodeLabelSet"));
+        let mut with_pairs =
+            sources.iter().filter(|it| it.path.contains("admin") || it.path.contains("metrics"));
         labelled.any(|file| file.text.contains(&field))
-            || sources.iter().any(|it| it.path.contains("admin") && it.text.contains(&quoted))
+            || with_pairs.any(|file| file.text.contains(&quoted))
     };
     let mut labels = BTreeSet::new();
     for text in expressions() {

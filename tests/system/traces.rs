@@ -46,13 +46,14 @@ fn is_whole(inbound: &ReceivedRecord, spans: &[ReceivedRecord]) -> bool {
     let parent = |span: &ReceivedRecord| {
         spans.iter().find(|it| it.span == span.parent && !span.parent.is_empty())
     };
-    let Some(attempt) = parent(inbound).filter(|_| inbound.get("rialto.side") == Some("inbound"))
+    let Some(attempt) = parent(inbound).filter(|_| inbound.get("rialto.side") == Some("far"))
     else {
         return false;
     };
     let clusters =
-        |near: &ReceivedRecord| near.get("rialto.cluster") != inbound.get("rialto.cluster");
+        |outbound: &ReceivedRecord| outbound.get("rialto.cluster") != inbound.get("rialto.cluster");
     attempt.get("rialto.decision").is_some()
-        && parent(attempt)
-            .is_some_and(|near| near.get("rialto.side") == Some("near") && clusters(near))
+        && parent(attempt).is_some_and(|outbound| {
+            outbound.get("rialto.side") == Some("near") && clusters(outbound)
+        })
 }
