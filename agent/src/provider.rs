@@ -77,11 +77,8 @@ pub struct RegistryPort {
 impl RegistryPort {
     /// The port as other clusters know it.
     pub fn as_service_port(&self) -> ServicePort {
-        ServicePort {
-            name: self.name.clone(),
-            port: self.number.try_into().expect("a port that was read is not 0"),
-            app_protocol: self.protocol,
-        }
+        let port = self.number.try_into().expect("a port that was read is not 0");
+        ServicePort { name: self.name.clone(), port, app_protocol: self.protocol }
     }
 }
 
@@ -135,7 +132,7 @@ pub enum ProbeKind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegistryError {
     /// The file or object with the error.
-    pub place: String,
+    pub location: String,
     /// The 1-based line and column in the file, if known.
     pub position: Option<(u64, u64)>,
     /// The path of the field, such as `services[2].ports[0].port`.
@@ -147,13 +144,13 @@ pub struct RegistryError {
 impl RegistryError {
     /// An error about a whole file or kind.
     fn new(place: String, message: String) -> Self {
-        Self { place, position: None, field: String::new(), message }
+        Self { location: place, position: None, field: String::new(), message }
     }
 }
 
 impl fmt::Display for RegistryError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.place)?;
+        f.write_str(&self.location)?;
         if let Some((line, column)) = self.position {
             write!(f, ":{line}:{column}")?;
         }

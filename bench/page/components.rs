@@ -168,17 +168,17 @@ pub(crate) async fn gateway(
     let mut client =
         ControlClient::new(channel).max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
     let mut incoming = client.subscribe(ReceiverStream::new(outgoing)).await?.into_inner();
-    let mut beat = tokio::time::interval(limits::TRAFFIC_STEP);
+    let mut beat = tokio::time::interval(limits::TRAFFIC_INTERVAL);
     let started = tokio::time::Instant::now();
-    let mut told_ms = 0;
+    let mut reported_ms = 0;
     loop {
         tokio::select! {
             _ = beat.tick() => {
                 send(FromSubscriber::Heartbeat(Heartbeat::default())).await?;
                 let end_ms = u64::try_from(started.elapsed().as_millis())?;
-                let span_ms = end_ms - told_ms;
+                let span_ms = end_ms - reported_ms;
                 if span_ms > 0 {
-                    told_ms = end_ms;
+                    reported_ms = end_ms;
                     let report = report(&cluster, end_ms, span_ms, &mut random);
                     send(FromSubscriber::Traffic(report.to_json().into())).await?;
                 }
@@ -217,7 +217,7 @@ fn entry(cluster: &Cluster, call: &Call, random: &mut StdRng) -> TrafficRecord {
         if random.random_range(0..10) == 0 { random.random_range(0..=requests) } else { 0 };
     let mut latency = Histogram::default();
     for _ in 0..requests {
-        latency.add(Duration::from_micros(random.random_range(500..200_000)));
+        latency.record(Duration::from_micros(random.random_range(500..200_000)));
     }
     let domain = trust_domain(&cluster.name);
     let account = call.caller.name.as_str().parse().expect("a name is an account's");

@@ -9,7 +9,7 @@ use crate::limits;
 use crate::node::Node;
 
 /// Returns once the replicated state has the address from this node's configuration.
-pub(crate) async fn announce(config: &Config, raft_id: u64, node: &Node) {
+pub(crate) async fn announce_address(config: &Config, raft_id: u64, node: &Node) {
     let address = config.member_address();
     let mut revision = node.store.watch();
     loop {
@@ -21,14 +21,10 @@ pub(crate) async fn announce(config: &Config, raft_id: u64, node: &Node) {
         // A node that is not in the state yet is being added with this address.
         if let Some(stored) = stored {
             let member = Member { address: address.clone(), ..stored };
-            let command = Command {
-                now: now(),
-                actor: node.actor(),
-                reason: None,
-                action: Action::PutMember(member),
-            };
+            let action = Action::PutMember(member);
+            let command = Command { now: now(), actor: node.actor(), reason: None, action };
             let others = node.members.others().into_iter().map(|(id, _)| id);
-            let proposed = node.forward.propose_via(others, command.encode().into()).await;
+            let proposed = node.forwarder.propose_via(others, command.encode().into()).await;
             match proposed {
                 Ok(()) => tracing::info!(%address, "announced this node's address"),
                 Err(error) => tracing::debug!(%error, "could not announce this node's address yet"),

@@ -46,7 +46,7 @@ use rollout::RolloutService;
 use rotation::RotationService;
 use steering::SteeringService;
 
-pub(crate) use certificates::certify;
+pub(crate) use certificates::issue_credentials;
 
 /// The services that have state or background work; one per process.
 pub(crate) struct Services {
@@ -104,12 +104,11 @@ impl Services {
         let store = node.store.clone();
         let is_removed: server::IsRemoved = Arc::new(move |id| store.read().is_retired(id.get()));
         let join = JoinService { node: node.clone() };
+        let join = JoinServer::new(join).max_decoding_message_size(limits::REST_BODY_BYTES_MAX);
         let control = ControlService { node: node.clone(), subscribers: subscribers.clone() };
         let peers = MembersService { node: node.clone(), subscribers: subscribers.clone() };
         Routes::new(server::RaftService::server(node.raft.clone(), identify, is_removed))
-            .add_service(
-                JoinServer::new(join).max_decoding_message_size(limits::REST_BODY_BYTES_MAX),
-            )
+            .add_service(join)
             .add_service(
                 ControlServer::new(control)
                     .max_decoding_message_size(max)
@@ -122,11 +121,11 @@ impl Services {
     pub(crate) async fn run(&self) {
         tokio::select! {
             () = self.subscribers.publisher.run() => {}
-            () = self.subscribers.traffic.gather(&self.node.members) => {}
-            () = self.subscribers.quotas.divide(&self.node) => {}
-            () = self.views.watch_levels() => {}
+            () = self.subscribers.traffic.run_poller(&self.node.members) => {}
+            () = self.subscribers.quotas.run_allocator(&self.node) => {}
+            () = self.views.track_health_levels() => {}
             () = self.rollouts.run() => {}
-            () = self.diagnostics.watch_checks() => {}
+            () = self.diagnostics.run_periodic_checks() => {}
         }
     }
 }

@@ -107,10 +107,8 @@ impl StateMachine for StoreWriter {
             }
             Err(error @ CommandDecodeError::Newer(_)) => return Err(error.into()),
             Err(error @ (CommandDecodeError::Empty | CommandDecodeError::Body(_))) => {
-                CommandOutcome::Refused(Box::new(Problem::new(
-                    Code::Internal,
-                    Chain(&error).to_string(),
-                )))
+                let problem = Problem::new(Code::Internal, Chain(&error).to_string());
+                CommandOutcome::Refused(Box::new(problem))
             }
         };
         Ok(serde_json::to_vec(&outcome).expect("an outcome has text keys only"))
@@ -165,16 +163,18 @@ fn apply(state: &mut State, index: u64, command: Command) -> CommandOutcome {
     let applied = state.apply(index, command);
     let revision = applied.revision;
     match &applied.outcome {
-        Err(refused) if refused.needs_full() => CommandOutcome::NeedsFull,
+        Err(refused) if refused.needs_full_report() => CommandOutcome::NeedsFull,
         Err(refused) => CommandOutcome::Refused(Box::new(Problem::from(refused))),
         Ok(Success::Redeemed(spec)) => CommandOutcome::Redeemed(spec.clone()),
         Ok(Success::Reverted(changes)) => {
             CommandOutcome::Reverted { revision, changes: changes.clone() }
         }
-        Ok(Success::Written(_) | Success::Accepted) if is_write => match applied.into_written() {
-            Ok(written) => CommandOutcome::Written(Box::new(written)),
-            Err(refused) => CommandOutcome::Refused(Box::new(Problem::from(refused))),
-        },
+        Ok(Success::Written(_) | Success::Accepted) if is_write => {
+            match applied.into_write_response() {
+                Ok(written) => CommandOutcome::Written(Box::new(written)),
+                Err(refused) => CommandOutcome::Refused(Box::new(Problem::from(refused))),
+            }
+        }
         Ok(Success::Written(_) | Success::Accepted) => CommandOutcome::Accepted { revision },
     }
 }

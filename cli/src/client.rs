@@ -109,12 +109,11 @@ struct ApiOptions {
 }
 
 impl ApiOptions {
-    fn open(&self) -> Result<(RestClient, Printer), CliError> {
+    fn client_and_printer(&self) -> Result<(RestClient, Printer), CliError> {
         Ok((self.connection.client()?, self.output.printer()))
     }
 }
 
-/// Runs a client command and returns its exit code.
 pub(crate) fn run(subcommand: ClientCommand) -> ExitCode {
     block_on(dispatch(subcommand)).map_or_else(|error| print::finish(Err(error)), ExitCode::from)
 }

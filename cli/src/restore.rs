@@ -89,7 +89,7 @@ fn restore(
     let backup = recovery::read_backup(path)?;
     let Some(config) = config else {
         recovery::verify_backup(&backup)?;
-        let age = print::age(backup.taken_at.age(now()));
+        let age = print::format_age(backup.taken_at.age(now()));
         let Backup { federation, revision, .. } = backup;
         return Ok(format!("federation {federation} at revision {revision}, {age} ago: intact\n"));
     };
@@ -139,19 +139,19 @@ fn load_as_node_user(config_path: &Path) -> anyhow::Result<Config> {
 }
 
 fn summary(restored: &RecoveryResult) -> String {
-    let RecoveryResult { member, last_revision: kept, lost, old_log: aside, finishes_upgrade } =
+    let RecoveryResult { member, last_revision, removed_members, old_log, finishes_upgrade } =
         restored;
     let mut text = format!(
-        "{} is the only control plane node, with all changes up to revision {kept}\n",
+        "{} is the only control plane node, with all changes up to revision {last_revision}\n",
         member.name
     );
-    let lost: Vec<&str> =
-        lost.iter().filter(|name| **name != member.name).map(|name| name.as_str()).collect();
+    let others = removed_members.iter().filter(|name| **name != member.name);
+    let lost: Vec<&str> = others.map(|name| name.as_str()).collect();
     if !lost.is_empty() {
         text += &format!("removed nodes: {}\n", lost.join(", "));
     }
-    if let Some(aside) = aside {
-        text += &format!("previous Raft log: {}\n", aside.display());
+    if let Some(old_log) = old_log {
+        text += &format!("previous Raft log: {}\n", old_log.display());
     }
     if *finishes_upgrade {
         text += &format!("{NO_DOWNGRADE_WARNING}\n");

@@ -10,14 +10,12 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, Result, bail};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::cli_runner::{CliRunner, output_within};
+use super::cli_runner::{CliRunner, run_with_timeout};
 use super::config_files::{Files, NAMESPACE, account, bridge_name, cluster_resource, gateway_id};
-use super::limits;
-use super::link;
 use super::load::report::LoadReport;
 use super::namespaces::{HUB, Namespaces};
 use super::plan::{
@@ -25,6 +23,7 @@ use super::plan::{
     Workload, link_hosts,
 };
 use super::process::{ProcessSpec, ReadinessProbe, Supervisor};
+use super::{limits, link};
 
 /// Everything that a scenario step acts on.
 #[derive(Debug)]
@@ -34,7 +33,7 @@ pub(crate) struct DemoFederation {
     pub(crate) cli: CliRunner,
     pub(crate) files: Files,
     dir: PathBuf,
-    loads: u32,
+    loads_started: u32,
 }
 
 impl DemoFederation {
@@ -44,14 +43,14 @@ impl DemoFederation {
         plan: AddressPlan,
         namespaces: Option<Namespaces>,
         server: SocketAddr,
-    ) -> anyhow::Result<Self> {
+    ) -> Result<Self> {
         let files = Files::new(dir);
         let cli = CliRunner { exe: exe.clone(), server, token: files.admin_token() };
         let supervisor = Supervisor::new(exe, dir, namespaces)?;
-        Ok(Self { plan, supervisor, cli, files, dir: dir.to_owned(), loads: 0 })
+        Ok(Self { plan, supervisor, cli, files, dir: dir.to_owned(), loads_started: 0 })
     }
 
-    pub(crate) async fn start_link(&mut self, seed: u64) -> anyhow::Result<()> {
+    pub(crate) async fn start_link(&mut self, seed: u64) -> Result<()> {
         if self.plan.network == Network::Loopback {
             return Ok(());
         }
@@ -67,12 +66,12 @@ impl DemoFederation {
         &self,
         between: (DemoSite, DemoSite),
         change: link::control::LinkChange,
-    ) -> anyhow::Result<()> {
+    ) -> Result<()> {
         link::control::change_link(&self.dir, between, change).map(drop)
     }
 
     /// Starts everything, and waits until every service responds by name in every cluster.
-    pub(crate) async fn start(&mut self) -> anyhow::Result<()> {
+    pub(crate) async fn start(&mut self) -> Result<()> {
         for workload in WORKLOADS {
             if let Some(spec) = app_spec(workload, self.plan) {
                 self.supervisor.launch(spec)?;
@@ -83,11 +82,11 @@ impl DemoFederation {
             self.join_cluster(site).await?;
         }
         for site in DemoSite::CLUSTERS {
-            self.start_edge(site).await?;
+            self.start_data_plane(site).await?;
         }
         let names: Vec<_> = self.supervisor.names().map(str::to_owned).collect();
         for name in names {
-            self.supervisor.ready(&name).await?;
+            self.supervisor.wait_ready(&name).await?;
         }
         for site in DemoSite::CLUSTERS {
             for service in ["productpage", "details", "reviews", "ratings"] {
@@ -98,7 +97,7 @@ impl DemoFederation {
         Ok(())
     }
 
-    async fn start_bridges(&mut self) -> anyhow::Result<()> {
+    async fn start_bridges(&mut self) -> Result<()> {
         for host in BRIDGE_HOSTS {
             let name = bridge_name(host);
             self.files.write_bridge(self.plan, host)?;
@@ -107,13 +106,13 @@ impl DemoFederation {
                 self.write_token(&name, &token)?;
             }
             let admin = ReadinessProbe::Http(self.plan.bridge_admin(host), "/readyz");
-            let spec = self.server("bridge", &name, DemoSite::Control, admin);
+            let spec = self.server_spec("bridge", &name, DemoSite::Control, admin);
             self.supervisor.start(spec).await?;
         }
         Ok(())
     }
 
-    async fn join_cluster(&mut self, site: DemoSite) -> anyhow::Result<()> {
+    async fn join_cluster(&mut self, site: DemoSite) -> Result<()> {
         let resource = cluster_resource(site, self.plan);
         self.apply(site.name(), &resource, &[]).await?;
         let token = self.cli.run_ok(&["join", "token", "--cluster", site.name()]).await?;
@@ -121,42 +120,42 @@ impl DemoFederation {
         self.files.write_agent(self.plan, site, site.name())?;
         let name = format!("{site}.agent");
         let admin = ReadinessProbe::Http(self.plan.agent_admin(site), "/readyz");
-        let spec = self.server("agent", &name, site, admin);
+        let spec = self.server_spec("agent", &name, site, admin);
         self.supervisor.launch(spec)
     }
 
-    async fn start_edge(&mut self, site: DemoSite) -> anyhow::Result<()> {
-        self.supervisor.ready(&format!("{site}.agent")).await?;
+    async fn start_data_plane(&mut self, site: DemoSite) -> Result<()> {
+        self.supervisor.wait_ready(&format!("{site}.agent")).await?;
         self.files.write_dns(self.plan, site)?;
         let admin = ReadinessProbe::Http(self.plan.dns_admin(site), "/readyz");
-        let spec = self.server("dns", &format!("{site}.dns"), site, admin);
+        let spec = self.server_spec("dns", &format!("{site}.dns"), site, admin);
         self.supervisor.launch(spec)?;
         for host in link_hosts(site) {
             self.files.write_gateway(self.plan, site, *host)?;
             let name = format!("{site}.{}", gateway_id(*host));
             let admin = ReadinessProbe::Http(self.plan.gateway_admin(site, *host), "/readyz");
-            let spec = self.server("gateway", &name, site, admin);
+            let spec = self.server_spec("gateway", &name, site, admin);
             self.supervisor.launch(spec)?;
         }
         Ok(())
     }
 
     /// Returns the spec of a Rialto server that uses the configuration file `name`.
-    pub(crate) fn server(
+    pub(crate) fn server_spec(
         &self,
         component: &str,
         name: &str,
         site: DemoSite,
         ready: ReadinessProbe,
     ) -> ProcessSpec {
-        let config = self.files.config(name).display().to_string();
+        let config = self.files.config_path(name).display().to_string();
         let arguments = [component, "--config", &config];
         let spec = ProcessSpec::new(name, &NetworkLocation::node(site), &arguments, ready);
         // Servers resolve no names, so they can use the host's resolver files.
         ProcessSpec { resolver_of: None, ..spec }
     }
 
-    fn write_token(&self, name: &str, token: &str) -> anyhow::Result<()> {
+    fn write_token(&self, name: &str, token: &str) -> Result<()> {
         let path = self.files.join_token(name);
         let dir = path.parent().expect("tokens are in a folder");
         fs::create_dir_all(dir).context("could not create the directory for tokens")?;
@@ -168,7 +167,7 @@ impl DemoFederation {
         name: &str,
         resource: &Value,
         options: &[&str],
-    ) -> anyhow::Result<String> {
+    ) -> Result<String> {
         let path = self.files.write_resources(name, resource)?.display().to_string();
         let mut arguments = vec!["apply", "-f", &path];
         arguments.extend(options);
@@ -176,15 +175,11 @@ impl DemoFederation {
     }
 
     /// Waits until a cluster's client gets a successful response from a service.
-    pub(crate) async fn wait_for_service(
-        &self,
-        site: DemoSite,
-        service: &str,
-    ) -> anyhow::Result<Duration> {
+    pub(crate) async fn wait_for_service(&self, site: DemoSite, service: &str) -> Result<Duration> {
         let begun = Instant::now();
         loop {
             let report =
-                self.load(site, "client", &url(service, "/about"), &["--count", "1"]).await?;
+                self.run_load(site, "client", &url(service, "/about"), &["--count", "1"]).await?;
             if report.good == 1 {
                 return Ok(begun.elapsed());
             }
@@ -196,13 +191,13 @@ impl DemoFederation {
     }
 
     /// Runs the load generator from a workload of a cluster until it finishes.
-    pub(crate) async fn load(
+    pub(crate) async fn run_load(
         &self,
         site: DemoSite,
         workload: &str,
         url: &str,
         options: &[&str],
-    ) -> anyhow::Result<LoadReport> {
+    ) -> Result<LoadReport> {
         let client_args = self.client_args(site, workload)?;
         let place = NetworkLocation::workload(site, workload);
         let file = self.cli.exe.display().to_string();
@@ -220,9 +215,9 @@ impl DemoFederation {
         workload: &str,
         url: &str,
         options: &[&str],
-    ) -> anyhow::Result<String> {
-        self.loads += 1;
-        let name = format!("load-{}", self.loads);
+    ) -> Result<String> {
+        self.loads_started += 1;
+        let name = format!("load-{}", self.loads_started);
         let client_args = self.client_args(site, workload)?;
         let mut arguments = vec!["demo", "load", url];
         arguments.extend(options);
@@ -233,35 +228,32 @@ impl DemoFederation {
         Ok(name)
     }
 
-    pub(crate) async fn end_load(&mut self, name: &str) -> anyhow::Result<LoadReport> {
+    pub(crate) async fn end_load(&mut self, name: &str) -> Result<LoadReport> {
         self.supervisor.stop(name).await?;
-        let log = self.supervisor.log_of(name)?;
+        let log = self.supervisor.read_log(name)?;
         let report = log.lines().rev().find_map(|line| serde_json::from_str(line).ok());
         self.supervisor.forget(name);
         report.with_context(|| format!("the load gave no report: {}", log.trim()))
     }
 
     /// Returns the source address and resolver options that a client needs without namespaces.
-    fn client_args(&self, site: DemoSite, workload: &str) -> anyhow::Result<Vec<String>> {
+    fn client_args(&self, site: DemoSite, workload: &str) -> Result<Vec<String>> {
         if self.plan.network == Network::Namespaces {
             return Ok(Vec::new());
         }
         let known = WORKLOADS.iter().find(|it| it.site == site && it.name == workload);
         let host = known.with_context(|| format!("`{site}` has no workload `{workload}`"))?.host;
-        let source = self.plan.workload(site, host).to_string();
+        let source = self.plan.workload_ip(site, host).to_string();
         let resolver = self.plan.resolver(site).to_string();
         Ok(vec!["--source".to_owned(), source, "--resolver".to_owned(), resolver])
     }
 
     /// Runs a program at a location and returns its stdout.
-    pub(crate) async fn run_at(
-        &self,
-        place: &NetworkLocation,
-        command: &[&str],
-    ) -> anyhow::Result<String> {
+    pub(crate) async fn run_at(&self, place: &NetworkLocation, command: &[&str]) -> Result<String> {
         let mut running = self.supervisor.command_at(&place.to_string(), Some(place.site));
         let shown = command.join(" ");
-        let output = output_within(running.args(command), &shown, limits::PROGRAM_TIMEOUT).await?;
+        let output =
+            run_with_timeout(running.args(command), &shown, limits::PROGRAM_TIMEOUT).await?;
         if !output.status.success() {
             let errors = String::from_utf8_lossy(&output.stderr);
             bail!("`{shown}` failed ({}): {}", output.status, errors.trim());
@@ -306,7 +298,7 @@ fn app_spec(workload: &Workload, plan: AddressPlan) -> Option<ProcessSpec> {
         App::Console | App::Client => return None,
     };
     let place = NetworkLocation::workload(workload.site, workload.name);
-    let address = plan.workload(workload.site, workload.host);
+    let address = plan.workload_ip(workload.site, workload.host);
     let listen = SocketAddr::from((address, BOOKSTORE_PORT));
     let listen_text = listen.to_string();
     let source = address.to_string();

@@ -12,7 +12,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, Result};
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::unistd::{Pid, getpid};
 use tokio::runtime::Runtime;
@@ -150,7 +150,7 @@ struct SwitchArgs {
 }
 
 /// Must be called while the process has one thread.
-pub fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
+pub fn run(arguments: Arguments) -> Result<ExitCode> {
     let dir = arguments.folder.unwrap_or_else(running::default_dir);
     match arguments.command {
         None => {
@@ -165,7 +165,7 @@ pub fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     }
 }
 
-fn run_command(dir: &Path, command: DemoCommand) -> anyhow::Result<ExitCode> {
+fn run_command(dir: &Path, command: DemoCommand) -> Result<ExitCode> {
     match command {
         DemoCommand::Exec(arguments) => return Ok(ExitCode::from(attach::run(dir, &arguments)?)),
         DemoCommand::Process(request) => {
@@ -178,7 +178,7 @@ fn run_command(dir: &Path, command: DemoCommand) -> anyhow::Result<ExitCode> {
         }
         DemoCommand::App(arguments) => runtime()?.block_on(bookstore::run(arguments))?,
         DemoCommand::Load(arguments) => load::runtime()?.block_on(load::run(arguments))?,
-        DemoCommand::Inside(arguments) => return inside(dir, arguments),
+        DemoCommand::Inside(arguments) => return run_inner_process(dir, arguments),
         DemoCommand::Outside(arguments) => collector::run_relay(dir, &arguments)?,
         DemoCommand::Enter(arguments) => match enter::run(&arguments)? {},
         DemoCommand::Probe => namespaces::run_probe()?,
@@ -187,13 +187,13 @@ fn run_command(dir: &Path, command: DemoCommand) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn runtime() -> anyhow::Result<Runtime> {
+fn runtime() -> Result<Runtime> {
     Runtime::new().context("could not start the runtime")
 }
 
 /// Runs the outer process: locks the directory, opens the REST port, and waits for the inner
 /// process.
-fn start(dir: &Path, options: &DemoOptions, program: Program) -> anyhow::Result<ExitCode> {
+fn start(dir: &Path, options: &DemoOptions, program: Program) -> Result<ExitCode> {
     if options.prometheus {
         prometheus::ensure_installed()?;
     }
@@ -215,23 +215,22 @@ fn start(dir: &Path, options: &DemoOptions, program: Program) -> anyhow::Result<
     let code = match (network, options.traces) {
         (Network::Namespaces, Some(address)) => {
             let mut relay = collector::spawn_relay(&started.exe, dir, address)?;
-            let code = start_inside(&started, rest);
+            let code = run_in_namespaces(&started, rest);
             // Closing its stdin stops the relay.
             drop(relay.stdin.take());
             let _ = relay.wait();
             code
         }
-        (Network::Namespaces, None) => start_inside(&started, rest),
-        (Network::Loopback, _) => on_loopback(started, rest),
+        (Network::Namespaces, None) => run_in_namespaces(&started, rest),
+        (Network::Loopback, _) => run_on_loopback(started, rest),
     };
-    remove(dir, lock);
+    remove_run_dir(dir, lock);
     code
 }
 
 /// The parameters shared by the outer and the inner process.
 #[derive(Clone, Debug)]
 pub(crate) struct DemoContext {
-    /// The path of this executable.
     exe: PathBuf,
     dir: PathBuf,
     program: Program,
@@ -241,11 +240,11 @@ pub(crate) struct DemoContext {
     has_prometheus: bool,
 }
 
-fn current_exe() -> anyhow::Result<PathBuf> {
+fn current_exe() -> Result<PathBuf> {
     std::env::current_exe().context("could not find the path of this executable")
 }
 
-fn choose_network(file: &Path, options: &DemoOptions) -> anyhow::Result<Network> {
+fn choose_network(file: &Path, options: &DemoOptions) -> Result<Network> {
     match options.network {
         Some(Network::Loopback) => Ok(Network::Loopback),
         Some(Network::Namespaces) => namespaces::probe(file).map(|()| Network::Namespaces),
@@ -260,9 +259,9 @@ fn choose_network(file: &Path, options: &DemoOptions) -> anyhow::Result<Network>
     }
 }
 
-fn start_inside(started: &DemoContext, rest: TcpListener) -> anyhow::Result<ExitCode> {
+fn run_in_namespaces(started: &DemoContext, rest: TcpListener) -> Result<ExitCode> {
     let user = attach::unprivileged_user();
-    namespaces::leave_host()?;
+    namespaces::unshare_user_and_pid()?;
     let blocked =
         SigSet::from_iter([Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGCHLD]);
     blocked.thread_block().context("could not block signals")?;
@@ -284,7 +283,7 @@ fn start_inside(started: &DemoContext, rest: TcpListener) -> anyhow::Result<Exit
 }
 
 /// The first process of the PID namespace.
-fn inside(dir: &Path, arguments: InsideArgs) -> anyhow::Result<ExitCode> {
+fn run_inner_process(dir: &Path, arguments: InsideArgs) -> Result<ExitCode> {
     signals::unblock()?;
     let stdin = std::io::stdin().as_fd().try_clone_to_owned();
     let rest = TcpListener::from(stdin.context("the REST listener was not inherited")?);
@@ -304,22 +303,22 @@ fn inside(dir: &Path, arguments: InsideArgs) -> anyhow::Result<ExitCode> {
 
 /// Cleans up and exits if the outer process is killed.
 fn exit_with_parent(dir: &Path) {
-    let Ok(lock) = running::wait_for_end(dir) else { return };
+    let Ok(lock) = running::wait_for_lock(dir) else { return };
     assert_eq!(getpid(), Pid::from_raw(1), "only in a PID namespace of its own may it kill all");
     let _ = kill(Pid::from_raw(-1), Signal::SIGKILL);
     Namespaces::unmount(dir);
-    remove(dir, lock);
+    remove_run_dir(dir, lock);
     std::process::exit(1);
 }
 
-fn on_loopback(started: DemoContext, rest: TcpListener) -> anyhow::Result<ExitCode> {
+fn run_on_loopback(started: DemoContext, rest: TcpListener) -> Result<ExitCode> {
     let plan = AddressPlan { network: Network::Loopback };
     RunningDemo { process: std::process::id(), network: Network::Loopback, user: None }
         .publish(&started.dir)?;
     runtime()?.block_on(show::run(started, plan, None, rest))
 }
 
-fn remove(dir: &Path, lock: File) {
+fn remove_run_dir(dir: &Path, lock: File) {
     // Ignore errors; the next demo cleans up again.
     let _ = fs::remove_dir_all(dir);
     drop(lock);

@@ -15,7 +15,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::time::Instant;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, Result};
 use nix::errno::Errno;
 use nix::ifaddrs::getifaddrs;
 use nix::poll::{PollFd, PollFlags, ppoll};
@@ -26,8 +26,8 @@ use nix::sys::socket::{
 use nix::sys::time::TimeSpec;
 use nix::{setsockopt_impl, sockopt_impl};
 
-use self::control::{Direction, LinkReply, LinkRequest};
 pub(crate) use self::control::{LinkArgs, command_socket};
+use self::control::{LinkDirection, LinkReply, LinkRequest};
 use self::shape::{Shape, Shaper, Udp};
 use super::limits;
 use super::plan::DemoSite;
@@ -55,11 +55,11 @@ pub(crate) fn mac(site: DemoSite) -> String {
 }
 
 /// Runs the switch in this process's network namespace until it is killed.
-pub(crate) fn run(command_socket: &Path, seed: u64) -> anyhow::Result<()> {
+pub(crate) fn run(command_socket: &Path, seed: u64) -> Result<()> {
     let mut switch = LinkSwitch::open(command_socket, seed)?;
     writeln!(std::io::stdout(), "{READY_LINE}").context("could not report readiness")?;
     loop {
-        let moved = switch.turn(Instant::now());
+        let moved = switch.forward_batch(Instant::now());
         switch.serve_commands();
         if !moved {
             switch.wait()?;
@@ -75,14 +75,14 @@ struct LinkSwitch {
     ports: Vec<OwnedFd>,
     commands: UnixDatagram,
     /// By sender, then by receiver, in the order of `DemoSite::ALL`.
-    lines: Vec<Vec<Shaper<EthernetFrame>>>,
+    shapers: Vec<Vec<Shaper<EthernetFrame>>>,
     /// Buffers for reuse.
     free: Vec<EthernetFrame>,
 }
 
 impl LinkSwitch {
-    fn open(command_socket: &Path, seed: u64) -> anyhow::Result<Self> {
-        let ports = DemoSite::ALL.into_iter().map(open_port).collect::<anyhow::Result<Vec<_>>>()?;
+    fn open(command_socket: &Path, seed: u64) -> Result<Self> {
+        let ports = DemoSite::ALL.into_iter().map(open_port).collect::<Result<Vec<_>>>()?;
         let commands = UnixDatagram::bind(command_socket)
             .with_context(|| format!("could not bind `{}`", command_socket.display()))?;
         commands.set_nonblocking(true).context("could not make the command socket non-blocking")?;
@@ -91,11 +91,11 @@ impl LinkSwitch {
         let line = |number: usize| Shaper::new(Shape::default(), seed + number as u64, now);
         let lines = (0..sites).map(|from| (0..sites).map(|to| line(from * sites + to)).collect());
         let lines = lines.collect();
-        Ok(Self { ports, commands, lines, free: Vec::new() })
+        Ok(Self { ports, commands, shapers: lines, free: Vec::new() })
     }
 
     /// Delivers due frames and receives waiting ones, one batch each, so that neither starves.
-    fn turn(&mut self, now: Instant) -> bool {
+    fn forward_batch(&mut self, now: Instant) -> bool {
         let mut moved = false;
         for from in 0..self.ports.len() {
             for to in 0..self.ports.len() {
@@ -109,10 +109,10 @@ impl LinkSwitch {
     fn deliver(&mut self, from: usize, to: usize, now: Instant) -> bool {
         let mut count = 0;
         while count < limits::LINK_BATCH_FRAMES
-            && let Some(frame) = self.lines[from][to].poll_packet(now)
+            && let Some(frame) = self.shapers[from][to].poll_packet(now)
         {
             if send(self.ports[to].as_raw_fd(), &frame, MsgFlags::empty()).is_err() {
-                self.lines[from][to].handle_overflow();
+                self.shapers[from][to].count_overflow();
             }
             self.free.push(frame);
             count += 1;
@@ -130,14 +130,14 @@ impl LinkSwitch {
                 return count > 0;
             };
             frame.truncate(size);
-            let line = receiver(&frame).and_then(|to| self.lines[from].get_mut(to));
+            let line = destination_port(&frame).and_then(|to| self.shapers[from].get_mut(to));
             let refused = match line {
                 Some(line) if size > FRAME_BYTES_MAX => {
-                    line.handle_overflow();
+                    line.count_overflow();
                     Some(frame)
                 }
                 Some(line) if line.shape().udp == Udp::Dropped && is_udp(&frame) => {
-                    line.handle_dropped();
+                    line.count_dropped();
                     Some(frame)
                 }
                 Some(line) => line.handle_packet(frame, Instant::now()).err(),
@@ -168,24 +168,24 @@ impl LinkSwitch {
             let one = usize::from(one.number());
             let other = usize::from(other.number());
             for (from, to) in [(one, other), (other, one)] {
-                let line = &mut self.lines[from][to];
+                let line = &mut self.shapers[from][to];
                 line.reshape(change.applied_to(line.shape()));
             }
         }
         LinkReply::Links(self.directions().collect())
     }
 
-    fn directions(&self) -> impl Iterator<Item = Direction> {
+    fn directions(&self) -> impl Iterator<Item = LinkDirection> {
         let pairs = DemoSite::ALL.into_iter().flat_map(|from| DemoSite::ALL.map(|to| (from, to)));
         pairs.filter(|(from, to)| from != to).map(|(from, to)| {
-            let line = &self.lines[usize::from(from.number())][usize::from(to.number())];
-            Direction { from, to, shape: line.shape(), counters: line.counters() }
+            let line = &self.shapers[usize::from(from.number())][usize::from(to.number())];
+            LinkDirection { from, to, shape: line.shape(), counters: line.counters() }
         })
     }
 
-    fn wait(&self) -> anyhow::Result<()> {
+    fn wait(&self) -> Result<()> {
         let now = Instant::now();
-        let next = self.lines.iter().flatten().filter_map(Shaper::poll_timeout).min();
+        let next = self.shapers.iter().flatten().filter_map(Shaper::poll_timeout).min();
         let timeout = next.map(|due| due.saturating_duration_since(now));
         let mut waited_on: Vec<_> =
             self.ports.iter().map(|port| PollFd::new(port.as_fd(), PollFlags::POLLIN)).collect();
@@ -197,7 +197,7 @@ impl LinkSwitch {
     }
 }
 
-fn receiver(frame: &[u8]) -> Option<usize> {
+fn destination_port(frame: &[u8]) -> Option<usize> {
     frame.get(VNET_HEADER_BYTES + 5).map(|number| usize::from(*number))
 }
 
@@ -217,15 +217,11 @@ fn is_udp(frame: &[u8]) -> bool {
     protocol == Some(&UDP)
 }
 
-fn open_port(site: DemoSite) -> anyhow::Result<OwnedFd> {
+fn open_port(site: DemoSite) -> Result<OwnedFd> {
     let name = site.name();
-    let port = socket(
-        AddressFamily::Packet,
-        SockType::Raw,
-        SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC,
-        SockProtocol::EthAll,
-    )
-    .with_context(|| format!("could not open a packet socket for `{name}`"))?;
+    let flags = SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC;
+    let port = socket(AddressFamily::Packet, SockType::Raw, flags, SockProtocol::EthAll)
+        .with_context(|| format!("could not open a packet socket for `{name}`"))?;
     setsockopt(&port, PacketVnetHeader, &true)
         .with_context(|| format!("could not ask for offload headers on `{name}`"))?;
     let buffer = limits::LINK_SOCKET_BYTES;

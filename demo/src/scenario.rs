@@ -5,7 +5,7 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use anyhow::{Context as _, anyhow};
+use anyhow::{Context as _, Result, anyhow};
 use tokio::time::{Instant, timeout};
 
 use super::Program;
@@ -24,10 +24,7 @@ struct StepReporter {
 }
 
 /// Runs the whole scenario. The exit code is a failure if any step failed.
-pub(crate) async fn run(
-    federation: &mut DemoFederation,
-    program: Program,
-) -> anyhow::Result<ExitCode> {
+pub(crate) async fn run(federation: &mut DemoFederation, program: Program) -> Result<ExitCode> {
     let begun = Instant::now();
     let mut reporter = StepReporter { total: 0, failed: 0 };
     let started = timeout(STEP_TIMEOUT, federation.start()).await;
@@ -46,7 +43,7 @@ async fn run_steps(
     federation: &mut DemoFederation,
     program: Program,
     reporter: &mut StepReporter,
-) -> anyhow::Result<()> {
+) -> Result<()> {
     /// The scenario continues after a failed step.
     macro_rules! step {
         ($name:literal, $step:path) => {
@@ -56,20 +53,20 @@ async fn run_steps(
             reporter.write($name, begun, ended)?;
         };
     }
-    step!("three nodes, three clusters, single-use tokens", control::joined);
-    step!("names of other clusters resolve", traffic::names);
-    step!("1,000 requests and 1,000 connections across clusters", traffic::across);
+    step!("three nodes, three clusters, single-use tokens", control::verify_joined);
+    step!("names of other clusters resolve", traffic::resolve_names);
+    step!("1,000 requests and 1,000 connections across clusters", traffic::cross_cluster_calls);
     step!("gRPC calls on one connection", traffic::grpc_calls);
     step!("messages over WebSocket and UDP", traffic::messages);
     step!("a firewall between east and west drops UDP", transport::udp_blocked);
     if program == Program::Script {
         step!("a download of 256 MiB across clusters", traffic::download);
-        step!("a download over a link that loses packets", transport::lossy);
+        step!("a download over a link that loses packets", transport::lossy_download);
     }
-    step!("the last endpoint of details in east dies", traffic::last_endpoint);
+    step!("the last endpoint of details in east dies", traffic::kill_last_endpoint);
     step!("a gateway of west is killed", traffic::gateway_killed);
-    step!("the leader is killed, then all nodes", control::members_killed);
-    step!("the control plane is stopped", control::without_bridges);
+    step!("the leader is killed, then all nodes", control::kill_nodes);
+    step!("the control plane is stopped", control::control_plane_down);
     step!("reviews shifts from v1 to v3", policy::shift);
     step!("productpage may call reviews, other callers may not", policy::access);
     step!("west is drained and comes back", policy::drain);
@@ -78,12 +75,7 @@ async fn run_steps(
 }
 
 impl StepReporter {
-    fn write(
-        &mut self,
-        name: &str,
-        begun: Instant,
-        ended: anyhow::Result<String>,
-    ) -> anyhow::Result<()> {
+    fn write(&mut self, name: &str, begun: Instant, ended: Result<String>) -> Result<()> {
         self.total += 1;
         let seconds = begun.elapsed().as_secs_f64();
         match ended {
@@ -96,6 +88,6 @@ impl StepReporter {
     }
 }
 
-fn print(text: &str) -> anyhow::Result<()> {
+fn print(text: &str) -> Result<()> {
     write!(std::io::stdout(), "{text}").context("could not print")
 }

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
+use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::config_files::{DATAGRAM_SERVICE, Files, GRPC_SERVICE};
@@ -14,7 +15,7 @@ pub(crate) fn what_to_try(
     plan: AddressPlan,
     outside: SocketAddr,
     federation: &DemoFederation,
-) -> anyhow::Result<String> {
+) -> Result<String> {
     let policy = federation.files.write_resources("reviews-callers", &reviews_policy())?;
     let limits = federation.files.write_resources("details-bounds", &details_policy())?;
     let fallback = federation.files.write_resources("ratings-fallback", &ratings_policy())?;
@@ -172,8 +173,8 @@ fn telemetry_to_try(plan: AddressPlan, files: &Files, outside: SocketAddr) -> St
          tail -n 1 {audit}\n\
          {past}{traces}\n",
         admin = plan.gateway_admin(DemoSite::East, link_hosts(DemoSite::East)[0]),
-        access = files.log("east.gateway-1").display(),
-        audit = files.log("audit").display(),
+        access = files.log_path("east.gateway-1").display(),
+        audit = files.log_path("audit").display(),
     )
 }
 
@@ -223,7 +224,7 @@ fn calls_to_try(plan: AddressPlan, file: &Path) -> String {
                  curl -s --interface {from} --connect-to \
                  {reviews}:{BOOKSTORE_PORT}:$(dig -p {port} @{address} +short {reviews}):\
                  {BOOKSTORE_PORT} http://{reviews}:{BOOKSTORE_PORT}/\n",
-                from = plan.workload(DemoSite::East, 9),
+                from = plan.workload_ip(DemoSite::East, 9),
             )
         }
     }
@@ -257,10 +258,6 @@ fn capacity_policy() -> Value {
 fn ratings_policy() -> Value {
     let body = "{\"stars\": []}\n";
     let answer = json!({ "status": 200, "body": body, "contentType": "application/json" });
-    policy(
-        "TrafficPolicy",
-        "ratings-fallback",
-        "ratings",
-        json!({ "fallback": { "answer": answer } }),
-    )
+    let spec = json!({ "fallback": { "answer": answer } });
+    policy("TrafficPolicy", "ratings-fallback", "ratings", spec)
 }

@@ -26,7 +26,6 @@ pub(crate) mod otlp_sink;
 /// One access log entry. It borrows its data because it is serialized immediately.
 #[derive(Debug, Clone)]
 pub struct AccessRecord<'a> {
-    /// Start time.
     pub time: Timestamp,
     /// Whether the source or the destination gateway logs this entry.
     pub side: Side,
@@ -104,12 +103,8 @@ impl AccessLog {
     }
 
     fn new(writer: Option<SyncSender<Vec<u8>>>) -> Self {
-        Self {
-            buffer: RefCell::default(),
-            timestamps: RefCell::default(),
-            writer,
-            dropped: Cell::new(0),
-        }
+        let dropped = Cell::new(0);
+        Self { buffer: RefCell::default(), timestamps: RefCell::default(), writer, dropped }
     }
 
     pub fn write(&self, record: &AccessRecord<'_>) {

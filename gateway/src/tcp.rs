@@ -14,11 +14,12 @@ use rialto_types::service::Transport;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use self::copy::TcpRelayError;
 use crate::call::AttemptError;
 use crate::call::outbound::revoked_by_peer;
 use crate::observe::FlowInfo;
 use crate::shared::WorkerState;
-use crate::socket::prepare;
+use crate::socket::configure;
 
 mod copy;
 pub(crate) mod detection;
@@ -27,21 +28,19 @@ pub(crate) mod outbound;
 mod server_name;
 
 /// The result of relaying a connection that an endpoint accepted.
-type RelayResult = Result<(), copy::TcpRelayError>;
+type RelayResult = Result<(), TcpRelayError>;
 
-fn record(flow: &mut FlowInfo, relayed: RelayResult) {
+fn record_relay_result(flow: &mut FlowInfo, relayed: RelayResult) {
     let Err(broken) = relayed else { return };
     tracing::debug!(error = %Chain(&broken), "flow ended with an error");
     match &broken {
-        copy::TcpRelayError::Tunnel(error) if error.is_revocation() => {
+        TcpRelayError::Tunnel(error) if error.is_revocation() => {
             let rejection = revoked_by_peer();
-            flow.fail(rejection.code, rejection.reason);
+            flow.record_failure(rejection.code, rejection.reason);
         }
-        copy::TcpRelayError::Client(_) => flow.abandon(),
-        copy::TcpRelayError::Endpoint(_)
-        | copy::TcpRelayError::Tunnel(_)
-        | copy::TcpRelayError::Idle => {
-            flow.fail(Code::UpstreamFailed, broken.label());
+        TcpRelayError::Client(_) => flow.mark_abandoned(),
+        TcpRelayError::Endpoint(_) | TcpRelayError::Tunnel(_) | TcpRelayError::Idle => {
+            flow.record_failure(Code::UpstreamFailed, broken.label());
         }
     }
 }
@@ -51,16 +50,13 @@ async fn connect(shared: &WorkerState, endpoint: SocketAddr) -> Result<TcpStream
     let connecting = TcpStream::connect(endpoint);
     match timeout(limits::ENDPOINT_CONNECT_TIME_MAX, connecting).await {
         Ok(Ok(stream)) => {
-            prepare(&stream);
+            configure(&stream);
             shared.health.observe_endpoint(Transport::Tcp, endpoint, EndpointOutcome::Success);
             Ok(stream)
         }
         Ok(Err(_)) | Err(_) => {
-            shared.health.observe_endpoint(
-                Transport::Tcp,
-                endpoint,
-                EndpointOutcome::ConnectFailure,
-            );
+            let outcome = EndpointOutcome::ConnectFailure;
+            shared.health.observe_endpoint(Transport::Tcp, endpoint, outcome);
             Err(AttemptError::new(AttemptFailure::NotConnected, "connect_failed"))
         }
     }

@@ -10,7 +10,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::limits;
 use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::local::LocalTable;
@@ -18,12 +17,12 @@ use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::TrafficReport;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::traffic;
 use crate::tunnel::bind_worker_sockets;
 use crate::tunnel::quic::{BindError, WorkerSocket};
 use crate::worker::{
     self, WorkerCommand, WorkerDump, WorkerGroup, WorkerOptions, WorkerStartError,
 };
+use crate::{limits, traffic};
 
 /// The command channels to all workers. Clones reach the same workers.
 #[derive(Debug, Clone)]
@@ -101,7 +100,7 @@ impl Workers {
 
     /// The merged traffic of all workers since the last report.
     pub(crate) async fn report_traffic(&self) -> Result<TrafficReport, Stopping> {
-        let reports = self.request_all(|reply| WorkerCommand::Traffic { reply }).await?;
+        let reports = self.request_all(|reply| WorkerCommand::ReportTraffic { reply }).await?;
         Ok(traffic::merge(reports))
     }
 
@@ -122,12 +121,12 @@ impl Workers {
     }
 
     /// Resolves when any worker's thread has exited.
-    pub(crate) async fn ended(&self) {
+    pub(crate) async fn any_exited(&self) {
         let closed = self.commands.iter().map(|commands| Box::pin(commands.closed()));
         futures::future::select_all(closed).await;
     }
 
-    pub(crate) fn has_ended(&self) -> bool {
+    pub(crate) fn has_any_exited(&self) -> bool {
         self.commands.iter().any(mpsc::Sender::is_closed)
     }
 

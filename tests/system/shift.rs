@@ -19,14 +19,15 @@ async fn callers_with_a_header_get_their_own_version_until_the_shift_ends() {
         let first = |rule: &Value| rule["backendRefs"][0]["name"].as_str().map(str::to_owned);
         rules.iter().filter_map(first).collect::<Vec<_>>()
     };
-    bridge.told(&["shift", "shop/reviews", "reviews-v1=1"]);
+    bridge.stdout_of(&["shift", "shop/reviews", "reviews-v1=1"]);
     let header = ["--header", "x-canary: yes"];
-    let told = bridge.told(&[&["shift", "shop/reviews", "reviews-v3=1"], &header[..]].concat());
+    let told =
+        bridge.stdout_of(&[&["shift", "shop/reviews", "reviews-v3=1"], &header[..]].concat());
     assert!(told.contains("`rialto unshift shop/reviews --header` ends it"), "{told}");
     assert_eq!(rules(), ["reviews-v3", "reviews-v1"]);
-    bridge.told(&["unshift", "shop/reviews", "--header"]);
+    bridge.stdout_of(&["unshift", "shop/reviews", "--header"]);
     assert_eq!(rules(), ["reviews-v1"]);
-    bridge.told(&["unshift", "shop/reviews"]);
+    bridge.stdout_of(&["unshift", "shop/reviews"]);
     assert_eq!(rules(), [""; 0]);
 }
 
@@ -39,13 +40,15 @@ async fn unshift_is_a_rest_action_with_a_dry_run() {
         bridge.raw("POST", &path, &headers, body.as_bytes())
     };
     assert_eq!(unshift("", "{}").json()["written"], json!([]), "not shifted yet");
-    bridge.told(&["shift", "shop/reviews", "reviews-v1=1"]);
+    bridge.stdout_of(&["shift", "shop/reviews", "reviews-v1=1"]);
     assert_eq!(unshift("", r#"{"header": true}"#).json()["written"], json!([]));
     assert_eq!(unshift("", r#"{"weights": {}}"#).status, 422);
 
     let preview = unshift("?dryRun=server", "{}").json();
     assert_eq!(preview["written"][0]["outcome"], "deleted", "{preview}");
     assert!(preview["diff"].as_str().expect("a diff").contains("reviews-v1"), "{preview}");
+    let stored = bridge.get("/api/v1/namespaces/shop/httproutes").json();
+    assert_eq!(preview["revision"], stored["revision"], "a dry run reports the revision it read");
     assert_eq!(bridge.get(ROUTE).status, 200, "a dry run stores nothing");
 
     let ended = unshift("?reason=done", "{}").json();
@@ -59,12 +62,12 @@ async fn unshift_is_a_rest_action_with_a_dry_run() {
 async fn unshift_prints_the_same_against_a_control_plane_without_the_action() {
     let (bridge, _agent) = with_two_versions().await;
     let older = proxy_without_unshift(&bridge);
-    bridge.told(&["shift", "shop/reviews", "reviews-v1=1"]);
+    bridge.stdout_of(&["shift", "shop/reviews", "reviews-v1=1"]);
     assert_eq!(
-        bridge.told(&["unshift", "shop/reviews", "--dry-run", "--server", &older]),
-        bridge.told(&["unshift", "shop/reviews", "--dry-run"]),
+        bridge.stdout_of(&["unshift", "shop/reviews", "--dry-run", "--server", &older]),
+        bridge.stdout_of(&["unshift", "shop/reviews", "--dry-run"]),
     );
-    let printed = bridge.told(&["unshift", "shop/reviews", "--server", &older]);
+    let printed = bridge.stdout_of(&["unshift", "shop/reviews", "--server", &older]);
     assert!(printed.contains("deleted at revision"), "{printed}");
     assert_eq!(bridge.get(ROUTE).status, 404);
 }
@@ -85,7 +88,7 @@ async fn with_two_versions() -> (Bridge, Agent) {
     (bridge, agent)
 }
 
-/// Returns the URL of a proxy that turns `:unshift` into an action that `bridge` does not know.
+/// Returns the URL of a proxy that, like the first release, knows neither `:unshift` nor GRPCRoute.
 fn proxy_without_unshift(bridge: &Bridge) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let url = format!("http://{}", listener.local_addr().expect("bound"));
@@ -95,7 +98,8 @@ fn proxy_without_unshift(bridge: &Bridge) -> String {
             let mut client = BufReader::new(client.expect("a connection"));
             let mut line = String::new();
             client.read_line(&mut line).expect("a request line");
-            let line = line.replace(":unshift", ":unknown") + "Connection: close\r\n";
+            let line = line.replace(":unshift", ":unknown").replace("/grpcroutes", "/unknown")
+                + "Connection: close\r\n";
             let mut server = TcpStream::connect(&upstream).expect("the node listens");
             server.write_all(line.as_bytes()).expect("the node reads");
             let mut to_client = client.get_ref().try_clone().expect("a socket");

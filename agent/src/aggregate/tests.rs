@@ -7,22 +7,22 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use rialto_types::local::EndpointHealth;
 
-use super::change::change;
+use super::change::report_delta;
 use super::*;
 use crate::provider::static_file::document;
 use crate::provider::{RegistryEndpoint as Listed, RegistryPort};
 
 #[test]
 fn transcripts() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/fold");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/fold");
     let mut count = 0;
-    for entry in std::fs::read_dir(&folder).expect("testdata/fold exists") {
+    for entry in std::fs::read_dir(&dir).expect("testdata/fold exists") {
         let path = entry.expect("a readable folder").path();
         let text = std::fs::read_to_string(&path).expect("a readable transcript");
         expect_file![path].assert_eq(&replay(&text));
         count += 1;
     }
-    assert!(count >= 4, "{count} transcripts in {}", folder.display());
+    assert!(count >= 4, "{count} transcripts in {}", dir.display());
 }
 
 /// Runs each block of commands (above its `----` line) and rewrites the results below it. Commands:
@@ -104,16 +104,18 @@ fn run(
         ["report"] => lines(&fold.report().map(|numbered| numbered.report.as_ref())),
         ["change"] => {
             let next = fold.report().expect("a report");
-            lines(&change(7, acked.as_ref(), next))
+            lines(&report_delta(7, acked.as_ref(), next))
         }
         ["summaries"] => lines(&fold.summaries()),
-        ["checks"] => fold.checks().iter().fold(String::new(), |mut text, (target, check)| {
-            let probe = &check.probe;
-            let port = check.port;
-            writeln!(text, "{} {} {probe:?} port {port}", target.service, target.address)
-                .expect("a string grows");
-            text
-        }),
+        ["checks"] => {
+            fold.check_targets().iter().fold(String::new(), |mut text, (target, check)| {
+                let probe = &check.probe;
+                let port = check.port;
+                writeln!(text, "{} {} {probe:?} port {port}", target.service, target.address)
+                    .expect("a string grows");
+                text
+            })
+        }
         other => panic!("no such command: {other:?}"),
     }
 }
@@ -224,15 +226,15 @@ proptest! {
             }
             fold.handle_registry(registry.clone());
             fold.refresh();
-            let mut anew = Aggregator::new(cluster.clone(), 7);
-            anew.handle_registry(registry.clone());
+            let mut restored = Aggregator::new(cluster.clone(), 7);
+            restored.handle_registry(registry.clone());
             fold.check_results.iter().for_each(|(target, (health, usage))| {
-                anew.handle_check(target.clone(), *health, *usage);
+                restored.handle_check(target.clone(), *health, *usage);
             });
-            anew.refresh();
-            prop_assert_eq!(&fold.table.services, &anew.table.services);
-            prop_assert_eq!(&fold.report.report, &anew.report.report);
-            prop_assert_eq!(&fold.summaries, &anew.summaries);
+            restored.refresh();
+            prop_assert_eq!(&fold.table.services, &restored.table.services);
+            prop_assert_eq!(&fold.report.report, &restored.report.report);
+            prop_assert_eq!(&fold.summaries, &restored.summaries);
         }
     }
 }

@@ -19,7 +19,7 @@ use rialto_wire::grpc::control_server::{self, ControlServer};
 use rialto_wire::grpc::join_server::{self, JoinServer};
 use rialto_wire::grpc::{
     AgentMessage, AgentReply, Anchor, BridgeMessage, Heartbeat, RedeemRequest, ReportPosition,
-    SubscriberMessage, problem_status,
+    SubscriberMessage, problem_to_status,
 };
 use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle, token};
 use rialto_wire::subscribe::{self, ConfigHandler, HandlerError, TableConfig};
@@ -85,7 +85,7 @@ impl join_server::Join for StubControlPlane {
         let mut redeemed = self.shared.redeemed.lock().expect("no panic");
         *redeemed += 1;
         if *redeemed > 1 {
-            return Err(problem_status(&Problem::new(Code::TokenUsed, "it was used")));
+            return Err(problem_to_status(&Problem::new(Code::TokenUsed, "it was used")));
         }
         let request = request.into_inner();
         let id = Self::id(Role::Agent, &request.id);
@@ -264,12 +264,12 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
     // A local gateway gets a certificate and a table, and its address is reported to the control
     // plane.
     let id: InstanceId = "one".parse().expect("an id");
-    let identity_folder = IdentityDir::new(folder.join("gateway"));
+    let identity_dir = IdentityDir::new(folder.join("gateway"));
     let socket = folder.join("agent.sock");
     let introducer = enroll::BootstrapSource::Socket(socket);
     let role = Role::Gateway;
     let grace = Duration::ZERO;
-    let enrolled = enroll::load_or_bootstrap(&identity_folder, &introducer, role, &id, grace);
+    let enrolled = enroll::load_or_bootstrap(&identity_dir, &introducer, role, &id, grace);
     let enrolled = enrolled.await.expect("a certificate");
     let agent_address = enrolled.contacts.agent.clone().expect("an address");
     let domain = "east.rialto".parse().expect("a domain");

@@ -45,12 +45,13 @@ fn requests_default() -> u64 {
 }
 
 impl RolloutPlan {
-    /// Returns the first validation error.
+    /// Returns the first validation error. Its text is stored in the replicated history, so
+    /// every release must produce the same words.
     pub fn check(&self) -> Result<(), FieldError> {
         let is_percent = |percent: &u8| (1..=100).contains(percent);
         let grows = self.steps.windows(2).all(|pair| pair[0] < pair[1]);
         if self.steps.is_empty() || !grows || !self.steps.iter().all(is_percent) {
-            let reason = "expected increasing percentages from 1 to 100, such as 1,10,50,100";
+            let reason = "expected growing percents of 1 to 100, such as 1,10,50,100";
             return invalid("steps", reason);
         }
         if !(limits::ROLLOUT_STEP_MIN..=limits::ROLLOUT_STEP_MAX).contains(&self.every) {
@@ -94,7 +95,7 @@ impl Quantile {
     }
 
     /// The share of requests that are faster.
-    pub fn share(self) -> f64 {
+    pub fn fraction(self) -> f64 {
         match self {
             Self::P50 => 0.50,
             Self::P95 => 0.95,
@@ -122,7 +123,7 @@ impl FromStr for Guard {
         let metric = metric.trim();
         let limit = limit.trim();
         if metric == "errors" {
-            let below_ppm = limit.strip_suffix('%').and_then(ppm).ok_or_else(invalid)?;
+            let below_ppm = limit.strip_suffix('%').and_then(parse_ppm).ok_or_else(invalid)?;
             return Ok(Self::Errors { below_ppm });
         }
         let quantile = Quantile::ALL.into_iter().find(|it| it.as_str() == metric);
@@ -133,7 +134,7 @@ impl FromStr for Guard {
 }
 
 /// Parses a percentage above 0 and up to 100, with at most four decimals, into parts per million.
-fn ppm(percent: &str) -> Option<u32> {
+fn parse_ppm(percent: &str) -> Option<u32> {
     let (whole, fraction) = percent.split_once('.').unwrap_or((percent, ""));
     let is_number = |digits: &str| digits.bytes().all(|byte| byte.is_ascii_digit());
     if whole.is_empty() || fraction.len() > 4 || !is_number(whole) || !is_number(fraction) {

@@ -13,7 +13,6 @@ pub struct FieldError {
     pub reason: String,
 }
 
-/// Fails a validation.
 pub(crate) fn invalid(
     field: impl Into<String>,
     reason: impl Into<String>,
@@ -62,7 +61,11 @@ pub(crate) fn check_duration(field: &str, time: Duration, max: Duration) -> Resu
 }
 
 /// Checks that a duration, which may be zero, is at most `max`.
-pub(crate) fn check_at_most(field: &str, time: Duration, max: Duration) -> Result<(), FieldError> {
+pub(crate) fn check_max_duration(
+    field: &str,
+    time: Duration,
+    max: Duration,
+) -> Result<(), FieldError> {
     if time <= max {
         return Ok(());
     }

@@ -14,19 +14,18 @@ impl Drain for ToTracing {
     type Err = Never;
 
     fn log(&self, record: &Record<'_>, values: &OwnedKVList) -> Result<(), Never> {
+        let detail = || format_record(record, values);
         match record.level() {
-            Level::Critical | Level::Error => {
-                tracing::error!(detail = text(record, values), "raft")
-            }
-            Level::Warning => tracing::warn!(detail = text(record, values), "raft"),
-            Level::Info => tracing::debug!(detail = text(record, values), "raft"),
-            Level::Debug | Level::Trace => tracing::trace!(detail = text(record, values), "raft"),
+            Level::Critical | Level::Error => tracing::error!(detail = detail(), "raft"),
+            Level::Warning => tracing::warn!(detail = detail(), "raft"),
+            Level::Info => tracing::debug!(detail = detail(), "raft"),
+            Level::Debug | Level::Trace => tracing::trace!(detail = detail(), "raft"),
         }
         Ok(())
     }
 }
 
-fn text(record: &Record<'_>, values: &OwnedKVList) -> String {
+fn format_record(record: &Record<'_>, values: &OwnedKVList) -> String {
     let mut line = LineSerializer(record.msg().to_string());
     // Writing to a string cannot fail, and a value that cannot be printed is left out.
     let _ = record.kv().serialize(record, &mut line);

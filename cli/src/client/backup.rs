@@ -31,10 +31,8 @@ pub(crate) struct Arguments {
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let Arguments { file: place, keep, ca_from, api } = arguments;
     if keep.is_some() && !place.is_dir() {
-        return Err(CliError::usage(format!(
-            "`--keep` needs a directory; `{}` is not one",
-            place.display()
-        )));
+        let text = format!("`--keep` needs a directory; `{}` is not one", place.display());
+        return Err(CliError::usage(text));
     }
     let client = match ca_from {
         Some(admin) => api.connection.client_with_ca_from(admin).await?,
@@ -59,7 +57,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     });
     api.output
         .printer()
-        .value(&summary, |_| format!("{file} holds revision {revision}; keep it as a secret\n"))?;
+        .print(&summary, |_| format!("{file} holds revision {revision}; keep it as a secret\n"))?;
     if let Some(keep) = keep {
         prune(&place, &prefix, &path, keep).map_err(|error| {
             CliError::failed(format!("cannot delete old backups in `{}`: {error}", place.display()))

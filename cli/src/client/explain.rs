@@ -86,12 +86,11 @@ fn callee(text: &str) -> Result<ExplainTarget, String> {
         return Err(format!("`{protocol}` is neither `tcp` nor `udp`"));
     }
     let service = service.parse().map_err(|error: rialto_types::id::Error| error.to_string())?;
-    let port = port
-        .map(|port| match port.parse() {
-            Ok(0) | Err(_) => Err(format!("`{port}` is not a port, 1 to 65535")),
-            Ok(port) => Ok(port),
-        })
-        .transpose()?;
+    let parse_port = |port: &str| match port.parse() {
+        Ok(0) | Err(_) => Err(format!("`{port}` is not a port, 1 to 65535")),
+        Ok(port) => Ok(port),
+    };
+    let port = port.map(parse_port).transpose()?;
     Ok(ExplainTarget { service, port, udp })
 }
 
@@ -103,7 +102,7 @@ pub(super) fn header(text: &str) -> Result<(String, String), String> {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
-    let (client, printer) = arguments.api.open()?;
+    let (client, printer) = arguments.api.client_and_printer()?;
     let ExplainTarget { service, port, udp } = arguments.to;
     let request = ExplainRequest {
         from_cluster: arguments.from.cluster,
@@ -118,7 +117,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         gateway: arguments.gateway,
     };
     let explanation = client.explain(&request).await?;
-    printer.value(&explanation, |style| render(&explanation, style))?;
+    printer.print(&explanation, |style| render(&explanation, style))?;
     Ok(match verdict(&explanation) {
         ExplainVerdict::Arrives => Exit::Done,
         ExplainVerdict::Refused => Exit::Failed,

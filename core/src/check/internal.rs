@@ -35,7 +35,7 @@ pub struct CaStatus {
 }
 
 impl InternalStatus {
-    pub(super) fn control_plane(
+    pub(super) fn check_control_plane(
         &self,
         status: &FederationStatus,
         now: Timestamp,
@@ -58,11 +58,8 @@ impl InternalStatus {
         if let Some(size) = self.group_size.filter(|size| joined < *size) {
             let text = format!("only {joined} of {size} control plane nodes have joined");
             let fix = "the logs of the others say why; all need the current administrator's token";
-            checks.push(
-                CheckOutcome::new(CONTROL_PLANE, Level::Warning, text)
-                    .with_subject("group")
-                    .fix(fix),
-            );
+            let check = CheckOutcome::new(CONTROL_PLANE, Level::Warning, text);
+            checks.push(check.with_subject("group").with_fix(fix));
         }
         checks.extend(self.authorities.iter().filter_map(|ca| ca.check(now)));
         checks
@@ -85,7 +82,7 @@ impl InternalStatus {
             let id = &part.id;
             let text = format!("{cluster} {role} {id}  cannot reach its agent");
             let check = CheckOutcome::new("gateways and DNS proxies", Level::Failed, text);
-            check.with_subject(format!("{role} {cluster}/{id}")).fix(
+            check.with_subject(format!("{role} {cluster}/{id}")).with_fix(
                 "it serves its last known endpoints and cannot renew its certificate; its log \
                  says why",
             )
@@ -98,9 +95,10 @@ fn clock_check(id: &InstanceId, clock: Timestamp, now: Timestamp) -> Option<Chec
     let (skew, direction) =
         if clock > now { (now.age(clock), "ahead of") } else { (clock.age(now), "behind") };
     let level = if skew > limits::CLOCK_SKEW_MAX { Level::Failed } else { Level::Warning };
-    let text =
-        format!("{id}  clock: it is {} {direction} that of the node that checks", text::age(skew));
-    let check = CheckOutcome::new(CONTROL_PLANE, level, text).fix("synchronise the nodes' clocks");
+    let amount = text::format_age(skew);
+    let text = format!("{id}  clock: it is {amount} {direction} that of the node that checks");
+    let check =
+        CheckOutcome::new(CONTROL_PLANE, level, text).with_fix("synchronise the nodes' clocks");
     (skew > limits::CLOCK_SKEW_WARNING).then_some(check)
 }
 
@@ -120,11 +118,8 @@ impl CaStatus {
             _ if now < self.not_before => {
                 let text = format!("{name} is not valid before {}", self.not_before);
                 let fix = format!("correct the clocks; if they are right, run `{command}`");
-                return Some(
-                    CheckOutcome::new(CONTROL_PLANE, Level::Failed, text)
-                        .with_subject(name)
-                        .fix(fix),
-                );
+                let check = CheckOutcome::new(CONTROL_PLANE, Level::Failed, text);
+                return Some(check.with_subject(name).with_fix(fix));
             }
             _ if end < now => (Level::Failed, format!("{name} expired at {end}")),
             Some(RotationPhase::Requested) => {
@@ -138,10 +133,7 @@ impl CaStatus {
             }
             None => return None,
         };
-        Some(
-            CheckOutcome::new(CONTROL_PLANE, level, text)
-                .with_subject(name)
-                .fix(format!("run `{command}{option}`")),
-        )
+        let check = CheckOutcome::new(CONTROL_PLANE, level, text).with_subject(name);
+        Some(check.with_fix(format!("run `{command}{option}`")))
     }
 }

@@ -6,8 +6,11 @@ use crate::testing::session::StateFixture;
 fn a_federation_of_this_release_has_nothing_to_finish() {
     let mut session = StateFixture::default();
     session.run("bootstrap 1 acme");
-    let told = status(&session.state, session.state.stored_format(), members("a b!"));
-    assert_eq!((told.finished, told.stored, told.warnings.len()), (true, Format::CURRENT, 0));
+    let reported = status(&session.state, session.state.stored_format(), members("a b!"));
+    assert_eq!(
+        (reported.finished, reported.stored, reported.warnings.len()),
+        (true, Format::CURRENT, 0)
+    );
     assert_eq!(session.state.format(), Format::FIRST, "older gateways lack nothing");
 }
 
@@ -40,11 +43,12 @@ fn all_older_or_unreachable_nodes_are_reported() {
 
 #[test]
 fn a_repair_waits_for_older_nodes_but_not_for_unreachable_ones() {
-    let asked = |stored, words| repair(&newer(), stored, &members(words));
+    let asked = |stored, words| plan_repair(&newer(), stored, &members(words));
     assert_eq!(asked(Format::FOURTH, "a b- c!"), Ok(Repair::default()));
     let refused = asked(Format::FIRST, "a b- c!").expect_err("b would pass over it");
     assert!(refused.detail.ends_with(": b runs an earlier release"), "{refused}");
-    let Repair { first, warnings } = asked(Format::FIRST, "a b c!").expect("c may be lost");
+    let Repair { prerequisite: first, warnings } =
+        asked(Format::FIRST, "a b c!").expect("c may be lost");
     assert_eq!(first, Some(Action::FinishUpgrade { format: Format::CURRENT }));
     let silent = "c is unreachable: start it only with this release, or remove it";
     assert_eq!(warnings, [NO_DOWNGRADE_WARNING, silent]);
@@ -54,8 +58,8 @@ fn a_repair_waits_for_older_nodes_but_not_for_unreachable_ones() {
 fn a_node_still_on_an_earlier_release_after_the_upgrade_is_reported() {
     let mut session = StateFixture::default();
     session.run("finish-upgrade");
-    let told = status(&session.state, Format::CURRENT, members("a b- c!")).warnings;
-    assert!(matches!(&told[..], [one] if one.starts_with("b runs an earlier")), "{told:?}");
+    let reported = status(&session.state, Format::CURRENT, members("a b- c!")).warnings;
+    assert!(matches!(&reported[..], [one] if one.starts_with("b runs an earlier")), "{reported:?}");
 }
 
 fn newer() -> Action {

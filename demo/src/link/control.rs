@@ -1,4 +1,5 @@
-//! `rialto demo link`: shows or changes the links of the running switch.
+//! Implements `rialto demo link`, the command that shows or changes the simulated links between the
+//! demo's sites. It sends each request to the running switch over a Unix socket.
 
 use std::fmt::Write as _;
 use std::os::unix::net::UnixDatagram;
@@ -6,7 +7,7 @@ use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, Result, bail};
 use serde::{Deserialize, Serialize};
 
 use super::shape::{Counters, Shape, Udp};
@@ -35,15 +36,12 @@ pub(crate) struct LinkArgs {
 
 impl LinkArgs {
     /// Runs the command and returns the table of links to print.
-    pub(crate) fn run(&self, dir: &Path) -> anyhow::Result<String> {
+    pub(crate) fn run(&self, dir: &Path) -> Result<String> {
         let directions = match self.between[..] {
             [one, other] => {
-                let change = LinkChange {
-                    delay: self.delay,
-                    loss_ppm: self.loss.map(|loss| loss.0),
-                    rate: self.rate,
-                    udp: self.udp,
-                };
+                let loss_ppm = self.loss.map(|loss| loss.0);
+                let change =
+                    LinkChange { delay: self.delay, loss_ppm, rate: self.rate, udp: self.udp };
                 let mut directions = change_link(dir, (one, other), change)?;
                 directions.retain(|direction| [one, other].contains(&direction.from));
                 directions.retain(|direction| [one, other].contains(&direction.to));
@@ -135,12 +133,12 @@ pub(super) enum LinkRequest {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum LinkReply {
-    Links(Vec<Direction>),
+    Links(Vec<LinkDirection>),
     Refused(String),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Direction {
+pub(crate) struct LinkDirection {
     pub(crate) from: DemoSite,
     pub(crate) to: DemoSite,
     pub(crate) shape: Shape,
@@ -151,7 +149,7 @@ pub(crate) fn change_link(
     dir: &Path,
     between: (DemoSite, DemoSite),
     change: LinkChange,
-) -> anyhow::Result<Vec<Direction>> {
+) -> Result<Vec<LinkDirection>> {
     if between.0 == between.1 {
         bail!("a link has two ends; `{}` was given twice", between.0);
     }
@@ -162,7 +160,7 @@ pub(crate) fn command_socket(dir: &Path) -> std::path::PathBuf {
     dir.join("link.sock")
 }
 
-fn send(dir: &Path, request: &LinkRequest) -> anyhow::Result<Vec<Direction>> {
+fn send(dir: &Path, request: &LinkRequest) -> Result<Vec<LinkDirection>> {
     let reply_path = dir.join(format!("link-{}.sock", std::process::id()));
     let reply = exchange(&reply_path, dir, request);
     let _ = std::fs::remove_file(&reply_path);
@@ -172,7 +170,7 @@ fn send(dir: &Path, request: &LinkRequest) -> anyhow::Result<Vec<Direction>> {
     }
 }
 
-fn exchange(reply_path: &Path, dir: &Path, request: &LinkRequest) -> anyhow::Result<LinkReply> {
+fn exchange(reply_path: &Path, dir: &Path, request: &LinkRequest) -> Result<LinkReply> {
     let socket = UnixDatagram::bind(reply_path)
         .with_context(|| format!("could not bind `{}`", reply_path.display()))?;
     socket.set_read_timeout(Some(limits::LINK_REPLY_TIMEOUT)).context("could not set a timeout")?;
@@ -185,12 +183,12 @@ fn exchange(reply_path: &Path, dir: &Path, request: &LinkRequest) -> anyhow::Res
     serde_json::from_slice(&buffer[..size]).context("the link's response could not be read")
 }
 
-fn table(directions: &[Direction]) -> String {
+fn table(directions: &[LinkDirection]) -> String {
     let mut text = format!(
         "{:<20}{:>10}{:>9}{:>12}{:>9}{:>12}{:>9}{:>12}\n",
         "LINK", "ONE WAY", "LOSS", "RATE", "UDP", "PACKETS", "LOST", "OVERFLOWED"
     );
-    for Direction { from, to, shape, counters } in directions {
+    for LinkDirection { from, to, shape, counters } in directions {
         let rate = match shape.rate_bits_per_second {
             Some(bits) => format!("{}mbit", bits as f64 / 1e6),
             None => "none".to_owned(),

@@ -3,13 +3,12 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use crate::limits;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
 use crate::convert::{DnsQuery, upstream_query};
 use crate::metrics::Metrics;
-use crate::packet;
+use crate::{limits, packet};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
@@ -76,7 +75,7 @@ async fn exchange_udp(
             return Ok(None);
         }
         // The address and id are right but the message is malformed, so a retry would not help.
-        packet::layout(bytes).ok_or(Error::Malformed)?;
+        packet::parse_layout(bytes).ok_or(Error::Malformed)?;
         return Ok(Some(bytes.to_vec()));
     }
 }
@@ -96,7 +95,7 @@ async fn exchange_tcp(upstream: SocketAddr, query: &DnsQuery) -> Result<Vec<u8>,
 
 /// Accepts only a complete response to this query.
 pub(super) fn verify(bytes: Vec<u8>, id: u16, query: &DnsQuery) -> Result<Vec<u8>, Error> {
-    let is_complete = packet::layout(&bytes).is_some();
+    let is_complete = packet::parse_layout(&bytes).is_some();
     if is_complete && is_response_to(&bytes, id, query) { Ok(bytes) } else { Err(Error::Malformed) }
 }
 

@@ -199,7 +199,7 @@ async fn requests_are_counted_by_outcome_at_the_source_gateway() {
         let report = |cluster: &str| {
             let gateway = &world.gateways[cluster];
             let now = std::time::Instant::now();
-            gateway.worker.shared.telemetry.traffic.report(&[], &gateway.metrics.traffic, now)
+            gateway.worker.shared.telemetry.traffic.take_report(&[], &gateway.metrics.traffic, now)
         };
         // The client may get the last response before the gateway has finished the request.
         let mut entries = Vec::new();
@@ -285,9 +285,9 @@ async fn a_malformed_request_gets_an_error_and_is_not_forwarded() {
             assert_eq!(read_all(&mut client.stream).await.expect("an end").len(), 0);
         }
         assert_eq!(origin.request_count(), 0);
-        let far = &world.gateways["east"].metrics;
+        let inbound = &world.gateways["east"].metrics;
         let labels = SideReason { side: Side::Near, reason: "content_length_repeated" };
-        assert_eq!(far.refusals.get_or_create(&labels).get(), 1);
+        assert_eq!(inbound.refusals.get_or_create(&labels).get(), 1);
     })
     .await;
 }
@@ -368,7 +368,7 @@ async fn a_request_is_retried_if_safe_when_its_endpoint_dies_before_responding()
 }
 
 #[tokio::test]
-async fn a_dead_gateway_delays_a_request_by_at_most_the_liveness_timeout() {
+async fn requests_fail_over_from_a_dead_gateway() {
     local(async {
         let west = Server::start(|_| text("west")).await;
         let vms = Server::start(|_| text("vms")).await;
@@ -428,13 +428,13 @@ async fn a_non_idempotent_request_is_delivered_once_when_its_gateway_dies() {
             let power = Rc::new(OnceCell::<Power>::new());
             let cut = Rc::clone(&power);
             let endpoint = west.origin.address;
-            let before_west = Origin::start(move |mut near| {
+            let before_west = Origin::start(move |mut outbound| {
                 cut.get().expect("set before the first request").cut();
                 async move {
-                    let mut far = TcpStream::connect(endpoint).await.expect("west listens");
+                    let mut inbound = TcpStream::connect(endpoint).await.expect("west listens");
                     tokio::task::spawn_local(async move {
                         // Both connections close when the test ends.
-                        let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
+                        let _ = tokio::io::copy_bidirectional(&mut outbound, &mut inbound).await;
                     });
                 }
             })
@@ -557,7 +557,12 @@ async fn a_slow_client_gets_408_and_an_idle_one_is_disconnected() {
         let short = Duration::from_millis(20);
         let http = &world.gateways["east"].worker.http;
         let limits = http.limits.get();
-        http.limits.set(RequestLimits { head: short, client_idle: short, idle: short, ..limits });
+        http.limits.set(RequestLimits {
+            header_timeout: short,
+            keep_alive_timeout: short,
+            body_idle_timeout: short,
+            ..limits
+        });
 
         let mut idle = Client::of(&world).await;
         assert_eq!(read_all(&mut idle.stream).await.expect("an end").len(), 0);

@@ -1,10 +1,9 @@
 //! Starts a worker's thread and defines the commands that it accepts.
 
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
@@ -40,9 +39,9 @@ pub(crate) enum WorkerCommand {
         done: oneshot::Sender<()>,
     },
     /// The gateway has a new certificate.
-    Renew,
+    RenewConnections,
     /// The trust anchors have changed.
-    Recheck {
+    RecheckTrust {
         /// CAs replaced by rotation. Connections that they authenticated may stay open.
         rotated: Arc<TrustBundle>,
     },
@@ -57,7 +56,7 @@ pub(crate) enum WorkerCommand {
         duration: Duration,
     },
     /// Report the traffic since the last report.
-    Traffic {
+    ReportTraffic {
         reply: oneshot::Sender<TrafficReport>,
     },
     /// Report the worker's state for the debug endpoint.

@@ -9,7 +9,7 @@ import { useShortcuts } from '../shortcuts';
 
 /** The API's workspace name for services that belong to no workspace. */
 export const NO_WORKSPACE = '-';
-const TYPING_MS = 120;
+const SEARCH_DEBOUNCE_MS = 120;
 
 /** A text field that writes its value to the URL once typing pauses. */
 function SearchField({
@@ -38,7 +38,7 @@ function SearchField({
     const timer = setTimeout(() => {
       sent.current = text;
       onSearch(text);
-    }, TYPING_MS);
+    }, SEARCH_DEBOUNCE_MS);
     return () => clearTimeout(timer);
   }, [text, onSearch]);
   return (
@@ -102,7 +102,7 @@ export function Filters({
         label="Cluster"
         value={cluster ?? ''}
         onChange={(event) => set({ cluster: event.currentTarget.value || undefined })}
-        data={[{ value: '', label: 'All clusters' }, ...choices(facets?.clusters, cluster, name)]}
+        data={[{ value: '', label: 'All clusters' }, ...facetOptions(facets?.clusters, cluster, name)]}
       />
       <NativeSelect
         label="Workspace"
@@ -110,7 +110,7 @@ export function Filters({
         onChange={(event) => set({ workspace: event.currentTarget.value || undefined })}
         data={[
           { value: '', label: 'All workspaces' },
-          ...choices(facets?.workspaces, workspace, name),
+          ...facetOptions(facets?.workspaces, workspace, name),
         ]}
       />
       <NativeSelect
@@ -131,7 +131,7 @@ export function Filters({
 }
 
 /** Options from the API's facets. The selected value stays listed even if nothing matches it. */
-function choices(
+function facetOptions(
   facets: { name: string; count: number }[] | undefined,
   chosen: string | undefined,
   name: (text: string, counted: number | undefined) => string,

@@ -29,16 +29,15 @@ pub struct TrafficHistoryQuery {
 
 impl TrafficHistoryQuery {
     pub fn check(&self) -> Result<(), Problem> {
-        let bounds = limits::TRAFFIC_WINDOW_MAX..=limits::TRAFFIC_PAST_MAX;
+        let bounds = limits::TRAFFIC_WINDOW_MAX..=limits::TRAFFIC_HISTORY_MAX;
         if bounds.contains(&self.over) {
             return Ok(());
         }
         let text = format!("`over` is {}", duration::format(self.over));
         let min = duration::format(*bounds.start());
         let max = duration::format(*bounds.end());
-        Err(Problem::new(Code::BadQuery, text)
-            .with_field("over")
-            .with_expected(format!("{min} to {max}")))
+        let expected = format!("{min} to {max}");
+        Err(Problem::new(Code::BadQuery, text).with_field("over").with_expected(expected))
     }
 }
 

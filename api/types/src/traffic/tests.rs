@@ -7,7 +7,7 @@ use super::*;
 fn histogram(latencies_us: &[u64]) -> Histogram {
     let mut histogram = Histogram::default();
     for us in latencies_us {
-        histogram.add(Duration::from_micros(*us));
+        histogram.record(Duration::from_micros(*us));
     }
     histogram
 }
@@ -47,9 +47,9 @@ fn a_report_has_a_compact_encoding() {
 
 #[test]
 fn a_rejection_with_an_unknown_code_is_counted_without_the_code() {
-    let told = br#"{"epoch":1,"endMs":1,"spanMs":1,"other":
+    let reported = br#"{"epoch":1,"endMs":1,"spanMs":1,"other":
         {"requests":3,"refused":3,"refusedBy":{"RIA2002":1,"RIA2999":2}}}"#;
-    let report = TrafficReport::parse(told).expect("valid");
+    let report = TrafficReport::parse(reported).expect("valid");
     assert_eq!(report.other.refused, 3);
     assert_eq!(report.other.refused_by, [(Code::AccessDenied, 1)].into());
     assert_eq!(report.clone().for_reader(Format::FIRST), report);
@@ -92,7 +92,8 @@ fn invalid_reports_are_rejected() {
 #[test]
 fn a_window_outside_the_retention_range_is_rejected() {
     let over = |seconds| {
-        TrafficQuery { over: Some(Duration::from_secs(seconds)), ..TrafficQuery::default() }.over()
+        TrafficQuery { over: Some(Duration::from_secs(seconds)), ..TrafficQuery::default() }
+            .window()
     };
     assert_eq!(over(300).expect("all that is kept"), Duration::from_secs(300));
     for seconds in [0, 301] {
@@ -100,7 +101,10 @@ fn a_window_outside_the_retention_range_is_rejected() {
         assert_eq!(problem.code, Code::BadQuery);
         assert_eq!(problem.expected.as_deref(), Some("2s to 5m"));
     }
-    assert_eq!(TrafficQuery::default().over().expect("the usual"), limits::TRAFFIC_WINDOW_DEFAULT);
+    assert_eq!(
+        TrafficQuery::default().window().expect("the usual"),
+        limits::TRAFFIC_WINDOW_DEFAULT
+    );
 }
 
 #[test]

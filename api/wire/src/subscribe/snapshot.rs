@@ -14,7 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-use super::error::StreamError;
+use super::error::SubscriptionError;
 use super::journal::{Journal, JournalContents};
 use super::{AgentLink, AssembledSnapshot, Assembler, Backoff, ConfigHandler, HandlerError};
 use crate::control_plane::ControlPlaneNodes;
@@ -23,7 +23,7 @@ use crate::grpc::control_client::ControlClient;
 use crate::grpc::subscriber_message::Message as ToBridge;
 use crate::grpc::{
     BridgeMessage, Delta, ExplainAnswer, Heartbeat, SnapshotRefused, SubscriberHello,
-    SubscriberMessage,
+    SubscriberMessage, status_to_problem,
 };
 use crate::heartbeat::{HeartbeatTick, HeartbeatTimer};
 
@@ -142,8 +142,8 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         &mut self,
         channel: Channel,
         assembly: &mut Assembler,
-    ) -> Result<Infallible, StreamError> {
-        let (sender, mut incoming) = open(channel, assembly).await?;
+    ) -> Result<Infallible, SubscriptionError> {
+        let (sender, mut incoming) = open_stream(channel, assembly).await?;
         let mut beat = HeartbeatTimer::default();
         let mut takes_traffic = false;
         let mut bridge_reads = Format::FIRST;
@@ -162,14 +162,14 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
                 }
                 due = beat.next() => {
                     if due == HeartbeatTick::TimedOut {
-                        return Err(StreamError::Idle { peer: PEER });
+                        return Err(SubscriptionError::Idle { peer: PEER });
                     }
                     send(&sender, ToBridge::Heartbeat(self.heartbeat())).await?;
                     continue;
                 }
             };
             beat.record_activity();
-            let message = message?.ok_or(StreamError::Ended { peer: PEER })?.message;
+            let message = message?.ok_or(SubscriptionError::Ended { peer: PEER })?.message;
             self.state.send_modify(|state| {
                 state.connected = true;
                 state.last_seen = Some(tokio::time::Instant::now());
@@ -192,7 +192,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
     }
 
     fn heartbeat(&self) -> Heartbeat {
-        let trust = self.bridges.identity().trust();
+        let trust = self.bridges.identity().trust_digest();
         let agent_lost = self.agent.is_lost();
         Heartbeat { trust, agent_lost, ..Heartbeat::default() }
     }
@@ -211,11 +211,11 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         delta: Delta,
         assembly: &mut Assembler,
         sender: &mpsc::Sender<SubscriberMessage>,
-    ) -> Result<(), StreamError> {
+    ) -> Result<(), SubscriptionError> {
         let revision = delta.revision;
         let reason = match assembly.receive(delta) {
             Ok(None) => return Ok(()),
-            Ok(Some(assembled)) => match self.serve(assembled, assembly).await {
+            Ok(Some(assembled)) => match self.apply_and_persist(assembled, assembly).await {
                 Ok(()) => {
                     self.backoff.reset();
                     let revision = assembly.revision();
@@ -232,7 +232,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         send(sender, ToBridge::Refused(refused)).await
     }
 
-    async fn serve(
+    async fn apply_and_persist(
         &mut self,
         assembled: AssembledSnapshot,
         assembly: &Assembler,
@@ -264,7 +264,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
 
     async fn handle_heartbeat(&self, heartbeat: &Heartbeat, assembly: &Assembler) {
         self.bridges.set_addresses(&heartbeat.bridges);
-        self.bridges.identity().expect_trust(&heartbeat.trust);
+        self.bridges.identity().set_expected_trust(&heartbeat.trust);
         let is_served = self.state.borrow().revision == Some(assembly.revision());
         if is_served && self.bridges.identity().disk_errors().has(SNAPSHOT) {
             // After a failure the journal rewrites the base and ignores the delta.
@@ -302,7 +302,10 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
 type SnapshotStream = (mpsc::Sender<SubscriberMessage>, Streaming<BridgeMessage>);
 
 /// Opens the stream and announces the current entries.
-async fn open(channel: Channel, assembly: &Assembler) -> Result<SnapshotStream, StreamError> {
+async fn open_stream(
+    channel: Channel,
+    assembly: &Assembler,
+) -> Result<SnapshotStream, SubscriptionError> {
     let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
     let addresses = assembly.snapshot().assigned_addresses();
     let hello = SubscriberHello {
@@ -318,14 +321,14 @@ async fn open(channel: Channel, assembly: &Assembler) -> Result<SnapshotStream, 
         .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
     match client.subscribe(ReceiverStream::new(outgoing)).await {
         Ok(response) => Ok((sender, response.into_inner())),
-        Err(status) => Err(StreamError::Refused(crate::grpc::status_problem(&status).into())),
+        Err(status) => Err(SubscriptionError::Refused(status_to_problem(&status).into())),
     }
 }
 
 async fn send(
     sender: &mpsc::Sender<SubscriberMessage>,
     message: ToBridge,
-) -> Result<(), StreamError> {
+) -> Result<(), SubscriptionError> {
     Ok(sender.send(SubscriberMessage { message: Some(message) }).await?)
 }
 

@@ -30,7 +30,7 @@ fn a_prefix_is_replaced_by_whole_segments() {
         let modifier = json!({ "type": "ReplacePrefixMatch", "replacePrefixMatch": replacement });
         let rule = rule(json!({ "type": "URLRewrite", "urlRewrite": { "path": modifier } }));
         assert_eq!(
-            RouteFilters { rule: &rule }.path(path).as_deref(),
+            RouteFilters { rule: &rule }.rewritten_path(path).as_deref(),
             Some(expect),
             "{replacement}"
         );
@@ -53,8 +53,8 @@ fn a_redirect_preserves_unspecified_url_components() {
         ),
     ] {
         let rule = rule(json!({ "type": "RequestRedirect", "requestRedirect": redirect }));
-        let told = RouteFilters { rule: &rule }.redirect("reviews:1", 9080, &http);
-        assert_eq!(told, Some((302, expect.into())));
+        let reported = RouteFilters { rule: &rule }.redirect("reviews:1", 9080, &http);
+        assert_eq!(reported, Some((302, expect.into())));
     }
 }
 

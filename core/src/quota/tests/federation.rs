@@ -32,7 +32,7 @@ pub(in crate::quota) struct Federation {
     leader: Option<QuotaAllocator>,
     term: u64,
     /// The last report that the control plane nodes received from each gateway.
-    told: BTreeMap<String, DemandReport>,
+    reported: BTreeMap<String, DemandReport>,
     /// When each message arrives.
     to_members: VecDeque<(u32, String, Demands)>,
     to_gateways: VecDeque<(u32, String, QuotaShares)>,
@@ -70,7 +70,7 @@ impl Federation {
             gateways: BTreeMap::new(),
             leader: None,
             term: 0,
-            told: BTreeMap::new(),
+            reported: BTreeMap::new(),
             to_members: VecDeque::new(),
             to_gateways: VecDeque::new(),
             most: 0,
@@ -106,7 +106,7 @@ impl Federation {
         });
         let clusters = clusters.collect::<String>();
         let service = format!("service b/reviews ports=80/http clusters={names}");
-        let mut snapshot = World::of(&format!("{clusters}{service}")).snapshot;
+        let mut snapshot = World::from_script(&format!("{clusters}{service}")).snapshot;
         let limits = json!({ "policy": "limits", "says": [self.limit] });
         let entry = json!({ "service": "b/reviews", "limits": limits });
         snapshot.insert(SnapshotEntry::Traffic(serde_json::from_value(entry).expect("an entry")));
@@ -175,7 +175,8 @@ impl Federation {
         self.world.now += STEP;
         self.deliver();
         self.call();
-        let every = u32::try_from(limits::QUOTA_STEP.as_millis() / STEP.as_millis()).expect("few");
+        let every =
+            u32::try_from(limits::QUOTA_INTERVAL.as_millis() / STEP.as_millis()).expect("few");
         let now = self.world.now;
         for (at, (name, member)) in (0..).zip(&mut self.gateways) {
             let Some(holder) = &mut member.holder else { continue };
@@ -198,7 +199,7 @@ impl Federation {
         while self.to_members.front().is_some_and(|(at, ..)| *at <= steps) {
             let (_, name, demands) = self.to_members.pop_front().expect("seen");
             if !self.gateways[&name].is_cut {
-                self.told.insert(name, DemandReport { received_at: now, demands });
+                self.reported.insert(name, DemandReport { received_at: now, demands });
             }
         }
         while self.to_gateways.front().is_some_and(|(at, ..)| *at <= steps) {
@@ -212,10 +213,10 @@ impl Federation {
 
     fn divide(&mut self) {
         let Some(leader) = &mut self.leader else { return };
-        for (name, told) in &self.told {
+        for (name, reported) in &self.reported {
             let (cluster, id) = name.split_once('/').expect("CLUSTER/ID");
             let gateway = GatewayKey { cluster: parse(cluster), id: parse(id) };
-            leader.handle_report(gateway, told.clone());
+            leader.handle_report(gateway, reported.clone());
         }
         for (gateway, shares) in leader.allocate(self.world.now) {
             let name = format!("{}/{}", gateway.cluster, gateway.id);

@@ -57,8 +57,7 @@ impl<'a> RoutedRequest<'a> {
         let bytes = bytes.freeze();
         let filtered = changes
             .filter(RouteFilters::modifies_request)
-            .map(|_| RequestHead::parse(bytes.clone()));
-        let filtered = filtered
+            .map(|_| RequestHead::parse(bytes.clone()))
             .transpose()
             .map_err(|it| RequestAbort::Local(LocalResponse::from_error(it)))?;
         Ok((Self { http, tables, downstream, original, headers, changes, filtered }, bytes))
@@ -102,7 +101,7 @@ impl<'a> RoutedRequest<'a> {
             shared: &http.shared,
             flow: &mut *flow,
             query,
-            request: Some(policy::view(head)),
+            request: Some(policy::request_view(head)),
             routed_by: Some(tables),
             timeout: head.grpc_timeout(),
             retries: Retries::new(kind, draw),
@@ -128,7 +127,7 @@ impl<'a> RoutedRequest<'a> {
                 reply.headers = changes.local_reply_headers(&request);
             }
             (Ok(_), Some(changes)) => {
-                mirror::send(http, tables, downstream, changes.mirrors(draw), io.request);
+                mirror::send(http, tables, downstream, changes.sample_mirrors(draw), io.request);
             }
             (_, _) => {}
         }

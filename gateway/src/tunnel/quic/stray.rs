@@ -24,7 +24,6 @@ const LONG_HEADER_BYTES: usize = 6;
 /// Why a datagram belongs to no connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum StrayReason {
-    /// Not a QUIC packet.
     NotQuic,
     /// A version of QUIC that gateways do not speak.
     Version,
@@ -98,7 +97,6 @@ impl ConnectionIdKey {
         Self { key, steering: Steering::single(0) }
     }
 
-    /// Returns the key for one of several workers.
     pub(super) fn for_worker(self, steering: Steering) -> Self {
         Self { steering, ..self }
     }

@@ -8,7 +8,6 @@ use bytes::BufMut;
 use crate::limits;
 use crate::tunnel::credit::{self, CreditUpdate};
 
-/// Size of a frame header.
 pub(super) const HEADER_BYTES: usize = 8;
 
 /// The ID of the control stream, which carries messages between the two gateways.
@@ -127,7 +126,7 @@ pub(super) struct TlsFrameDecoder {
     /// The current data frame and its remaining payload length.
     data: Option<(DataHeader, usize)>,
     /// Remaining bytes of an unknown frame.
-    skipped: usize,
+    bytes_to_skip: usize,
 }
 
 impl TlsFrameDecoder {
@@ -147,20 +146,18 @@ impl TlsFrameDecoder {
                 if left > 0 {
                     self.data = Some((DataHeader { is_first: false, ..data }, left));
                 }
-                return Ok(Some(DecodedFrame::Data(
-                    DataHeader { is_last: data.is_last && left == 0, ..data },
-                    piece,
-                )));
+                let header = DataHeader { is_last: data.is_last && left == 0, ..data };
+                return Ok(Some(DecodedFrame::Data(header, piece)));
             }
-            self.skipped -= take(input, self.skipped).len();
-            if self.skipped > 0 || !self.fill(HEADER_BYTES, input) {
+            self.bytes_to_skip -= take(input, self.bytes_to_skip).len();
+            if self.bytes_to_skip > 0 || !self.fill(HEADER_BYTES, input) {
                 return Ok(None);
             }
             let header = TlsFrameHeader::parse(&self.partial);
             match header.kind {
                 DATA => {
                     self.partial.clear();
-                    let data = header.data();
+                    let data = header.data_header();
                     if header.length == 0 {
                         return Ok(Some(DecodedFrame::Data(data, &[])));
                     }
@@ -175,13 +172,13 @@ impl TlsFrameDecoder {
                     if !self.fill(HEADER_BYTES + header.length, input) {
                         return Ok(None);
                     }
-                    let frame = header.frame(&self.partial[HEADER_BYTES..]);
+                    let frame = header.control_frame(&self.partial[HEADER_BYTES..]);
                     self.partial.clear();
                     return Ok(Some(DecodedFrame::Frame(frame)));
                 }
                 _ => {
                     self.partial.clear();
-                    self.skipped = header.length;
+                    self.bytes_to_skip = header.length;
                 }
             }
         }
@@ -239,22 +236,17 @@ impl TlsFrameHeader {
         }
     }
 
-    fn data(&self) -> DataHeader {
-        DataHeader {
-            stream: self.stream,
-            is_first: self.flags & FIRST != 0,
-            is_last: self.flags & LAST != 0,
-        }
+    fn data_header(&self) -> DataHeader {
+        let is_first = self.flags & FIRST != 0;
+        let is_last = self.flags & LAST != 0;
+        DataHeader { stream: self.stream, is_first, is_last }
     }
 
-    fn frame(&self, payload: &[u8]) -> ControlFrame {
+    fn control_frame(&self, payload: &[u8]) -> ControlFrame {
         let stream = self.stream;
         if let Some(kind) = credit::CreditKind::from_number(self.kind) {
-            return ControlFrame::Credit(CreditUpdate {
-                kind,
-                stream: stream.into(),
-                bytes: read_u32(payload),
-            });
+            let bytes = read_u32(payload);
+            return ControlFrame::Credit(CreditUpdate { kind, stream: stream.into(), bytes });
         }
         match self.kind {
             RESET => ControlFrame::Reset { stream, code: read_u32(payload) },

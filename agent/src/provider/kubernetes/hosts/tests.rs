@@ -7,23 +7,27 @@ fn address(last: u8) -> IpAddr {
 #[test]
 fn an_address_is_retained_while_the_name_resolves_to_it() {
     let of = |last: &[u8]| last.iter().copied().map(address).collect::<BTreeSet<_>>();
-    assert_eq!(pick(None, &of(&[])), None);
-    assert_eq!(pick(None, &of(&[7, 3])), Some(address(3)));
-    assert_eq!(pick(Some(address(7)), &of(&[3, 7])), Some(address(7)));
-    assert_eq!(pick(Some(address(7)), &of(&[3, 4])), Some(address(3)));
-    assert_eq!(pick(Some(address(7)), &of(&[])), Some(address(7)), "a resolver that is away");
+    assert_eq!(pick_address(None, &of(&[])), None);
+    assert_eq!(pick_address(None, &of(&[7, 3])), Some(address(3)));
+    assert_eq!(pick_address(Some(address(7)), &of(&[3, 7])), Some(address(7)));
+    assert_eq!(pick_address(Some(address(7)), &of(&[3, 4])), Some(address(3)));
+    assert_eq!(
+        pick_address(Some(address(7)), &of(&[])),
+        Some(address(7)),
+        "a resolver that is away"
+    );
 }
 
 #[tokio::test]
 async fn a_name_is_resolved_on_demand_and_reported_once() {
     let (want, wanted) = watch::channel(BTreeSet::new());
-    let (updates, mut told) = mpsc::channel(4);
+    let (updates, mut reported) = mpsc::channel(4);
     let resolving = tokio::spawn(resolve(wanted, updates));
     want.send_replace(BTreeSet::from(["localhost".into()]));
-    let Some(CacheUpdate::Hosts(hosts)) = told.recv().await else { panic!("hosts are told") };
+    let Some(CacheUpdate::Hosts(hosts)) = reported.recv().await else { panic!("hosts are told") };
     assert!(hosts["localhost"].is_loopback(), "{hosts:?}");
     want.send_replace(BTreeSet::new());
-    let Some(CacheUpdate::Hosts(hosts)) = told.recv().await else { panic!("hosts are told") };
+    let Some(CacheUpdate::Hosts(hosts)) = reported.recv().await else { panic!("hosts are told") };
     assert!(hosts.is_empty(), "{hosts:?}");
     drop(want);
     resolving.await.expect("it ends with who wants");

@@ -33,13 +33,13 @@ fn the_grace_period_lasts_while_local_pods_are_not_ready_and_a_while_after() {
     let own: ObjectKey = ("rialto".into(), "agent".into());
     let other_node = pods(&[("agent", "one", true), ("web", "two", false)]);
     let own_node = pods(&[("agent", "one", true), ("dns", "one", false), ("web", "two", false)]);
-    let ours_is_heard =
+    let ours_is_liveness =
         pods(&[("agent", "one", true), ("dns", "one", true), ("web", "two", false)]);
     let mut doubt = NodeGrace::default();
     let start = Instant::now();
     let mut count = |pods: &Pods, after: Duration| {
         pods.values().for_each(|pod| doubt.handle_pod(Some(pod)));
-        (doubt.presumed_ready(pods, &own, start + after, false).len(), doubt.until())
+        (doubt.presumed_ready(pods, &own, start + after, false).len(), doubt.deadline())
     };
     let minute = Duration::from_secs(60);
     let enough = limits::KUBERNETES_NODE_GRACE;
@@ -47,8 +47,8 @@ fn the_grace_period_lasts_while_local_pods_are_not_ready_and_a_while_after() {
     let end = Some(start + minute + enough);
     assert_eq!(count(&own_node, minute), (3, end), "we are called ready still");
     let just_before = minute + enough - Duration::from_millis(1);
-    assert_eq!(count(&ours_is_heard, just_before), (3, end), "others may not be heard yet");
-    assert_eq!(count(&ours_is_heard, minute + enough), (0, None));
+    assert_eq!(count(&ours_is_liveness, just_before), (3, end), "others may not be heard yet");
+    assert_eq!(count(&ours_is_liveness, minute + enough), (0, None));
     let later = 3 * minute;
     assert_eq!(count(&own_node, later), (3, Some(start + later + enough)));
 }
@@ -63,13 +63,13 @@ fn the_grace_period_continues_while_its_cause_persists() {
     for _ in 0..3 {
         assert_eq!(doubt.presumed_ready(&lost, &own, now, false).len(), 1);
         // No event arrives, but the state is evaluated again.
-        now = doubt.until().expect("there is doubt");
+        now = doubt.deadline().expect("there is doubt");
     }
-    let heard = pods(&[("agent", "one", true)]);
+    let liveness = pods(&[("agent", "one", true)]);
     assert_eq!(
-        doubt.presumed_ready(&heard, &own, now, true).len(),
+        doubt.presumed_ready(&liveness, &own, now, true).len(),
         1,
         "the API server is gone again"
     );
-    assert_eq!(doubt.until(), Some(now + limits::KUBERNETES_NODE_GRACE));
+    assert_eq!(doubt.deadline(), Some(now + limits::KUBERNETES_NODE_GRACE));
 }

@@ -14,15 +14,15 @@ use crate::provider::kubernetes::node_grace::NodeGrace;
 /// Each block has Kubernetes objects as a YAML list, `----`, and the expected result.
 #[test]
 fn transcripts() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kubernetes");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kubernetes");
     let mut count = 0;
-    for entry in std::fs::read_dir(&folder).expect("testdata/kubernetes exists") {
+    for entry in std::fs::read_dir(&dir).expect("testdata/kubernetes exists") {
         let path = entry.expect("a readable folder").path();
         let text = std::fs::read_to_string(&path).expect("a readable transcript");
         expect_file![path].assert_eq(&replay(&text));
         count += 1;
     }
-    assert!(count >= 4, "{count} transcripts in {}", folder.display());
+    assert!(count >= 4, "{count} transcripts in {}", dir.display());
 }
 
 fn replay(text: &str) -> String {
@@ -53,7 +53,7 @@ impl CachedObjects {
         vouched: &'a BTreeSet<IpAddr>,
     ) -> RegistryInputs<'a> {
         RegistryInputs {
-            home,
+            context: home,
             namespaces: &self.namespaces,
             services: &self.services,
             slices: &self.slices,
@@ -73,11 +73,11 @@ impl CachedObjects {
         };
         let mut doubt = NodeGrace::default();
         doubt.handle_pod(None);
-        let vouched = doubt.presumed_ready(&self.pods, &home.key(), Instant::now(), false);
+        let vouched = doubt.presumed_ready(&self.pods, &home.pod_key(), Instant::now(), false);
         let sources = self.sources(&home, &vouched);
         services.refresh(&sources, &Dirty::All);
-        callers.replace(&self.pods);
-        build(&sources, &services, callers.known())
+        callers.rebuild(&self.pods);
+        build(&sources, &services, callers.callers())
     }
 }
 
