@@ -150,7 +150,7 @@ impl PeerProtocol for OutboundTcp<'_> {
             return Ok(Some(Err(TcpRelayError::Endpoint(error))));
         }
         let counter = attempt.flow.traffic_counter(&self.shared.telemetry.traffic);
-        let traffic = Some(&counter);
+        let traffic = Some(&*counter);
         let meter = RelayMeter { bytes: self.bytes, traffic, idle_max: None, throttle: None };
         let scratch = &self.shared.scratch;
         let client = (&mut self.stream, TcpRelayError::Client as _);
