@@ -102,7 +102,10 @@ export function Filters({
         label="Cluster"
         value={cluster ?? ''}
         onChange={(event) => set({ cluster: event.currentTarget.value || undefined })}
-        data={[{ value: '', label: 'All clusters' }, ...facetOptions(facets?.clusters, cluster, name)]}
+        data={[
+          { value: '', label: 'All clusters' },
+          ...facetOptions(facets?.clusters, cluster, name),
+        ]}
       />
       <NativeSelect
         label="Workspace"
