@@ -32,6 +32,6 @@ if ! command -v go >/dev/null; then
   exit 0
 fi
 for directory in $(files '*.go' | xargs -r dirname | sort -u); do
-  mapfile -t sources < <(files ":(glob)$directory/*.go" | xargs -n 1 basename)
+  mapfile -t sources < <(files '*.go' | grep "^$directory/[^/]*$" | xargs -n 1 basename)
   (cd "$directory" && go vet "${sources[@]}" && diff <(gofmt -l "${sources[@]}") /dev/null)
 done
