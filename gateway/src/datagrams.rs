@@ -16,8 +16,6 @@ use tokio::net::UdpSocket;
 
 /// Messages read per system call.
 const BATCH_MESSAGES: usize = 8;
-/// The largest UDP payload over IPv4.
-const PAYLOAD_BYTES_MAX: usize = 65_507;
 
 /// Batch buffers and offload state, shared by the UDP sockets of one worker.
 pub(crate) struct UdpBatcher {
@@ -89,7 +87,7 @@ impl UdpBatcher {
     /// datagram.
     fn gso_batch_len(&self, datagrams: &[Bytes]) -> usize {
         let length = datagrams.first().map_or(0, Bytes::len);
-        let Some(fitting) = PAYLOAD_BYTES_MAX.checked_div(length) else { return 1 };
+        let Some(fitting) = limits::UDP_PAYLOAD_BYTES_MAX.checked_div(length) else { return 1 };
         // The kernel fragments a long datagram that is sent alone, but rejects a batch of them.
         if length > limits::UDP_GSO_BYTES_MAX {
             return 1;

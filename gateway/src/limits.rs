@@ -488,3 +488,7 @@ pub(crate) const HANDOVER_UNKNOWN_MAX: Duration = Duration::from_secs(25);
 pub(crate) const REFUSAL_WARNINGS_MAX: u32 = 20;
 /// The interval of [`REFUSAL_WARNINGS_MAX`].
 pub(crate) const REFUSAL_WARNING_INTERVAL: Duration = Duration::from_secs(60);
+/// The largest UDP payload over IPv4.
+pub(crate) const UDP_PAYLOAD_BYTES_MAX: usize = 65_507;
+/// Maximum factor that compensates for late timers: about 5 ms with bursts of 2 ms.
+pub(crate) const PACING_SLACK_MAX: f64 = 4.0;

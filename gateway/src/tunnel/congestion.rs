@@ -26,8 +26,6 @@ use losses::{LossTracker, WindowCeiling};
 use rate::DeliveryRate;
 use rtt::RttTracker;
 
-/// Maximum factor that compensates for late timers: about 5 ms with bursts of 2 ms.
-const SLACK_MAX: f64 = 4.0;
 /// Packets added to the BDP, so aggregated acknowledgements do not leave the link idle.
 const SPARE_PACKETS: f64 = 8.0;
 /// Fraction of the competing traffic's queue that counts as path. Below 1, or a lone sender would
@@ -255,7 +253,7 @@ impl CongestionController {
         self.rtt.end_round();
         if !self.round.is_app_limited() {
             self.slack = match self.round.fill {
-                fill if fill < 0.9 => (self.slack * 1.25).min(SLACK_MAX),
+                fill if fill < 0.9 => (self.slack * 1.25).min(limits::PACING_SLACK_MAX),
                 fill if fill > 1.0 => (self.slack / 1.25).max(1.0),
                 _ => self.slack,
             };
