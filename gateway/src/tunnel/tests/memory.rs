@@ -12,17 +12,18 @@ const MIB: usize = 1024 * KIB;
 async fn stalled_readers_stay_within_the_budget_and_do_not_block_others() {
     on_each_transport(async |transport| {
         let budget = MemoryBudget::new(16 * MIB);
-        let (outbound, inbound) = connected_as(transport, [TunnelVersion::V2; 2], &budget).await;
+        let (outbound, inbound) =
+            connect_with_versions(transport, [TunnelVersion::V2; 2], &budget).await;
         let mut stalled = Vec::new();
         let mut unread = 0;
         for _ in 0..200 {
             let mut flow = Flow::open(&outbound, &inbound).await;
             flow.download(100 * KIB).await;
-            unread += flow.fill();
+            unread += flow.write_until_blocked();
             stalled.push(flow);
         }
         Flow::open(&outbound, &inbound).await.download(MIB).await;
-        unread += stalled.iter_mut().map(Flow::fill).sum::<usize>();
+        unread += stalled.iter_mut().map(Flow::write_until_blocked).sum::<usize>();
         assert!(unread < 16 * MIB, "{transport}: {unread}");
         assert!(
             unread <= budget.usage().used + 201 * 16 * KIB,
@@ -40,7 +41,8 @@ async fn flows_make_progress_when_the_budget_is_used_up() {
     on_each_transport(async |transport| {
         let budget = MemoryBudget::new(16 * MIB);
         let _all = budget.reserve(16 * MIB);
-        let (outbound, inbound) = connected_as(transport, [TunnelVersion::V2; 2], &budget).await;
+        let (outbound, inbound) =
+            connect_with_versions(transport, [TunnelVersion::V2; 2], &budget).await;
         Flow::open(&outbound, &inbound).await.download(MIB).await;
     })
     .await;
@@ -64,7 +66,7 @@ async fn a_stalled_reader_learns_that_its_writer_reset() {
         let (outbound, inbound) = connected(transport).await;
         let mut flow = Flow::open(&outbound, &inbound).await;
         flow.download(KIB).await;
-        flow.fill();
+        flow.write_until_blocked();
         let reset = async { flow.inbound.0.reset(ResetCode::Reset) };
         let (error, ()) = tokio::join!(biased; flow.outbound.1.reset_by_peer(), reset);
         assert!(matches!(error, StreamError::Reset(ResetCode::Reset)), "{transport}: {error:?}");
@@ -79,7 +81,7 @@ async fn version_1_is_negotiated_with_an_older_peer_whichever_side_dials() {
             [[TunnelVersion::V1, TunnelVersion::V2], [TunnelVersion::V2, TunnelVersion::V1]]
         {
             let (outbound, inbound) =
-                connected_as(transport, versions, &MemoryBudget::default()).await;
+                connect_with_versions(transport, versions, &MemoryBudget::default()).await;
             let mut flow = Flow::open(&outbound, &inbound).await;
             // More than version 2 allows without a reader.
             flow.inbound.0.write_chunk(vec![0; MIB].into()).await.expect("fits the fixed window");
@@ -93,7 +95,8 @@ async fn version_1_is_negotiated_with_an_older_peer_whichever_side_dials() {
 async fn the_window_for_an_older_peer_grows_to_cover_its_stalled_readers() {
     let budget = MemoryBudget::default();
     let (outbound, inbound) =
-        connected_as(TransportKind::Quic, [TunnelVersion::V2, TunnelVersion::V1], &budget).await;
+        connect_with_versions(TransportKind::Quic, [TunnelVersion::V2, TunnelVersion::V1], &budget)
+            .await;
     let mut stalled = Vec::new();
     for _ in 0..2 {
         let mut flow = Flow::open(&outbound, &inbound).await;
@@ -110,15 +113,19 @@ async fn the_window_for_an_older_peer_grows_to_cover_its_stalled_readers() {
 #[tokio::test]
 async fn writers_that_wait_for_the_send_window_take_turns() {
     const WRITERS: usize = 40;
-    let (outbound, inbound) =
-        connected_as(TransportKind::Quic, [TunnelVersion::V1; 2], &MemoryBudget::default()).await;
+    let (outbound, inbound) = connect_with_versions(
+        TransportKind::Quic,
+        [TunnelVersion::V1; 2],
+        &MemoryBudget::default(),
+    )
+    .await;
     let (wrote, mut order) = tokio::sync::mpsc::channel(3 * WRITERS);
     let mut flows = Vec::new();
     for _ in 0..=WRITERS {
         flows.push(Flow::open(&outbound, &inbound).await);
     }
     let mut small = flows.pop().expect("one more");
-    flows[0].fill();
+    flows[0].write_until_blocked();
     let written = small.inbound.0.write_chunk("small".into()).now_or_never();
     assert!(matches!(written, Some(Ok(()))), "a small write does not wait: {written:?}");
     let mut tasks = tokio::task::JoinSet::new();
@@ -169,14 +176,14 @@ impl Flow {
     }
 
     /// Writes as much as the stream accepts without blocking, and returns the byte count.
-    fn fill(&mut self) -> usize {
+    fn write_until_blocked(&mut self) -> usize {
         let write = || self.inbound.0.write_chunks(&mut [vec![0; 64 * KIB].into()]).now_or_never();
         std::iter::from_fn(write).map(|written| written.expect("writes").bytes).sum()
     }
 }
 
 /// A connection whose dialling side has this budget.
-async fn connected_as(
+async fn connect_with_versions(
     transport: TransportKind,
     [outbound, inbound]: [TunnelVersion; 2],
     budget: &MemoryBudget,
