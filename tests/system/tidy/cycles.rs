@@ -11,8 +11,10 @@ type Module<'a> = Vec<&'a str>;
 #[test]
 fn files_do_not_import_each_other_in_a_cycle() {
     let files = files();
-    let product: Vec<&File> = files.iter().filter(|file| file.kind == Kind::Product).collect();
-    report(&files_in_cycles(&product), "move what both files need into a module below them");
+    let is_tool = |file: &File| file.is_rust() && file.path.starts_with("bench/tools/");
+    let sources: Vec<&File> =
+        files.iter().filter(|file| file.kind == Kind::Product || is_tool(file)).collect();
+    report(&files_in_cycles(&sources), "move what both files need into a module below them");
 }
 
 #[test]
@@ -50,7 +52,11 @@ fn files_in_cycles(files: &[&File]) -> Vec<String> {
 }
 
 fn module_of(file: &File) -> Option<Module<'_>> {
-    let (package, path) = file.path.strip_suffix(".rs")?.split_once("/src/")?;
+    let path = file.path.strip_suffix(".rs")?;
+    // Each directory under `src/bin` is a crate of its own.
+    let is_binary = path.contains("/src/bin/");
+    let (package, path) =
+        if is_binary { path.rsplit_once('/')? } else { path.split_once("/src/")? };
     let path = path.split('/').filter(|_| !matches!(path, "lib" | "main"));
     Some(std::iter::once(package).chain(path).collect())
 }

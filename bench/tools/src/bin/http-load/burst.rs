@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use rialto_bench_tools::latency::Latencies;
 use rialto_bench_tools::poll::Events;
 
-use crate::client::{Client, Outcome, Reuse, State};
+use crate::client::{Client, Outcome, State};
+use crate::message::Reuse;
 use crate::report::Report;
 
 const ROUND_TIMEOUT: Duration = Duration::from_secs(10);

@@ -7,15 +7,9 @@ use std::time::{Duration, Instant};
 
 use rialto_bench_tools::poll::{Event, Events, Interest, Poll};
 
+use crate::message::Reuse;
 use crate::response::ResponseReader;
 use crate::socket;
-
-#[derive(Clone, Copy, PartialEq)]
-pub enum Reuse {
-    KeepAlive,
-    /// One request per connection.
-    Close,
-}
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum State {

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use rialto_bench_tools::latency::Latencies;
 use rialto_bench_tools::poll::Events;
 
-use crate::client::{Client, Counters, Outcome, Reuse};
+use crate::client::{Client, Counters, Outcome};
+use crate::message::Reuse;
 use crate::report::Report;
 
 /// Load before the measurement, if connections are kept alive. The kit corrects CPU time for it.

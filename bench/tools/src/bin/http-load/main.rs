@@ -14,7 +14,8 @@ use std::time::Duration;
 
 use rialto_bench_tools::arguments::Arguments;
 
-use client::{Client, Reuse};
+use client::Client;
+use message::Reuse;
 
 const USAGE: &str = "\
 http-load origin LISTEN                              serve /echo, /1k and /bytes/N

@@ -1,8 +1,13 @@
 //! As much HTTP/1.1 syntax as the client and the origin need.
 
-use crate::client::Reuse;
-
 const POST_BYTES: usize = 1024;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Reuse {
+    KeepAlive,
+    /// One request per connection.
+    Close,
+}
 
 pub fn request(method: &str, path: &str, reuse: Reuse) -> Vec<u8> {
     let host = std::env::var("FB_HOST").unwrap_or_else(|_| "echo.test".to_owned());
