@@ -48,7 +48,10 @@ fn an_invalid_route_keeps_its_gateways_and_names_the_field() {
 
 #[test]
 fn selectors_match_as_in_kubernetes() {
-    let expression = |key: &str, operator: &str| json!({ "matchExpressions": [{ "key": key, "operator": operator, "values": ["shop"] }] });
+    let expression = |key: &str, operator: &str| {
+        let requirement = json!({ "key": key, "operator": operator, "values": ["shop"] });
+        json!({ "matchExpressions": [requirement] })
+    };
     for (selector, expected) in [
         (json!({}), true),
         (json!({ "matchLabels": { "team": "shop" } }), true),
