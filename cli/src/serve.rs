@@ -28,6 +28,8 @@ pub(crate) enum ServerCommand {
     Bridge(JoiningArguments),
     /// Run a gateway, which proxies calls from and to its cluster
     Gateway(InstanceArguments),
+    /// Run an edge gateway, which serves one Gateway to clients outside the federation
+    Edge(InstanceArguments),
     /// Run an agent, which reports its cluster's services; one per cluster
     Agent(JoiningArguments),
     /// Run a DNS proxy, which answers federated names and forwards the rest
@@ -108,6 +110,12 @@ pub(crate) fn run(server: &ServerCommand) -> Result<(), CliError> {
                 config.id = named.id.clone().or(config.id.take());
             };
             serve(&named.arguments, adjust, rialto_gateway::run)
+        }
+        ServerCommand::Edge(named) => {
+            let adjust = |config: &mut rialto_gateway::EdgeConfig| {
+                config.id = named.id.clone().or(config.id.take());
+            };
+            serve(&named.arguments, adjust, rialto_gateway::run_edge)
         }
         ServerCommand::Agent(joining) => {
             let adjust = |config: &mut rialto_agent::Config| {

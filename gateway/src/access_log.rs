@@ -14,6 +14,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::thread;
 
+use crate::edge::EdgeClient;
 use crate::limits;
 use crate::metrics::Side;
 use rialto_core::admission::AuditDenial;
@@ -56,6 +57,8 @@ pub struct AccessRecord<'a> {
     pub reason: Option<&'a str>,
     /// Why an AccessPolicy in audit mode would deny the call.
     pub would_deny: Option<&'a AuditDenial>,
+    /// Only at an edge.
+    pub edge: Option<&'a EdgeRecord>,
     pub attempts: u32,
     pub duration_us: u64,
     /// Body or payload bytes, as received.
@@ -74,6 +77,26 @@ pub struct HttpRecord<'a> {
     pub traceparent: Option<&'a str>,
     /// Only set for gRPC.
     pub grpc_status: Option<u16>,
+}
+
+/// How a request or connection arrived at an edge.
+#[derive(Debug, Clone)]
+pub struct EdgeRecord {
+    /// The listener's port.
+    pub port: u16,
+    /// The request's `Host`, or else the TLS server name.
+    pub host: Option<String>,
+    /// The rule of the Gateway that matched a request.
+    pub rule: Option<String>,
+    /// Whether the edge selected a backend. If not, the entry's service is the Gateway's name.
+    pub is_forwarded: bool,
+}
+
+impl EdgeRecord {
+    pub(crate) fn of(client: &EdgeClient) -> Self {
+        let host = client.server_name.clone();
+        Self { port: client.port, host, rule: None, is_forwarded: false }
+    }
 }
 
 /// One worker's handle to the access log.

@@ -22,16 +22,17 @@ use prometheus_client::registry::Registry;
 use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::cluster::{bridge_trust_domain, trust_domain};
+use rialto_types::edge::EdgeTable;
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::finding::Finding;
-use rialto_types::id::{ClusterName, Role, TrustDomain};
+use rialto_types::id::{ClusterName, InstanceId, Role, TrustDomain};
 use rialto_types::local::LocalTable;
 use rialto_types::quota::{Demands, QuotaShares};
 use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::TrafficReport;
 use rialto_wire::admin::{self, Admin};
 use rialto_wire::control_plane::ControlPlaneNodes;
-use rialto_wire::enroll::{self, IdentityDir};
+use rialto_wire::enroll::{self, IdentityDir, LocalComponent};
 use rialto_wire::grpc::Routing;
 use rialto_wire::identity::{Identity, TrustBundle};
 use rialto_wire::subscribe::{self, ConfigHandler, HandlerError};
@@ -41,7 +42,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::config::Config;
+use crate::config::{Config, EdgeConfig};
 use crate::jwt::KeyStore;
 use crate::metrics::Metrics;
 use crate::outbox::Outbox;
@@ -51,13 +52,26 @@ use crate::worker::{self, WorkerCommand, WorkerGroup, WorkerOptions};
 use crate::workers::{WorkerThreads, Workers};
 use crate::{handover, limits};
 
+mod edge;
 mod telemetry;
 
+use edge::{EdgeControl, EdgeUpdate};
 use telemetry::Telemetry;
 
 /// Runs a gateway until `stop`, then drains it.
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
-    let starting = Gateway::start(config);
+    run_started(Gateway::start(config), stop).await
+}
+
+/// Runs an edge gateway until `stop`, then drains it.
+pub async fn run_edge(config: EdgeConfig, stop: CancellationToken) -> anyhow::Result<()> {
+    run_started(Gateway::start_edge(config), stop).await
+}
+
+async fn run_started(
+    starting: impl Future<Output = anyhow::Result<Gateway>>,
+    stop: CancellationToken,
+) -> anyhow::Result<()> {
     let gateway = tokio::select! {
         gateway = starting => gateway?,
         () = stop.cancelled() => return Ok(()),
@@ -86,14 +100,23 @@ impl Gateway {
     /// Starts the gateway. Waits for the agent only if no identity is stored yet.
     pub async fn start(config: Config) -> anyhow::Result<Self> {
         config.check()?;
+        Self::start_as(config, None).await
+    }
+
+    /// Like [`Self::start`], for an edge gateway.
+    pub async fn start_edge(config: EdgeConfig) -> anyhow::Result<Self> {
+        config.check()?;
+        Self::start_as(config.common(), Some(&config)).await
+    }
+
+    async fn start_as(config: Config, edge: Option<&EdgeConfig>) -> anyhow::Result<Self> {
         let identity_dir = IdentityDir::new(config.data_folder.join("identity"));
         let id = config.id()?.clone();
         let introducer = config.bootstrap_source()?;
         let grace = config.certificate_grace;
-        let enrolled =
-            enroll::load_or_bootstrap(&identity_dir, &introducer, Role::Gateway, &id, grace)
-                .await
-                .context("no identity for this gateway")?;
+        let own = local_component(&id, edge);
+        let enrolled = enroll::load_or_bootstrap_component(&identity_dir, &introducer, &own, grace);
+        let enrolled = enrolled.await.context("no identity for this gateway")?;
         let contacts = enrolled.contacts;
         let cluster = contacts.cluster.clone().context("the identity is of no cluster")?;
         let identity = Identity::new(enrolled.svid, enrolled.bundle).with_grace(grace);
@@ -102,6 +125,7 @@ impl Gateway {
             .with_context(|| format!("cannot listen on the admin address {}", config.admin))?;
         let admin_address = admin.local_addr().context("the admin listener has no address")?;
 
+        let edge = edge.map(|edge| EdgeControl::new(edge, &cluster)).transpose()?;
         let metrics = Arc::new(Metrics { memory: config.memory_budget(), ..Metrics::default() });
         let (access_log, tracer, telemetry) = telemetry::start(&config, (&id, &cluster), &metrics)?;
         let mut tunnel = config.tunnel_options(&metrics);
@@ -125,7 +149,7 @@ impl Gateway {
         let (workers, threads, address) = Workers::start(config.workers(), &setup).await?;
         tracing::info!(%address, admin = %admin_address, gateway = %id, %cluster, "gateway is up");
 
-        let control = Arc::new(GatewayControl::new(&setup, workers));
+        let control = Arc::new(GatewayControl::new(&setup, workers, edge));
         let mut tasks = JoinSet::new();
         let component = subscribe::JoinedComponent {
             identity,
@@ -134,12 +158,12 @@ impl Gateway {
             bootstrap: introducer,
             table: subscribe::restore_table(&config.data_folder, &*control).await,
             data_dir: config.data_folder.clone(),
-            advertise: config.advertise_address(),
+            advertise: config.advertise_address().filter(|_| control.edge.is_none()),
             advertise_tcp: config.tunnel.advertise_tcp,
             snapshot_status: control.snapshot_state.clone(),
             agent_connected: control.agent_connected.clone(),
         };
-        let bridges = component.start(&control, &mut tasks);
+        let control_plane = component.start(&control, &mut tasks);
         control.spawn_tasks(&mut tasks, admin);
         let Config { handover_time_max, drain_time_max, .. } = config;
         let admin = admin_address;
@@ -151,7 +175,7 @@ impl Gateway {
             threads,
             telemetry,
             tasks,
-            control_plane: bridges,
+            control_plane,
         })
     }
 
@@ -189,6 +213,13 @@ impl Gateway {
     }
 }
 
+fn local_component(id: &InstanceId, edge: Option<&EdgeConfig>) -> LocalComponent {
+    match edge {
+        Some(edge) => LocalComponent::edge(edge.gateway.clone(), id.clone()),
+        None => LocalComponent::new(Role::Gateway, id.clone()),
+    }
+}
+
 /// Gateway-wide state, updated by the subscriptions and read by the admin endpoints.
 struct GatewayControl {
     cluster: ClusterName,
@@ -213,6 +244,8 @@ struct GatewayControl {
     quotas: LocalQuotas,
     /// Runtime counters for the current snapshot. The next snapshot's are derived from them.
     runtime: watch::Sender<Runtime>,
+    /// `None` for an east-west gateway.
+    edge: Option<EdgeControl>,
 }
 
 impl ConfigHandler for GatewayControl {
@@ -221,19 +254,31 @@ impl ConfigHandler for GatewayControl {
         let index = i64::try_from(snapshot.revision.index).unwrap_or(i64::MAX);
         self.anchors.send_replace(anchors);
         self.merge_anchors();
-        let runtime = self.runtime.borrow().for_snapshot(&snapshot);
-        self.runtime.send_replace(runtime.clone());
-        self.quotas.apply_snapshot(&snapshot, &runtime);
-        self.keys.add(&snapshot, &self.cluster);
-        self.workers.apply_snapshot(&snapshot, &runtime).await?;
-        self.keys.retain(&snapshot);
+        if let Some(edge) = &self.edge {
+            edge.update(EdgeUpdate::Snapshot(snapshot), self).await?;
+        } else {
+            let runtime = self.prepare_snapshot(&snapshot);
+            self.workers.apply_snapshot(&snapshot, &runtime).await?;
+            self.keys.retain(&snapshot);
+        }
         self.metrics.snapshot_index.set(index);
         Ok(())
     }
 
     async fn apply_table(&self, table: Arc<LocalTable>) {
-        if self.workers.apply_table(&table).await.is_ok() {
+        let applied = match &self.edge {
+            Some(edge) => edge.update(EdgeUpdate::Local(table), self).await,
+            None => self.workers.apply_table(&table).await,
+        };
+        if applied.is_ok() {
             self.has_table.send_replace(true);
+        }
+    }
+
+    async fn apply_edge_table(&self, table: Arc<EdgeTable>) {
+        if let Some(edge) = &self.edge {
+            // An error only means that the gateway is stopping.
+            let _ = edge.update(EdgeUpdate::Routes(table), self).await;
         }
     }
 
@@ -264,10 +309,13 @@ impl ConfigHandler for GatewayControl {
 }
 
 impl GatewayControl {
-    fn new(setup: &WorkerOptions, workers: Workers) -> Self {
+    fn new(setup: &WorkerOptions, workers: Workers, edge: Option<EdgeControl>) -> Self {
         let WorkerOptions { cluster, identity, metrics, keys, .. } = setup;
         let mut registry = Registry::default();
         metrics.register(identity, &mut registry);
+        if let Some(edge) = &edge {
+            edge.state.register(&mut registry);
+        }
         Self {
             cluster: cluster.clone(),
             local_domain: trust_domain(cluster),
@@ -286,7 +334,17 @@ impl GatewayControl {
             traffic: Outbox::new(limits::TRAFFIC_REPORTS_WAITING_MAX),
             quotas: LocalQuotas::new(cluster.clone()),
             runtime: watch::Sender::default(),
+            edge,
         }
+    }
+
+    /// Derives the counters, quotas and keys that the workers need together with a snapshot.
+    fn prepare_snapshot(&self, snapshot: &Arc<Snapshot>) -> Runtime {
+        let runtime = self.runtime.borrow().for_snapshot(snapshot);
+        self.runtime.send_replace(runtime.clone());
+        self.quotas.apply_snapshot(snapshot, &runtime);
+        self.keys.add(snapshot, &self.cluster);
+        runtime
     }
 
     /// Spawns the gateway-specific background tasks. None of them returns in normal operation.
@@ -302,6 +360,10 @@ impl GatewayControl {
         tasks.spawn(control().watch_identity().map(|()| "the identity watcher"));
         tasks.spawn(control().report_traffic().map(|()| "the traffic reporter"));
         tasks.spawn(crate::memory::trim_periodically().map(|()| "the memory trimmer"));
+        if let Some(EdgeControl { state, .. }) = &self.edge {
+            let reloading = edge::reload_certificates(Arc::clone(state));
+            tasks.spawn(reloading.map(|()| "the certificate reloader"));
+        }
         let control = control();
         tasks.spawn(
             async move { control.quotas.run().map(|()| "the global rate limit task").await },
@@ -310,6 +372,12 @@ impl GatewayControl {
 
     async fn wait_for_handover(&self, time_max: Duration) {
         self.is_stopping.send_replace(true);
+        if let Some(edge) = &self.edge {
+            // Nobody reports when a load balancer has noticed, and its checks keep arriving.
+            edge.state.begin_stopping();
+            tracing::info!("edge fails its health path and keeps listening for `handoverTimeMax`");
+            return tokio::time::sleep(time_max).await;
+        }
         if time_max.is_zero() {
             return;
         }
@@ -349,7 +417,11 @@ impl GatewayControl {
         loop {
             ticks.tick().await;
             match self.workers.report_traffic().await {
-                Ok(report) => self.traffic.put(report),
+                Ok(mut report) => {
+                    // An edge's local Services are not services of the federation.
+                    report.entries.retain(|entry| !entry.key.service.is_local());
+                    self.traffic.put(report);
+                }
                 // The gateway is stopping.
                 Err(_) => std::future::pending().await,
             }
@@ -422,6 +494,9 @@ impl Admin for GatewayControl {
         if !*self.has_table.borrow() {
             pending.push("a first local table from the agent".into());
         }
+        if self.edge.as_ref().is_some_and(|edge| edge.table.borrow().is_none()) {
+            pending.push("the Gateway's listeners and routes from the agent".into());
+        }
         if *self.is_stopping.borrow() {
             pending.push("nothing: this gateway is stopping".into());
         }
@@ -442,7 +517,7 @@ impl Admin for GatewayControl {
     fn debug(&self) -> serde_json::Value {
         let worker = worker::to_json(&tokio::task::block_in_place(|| self.workers.inspect()));
         let state = self.snapshot_state.borrow();
-        serde_json::json!({
+        let mut json = serde_json::json!({
             "identity": self.identity.id(),
             "certificateUntil": self.identity.svid().not_after(),
             "bridge": {
@@ -454,7 +529,11 @@ impl Admin for GatewayControl {
             "agent": { "connected": *self.agent_connected.borrow() },
             "quotas": self.quotas.to_json(),
             "worker": worker,
-        })
+        });
+        if let Some(edge) = &self.edge {
+            json["edge"] = edge.to_json();
+        }
+        json
     }
 }
 

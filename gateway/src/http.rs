@@ -35,6 +35,7 @@ mod client_sink;
 mod endpoint;
 mod error;
 mod exchange;
+mod forwarded;
 mod frames;
 pub(crate) mod fuzz;
 mod head;

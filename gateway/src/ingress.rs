@@ -1,5 +1,6 @@
 //! Listeners for local workloads: one per virtual IP and port of a service, or one per gateway
-//! port. They are opened and closed as the snapshot changes.
+//! port. They are opened and closed as the snapshot changes. An edge has one per address and port
+//! of its Gateway instead.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -22,11 +23,13 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::AbortHandle;
 
 use crate::config::CaptureMode;
+use crate::edge::{EdgeClient, EdgeView};
 use crate::shared::{Tables, WorkerState};
 use crate::socket::set_options;
 use crate::{datagrams, limits};
 
-/// A connection from a local workload, and the service port that it dialled.
+/// A connection from a local workload, and the service port that it dialled. At an edge, service
+/// and port are the Gateway's name and the listener's port until a route replaces them.
 #[derive(Debug)]
 pub(crate) struct Downstream {
     pub(crate) stream: TcpStream,
@@ -34,6 +37,8 @@ pub(crate) struct Downstream {
     pub(crate) source: SocketAddr,
     pub(crate) service: ServiceName,
     pub(crate) port: u16,
+    /// Set by an edge after its handshakes.
+    pub(crate) edge: Option<Rc<EdgeClient>>,
 }
 
 /// The socket to which local workloads send datagrams for a service's port.
@@ -133,14 +138,19 @@ impl IngressListeners {
 
     /// Opens missing listeners and closes those of removed services. Open flows continue.
     pub(crate) fn reconcile(&mut self, shared: &WorkerState, worker: usize) {
-        if self.capture == CaptureMode::Off || shared.flows.is_draining() {
+        if shared.flows.is_draining() {
             return;
         }
         let tables = shared.tables.current();
-        self.handlers.host_address.0.set(host_address(&tables.local));
-        let wanted = desired_listeners(&tables.snapshot, self.capture);
-        let (wanted, unserved): (ServicePorts, ServicePorts) =
-            wanted.into_iter().partition(|(address, target)| is_served(shared, *address, target));
+        let (wanted, unserved): (ServicePorts, ServicePorts) = match &tables.edge {
+            Some(edge) => (edge_listeners(edge), ServicePorts::new()),
+            None if self.capture == CaptureMode::Off => return,
+            None => {
+                self.handlers.host_address.0.set(host_address(&tables.local));
+                let wanted = desired_listeners(&tables.snapshot, self.capture).into_iter();
+                wanted.partition(|(address, target)| is_served(shared, *address, target))
+            }
+        };
         self.unserved = unserved;
         self.open.retain(|address, listener| {
             let is_wanted = wanted.get(address).is_some_and(|(service, port)| {
@@ -167,7 +177,13 @@ impl IngressListeners {
                 Err(error) => {
                     shared.metrics.listener_failures.inc();
                     let is_new = self.failed.insert(listening, error.to_string()).is_none();
-                    if is_new && worker == 0 {
+                    if is_new && worker == 0 && tables.edge.is_some() {
+                        tracing::warn!(
+                            address = %listening,
+                            %error,
+                            "cannot open a listener; is the port free, and may the edge bind it?"
+                        );
+                    } else if is_new && worker == 0 {
                         tracing::warn!(
                             address = %listening,
                             %error,
@@ -254,7 +270,7 @@ impl ListenerHandlers {
         let ListenerTarget { address, service, port } = target.clone();
         let source =
             SocketAddr::new(self.host_address.caller_ip(source.ip(), address), source.port());
-        (self.on_accept)(Downstream { stream, source, service, port });
+        (self.on_accept)(Downstream { stream, source, service, port, edge: None });
     }
 }
 
@@ -280,6 +296,18 @@ fn desired_listeners(snapshot: &Snapshot, capture: CaptureMode) -> ServicePorts 
                 want(Ipv4Addr::UNSPECIFIED.into(), *listen_port);
                 want(Ipv6Addr::UNSPECIFIED.into(), *listen_port);
             }
+        }
+    }
+    wanted
+}
+
+/// Listeners of one port share a socket, so only adding or removing a port opens or closes one.
+fn edge_listeners(edge: &EdgeView) -> ServicePorts {
+    let mut wanted = BTreeMap::new();
+    for (transport, port) in edge.router.ports() {
+        for ip in &edge.state.addresses {
+            let listen_address = ListenAddress { transport, address: SocketAddr::new(*ip, port) };
+            wanted.insert(listen_address, (edge.state.name.clone(), port));
         }
     }
     wanted

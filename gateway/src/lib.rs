@@ -1,5 +1,5 @@
 //! The east-west gateway: traffic capture, tunnels, relaying, load balancing and policy
-//! enforcement.
+//! enforcement. The same code runs as an edge gateway; see `edge`.
 //!
 //! ```text
 //!   workload ─> ingress ─> call::outbound ─> tunnel ══════> tunnel ─> call::inbound ─> endpoint
@@ -10,13 +10,14 @@
 //! ```
 //!
 //! Modules depend only on lower layers. From the top: `worker`; `tcp`, `udp` and `http`; `call`,
-//! `throttle` and `observe`; `shared`; `jwt` and `tunnel`.
+//! `throttle` and `observe`; `shared`; `edge`, `jwt` and `tunnel`.
 
 pub mod access_log;
 mod call;
 pub mod config;
 mod control;
 mod datagrams;
+mod edge;
 mod grpc;
 mod handover;
 mod http;
@@ -51,7 +52,7 @@ pub mod fuzz {
 }
 
 pub use config::{Config, EdgeConfig};
-pub use control::{Gateway, run};
+pub use control::{Gateway, run, run_edge};
 
 #[cfg(test)]
 mod tests;

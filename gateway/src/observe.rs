@@ -11,12 +11,12 @@ use rialto_core::choose::{self, LoadGuard};
 use rialto_core::health;
 use rialto_core::outcome::{self, Outcome};
 use rialto_types::error::Code;
-use rialto_types::id::{ClusterName, ServiceName, Timestamp};
+use rialto_types::id::{ClusterName, InstanceId, ServiceName, Timestamp};
 use rialto_types::service::Transport;
 use rialto_wire::identity;
 use tokio::time::Instant;
 
-use crate::access_log::{AccessRecord, HttpRecord};
+use crate::access_log::{AccessRecord, EdgeRecord, HttpRecord};
 use crate::metrics::{FlowLabels, Side};
 use crate::shared::{Tables, WorkerState};
 use crate::trace::{self, RequestTrace};
@@ -152,6 +152,8 @@ pub(crate) struct FlowInfo {
     endpoint_load: Option<LoadGuard>,
     /// Only set if tracing is enabled.
     trace: Option<Box<RefCell<RequestTrace>>>,
+    /// Only set at an edge.
+    edge: Option<Box<EdgeRecord>>,
 }
 
 /// Where a flow was served, or last tried.
@@ -191,6 +193,7 @@ impl FlowInfo {
             bytes: ByteCounts::default(),
             endpoint_load: None,
             trace: None,
+            edge: None,
         }
     }
 
@@ -209,6 +212,30 @@ impl FlowInfo {
     #[must_use]
     pub(crate) fn with_udp(self) -> Self {
         Self { transport: Transport::Udp, ..self }
+    }
+
+    pub(crate) fn begin_at_edge(&mut self, record: EdgeRecord) {
+        self.edge = Some(Box::new(record));
+    }
+
+    /// Does nothing unless the flow began at an edge.
+    pub(crate) fn update_edge(&mut self, change: impl FnOnce(&mut EdgeRecord)) {
+        if let Some(record) = &mut self.edge {
+            change(record);
+        }
+    }
+
+    /// Sets the address of a client that is behind a trusted proxy.
+    pub(crate) fn set_client_address(&mut self, address: IpAddr) {
+        self.caller_address = Some(address);
+        self.caller.address = Some(address);
+    }
+
+    /// Makes this a call to the backend that an edge's route selected.
+    pub(crate) fn set_edge_backend(&mut self, service: ServiceName, port: u16) {
+        self.service = service;
+        self.port = port;
+        self.update_edge(|record| record.is_forwarded = true);
     }
 
     /// Makes this a call to the fallback `service`. Metrics still count it for the original
@@ -332,7 +359,8 @@ impl FlowInfo {
         }
         let side = self.side;
         let WorkerState { metrics, telemetry, .. } = shared;
-        let counted = (side == Side::Near)
+        let has_service = self.edge.as_ref().is_none_or(|edge| edge.is_forwarded);
+        let counted = (side == Side::Near && has_service)
             .then(|| self.count_traffic(outcome, http.as_ref(), &telemetry.traffic));
         let common = &telemetry.counters[side as usize];
         common.bytes_to_service.inc_by(self.bytes.from_client);
@@ -359,11 +387,7 @@ impl FlowInfo {
             traceparent: traceparent.as_deref().or(http.traceparent),
             ..http
         });
-        let (cluster, gateway, endpoint) = match &self.target {
-            Some(FlowTarget::Peer(peer)) => (Some(&peer.cluster), Some(&peer.gateway), None),
-            Some(FlowTarget::Endpoint(cluster, endpoint)) => (Some(cluster), None, Some(*endpoint)),
-            None => (None, None, None),
-        };
+        let (cluster, gateway, endpoint) = self.destination();
         let record = AccessRecord {
             time: self.time,
             side,
@@ -383,6 +407,7 @@ impl FlowInfo {
             code: self.failure.map(|(code, _)| code),
             reason: self.failure.map(|(_, reason)| reason),
             would_deny: self.audit_denial.get().map(Box::as_ref),
+            edge: self.edge.as_deref(),
             attempts: self.attempts,
             duration_us: u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX),
             bytes_from_client: self.bytes.from_client,
@@ -395,13 +420,18 @@ impl FlowInfo {
         }
     }
 
+    /// The cluster of the current target, and its gateway or endpoint.
+    fn destination(&self) -> (Option<&ClusterName>, Option<&InstanceId>, Option<SocketAddr>) {
+        match &self.target {
+            Some(FlowTarget::Peer(peer)) => (Some(&peer.cluster), Some(&peer.gateway), None),
+            Some(FlowTarget::Endpoint(cluster, endpoint)) => (Some(cluster), None, Some(*endpoint)),
+            None => (None, None, None),
+        }
+    }
+
     /// The traffic counter for this flow's caller, service and current target.
     pub(crate) fn traffic_counter(&self, traffic: &TrafficCounters) -> Rc<TrafficCounter> {
-        let cluster = match &self.target {
-            Some(FlowTarget::Peer(peer)) => Some(&peer.cluster),
-            Some(FlowTarget::Endpoint(cluster, _)) => Some(cluster),
-            None => None,
-        };
+        let (cluster, _, _) = self.destination();
         traffic.counter(&traffic::TrafficKeyRef {
             service: &self.service,
             backend: self.backend.as_ref(),

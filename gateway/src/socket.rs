@@ -10,6 +10,7 @@ use tokio::net::TcpStream;
 
 mod send;
 mod stats;
+pub(crate) mod tls;
 
 pub(crate) use send::{poll_send, poll_send_slices};
 pub(crate) use stats::{AckTimer, TcpStats};

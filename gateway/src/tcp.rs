@@ -27,6 +27,8 @@ pub(crate) mod inbound;
 pub(crate) mod outbound;
 mod server_name;
 
+pub(crate) use server_name::peek_server_name;
+
 /// The result of relaying a connection that an endpoint accepted.
 type RelayResult = Result<(), TcpRelayError>;
 

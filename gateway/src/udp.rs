@@ -16,6 +16,7 @@ use rialto_types::service::Transport;
 use crate::call::{AttemptError, EndpointAttempt};
 use crate::shared::WorkerState;
 
+pub(crate) mod edge;
 pub(crate) mod inbound;
 pub(crate) mod outbound;
 

@@ -40,6 +40,7 @@ use crate::udp_flows::UdpFlows;
 
 mod command;
 mod detect;
+mod edge;
 mod flows;
 mod inspect;
 mod run;
@@ -58,6 +59,8 @@ pub(crate) struct Worker {
     gateway: InstanceId,
     identity: Identity,
     capture: CaptureMode,
+    /// An edge only dials: it accepts no tunnel and no stream.
+    is_edge: bool,
     listeners: RefCell<IngressListeners>,
     streams: TaskPool<InboundStream>,
     detector: detect::ProtocolDetector,
@@ -77,6 +80,10 @@ impl Worker {
             server: Arc::new(identity.server_config(client_auth, &[])),
         };
         let endpoint = TunnelEndpoint::bind(&tunnel, &tls)?;
+        let is_edge = identity.id().as_edge().is_some();
+        if is_edge {
+            endpoint.stop_listening();
+        }
         let no_socket = |source| BindError::Socket { address: tunnel.quic.listen, source };
         let batches = UdpBatcher::new().map_err(no_socket)?;
         let telemetry = FlowTelemetry {
@@ -114,6 +121,7 @@ impl Worker {
                 gateway,
                 identity,
                 capture,
+                is_edge,
                 listeners: RefCell::new(IngressListeners::new(capture, on_accept, spawn_udp)),
                 streams: TaskPool::default(),
                 detector: detect::ProtocolDetector::default(),
@@ -197,6 +205,8 @@ impl Worker {
                     tracing::debug!(%address, %error, "connection to the tunnel refused");
                 }
             }
+            // Dropping the stream resets it.
+            PoolEvent::Stream { .. } if self.is_edge => {}
             PoolEvent::Stream { peer, send, recv } => {
                 self.serve_inbound(InboundStream { peer, send, recv })
             }

@@ -17,6 +17,7 @@ use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::TrafficReport;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::shared::Tables;
 use crate::tunnel::bind_worker_sockets;
 use crate::tunnel::quic::{BindError, WorkerSocket};
 use crate::worker::{
@@ -88,6 +89,12 @@ impl Workers {
     pub(crate) async fn apply_table(&self, table: &Arc<LocalTable>) -> Result<(), Stopping> {
         let table = |done| WorkerCommand::Table { table: Arc::clone(table), done };
         self.request_all(table).await.map(drop)
+    }
+
+    /// Returns once all new flows use these tables.
+    pub(crate) async fn apply_tables(&self, tables: &Tables) -> Result<(), Stopping> {
+        let tables = |done| WorkerCommand::Tables { tables: tables.clone(), done };
+        self.request_all(tables).await.map(drop)
     }
 
     /// Uses the first worker's view. All workers soon learn the same about endpoints and peers.

@@ -251,6 +251,11 @@ impl SpiffeId {
         Self(format!("spiffe://{domain}/ns/{namespace}/gateway/{name}").into())
     }
 
+    /// Whether this identity comes from [`Self::edge_caller`].
+    pub fn is_edge_caller(&self) -> bool {
+        self.path().strip_prefix("ns/").is_some_and(|it| it.split('/').nth(1) == Some("gateway"))
+    }
+
     /// The namespace and account of a workload's identity.
     pub fn as_workload(&self) -> Option<(Namespace, AccountName)> {
         let (namespace, account) = self.path().strip_prefix("ns/")?.split_once("/sa/")?;

@@ -34,6 +34,12 @@ impl ComponentConfig for rialto_gateway::Config {
     }
 }
 
+impl ComponentConfig for rialto_gateway::EdgeConfig {
+    fn check(&self) -> anyhow::Result<()> {
+        Ok(self.check()?)
+    }
+}
+
 impl ComponentConfig for rialto_dns::Config {
     fn check(&self) -> anyhow::Result<()> {
         Ok(self.check()?)

@@ -68,6 +68,13 @@ pub(super) fn write(record: &AccessRecord<'_>, timestamps: &mut TimestampCache, 
         object.text("reason", Some(denial.reason.label()));
         object.end();
     }
+    if let Some(edge) = record.edge {
+        let mut object = ObjectWriter::begin(line.key("edge"));
+        object.number("port", edge.port.into());
+        object.text("host", edge.host.as_deref());
+        object.text("rule", edge.rule.as_deref());
+        object.end();
+    }
     line.number("attempts", record.attempts.into());
     line.number("durationUs", record.duration_us);
     line.number("bytesFromClient", record.bytes_from_client);

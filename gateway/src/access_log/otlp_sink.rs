@@ -28,7 +28,7 @@ impl Write for OtlpSink {
 }
 
 /// Maps the JSON keys of a line to the attribute names that spans use.
-const ATTRIBUTE_NAMES: [(&str, &str); 24] = [
+const ATTRIBUTE_NAMES: [(&str, &str); 27] = [
     ("/side", "rialto.side"),
     ("/flow", "rialto.flow"),
     ("/caller", "rialto.caller"),
@@ -48,6 +48,9 @@ const ATTRIBUTE_NAMES: [(&str, &str); 24] = [
     ("/wouldDeny/service", "rialto.would_deny.service"),
     ("/wouldDeny/policy", "rialto.would_deny.policy"),
     ("/wouldDeny/reason", "rialto.would_deny.reason"),
+    ("/edge/port", "rialto.edge.port"),
+    ("/edge/host", "rialto.edge.host"),
+    ("/edge/rule", "rialto.edge.rule"),
     ("/attempts", "rialto.attempts"),
     ("/durationUs", "rialto.duration_us"),
     ("/bytesFromClient", "http.request.body.size"),

@@ -171,6 +171,7 @@ fn record<'a>(
         code: Some(Code::NoHealthyEndpoint),
         reason: Some("no_endpoint"),
         would_deny: None,
+        edge: None,
         attempts: 1,
         duration_us: 1_200,
         bytes_from_client: 0,

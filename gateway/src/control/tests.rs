@@ -7,6 +7,7 @@ use std::pin::Pin;
 use crate::limits;
 use futures::Stream;
 use rialto_types::cluster::GatewayAddress;
+use rialto_types::edge::ListenerProtocol;
 use rialto_types::id::{Revision, ServiceName, SpiffeId};
 use rialto_types::local::{EndpointHealth, LocalEndpoint};
 use rialto_types::service::{AppProtocol, ServicePort};
@@ -29,6 +30,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::*;
 use crate::config::{AccessLogTarget, CaptureMode, TunnelConfig};
 use crate::tests::until_async;
+use crate::worker::tests::edge::{edge_table, import};
 
 const PORT: u16 = 9080;
 
@@ -66,6 +68,54 @@ async fn a_gateway_joins_serves_and_restarts_from_disk_without_the_control_plane
     assert!(debug.contains("\"fromDisk\":true"), "{debug}");
     stop.cancel();
     gateway.1.await.expect("no panic").expect("stops in order");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_edge_restarts_from_disk_without_its_agent_and_the_control_plane() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let [a, b, c, _] = virtual_ip().octets();
+    let address = Ipv4Addr::new(a, b, c, 79);
+    let mut world = Some(World::start(dir.path(), virtual_ip(), origin().await).await);
+    for from_disk in [false, true] {
+        let config = serde_json::json!({
+            "id": "e1",
+            "gateway": "books/public",
+            "dataFolder": dir.path().join("edge"),
+            "agentSocket": dir.path().join("agent.sock"),
+            "addresses": [address],
+            "tunnel": { "source": "127.0.0.1" },
+            "workers": 2,
+            "admin": "127.0.0.1:0",
+            "accessLog": { "file": dir.path().join("access.log") },
+            "handoverTimeMax": "0s",
+        });
+        let config = serde_json::from_value(config).expect("a configuration");
+        let edge = Gateway::start_edge(config).await.expect("starts");
+        let admin = edge.admin_address();
+        let stop = CancellationToken::new();
+        let running = tokio::spawn(edge.run_until(stop.clone()));
+        ready(admin).await;
+        assert_eq!(ask(address).await, b"here");
+        let debug = get(admin, "/debug/snapshot").await;
+        assert!(debug.contains(&format!("\"fromDisk\":{from_disk}")), "{debug}");
+        let metrics = get(admin, "/metrics").await;
+        assert!(metrics.contains("rialto_gateway_edge_connections_total{port="), "{metrics}");
+        for file in ["local.good", "edge.good"] {
+            let kept = dir.path().join("edge").join(file);
+            until_async("the table is kept", async || kept.exists()).await;
+        }
+        if let Some(world) = world.take() {
+            world.stop().await;
+        }
+        stop.cancel();
+        running.await.expect("no panic").expect("stops in order");
+    }
+    let log = std::fs::read_to_string(dir.path().join("access.log")).expect("a log");
+    let line: serde_json::Value =
+        serde_json::from_str(log.lines().next().expect("a line")).expect("JSON");
+    assert_eq!(line["caller"], "spiffe://east.rialto/ns/books/gateway/public");
+    assert!(line["callerAddress"].as_str().is_some_and(|it| it.starts_with("127.")), "{line}");
+    assert_eq!(line["edge"]["port"], PORT);
 }
 
 #[test]
@@ -193,7 +243,7 @@ impl World {
             let chain = sign(issuer, request.csr(), &id);
             Identity::new(request.into_svid(chain).expect("fits"), bundle.clone())
         };
-        let gateways = || ClientAuth::Required(ExpectedPeer::Role(Role::Gateway));
+        let gateways = || ClientAuth::Required(ExpectedPeer::TunnelClient);
         let stop = CancellationToken::new();
         let mut tasks = JoinSet::new();
 
@@ -288,11 +338,11 @@ fn table(cluster: ClusterName, origin: SocketAddr) -> LocalTable {
 
 type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// One reply, then a stream that stays open.
-fn once<T: Send + 'static>(reply: T) -> Response<Replies<T>> {
+/// Some replies, then a stream that stays open.
+fn replies<T: Send + 'static>(all: Vec<T>) -> Response<Replies<T>> {
     use futures::StreamExt;
     Response::new(Box::pin(
-        futures::stream::once(async { Ok(reply) }).chain(futures::stream::pending()),
+        futures::stream::iter(all).map(Ok::<T, Status>).chain(futures::stream::pending()),
     ))
 }
 
@@ -317,7 +367,7 @@ impl ControlService for Bridge {
         _: Request<Streaming<SubscriberMessage>>,
     ) -> Result<Response<Self::SubscribeStream>, Status> {
         let message = grpc::bridge_message::Message::Delta(self.delta.clone());
-        Ok(once(BridgeMessage { message: Some(message) }))
+        Ok(replies(vec![BridgeMessage { message: Some(message) }]))
     }
 
     async fn issue(&self, _: Request<IssueRequest>) -> Result<Response<Credentials>, Status> {
@@ -348,8 +398,9 @@ impl LocalJoin for Agent {
         request: Request<FirstRequest>,
     ) -> Result<Response<LocalCredentials>, Status> {
         let request = request.into_inner();
-        let id = request.id.parse().map_err(|_| Status::invalid_argument("id"))?;
-        let id = SpiffeId::component(self.issuer.domain(), Role::Gateway, &id);
+        let component = LocalComponent::parse(&request.role, &request.id, &request.gateway);
+        let component = component.map_err(|_| Status::invalid_argument("id"))?;
+        let id = component.spiffe_id(self.issuer.domain());
         let chain = sign(&self.issuer, &request.certificate_request, &id);
         let credentials = Credentials {
             spiffe_id: id.to_string(),
@@ -374,8 +425,13 @@ impl Local for Agent {
         &self,
         _: Request<Streaming<LocalMessage>>,
     ) -> Result<Response<Self::TableStream>, Status> {
-        let message = grpc::local_reply::Message::Table(self.table.clone());
-        Ok(once(LocalReply { message: Some(message) }))
+        // An east-west gateway ignores the edge table.
+        let edge = edge_table(ListenerProtocol::Tcp, import());
+        let messages = [
+            grpc::local_reply::Message::Table(self.table.clone()),
+            grpc::local_reply::Message::Edge(grpc::EdgeDocument::from_table(&edge)),
+        ];
+        Ok(replies(messages.map(|message| LocalReply { message: Some(message) }).into()))
     }
 
     async fn renew(&self, _: Request<IssueRequest>) -> Result<Response<Credentials>, Status> {

@@ -2,9 +2,9 @@
 //! destination.
 //!
 //! ```text
-//!   headers ─> routed: filters ─> call::outbound ─> attempt ─> response ─> mirror
-//!                 ^                     │
-//!                 └───── fallback <─────┘ service unavailable
+//!   headers ─> (edge) ─> routed: filters ─> call::outbound ─> attempt ─> response ─> mirror
+//!                           ^                     │
+//!                           └───── fallback <─────┘ service unavailable
 //! ```
 
 use std::net::IpAddr;
@@ -25,18 +25,21 @@ use super::local_response::LocalResponse;
 use super::stream_pool::StreamPool;
 use super::transport::{ChunkSink, ChunkSource};
 use super::{HttpContext, ResponseStatus, propagation};
-use crate::access_log::HttpRecord;
+use crate::access_log::{EdgeRecord, HttpRecord};
+use crate::edge::EdgeClient;
 use crate::observe::FlowInfo;
 use crate::shared::Tables;
 use crate::{grpc, limits};
 
 mod attempt;
+mod edge;
 mod fallback;
 mod filters;
 mod mirror;
 mod routed;
 
 use attempt::{RequestAbort, RequestIo};
+use edge::EdgeRequest;
 use routed::RoutedRequest;
 
 /// How to close a client's connection.
@@ -75,8 +78,10 @@ pub(super) struct ClientHandler<'a, R, W> {
     /// The tables at the time of the last request.
     tables: Rc<Tables>,
     /// The client's identity according to `tables`.
-    caller: CallerInfo,
+    pub(super) caller: CallerInfo,
     downstream: ClientInfo<'a>,
+    /// Set at an edge, where each request's route selects its service.
+    edge: Option<&'a EdgeClient>,
     pub(super) source: R,
     pub(super) sink: W,
     /// The stream pool that the last request to a peer gateway used.
@@ -88,19 +93,21 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
     pub(super) fn new(
         http: &'a Rc<HttpContext>,
         downstream: ClientInfo<'a>,
+        edge: Option<&'a EdgeClient>,
         source: R,
         sink: W,
     ) -> Self {
         let tables = http.shared.tables.current();
         let caller = tables.caller(downstream.address);
         let limits = http.limits.get();
-        Self { http, tables, caller, downstream, source, sink, pool: None, limits }
+        Self { http, tables, caller, downstream, edge, source, sink, pool: None, limits }
     }
 
     /// Rejects a request with unparseable headers. The connection must close, because the start of
     /// the next request is unknown.
-    pub(super) async fn reject_head(&mut self, reply: &LocalResponse) -> CloseMode {
+    pub(super) async fn reject_head(&mut self, reply: LocalResponse) -> CloseMode {
         let (_, mut flow) = self.start_flow(None);
+        let reply = reply.for_caller(&flow.caller);
         flow.record_failure(reply.code, reply.reason);
         let is_sent = self.write(reply.encode(ClientConnection::Close, None)).await;
         let record = HttpRecord { status: Some(reply.status), ..HttpRecord::default() };
@@ -117,10 +124,22 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         let (tables, mut flow) = self.start_flow(Some(head));
         let http = self.http;
         let keep_alive = head.is_persistent() && !http.shared.flows.is_draining();
-        let (result, is_consumed) = match RoutedRequest::new(http, &tables, self.downstream, head) {
+        let mut at_edge = None;
+        let routed = match self.edge.map(|it| EdgeRequest::route(it, &tables, head, &mut flow)) {
+            None => RoutedRequest::new(http, &tables, self.downstream, head),
+            Some(Err(response)) => Err(response),
+            Some(Ok(edge)) => {
+                at_edge = Some(edge);
+                let edge = at_edge.as_deref().expect("just set");
+                RoutedRequest::new(http, &tables, edge.downstream, &edge.head)
+            }
+        };
+        let edge = at_edge.as_deref();
+        let (mut result, is_consumed) = match routed {
             // An unread body would be parsed as the next request.
             Err(error) => (Err(error), head.framing() == Framing::None),
-            Ok((routed, bytes)) => {
+            Ok((mut routed, bytes)) => {
+                routed.edge_rule = edge.map(|edge| (edge.filters, edge.timeout));
                 let mut request =
                     ProxyRequest::new(&mut self.source, bytes, routed.head().framing());
                 propagation::inject(&flow, &mut request);
@@ -128,13 +147,21 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                 options.keep_alive = keep_alive;
                 options.client_version = head.version();
                 options.flows = Some(&http.shared.flows);
+                options.changes = edge.and_then(|edge| edge.response_headers.as_deref());
                 let Self { sink: client, pool, .. } = self;
                 let mut io = RequestIo { request: &mut request, client, alarm, pool };
                 let result = routed.send(&mut flow, options, &mut io).await;
+                if let (Some(edge), Ok(_)) = (edge, &result) {
+                    let mirrors = edge.filters.sample_mirrors(edge.draw);
+                    mirror::send(http, &tables, edge.downstream, mirrors, &request);
+                }
                 flow.bytes.from_client = request.body_bytes();
                 (result, request.is_consumed())
             }
         };
+        if let (Some(edge), Err(abort)) = (edge, &mut result) {
+            edge.add_response_headers(abort);
+        }
         let (close, status) =
             self.finish_request(result, head, (keep_alive, is_consumed), &mut flow).await;
         flow.end_http(http_record(head, status), &http.shared);
@@ -167,6 +194,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                 ((!is_reusable).then(|| CloseMode::after_response(head, is_consumed)), status)
             }
             Err(RequestAbort::Local(reply)) => {
+                let reply = reply.for_caller(&flow.caller);
                 flow.record_failure(reply.code, reply.reason);
                 let is_sent = self.write(reply.encode(connection, Some(head))).await;
                 (after(is_sent), reply.status.into())
@@ -212,6 +240,9 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         let ClientInfo { address, service, port, .. } = self.downstream;
         let caller = self.caller.clone();
         let mut flow = FlowInfo::outbound(caller, address, service.clone(), port, rand::random());
+        if let Some(edge) = self.edge {
+            flow.begin_at_edge(EdgeRecord::of(edge));
+        }
         propagation::start_span(&self.http.shared, &mut flow, head);
         (tables, flow)
     }

@@ -17,6 +17,7 @@ use tokio::time::timeout;
 
 use super::chunks::Chunks;
 use super::transport::{ChunkSink, send_all};
+use crate::socket::tls::ClientTls;
 
 /// Ready when the peer has sent a FIN or a reset, whether or not data is unread. Sockets are not
 /// registered for priority data, so only the closed state wakes this interest.
@@ -25,6 +26,7 @@ const READ_CLOSED: Interest = Interest::PRIORITY;
 #[derive(Debug)]
 pub(super) struct ClientSink<'a> {
     half: WriteHalf<'a>,
+    tls: Option<&'a ClientTls>,
     position: WritePosition,
     fin: Fin,
     half_close_time_max: Duration,
@@ -49,7 +51,13 @@ enum Fin {
 
 impl<'a> ClientSink<'a> {
     pub(super) fn new(half: WriteHalf<'a>, half_close_time_max: Duration) -> Self {
-        Self { half, position: WritePosition::BeforeHead, fin: Fin::NotSeen, half_close_time_max }
+        let position = WritePosition::BeforeHead;
+        Self { half, tls: None, position, fin: Fin::NotSeen, half_close_time_max }
+    }
+
+    /// Sets the TLS state with which to encrypt what is written.
+    pub(super) fn with_tls(self, tls: Option<&'a ClientTls>) -> Self {
+        Self { tls, ..self }
     }
 
     /// The next write starts a response.
@@ -58,7 +66,11 @@ impl<'a> ClientSink<'a> {
     }
 
     fn probe(&mut self) -> io::Result<()> {
-        match self.half.try_write(b"H") {
+        let sent = match self.tls {
+            None => self.half.try_write(b"H"),
+            Some(tls) => tls.try_send(self.half.as_ref(), b"H"),
+        };
+        match sent {
             Ok(_) => self.position = WritePosition::AfterProbe,
             // An earlier response is still being sent, which has the same effect.
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -84,13 +96,19 @@ impl ChunkSink for ClientSink<'_> {
         if self.fin == Fin::Seen {
             self.fin = Fin::Probed;
         }
-        send_all(self.half.as_ref(), chunks).await
+        match self.tls {
+            None => send_all(self.half.as_ref(), chunks).await,
+            Some(tls) => tls.send_all(self.half.as_ref(), chunks).await,
+        }
     }
 
     /// The response headers already announced that the connection closes.
     fn finish(&mut self) {}
 
     async fn shutdown(&mut self) -> io::Result<()> {
+        if let Some(tls) = self.tls {
+            tls.close(self.half.as_ref()).await?;
+        }
         self.half.shutdown().await
     }
 

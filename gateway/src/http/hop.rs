@@ -9,11 +9,13 @@
 //!   endpoints only.
 //! - `X-Forwarded-For` and related headers. They are forwarded unchanged, because an ingress in
 //!   front of the caller may have set them. A caller's address is meaningless in another cluster,
-//!   and its identity comes from its certificate, never from a header that it wrote.
+//!   and its identity comes from its certificate, never from a header that it wrote. Only an edge
+//!   replaces them; see `forwarded`.
 
 use bytes::{BufMut, BytesMut};
 use rialto_types::route::HeaderModifier;
 
+use super::forwarded;
 use super::head::neutral::Flags;
 use super::head::{
     Framing, HeaderKind, HeaderList, HttpVersion, RequestHead, ResponseHead, classify,
@@ -25,6 +27,8 @@ pub(crate) struct RequestChanges<'a> {
     pub(crate) path: Option<String>,
     pub(crate) host: Option<&'a str>,
     pub(crate) headers: Option<&'a HeaderModifier>,
+    /// An edge's forwarding headers. If there are any, they replace all reserved headers.
+    pub(crate) forwarded: &'a [(&'a str, &'a [u8])],
 }
 
 /// Encodes the request in the form in which it arrived, with an origin-form target. `default_host`
@@ -36,7 +40,8 @@ pub(crate) fn write_request(
     out: &mut BytesMut,
 ) {
     const ADDED_BYTES_MAX: usize = 64;
-    out.reserve(request.size() + default_host.len() + ADDED_BYTES_MAX);
+    let added = ADDED_BYTES_MAX * (1 + changes.forwarded.len());
+    out.reserve(request.size() + default_host.len() + added);
     let path = changes.path.as_deref().unwrap_or(request.path());
     let is_neutral = request.version() == HttpVersion::Http2;
     if is_neutral {
@@ -55,13 +60,16 @@ pub(crate) fn write_request(
     if let Some(protocol) = request.upgrade() {
         write_upgrade(protocol, out);
     }
+    for (name, value) in changes.forwarded {
+        if !changes.headers.is_some_and(|headers| headers.replaces(name.as_bytes())) {
+            write_header(name.as_bytes(), value, out);
+        }
+    }
     let expects_continue = request.expects_continue();
-    write_headers(request.headers(), changes.headers, out, |kind, _| match kind {
+    write_headers(request.headers(), changes.headers, out, |kind, name| match kind {
         HeaderKind::Host => changes.host.is_none(),
-        HeaderKind::EndToEnd
-        | HeaderKind::ContentLength
-        | HeaderKind::TransferEncoding
-        | HeaderKind::TraceParent => true,
+        HeaderKind::EndToEnd => changes.forwarded.is_empty() || !forwarded::is_reserved(name),
+        HeaderKind::ContentLength | HeaderKind::TransferEncoding | HeaderKind::TraceParent => true,
         HeaderKind::Expect => expects_continue || is_neutral,
         HeaderKind::HopByHop | HeaderKind::Connection | HeaderKind::Upgrade => false,
     });

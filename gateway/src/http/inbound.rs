@@ -232,7 +232,7 @@ impl InboundHttpStream<'_> {
         if !is_accepted {
             sink.defer(OpenResponse::Accepted.encode());
         }
-        let status = send_local_response(&mut flow, head, sink, &rejection.into()).await;
+        let status = send_local_response(&mut flow, head, sink, rejection.into()).await;
         end_flow(http, flow, Some(head), status);
     }
 }
@@ -415,15 +415,16 @@ async fn finish_request(
             return ResponseStatus::default();
         }
     };
-    send_local_response(flow, head, sink, &reply).await
+    send_local_response(flow, head, sink, reply).await
 }
 
 async fn send_local_response(
     flow: &mut FlowInfo,
     head: &RequestHead,
     sink: &mut TunnelSink,
-    reply: &LocalResponse,
+    reply: LocalResponse,
 ) -> ResponseStatus {
+    let reply = reply.for_caller(&flow.caller);
     flow.record_failure(reply.code, reply.reason);
     let mut out = Chunks::from(reply.encode(ClientConnection::Close, Some(head)));
     if sink.write(&mut out).await.is_err() {

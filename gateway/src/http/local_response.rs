@@ -3,8 +3,10 @@
 
 use ::http::StatusCode;
 use bytes::Bytes;
+use rialto_core::authorize::CallerInfo;
 use rialto_core::refusal::{RefusalCode, Rejection};
 use rialto_types::error::Code;
+use rialto_types::id::SpiffeId;
 use rialto_types::policy::FixedResponse;
 use rialto_types::route::HeaderField;
 
@@ -65,6 +67,15 @@ impl LocalResponse {
         let text = "the request did not arrive within the gateway's `http.headerTimeMax` or \
                     `http.http1.bodyIdleTimeMax`; check the client's network, or raise the limit";
         Self { status: 408, ..Self::new(Code::RequestMalformed, "slow_request", text) }
+    }
+
+    /// The client of an edge gets only the code and the reason phrase, because the text names
+    /// services, policies, clusters and settings.
+    pub(crate) fn for_caller(self, caller: &CallerInfo) -> Self {
+        if !caller.identity.as_ref().is_some_and(SpiffeId::is_edge_caller) {
+            return self;
+        }
+        Self { text: reason_phrase(self.status).into(), ..self }
     }
 
     /// Encodes the response as HTTP/1.1. `request` is `None` if it could not be parsed.
@@ -143,7 +154,7 @@ pub(super) fn format_headers<'a>(headers: impl IntoIterator<Item = &'a HeaderFie
     headers.into_iter().map(|field| format!("{}: {}\r\n", field.name, field.value)).collect()
 }
 
-fn reason_phrase(status: u16) -> &'static str {
+pub(super) fn reason_phrase(status: u16) -> &'static str {
     StatusCode::from_u16(status).ok().and_then(|status| status.canonical_reason()).unwrap_or("")
 }
 

@@ -31,14 +31,23 @@ use crate::socket::reset_on_drop;
 pub(crate) async fn serve(http: &Rc<HttpContext>, mut incoming: Downstream) {
     let action = {
         let (reader, writer) = incoming.stream.split();
-        let source = TcpSource::new(reader, &http.shared.scratch);
+        let edge = incoming.edge.as_deref();
+        let tls = edge.and_then(|edge| edge.tls.as_deref());
+        let source = TcpSource::new(reader, &http.shared.scratch).with_tls(tls);
         let address = incoming.source.ip();
         let service = &incoming.service;
         let port = incoming.port;
         let downstream = ClientInfo { address, service, port, is_http2: false };
-        let sink = ClientSink::new(writer, http.limits.get().half_close_timeout);
-        serve_requests(ClientHandler::new(http, downstream, source, sink)).await
+        let sink = ClientSink::new(writer, http.limits.get().half_close_timeout).with_tls(tls);
+        serve_requests(ClientHandler::new(http, downstream, edge, source, sink)).await
     };
+    if let ConnectionAction::Close(CloseMode::Clean | CloseMode::Linger) = action
+        && let Some(tls) = incoming.edge.as_ref().and_then(|edge| edge.tls.as_deref())
+    {
+        // Without `close_notify`, a client takes a response that ends with the connection for
+        // truncated. Boxed, so that east-west connections have no room for the timer.
+        let _ = Box::pin(timeout(http.linger_time_max, tls.close(&incoming.stream))).await;
+    }
     match action {
         ConnectionAction::Close(CloseMode::Clean) => {}
         ConnectionAction::Close(CloseMode::Linger) => linger(incoming.stream, http).await,
@@ -99,7 +108,7 @@ async fn serve_requests(mut client: TcpClient<'_>) -> ConnectionAction {
             Ok(ClientInput::Closed) => Some(CloseMode::Clean),
             Ok(ClientInput::Request(head)) => client.serve_request(&head, &mut idle.alarm).await,
             Ok(ClientInput::Http2(prefix)) => return ConnectionAction::ServeHttp2(prefix),
-            Err(reply) => Some(client.reject_head(&reply).await),
+            Err(reply) => Some(client.reject_head(reply).await),
         };
         if let Some(close) = close {
             return ConnectionAction::Close(close);

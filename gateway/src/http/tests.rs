@@ -21,6 +21,7 @@ use crate::worker::tests::{Origin, Power, World, local, read_all, service};
 mod balancing;
 mod changes;
 mod disconnect;
+mod edge;
 mod http2;
 mod jwt;
 mod mirror;

@@ -13,6 +13,7 @@ use tokio::net::tcp::ReadHalf;
 
 use super::chunks::{Chunks, INLINE_CHUNKS};
 use crate::scratch::ScratchBuffer;
+use crate::socket::tls::{ClientTls, PlainReader};
 use crate::socket::{TcpStats, poll_send};
 use crate::tunnel::header::{self, HeaderReadError, OpenResponse, StreamRefusal};
 use crate::tunnel::{CHUNKS_PER_READ, RecvStream, SendStream, StreamError};
@@ -131,7 +132,7 @@ pub(crate) fn send_all(
 /// The read half of a TCP connection.
 #[derive(Debug)]
 pub(crate) struct TcpSource<'a> {
-    half: ReadHalf<'a>,
+    reader: PlainReader<'a, ReadHalf<'a>>,
     scratch: &'a ScratchBuffer,
     unread: Chunks,
     may_be_stale: bool,
@@ -139,7 +140,14 @@ pub(crate) struct TcpSource<'a> {
 
 impl<'a> TcpSource<'a> {
     pub(crate) fn new(half: ReadHalf<'a>, scratch: &'a ScratchBuffer) -> Self {
-        Self { half, scratch, unread: Chunks::default(), may_be_stale: false }
+        let reader = PlainReader { socket: half, tls: None };
+        Self { reader, scratch, unread: Chunks::default(), may_be_stale: false }
+    }
+
+    /// Sets the TLS state with which to decrypt what is read.
+    pub(crate) fn with_tls(mut self, tls: Option<&'a ClientTls>) -> Self {
+        self.reader.tls = tls;
+        self
     }
 
     /// Sets whether to abandon the connection early if the peer's host does not acknowledge the
@@ -164,7 +172,7 @@ impl ChunkSource for TcpSource<'_> {
             chunks.push(chunk);
             return Ok(true);
         }
-        let chunk = self.scratch.read(&mut self.half, limits::HTTP_READ_BYTES_MAX).await?;
+        let chunk = self.scratch.read(&mut self.reader, limits::HTTP_READ_BYTES_MAX).await?;
         let is_open = !chunk.is_empty();
         chunks.push(chunk);
         Ok(is_open)
@@ -182,7 +190,8 @@ impl ChunkSource for TcpSource<'_> {
         let is_silent = |info: TcpStats| {
             info.awaits_ack && info.since_last_ack >= limits::HTTP_POOLED_ACK_TIME_MAX
         };
-        self.may_be_stale && TcpStats::from_socket(self.half.as_ref()).is_some_and(is_silent)
+        self.may_be_stale
+            && TcpStats::from_socket(self.reader.socket.as_ref()).is_some_and(is_silent)
     }
 }
 

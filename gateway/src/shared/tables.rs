@@ -17,6 +17,7 @@ use tokio::time::timeout;
 
 use super::snapshot_watch::SnapshotCounter;
 use super::unknown_sources::UnknownSources;
+use crate::edge::EdgeView;
 use crate::limits;
 use crate::notify::wait_until;
 
@@ -27,6 +28,8 @@ pub(crate) struct Tables {
     pub(crate) local: Arc<LocalTable>,
     /// The counters that belong to this snapshot.
     pub(crate) runtime: Runtime,
+    /// Only at an edge, whose snapshot and local table then include its local Services.
+    pub(crate) edge: Option<Arc<EdgeView>>,
 }
 
 impl Tables {
@@ -40,7 +43,8 @@ impl Tables {
             callers: Arc::default(),
             usage: BTreeMap::new(),
         };
-        Self { snapshot: Arc::default(), local: Arc::new(local), runtime: Runtime::default() }
+        let local = Arc::new(local);
+        Self { snapshot: Arc::default(), local, runtime: Runtime::default(), edge: None }
     }
 
     pub(crate) fn view(&self) -> GatewayView<'_> {
@@ -52,9 +56,16 @@ impl Tables {
         Arc::ptr_eq(&self.snapshot, &other.snapshot) && Arc::ptr_eq(&self.local, &other.local)
     }
 
-    /// The local workload with this source address.
+    /// The local workload with this source address. At an edge, every caller is the Gateway.
     pub(crate) fn caller(&self, source: IpAddr) -> CallerInfo {
-        authorize::local_caller(&self.snapshot, &self.local, source)
+        let Some(edge) = &self.edge else {
+            return authorize::local_caller(&self.snapshot, &self.local, source);
+        };
+        CallerInfo {
+            identity: Some(edge.state.caller.clone()),
+            cluster: self.local.cluster.clone(),
+            address: Some(source.to_canonical()),
+        }
     }
 }
 

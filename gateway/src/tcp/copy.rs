@@ -10,12 +10,12 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::time::sleep;
 
 use crate::scratch::ScratchBuffer;
+use crate::socket::tls::ClientTls;
 use crate::socket::{poll_send, reset_on_drop};
 use crate::throttle::Throttle;
 use crate::traffic::TrafficCounter;
@@ -123,14 +123,14 @@ impl TcpRelayError {
 
 pub(crate) async fn relay_tunnel(
     scratch: &ScratchBuffer,
-    (socket, owner): (&mut TcpStream, WrapError),
+    (socket, tls, owner): (&mut TcpStream, Option<&ClientTls>, WrapError),
     send: &mut SendStream,
     recv: &mut RecvStream,
     meter: &RelayMeter<'_>,
 ) -> Result<(), TcpRelayError> {
     let socket_ended = Cell::new(false);
     let tunnel_ended = Cell::new(false);
-    let end = &RelaySocket::new(owner, send.round_trip());
+    let end = &RelaySocket::new(owner, tls, send.round_trip());
     let (mut read, mut write) = socket.split();
     let both = async {
         tokio::try_join!(
@@ -165,14 +165,14 @@ pub(crate) async fn relay_tunnel(
 
 pub(crate) async fn relay_sockets(
     scratch: &ScratchBuffer,
-    client: &mut TcpStream,
+    (client, tls): (&mut TcpStream, Option<&ClientTls>),
     endpoint: &mut TcpStream,
     meter: &RelayMeter<'_>,
 ) -> Result<(), TcpRelayError> {
     let (client_read, client_write) = client.split();
     let (endpoint_read, endpoint_write) = endpoint.split();
-    let client_end = &RelaySocket::new(TcpRelayError::Client, Duration::ZERO);
-    let endpoint_end = &RelaySocket::new(TcpRelayError::Endpoint, Duration::ZERO);
+    let client_end = &RelaySocket::new(TcpRelayError::Client, tls, Duration::ZERO);
+    let endpoint_end = &RelaySocket::new(TcpRelayError::Endpoint, None, Duration::ZERO);
     let both = async {
         tokio::try_join!(
             copy_socket(
@@ -205,7 +205,7 @@ pub(crate) async fn relay_sockets(
 
 async fn copy_to_tunnel(
     scratch: &ScratchBuffer,
-    (socket, end): (&mut ReadHalf<'_>, &RelaySocket),
+    (socket, end): (&mut ReadHalf<'_>, &RelaySocket<'_>),
     send: &mut SendStream,
     meter: &RelayMeter<'_>,
 ) -> Result<(), TcpRelayError> {
@@ -225,19 +225,19 @@ async fn copy_to_tunnel(
 
 async fn copy_to_socket(
     recv: &mut RecvStream,
-    (socket, end): (&mut WriteHalf<'_>, &RelaySocket),
+    (socket, end): (&mut WriteHalf<'_>, &RelaySocket<'_>),
     meter: &RelayMeter<'_>,
 ) -> Result<(), TcpRelayError> {
     // Start small, because most flows are mostly idle. The batch grows for bulk transfers.
     let mut batch = vec![Bytes::new(); 4];
     while let Some(count) = recv.read_chunks(&mut batch).await.map_err(TcpRelayError::Tunnel)? {
         let chunks = &mut batch[..count];
-        if meter.throttle().is_some() {
+        if meter.throttle().is_some() || end.tls.is_some() {
             let mut all = Bytes::from(chunks.concat());
             chunks.fill(Bytes::new());
             while !all.is_empty() {
                 let piece = meter.next_piece(&mut all, Direction::Written).await;
-                let written = pin!(socket.write_all(&piece));
+                let written = pin!(end.write_all(socket, &piece));
                 let written = unless_sender_reset(written, || wait_stream_reset(recv)).await;
                 end.delay_write_error(written.map_err(TcpRelayError::Tunnel)?).await?;
             }
@@ -251,7 +251,7 @@ async fn copy_to_socket(
             batch.resize(2 * count, Bytes::new());
         }
     }
-    end.delay_write_error(socket.shutdown().await).await
+    end.shutdown(socket).await
 }
 
 /// Uses vectored writes; writing each chunk separately would cost a system call per packet.
@@ -275,19 +275,19 @@ async fn write_all(socket: &TcpStream, mut chunks: &mut [Bytes]) -> io::Result<(
 
 async fn copy_socket(
     scratch: &ScratchBuffer,
-    (mut from, sender): (ReadHalf<'_>, &RelaySocket),
-    (mut to, reader): (WriteHalf<'_>, &RelaySocket),
+    (mut from, sender): (ReadHalf<'_>, &RelaySocket<'_>),
+    (mut to, reader): (WriteHalf<'_>, &RelaySocket<'_>),
     meter: &RelayMeter<'_>,
     direction: Direction,
 ) -> Result<(), TcpRelayError> {
     loop {
         let mut chunk = sender.read(scratch, &mut from).await?;
         if chunk.is_empty() {
-            return reader.delay_write_error(to.shutdown().await).await;
+            return reader.shutdown(&mut to).await;
         }
         while !chunk.is_empty() {
             let piece = meter.next_piece(&mut chunk, direction).await;
-            let written = pin!(to.write_all(&piece));
+            let written = pin!(reader.write_all(&mut to, &piece));
             let written = unless_sender_reset(written, || wait_socket_error(from.as_ref())).await;
             reader.delay_write_error(written.map_err(sender.wrap_error)?).await?;
         }

@@ -75,7 +75,7 @@ impl CallProtocol for InboundTcp<'_> {
             idle_max: attempt.permit.idle_timeout(),
             throttle: Some(Throttle { shared, call: attempt.flow.as_call() }),
         };
-        let endpoint = (endpoint, TcpRelayError::Endpoint as _);
+        let endpoint = (endpoint, None, TcpRelayError::Endpoint as _);
         let relayed = copy::relay_tunnel(&shared.scratch, endpoint, send, recv, &meter);
         Ok(relayed.await.map_err(|failure| match failure {
             TcpRelayError::Tunnel(

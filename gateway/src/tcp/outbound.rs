@@ -9,6 +9,7 @@ use super::copy::{self, RelayBytes, RelayMeter, TcpRelayError};
 use super::detection::{Detection, ServerStream};
 use super::server_name::TlsPreread;
 use super::{RelayResult, connect};
+use crate::access_log::EdgeRecord;
 use crate::call::outbound::{Outbound, PeerAttempt, PeerProtocol};
 use crate::call::select::TargetQuery;
 use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason};
@@ -17,6 +18,7 @@ use crate::limits;
 use crate::observe::{ByteCounts, FlowInfo};
 use crate::shared::WorkerState;
 use crate::socket::reset_on_drop;
+use crate::socket::tls::ClientTls;
 use crate::throttle::Throttle;
 use crate::tunnel::header::StreamMode;
 use crate::tunnel::pool::OpenedStream;
@@ -28,11 +30,15 @@ pub(crate) async fn serve(
     incoming: Downstream,
     detection: Option<&Detection>,
 ) -> Option<Downstream> {
-    let Downstream { mut stream, source, service, port } = incoming;
+    let Downstream { mut stream, source, service, port, edge } = incoming;
+    let tls = edge.as_ref().and_then(|edge| edge.tls.as_deref());
     let tables = shared.tables.current();
     let caller = tables.caller(source.ip());
     let mut flow = FlowInfo::outbound(caller, source.ip(), service.clone(), port, rand::random());
-    let hello = match choose::reads_server_name(&tables.snapshot, &service, port) {
+    if let Some(edge) = &edge {
+        flow.begin_at_edge(EdgeRecord { is_forwarded: true, ..EdgeRecord::of(edge) });
+    }
+    let hello = match tls.is_none() && choose::reads_server_name(&tables.snapshot, &service, port) {
         true => TlsPreread::read(&mut stream).await,
         false => TlsPreread::default(),
     };
@@ -50,7 +56,7 @@ pub(crate) async fn serve(
     };
     let bytes = &RelayBytes::default();
     let mut client =
-        OutboundTcp { shared, stream, hello: &hello, detection, endpoint: None, bytes };
+        OutboundTcp { shared, stream, tls, hello: &hello, detection, endpoint: None, bytes };
     let may_be_http = match outbound.run(&mut client).await {
         Ok(None) => true,
         Ok(Some(relayed)) => {
@@ -77,12 +83,14 @@ pub(crate) async fn serve(
     flow.bytes = ByteCounts { from_client: bytes.read.get(), to_client: bytes.written.get() };
     flow.end(shared);
     let stream = client.stream;
-    may_be_http.then_some(Downstream { stream, source, service, port })
+    may_be_http.then_some(Downstream { stream, source, service, port, edge })
 }
 
 struct OutboundTcp<'a> {
     shared: &'a WorkerState,
     stream: TcpStream,
+    /// Set if an edge terminates the client's TLS.
+    tls: Option<&'a ClientTls>,
     hello: &'a TlsPreread,
     detection: Option<&'a Detection>,
     /// Set once a local endpoint has accepted the connection.
@@ -121,7 +129,8 @@ impl CallProtocol for OutboundTcp<'_> {
         if let Err(error) = self.hello.replay_ssl_request(endpoint).await {
             return Ok(Some(Err(TcpRelayError::Endpoint(error))));
         }
-        Ok(Some(copy::relay_sockets(&shared.scratch, &mut self.stream, endpoint, &meter).await))
+        let client = (&mut self.stream, self.tls);
+        Ok(Some(copy::relay_sockets(&shared.scratch, client, endpoint, &meter).await))
     }
 
     /// Reads and discards only for an injected loss. The bytes of a delayed connection wait in the
@@ -153,7 +162,7 @@ impl PeerProtocol for OutboundTcp<'_> {
         let traffic = Some(&*counter);
         let meter = RelayMeter { bytes: self.bytes, traffic, idle_max: None, throttle: None };
         let scratch = &self.shared.scratch;
-        let client = (&mut self.stream, TcpRelayError::Client as _);
+        let client = (&mut self.stream, self.tls, TcpRelayError::Client as _);
         let relayed = copy::relay_tunnel(scratch, client, &mut send, &mut recv, &meter);
         Ok(Some(relayed.await))
     }

@@ -39,8 +39,7 @@ impl TlsPreread {
                 stream.write_all(&[POSTGRES_AGREED]).await?;
                 hello.is_postgres = true;
             }
-            let name = peek_until(stream, limits::SERVER_NAME_BYTES_MAX, parse_server_name).await?;
-            hello.server_name = name.flatten();
+            hello.server_name = peek_server_name(stream).await.flatten();
             io::Result::Ok(())
         };
         // The relay will hit the same error and report it.
@@ -73,6 +72,12 @@ impl TlsPreread {
         recv.unread(reply);
         Ok(())
     }
+}
+
+/// Waits for a ClientHello and returns its server name, if it has one. `None` if the connection
+/// ends first, or the ClientHello is too long.
+pub(crate) async fn peek_server_name(stream: &TcpStream) -> Option<Option<String>> {
+    peek_until(stream, limits::SERVER_NAME_BYTES_MAX, parse_server_name).await.ok().flatten()
 }
 
 fn check_postgres_reply(reply: u8) -> io::Result<()> {

@@ -42,6 +42,7 @@ fn the_otlp_access_log_uses_the_same_attribute_names_as_spans() {
         code: Some(Code::NoHealthyEndpoint),
         reason: Some("no_endpoint"),
         would_deny: None,
+        edge: None,
         attempts: 1,
         duration_us: 1_200,
         bytes_from_client: 0,

@@ -128,6 +128,12 @@ impl TunnelEndpoint {
         self.tls.iter().for_each(tls::TlsEndpoint::stop_accepting);
     }
 
+    /// Like [`Self::stop_accepting`], and the kernel refuses TCP connections too.
+    pub fn stop_listening(&self) {
+        self.stop_accepting();
+        self.tls.iter().for_each(tls::TlsEndpoint::shut_down_listener);
+    }
+
     /// Closes all connections and waits until the peers have been notified.
     pub async fn close(&self, reason: &str) {
         let by_quic = OptionFuture::from(self.quic.as_ref().map(|quic| quic.close(reason)));

@@ -21,6 +21,7 @@ use crate::access_log::AccessLog;
 use crate::config::CaptureMode;
 use crate::jwt::KeyStore;
 use crate::metrics::Metrics;
+use crate::shared::Tables;
 use crate::trace::Tracer;
 use crate::tunnel::TunnelOptions;
 use crate::tunnel::quic::{BindError, WorkerSocket};
@@ -37,6 +38,11 @@ pub(crate) enum WorkerCommand {
     /// Apply this local table, with the same acknowledgement.
     Table {
         table: Arc<LocalTable>,
+        done: oneshot::Sender<()>,
+    },
+    /// Replace all tables at once, with the same acknowledgement. An edge's depend on each other.
+    Tables {
+        tables: Tables,
         done: oneshot::Sender<()>,
     },
     /// The gateway has a new certificate.

@@ -37,6 +37,12 @@ impl Worker {
             return;
         };
         let worker = Rc::clone(self);
+        if let Some(view) = shared.tables.with(|tables| tables.edge.clone()) {
+            return shared.flows.spawn(async move {
+                let _guard = guard;
+                super::edge::serve(&worker.http, view, client).await;
+            });
+        }
         shared.flows.spawn(async move {
             let _guard = guard;
             let Self { shared, http, detector, .. } = &*worker;
@@ -115,6 +121,9 @@ pub(super) fn spawn_udp(
     let shared = Rc::clone(shared);
     let serve = dispatcher.run(move |client| {
         let state = Rc::clone(&shared);
+        if let Some(view) = shared.tables.with(|tables| tables.edge.clone()) {
+            return shared.flows.spawn(async move { udp::edge::serve(&state, view, client).await });
+        }
         shared.flows.spawn(async move {
             if capture == CaptureMode::Ports {
                 state.tables.wait_for_caller(client.source).await;

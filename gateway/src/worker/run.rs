@@ -61,6 +61,10 @@ impl Worker {
                 self.apply_tables(Tables { local: table, ..tables() });
                 let _ = done.send(());
             }
+            WorkerCommand::Tables { tables, done } => {
+                self.apply_tables(tables);
+                let _ = done.send(());
+            }
             WorkerCommand::RenewConnections => self.shared.pool.renew_connections(),
             WorkerCommand::RecheckTrust { rotated } => self.recheck_identities(&rotated),
             WorkerCommand::Explain { request, reply } => drop(reply.send(self.explain(&request))),
@@ -95,6 +99,9 @@ impl Worker {
             && before.snapshot.services == snapshot.services
             && std::sync::Arc::ptr_eq(&before.local, local)
         {
+            if tables.edge.is_some() {
+                self.reconcile_listeners();
+            }
             return;
         }
         let others = snapshot.clusters.values().filter(|entry| entry.name != local.cluster);
@@ -117,7 +124,8 @@ impl Worker {
         self.listeners.borrow_mut().reconcile(&self.shared, self.group.index);
         if self.is_first() {
             let mut findings = self.listeners.borrow().findings();
-            let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
+            let Tables { snapshot, local, edge, .. } = self.shared.tables.with(Tables::clone);
+            findings.extend(edge.iter().flat_map(|edge| edge.state.certificates.findings()));
             findings.extend(missing_load_finding(rate::services_without_usage(&snapshot, &local)));
             findings.extend(self.shared.tokens.keys.findings());
             self.shared.metrics.set_findings(findings);
@@ -175,6 +183,10 @@ impl Worker {
     }
 
     fn publish_summary(&self) {
+        // Peers do not call an edge, and could not read the names of its local Services.
+        if self.is_edge {
+            return;
+        }
         let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
         let now = std::time::Instant::now();
         let summaries = self.shared.health.state.borrow().local_summaries(&snapshot, &local, now);

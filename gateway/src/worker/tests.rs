@@ -14,6 +14,7 @@ use rialto_types::snapshot::{
     Access, AccessEntry, ClusterEntry, CompiledPolicy, CompiledRule, CompiledSource, FailoverEntry,
     RouteEntry, RouteRule, ServiceEntry, Snapshot, SnapshotEntry, UdpServicePort,
 };
+use rialto_wire::enroll::LocalComponent;
 use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -34,6 +35,7 @@ use crate::tunnel::{TransportMode, TunnelOptions, bind_worker_sockets};
 mod breaker;
 mod datagrams;
 mod detection;
+pub(crate) mod edge;
 mod edge_peer;
 mod http3;
 mod resets;
@@ -653,7 +655,7 @@ impl World {
     fn begin(&mut self) {
         let clusters: Vec<&'static str> = self.issuers.keys().copied().collect();
         for cluster in clusters {
-            let gateway = self.start_gateway(cluster);
+            let gateway = self.start_gateway(cluster, LocalComponent::new(GATEWAY, instance()));
             self.gateways.insert(cluster, gateway);
         }
         self.apply();
@@ -670,10 +672,9 @@ impl World {
         })
     }
 
-    fn start_gateway(&self, cluster: &'static str) -> Gateway {
-        let gateway: InstanceId = "g1".parse().expect("valid");
+    fn start_gateway(&self, cluster: &'static str, component: LocalComponent) -> Gateway {
         let issuer = &self.issuers[cluster];
-        let id = SpiffeId::component(issuer.domain(), GATEWAY, &gateway);
+        let id = component.spiffe_id(issuer.domain());
         let request = KeyRequest::new().expect("a key");
         let day = Duration::from_secs(86_400);
         let chain = issuer.sign(request.csr(), &id, [9; 16], day, identity::now());
@@ -699,7 +700,7 @@ impl World {
             let others = others.map(|other| commands[other].downgrade()).collect();
             let worker = Worker::new(WorkerOptions {
                 group: WorkerGroup { index: number, others },
-                gateway: gateway.clone(),
+                gateway: component.id.clone(),
                 identity: identity.clone(),
                 tunnel: TunnelOptions { transports: self.transports, ..TunnelOptions::new(any) }
                     .for_worker(socket),
@@ -726,7 +727,8 @@ impl World {
             let snapshot = Arc::new(self.snapshot());
             gateway.worker.shared.tokens.keys.add(&snapshot, &name(cluster));
             let runtime = gateway.worker.shared.tables.current().runtime.for_snapshot(&snapshot);
-            let tables = Tables { snapshot, local: Arc::new(self.table(cluster)), runtime };
+            let local = Arc::new(self.table(cluster));
+            let tables = Tables { snapshot, local, runtime, edge: None };
             gateway.workers.iter().for_each(|worker| worker.apply_tables(tables.clone()));
         }
     }
@@ -843,15 +845,7 @@ impl World {
 
     /// Connects as if the kernel had assigned the connection to `worker`.
     async fn connect_to(&self, worker: &Rc<Worker>, caller: Ipv4Addr) -> TcpStream {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
-        let address = listener.local_addr().expect("bound");
-        let socket = TcpSocket::new_v4().expect("a socket");
-        socket.bind((caller, 0).into()).expect("all of 127.0.0.0/8 is this machine");
-        let (client, accepted) = tokio::join!(socket.connect(address), listener.accept());
-        let (stream, source) = accepted.expect("accepts");
-        let outbound = Downstream { stream, source, service: service(), port: PORT };
-        worker.serve_client(outbound);
-        client.expect("connects")
+        connect_pair(worker, caller, service()).await
     }
 
     /// Returns the response that each of many callers gets. Each caller connects more than once and
@@ -873,6 +867,23 @@ impl World {
     async fn ask(&self, cluster: &str) -> std::io::Result<Vec<u8>> {
         read_all(&mut self.connect(cluster).await).await
     }
+}
+
+/// Hands `worker` a connection as if its listener for `service` had accepted it.
+async fn connect_pair(worker: &Rc<Worker>, caller: Ipv4Addr, service: ServiceName) -> TcpStream {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
+    let address = listener.local_addr().expect("bound");
+    let socket = TcpSocket::new_v4().expect("a socket");
+    socket.bind((caller, 0).into()).expect("all of 127.0.0.0/8 is this machine");
+    let (client, accepted) = tokio::join!(socket.connect(address), listener.accept());
+    let (stream, source) = accepted.expect("accepts");
+    let outbound = Downstream { stream, source, service, port: PORT, edge: None };
+    worker.serve_client(outbound);
+    client.expect("connects")
+}
+
+fn instance() -> InstanceId {
+    "g1".parse().expect("valid")
 }
 
 fn name(cluster: &str) -> ClusterName {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rialto_types::error::Chain;
+use rialto_types::id::Timestamp;
 use rustls::ServerConfig;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -11,7 +12,7 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use serde::{Deserialize, Serialize};
 
-use super::{ClientAuth, Identity, crypto};
+use super::{ClientAuth, Identity, crypto, x509};
 
 /// PEM files with a certificate chain and its key. They are read for each client, so a renewal
 /// needs no restart.
@@ -48,6 +49,11 @@ impl CertificateFiles {
             source,
         })
     }
+}
+
+/// When a certificate of any issuer expires; `None` if it cannot be decoded.
+pub fn expiry(certificate: &CertificateDer<'_>) -> Option<Timestamp> {
+    x509::decode(certificate, drop).ok().map(|decoded| x509::validity(&decoded).1)
 }
 
 impl Identity {

@@ -29,7 +29,7 @@ const SYSTEM_FILES: [&str; 20] = [
 ];
 
 /// Configuration files refer to files with secrets, but contain none themselves.
-const CONFIG_FILES: [&str; 6] = ["bridge", "agent", "gateway", "dns", "node", "fleet"];
+const CONFIG_FILES: [&str; 7] = ["bridge", "agent", "gateway", "edge", "dns", "node", "fleet"];
 
 pub(super) fn collect(bundle: &mut Bundle) {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);

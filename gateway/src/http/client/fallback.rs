@@ -87,7 +87,9 @@ impl RoutedRequest<'_> {
     ) -> Result<Response, RequestAbort> {
         flow.set_fallback(service.clone());
         let downstream = ClientInfo { service, ..self.downstream };
-        let (routed, head) = RoutedRequest::new(self.http, self.tables, downstream, self.head())?;
+        let (mut routed, head) =
+            RoutedRequest::new(self.http, self.tables, downstream, self.head())?;
+        routed.edge_rule = self.edge_rule;
         io.request.replace_head(head);
         propagation::inject(flow, io.request);
         routed.send(flow, options, io).await

@@ -7,7 +7,7 @@ use rialto_types::route::HeaderField;
 use super::{ClientInfo, default_host};
 use crate::http::head::RequestHead;
 use crate::http::hop::{ClientConnection, RequestChanges};
-use crate::http::local_response::format_headers;
+use crate::http::local_response::{format_headers, reason_phrase};
 use crate::shared::Tables;
 
 /// Collects the headers only if needed: just routes and load balancing read them, and most services
@@ -44,10 +44,12 @@ pub(super) fn request_changes<'a>(
         path: changes.rewritten_path(head.path()),
         host: changes.rewritten_host(),
         headers: changes.request_headers(),
+        forwarded: &[],
     }
 }
 
-/// A response that a route generates: a redirect or a CORS preflight response.
+/// A response that a route generates: a redirect or a CORS preflight response. An edge's health
+/// path has one too.
 pub(super) struct RouteResponse {
     pub(super) status: u16,
     pub(super) headers: Vec<HeaderField>,
@@ -67,19 +69,24 @@ pub(super) fn route_response(
     let host = head.host().map(String::from_utf8_lossy);
     let host = host.unwrap_or_else(|| default_host(head, service).into());
     let (status, location) = changes.redirect(&host, port, &http)?;
-    let mut headers = changes.local_reply_headers(&http);
-    if !headers.iter().any(|field| field.name.eq_ignore_ascii_case("location")) {
-        headers.insert(0, HeaderField { name: "location".into(), value: location });
-    }
-    Some(RouteResponse { status, headers })
+    Some(RouteResponse::redirect(status, location, changes.local_reply_headers(&http)))
 }
 
 impl RouteResponse {
+    /// A `Location` among the rule's `headers` wins.
+    pub(super) fn redirect(status: u16, location: String, mut headers: Vec<HeaderField>) -> Self {
+        if !headers.iter().any(|field| field.name.eq_ignore_ascii_case("location")) {
+            headers.insert(0, HeaderField { name: "location".into(), value: location });
+        }
+        Self { status, headers }
+    }
+
     pub(super) fn encode(&self, connection: ClientConnection) -> Bytes {
         // RFC 9110, section 8.6: 204 has no length.
         let (phrase, length) = match self.status {
             204 => ("No Content", ""),
-            _ => ("Redirect", "content-length: 0\r\n"),
+            300..=399 => ("Redirect", "content-length: 0\r\n"),
+            status => (reason_phrase(status), "content-length: 0\r\n"),
         };
         let closing = connection.header();
         let headers = format_headers(&self.headers);

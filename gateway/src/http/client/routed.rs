@@ -2,6 +2,7 @@
 //! Both the original service and its fallback use this path.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use rialto_core::choose::{self, RouteFilters};
@@ -33,6 +34,8 @@ pub(super) struct RoutedRequest<'a> {
     changes: Option<RouteFilters<'a>>,
     /// The head after filters, parsed again so that policies evaluate what the service gets.
     filtered: Option<RequestHead>,
+    /// The rule of the Gateway that sent the request here, and its timeout.
+    pub(super) edge_rule: Option<(RouteFilters<'a>, Option<Duration>)>,
 }
 
 impl<'a> RoutedRequest<'a> {
@@ -61,12 +64,27 @@ impl<'a> RoutedRequest<'a> {
             .map(|_| RequestHead::parse(bytes.clone()))
             .transpose()
             .map_err(|it| RequestAbort::Local(LocalResponse::from_error(it)))?;
-        Ok((Self { http, tables, downstream, original, headers, changes, filtered }, bytes))
+        let edge_rule = None;
+        let routed =
+            Self { http, tables, downstream, original, headers, changes, filtered, edge_rule };
+        Ok((routed, bytes))
     }
 
     /// The request head after filters.
     pub(super) fn head(&self) -> &RequestHead {
         self.filtered.as_ref().unwrap_or(self.original)
+    }
+
+    /// The edge's rule and then the service's. The first retry policy applies, and the shortest
+    /// timeouts.
+    fn rules(&self) -> impl Iterator<Item = RouteFilters<'a>> + use<'a> {
+        self.edge_rule.map(|(filters, _)| filters).into_iter().chain(self.changes)
+    }
+
+    /// The timeout in addition to that of the service's route.
+    fn timeout(&self) -> Option<Duration> {
+        let of_edge = self.edge_rule.and_then(|(_, timeout)| timeout);
+        self.head().grpc_timeout().into_iter().chain(of_edge).min()
     }
 
     /// Sends the request through the outbound loop, and to the fallback if the service is
@@ -89,7 +107,7 @@ impl<'a> RoutedRequest<'a> {
         let options = RequestOptions { changes: filters.as_deref().or(options.changes), ..options };
         let budget = http.retry_budget.for_service(tables.view(), downstream.service);
         budget.deposit();
-        let route = changes.and_then(|it| it.retry());
+        let route = self.rules().find_map(|it| it.retry());
         let kind = RetryKind::Request { is_idempotent: head.is_idempotent(), route, budget };
         let query = TargetQuery {
             service: downstream.service,
@@ -106,10 +124,10 @@ impl<'a> RoutedRequest<'a> {
             query,
             request: Some(view),
             routed_by: Some(tables),
-            timeout: head.grpc_timeout(),
+            timeout: self.timeout(),
             retries: Retries::new(kind, draw),
         };
-        let per_try_timeout = changes.and_then(|it| it.attempt_timeout());
+        let per_try_timeout = self.rules().filter_map(|it| it.attempt_timeout()).min();
         let mut sending = OutboundRequest {
             http,
             downstream,

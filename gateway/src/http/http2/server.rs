@@ -24,6 +24,7 @@ use super::message::{RecvBody, SendBody, invalid_data};
 use super::socket::Http2Socket;
 use super::window::StreamWindow;
 use super::{convert, io_error, keep_alive, settings};
+use crate::edge::EdgeClient;
 use crate::grpc;
 use crate::http::HttpContext;
 use crate::http::alarm::LazyAlarm;
@@ -41,13 +42,14 @@ use crate::shared::FlowGuard;
 
 /// Serves a connection until it closes. `prefix` holds the bytes that were already read from it.
 pub(crate) async fn serve(http: &Rc<HttpContext>, incoming: Downstream, prefix: Bytes) {
-    let Downstream { stream, source, service, port } = incoming;
+    let Downstream { stream, source, service, port, edge } = incoming;
     let protocol =
         http.shared.tables.with(|tables| choose::port_protocol(&tables.snapshot, &service, port));
     let is_translated = protocol == Some(AppProtocol::Http);
-    let caller =
-        Http2Client { address: source.ip(), service, port, is_translated, active: Cell::new(0) };
-    let socket = Http2Socket::for_client(stream, prefix);
+    let tls = edge.as_ref().and_then(|edge| edge.tls.clone());
+    let socket = Http2Socket::for_client(stream, tls, prefix);
+    let address = source.ip();
+    let caller = Http2Client { address, service, port, edge, is_translated, active: Cell::new(0) };
     let window =
         StreamWindow::new(http.http2.stream_window_bytes, http.shared.metrics.memory.usage());
     let settings = settings::for_client(&http.http2, window.bytes());
@@ -103,7 +105,7 @@ async fn accept_streams(
                 }
                 // With a gateway of an earlier release, the client's next connection is forwarded
                 // unparsed.
-                if !shared.pool.all_support(upstream.min_format()) {
+                if caller.edge.is_none() && !shared.pool.all_support(upstream.min_format()) {
                     connection.graceful_shutdown();
                 }
             }
@@ -196,6 +198,7 @@ struct Http2Client {
     address: IpAddr,
     service: ServiceName,
     port: u16,
+    edge: Option<Rc<EdgeClient>>,
     /// The port declares that its endpoints speak HTTP/1.1.
     is_translated: bool,
     /// Requests in flight.
@@ -288,21 +291,22 @@ async fn serve_request(
     };
     let Http2Client { address, ref service, port, .. } = *caller;
     let downstream = ClientInfo { address, service, port, is_http2: !caller.is_translated };
-    let mut client = ClientHandler::new(http, downstream, RequestSource(body), sink);
+    let edge = caller.edge.as_deref();
+    let mut client = ClientHandler::new(http, downstream, edge, RequestSource(body), sink);
     let head = match &parsed {
         Ok(head) => head,
         Err(error) => {
-            client.reject_head(&LocalResponse::from_error(*error)).await;
+            client.reject_head(LocalResponse::from_error(*error)).await;
             return;
         }
     };
     if let Err(error) = client.limits.headers.check_http2(head.size(), head.headers().count()) {
-        let reply = LocalResponse::from_error(error);
+        let reply = LocalResponse::from_error(error).for_caller(&client.caller);
         // Encode it here, where the request is known, so that a gRPC client gets the text in its
         // status. The sink ignores the second response.
         let mut out = Chunks::from(reply.encode(ClientConnection::KeepAlive, Some(head)));
         let _ = client.sink.write(&mut out).await;
-        client.reject_head(&reply).await;
+        client.reject_head(reply).await;
         return;
     }
     let ending = client.serve_request(head, alarm).await;

@@ -18,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 use crate::limits;
+use crate::socket::tls::{ClientTls, PlainReader};
 use crate::socket::{TcpStats, poll_send_slices};
 
 mod empty_frames;
@@ -31,6 +32,8 @@ pub(super) struct Http2Socket(Rc<RefCell<Http2SocketState>>);
 #[derive(Debug)]
 struct Http2SocketState {
     stream: TcpStream,
+    /// Set if an edge terminates the client's TLS.
+    tls: Option<Rc<ClientTls>>,
     /// Read before the connection was known to be HTTP/2.
     prefix: Bytes,
     /// The remaining read budget of this turn.
@@ -45,8 +48,10 @@ struct Http2SocketState {
 
 impl Http2Socket {
     /// `prefix` holds the bytes already read, from the start of the preface.
-    pub(super) fn for_client(stream: TcpStream, prefix: Bytes) -> Self {
-        Self::new(stream, prefix, EmptyFrames::for_client())
+    pub(super) fn for_client(stream: TcpStream, tls: Option<Rc<ClientTls>>, prefix: Bytes) -> Self {
+        let socket = Self::new(stream, prefix, EmptyFrames::for_client());
+        socket.0.borrow_mut().tls = tls;
+        socket
     }
 
     pub(super) fn for_endpoint(stream: TcpStream) -> Self {
@@ -56,6 +61,7 @@ impl Http2Socket {
     fn new(stream: TcpStream, prefix: Bytes, empty_frames: EmptyFrames) -> Self {
         Self(Rc::new(RefCell::new(Http2SocketState {
             stream,
+            tls: None,
             prefix,
             read_bytes_left: 0,
             empty_frames,
@@ -104,7 +110,10 @@ impl Http2SocketState {
         while !self.unsent.is_empty() {
             ready!(self.poll_send(context, &[]))?;
         }
-        Poll::Ready(Ok(()))
+        match &self.tls {
+            Some(tls) if self.failure.is_none() => tls.poll_flush(&self.stream, context),
+            Some(_) | None => Poll::Ready(Ok(())),
+        }
     }
 
     /// Writes the buffered bytes and then `more` in one system call. Returns how many bytes of
@@ -116,7 +125,10 @@ impl Http2SocketState {
     ) -> Poll<io::Result<usize>> {
         let more = |index: usize| more.get(index).copied().unwrap_or(IoSlice::new(&[]));
         let slices = [IoSlice::new(&self.unsent), more(0), more(1)];
-        let polled = poll_send_slices(&self.stream, context, &slices);
+        let polled = match &self.tls {
+            None => poll_send_slices(&self.stream, context, &slices),
+            Some(tls) => tls.poll_encrypt(&self.stream, context, &slices),
+        };
         let was_blocked = std::mem::replace(&mut self.is_blocked, polled.is_pending());
         let count = ready!(polled)?;
         if count == 0 {
@@ -142,7 +154,8 @@ impl AsyncRead for Http2Socket {
         }
         let start = buffer.filled().len();
         if state.prefix.is_empty() {
-            let polled = Pin::new(&mut state.stream).poll_read(context, buffer);
+            let mut reader = PlainReader { socket: &mut state.stream, tls: state.tls.as_deref() };
+            let polled = Pin::new(&mut reader).poll_read(context, buffer);
             if let (Poll::Pending, Some(failure)) = (&polled, state.failure) {
                 return Poll::Ready(Err(failure.into()));
             }
@@ -199,6 +212,9 @@ impl AsyncWrite for Http2Socket {
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let state = &mut *self.0.borrow_mut();
         ready!(state.poll_send_unsent(context))?;
+        if let Some(tls) = &state.tls {
+            ready!(tls.poll_close(&state.stream, context))?;
+        }
         Pin::new(&mut state.stream).poll_shutdown(context)
     }
 }

@@ -21,13 +21,13 @@ use crate::jwt::{JwksConfig, KeyStore, RequestToken, TokenVerifier};
 
 const ISSUER: &str = "https://id.example";
 
-struct SigningKey {
+pub(super) struct SigningKey {
     id: &'static str,
     pair: Ed25519KeyPair,
 }
 
 impl SigningKey {
-    fn new(id: &'static str) -> Self {
+    pub(super) fn new(id: &'static str) -> Self {
         let pair = Ed25519KeyPair::from_seed_unchecked(&rand::random::<[u8; 32]>());
         Self { id, pair: pair.expect("a key") }
     }
@@ -37,11 +37,11 @@ impl SigningKey {
         json!({ "kty": "OKP", "crv": "Ed25519", "kid": self.id, "x": x })
     }
 
-    fn key_set(&self) -> String {
+    pub(super) fn key_set(&self) -> String {
         json!({ "keys": [self.public()] }).to_string()
     }
 
-    fn token(&self) -> String {
+    pub(super) fn token(&self) -> String {
         self.sign(&json!({ "alg": "EdDSA", "kid": self.id }), &claims("sub", json!("ann")))
     }
 
@@ -64,14 +64,14 @@ fn claims(name: &str, value: Value) -> Value {
     claims
 }
 
-fn provider(field: &str, value: &str) -> Value {
+pub(super) fn provider(field: &str, value: &str) -> Value {
     let mut provider = json!({ "issuer": ISSUER, "audiences": ["reviews"] });
     provider[field] = value.into();
     provider
 }
 
 /// Allows tokens with the scope `read`.
-fn policy(service: &str, provider: &Value) -> SnapshotEntry {
+pub(super) fn policy(service: &str, provider: &Value) -> SnapshotEntry {
     let rule = json!({ "from": [], "to": [], "claims": [{ "name": "scope", "values": ["read"] }] });
     let policy = json!({ "name": "users", "action": "ALLOW", "rules": [rule], "jwt": provider });
     let entry = json!({ "service": service, "policies": [policy] });

@@ -45,7 +45,12 @@ impl World {
                 local.services.insert(shadow(), vec![endpoint].into());
             }
             let runtime = tables.runtime.for_snapshot(&snapshot);
-            let tables = Tables { snapshot: Arc::new(snapshot), local: Arc::new(local), runtime };
+            let tables = Tables {
+                snapshot: Arc::new(snapshot),
+                local: Arc::new(local),
+                runtime,
+                edge: None,
+            };
             gateway.worker.shared.replace_tables(tables);
         }
     }

@@ -10,22 +10,25 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::io::Interest;
+use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
-use tokio::net::tcp::ReadHalf;
+use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::TcpRelayError;
 use crate::limits;
 use crate::scratch::ScratchBuffer;
+use crate::socket::tls::{ClientTls, PlainReader};
 use crate::tunnel::{RecvStream, StreamError};
 
 /// Wraps a socket's error as [`TcpRelayError::Client`] or [`TcpRelayError::Endpoint`].
 pub(super) type WrapError = fn(io::Error) -> TcpRelayError;
 
 /// The state of one socket that both directions of a relay share.
-pub(super) struct RelaySocket {
+pub(super) struct RelaySocket<'a> {
     pub(super) wrap_error: WrapError,
+    /// Set if an edge terminates the socket's TLS.
+    pub(super) tls: Option<&'a ClientTls>,
     /// How long its data may take to reach the other end.
     delivery_time: Duration,
     last_read: Cell<Option<Instant>>,
@@ -33,12 +36,22 @@ pub(super) struct RelaySocket {
     is_reset: Cell<bool>,
 }
 
-impl RelaySocket {
+impl<'a> RelaySocket<'a> {
     /// `round_trip` is the round-trip time to the other end of the relay.
-    pub(super) fn new(wrap_error: WrapError, round_trip: Duration) -> Self {
+    pub(super) fn new(
+        wrap_error: WrapError,
+        tls: Option<&'a ClientTls>,
+        round_trip: Duration,
+    ) -> Self {
         let delivery_time =
             limits::RELAY_RESET_DELAY + limits::RELAY_RESET_ROUND_TRIPS * round_trip;
-        Self { wrap_error, delivery_time, last_read: Cell::new(None), is_reset: Cell::new(false) }
+        Self {
+            wrap_error,
+            tls,
+            delivery_time,
+            last_read: Cell::new(None),
+            is_reset: Cell::new(false),
+        }
     }
 
     /// Reads the next chunk, which is empty after a FIN. An error is delayed until earlier data has
@@ -48,7 +61,8 @@ impl RelaySocket {
         scratch: &ScratchBuffer,
         socket: &mut ReadHalf<'_>,
     ) -> Result<Bytes, TcpRelayError> {
-        let error = match scratch.read(socket, limits::RELAY_READ_BYTES_MAX).await {
+        let mut reader = PlainReader { socket, tls: self.tls };
+        let error = match scratch.read(&mut reader, limits::RELAY_READ_BYTES_MAX).await {
             Ok(chunk) if chunk.is_empty() && self.is_reset.get() => {
                 io::ErrorKind::ConnectionReset.into()
             }
@@ -60,6 +74,25 @@ impl RelaySocket {
         };
         self.wait_for_delivery().await;
         Err((self.wrap_error)(error))
+    }
+
+    pub(super) async fn write_all(
+        &self,
+        socket: &mut WriteHalf<'_>,
+        mut bytes: &[u8],
+    ) -> io::Result<()> {
+        match self.tls {
+            None => socket.write_all(bytes).await,
+            Some(tls) => tls.send_all(socket.as_ref(), &mut bytes).await,
+        }
+    }
+
+    /// Forwards the other side's half-close.
+    pub(super) async fn shutdown(&self, socket: &mut WriteHalf<'_>) -> Result<(), TcpRelayError> {
+        if let Some(tls) = self.tls {
+            self.delay_write_error(tls.close(socket.as_ref()).await).await?;
+        }
+        self.delay_write_error(socket.shutdown().await).await
     }
 
     /// Delays a write error until the other direction has had time to forward what the socket

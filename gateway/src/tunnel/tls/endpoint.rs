@@ -1,7 +1,7 @@
 //! The TCP transport's endpoint: its listener, TLS configuration, dialling and accepting.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Shutdown, SocketAddr};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -103,6 +103,13 @@ impl TlsEndpoint {
     /// Stops accepting connections. Existing ones are unaffected.
     pub fn stop_accepting(&self) {
         self.is_accepting.send_replace(false);
+    }
+
+    /// Makes the kernel refuse connections. Call `stop_accepting` first.
+    pub fn shut_down_listener(&self) {
+        if let Err(error) = SockRef::from(&self.listener).shutdown(Shutdown::Read) {
+            tracing::debug!(%error, "the tunnel's TCP listener stays open, but accepts nothing");
+        }
     }
 
     /// Closes all connections and waits until the peers have been notified.

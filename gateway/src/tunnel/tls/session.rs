@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use tokio::net::TcpStream;
 
 use super::record::{RecordBuilder, SLICES};
-use crate::socket::poll_send_slices;
+use crate::socket::tls::{PollWriter, handshake};
 
 /// Bytes that TLS 1.3 adds to a record: header, content type and tag.
 const OVERHEAD_BYTES: usize = 22;
@@ -33,27 +33,7 @@ impl TlsSession {
     /// Runs the handshake, as client or server. On a TLS error, it sends the alert before
     /// returning.
     pub(super) async fn handshake(&mut self, socket: &TcpStream) -> io::Result<()> {
-        while self.tls.is_handshaking() || self.tls.wants_write() {
-            let done = if self.tls.wants_write() {
-                socket.writable().await?;
-                self.tls.write_tls(&mut TryIo(socket))
-            } else {
-                socket.readable().await?;
-                self.tls.read_tls(&mut TryIo(socket))
-            };
-            match done {
-                Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
-                Ok(_) => {}
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
-                Err(error) => return Err(error),
-            }
-            if let Err(error) = self.tls.process_new_packets() {
-                // Best effort: the peer may be gone.
-                let _ = self.tls.write_tls(&mut TryIo(socket));
-                return Err(io::Error::new(io::ErrorKind::InvalidData, error));
-            }
-        }
-        Ok(())
+        handshake(&mut self.tls, socket).await
     }
 
     /// Decrypts `bytes` and passes the plaintext to `handle`.
@@ -134,52 +114,6 @@ impl TlsSession {
         }
         self.unsent = 0;
         Poll::Ready(Ok(()))
-    }
-}
-
-/// Adapts the socket to `Read` and `Write`; returns `WouldBlock` without registering a waker.
-struct TryIo<'a>(&'a TcpStream);
-
-impl io::Read for TryIo<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0.try_read(buffer)
-    }
-}
-
-impl io::Write for TryIo<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.try_write(bytes)
-    }
-
-    fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        self.0.try_write_vectored(slices)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-/// Adapts the socket to `Write`, and registers the task's waker if a write would block.
-struct PollWriter<'a, 'b, 'c> {
-    socket: &'a mut TcpStream,
-    context: &'b mut Context<'c>,
-}
-
-impl io::Write for PollWriter<'_, '_, '_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.write_vectored(&[IoSlice::new(bytes)])
-    }
-
-    fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-        match poll_send_slices(self.socket, self.context, slices) {
-            Poll::Ready(result) => result,
-            Poll::Pending => Err(io::ErrorKind::WouldBlock.into()),
-        }
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
     }
 }
 

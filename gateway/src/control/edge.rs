@@ -1,0 +1,149 @@
+//! The control side of an edge: joins the snapshot, the local table and the edge table into the
+//! tables that its workers serve, and reloads certificates.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use rialto_core::edge;
+use rialto_types::edge::EdgeTable;
+use rialto_types::id::ClusterName;
+use rialto_types::local::LocalTable;
+use rialto_types::snapshot::Snapshot;
+use serde_json::{Value, json};
+use tokio::sync::{Mutex, watch};
+use tokio::task::spawn_blocking;
+
+use super::GatewayControl;
+use crate::config::EdgeConfig;
+use crate::edge::{EdgeState, EdgeView};
+use crate::limits;
+use crate::shared::Tables;
+use crate::workers::Stopping;
+
+pub(super) struct EdgeControl {
+    pub(super) state: Arc<EdgeState>,
+    /// The newest edge table, for the admin endpoints.
+    pub(super) table: watch::Sender<Option<Arc<EdgeTable>>>,
+    /// Held until the workers have the result, because two subscriptions deliver updates and the
+    /// workers must get them in order.
+    documents: Mutex<EdgeDocuments>,
+}
+
+/// The newest documents, and what is derived from them. A view is `None` while it is outdated.
+#[derive(Default)]
+struct EdgeDocuments {
+    snapshot: Option<Arc<Snapshot>>,
+    local: Option<Arc<LocalTable>>,
+    routes: Option<Arc<EdgeView>>,
+    snapshot_view: Option<Arc<Snapshot>>,
+    local_view: Option<Arc<LocalTable>>,
+}
+
+pub(super) enum EdgeUpdate {
+    Snapshot(Arc<Snapshot>),
+    Local(Arc<LocalTable>),
+    Routes(Arc<EdgeTable>),
+}
+
+impl EdgeControl {
+    pub(super) fn new(config: &EdgeConfig, cluster: &ClusterName) -> anyhow::Result<Self> {
+        let state = EdgeState::new(config, cluster).context("cannot set up TLS for listeners")?;
+        let (table, documents) = Default::default();
+        Ok(Self { state: Arc::new(state), table, documents })
+    }
+
+    /// Returns once all new flows use the update. The workers get nothing, and so open no listener,
+    /// until all three documents are there: without a snapshot, access policies are unknown.
+    pub(super) async fn update(
+        &self,
+        update: EdgeUpdate,
+        control: &GatewayControl,
+    ) -> Result<(), Stopping> {
+        let mut documents = self.documents.lock().await;
+        self.store(update, &mut documents).await?;
+        self.serve(&mut documents, control).await?;
+        self.table.send_replace(documents.routes.as_ref().map(|it| Arc::clone(it.router.table())));
+        Ok(())
+    }
+
+    async fn serve(
+        &self,
+        documents: &mut EdgeDocuments,
+        control: &GatewayControl,
+    ) -> Result<(), Stopping> {
+        let (Some(snapshot), Some(local), Some(routes)) =
+            (&documents.snapshot, &documents.local, &documents.routes)
+        else {
+            return Ok(());
+        };
+        let table = routes.router.table();
+        let snapshot = documents.snapshot_view.get_or_insert_with(|| {
+            let view = Arc::new(edge::snapshot_view(snapshot, table, &control.cluster));
+            control.prepare_snapshot(&view);
+            view
+        });
+        let local =
+            documents.local_view.get_or_insert_with(|| Arc::new(edge::local_view(local, table)));
+        let tables = Tables {
+            snapshot: Arc::clone(snapshot),
+            local: Arc::clone(local),
+            runtime: control.runtime.borrow().clone(),
+            edge: Some(Arc::clone(routes)),
+        };
+        control.workers.apply_tables(&tables).await?;
+        control.keys.retain(&tables.snapshot);
+        self.state.certificates.retain(table);
+        Ok(())
+    }
+
+    /// For the debug endpoint and support bundles. Rules are only counted, because their filters
+    /// may set secret headers. Listeners have the paths of keys, never their content.
+    pub(super) fn to_json(&self) -> Value {
+        let Some(table) = self.table.borrow().clone() else { return Value::Null };
+        json!({
+            "gateway": table.gateway.to_string(),
+            "settings": table.settings,
+            "listeners": table.listeners,
+            "rules": table.rules.len(),
+            "certificates": self.state.certificates.findings(),
+        })
+    }
+
+    async fn store(&self, update: EdgeUpdate, into: &mut EdgeDocuments) -> Result<(), Stopping> {
+        match update {
+            EdgeUpdate::Snapshot(snapshot) => {
+                into.snapshot = Some(snapshot);
+                into.snapshot_view = None;
+            }
+            EdgeUpdate::Local(local) => {
+                into.local = Some(local);
+                into.local_view = None;
+            }
+            EdgeUpdate::Routes(table) => {
+                let state = Arc::clone(&self.state);
+                let routes = spawn_blocking(move || EdgeView::new(table, state)).await;
+                let routes = routes.map_err(|_| Stopping)?;
+                let table = routes.router.table();
+                let before = into.routes.as_ref().map(|before| before.router.table());
+                // A new snapshot makes every open call check its permit again.
+                if before.is_none_or(|before| before.services != table.services) {
+                    into.snapshot_view = None;
+                    into.local_view = None;
+                }
+                into.routes = Some(Arc::new(routes));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Never returns.
+pub(super) async fn reload_certificates(state: Arc<EdgeState>) {
+    loop {
+        tokio::time::sleep(limits::EDGE_CERTIFICATE_RELOAD_INTERVAL).await;
+        let state = Arc::clone(&state);
+        if let Err(error) = spawn_blocking(move || state.certificates.reload()).await {
+            tracing::error!(%error, "cannot reload the certificates");
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! The state of an edge gateway, which serves one Gateway's listeners to clients outside the
+//! federation. `core::edge` makes the decisions.
+//!
+//! ```text
+//!   control/edge ─> EdgeView, in the workers' tables
+//!                      │
+//!   ingress ─> worker/edge: PROXY header, limits, TLS ─┬─> http/client/edge ─> call::outbound
+//!                                                      └─> tcp, udp ─────────> call::outbound
+//! ```
+
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::registry::Registry;
+use rialto_core::choose::CallError;
+use rialto_core::edge::{ClientLimiter, EdgeConnection, EdgeRouter};
+use rialto_types::cluster::trust_domain;
+use rialto_types::edge::{EdgeSettings, EdgeTable, ListenerProtocol};
+use rialto_types::error::Code;
+use rialto_types::id::{ClusterName, GatewayName, ServiceName, SpiffeId};
+use rialto_types::service::Transport;
+
+use crate::config::EdgeConfig;
+use crate::socket::tls::ClientTls;
+
+mod certificates;
+
+use certificates::CertificateStore;
+
+/// What the workers of an edge share. It outlives every table.
+#[derive(Debug)]
+pub(crate) struct EdgeState {
+    /// The Gateway's name. It stands in for the service until a route has selected one.
+    pub(crate) name: ServiceName,
+    /// The caller of every call.
+    pub(crate) caller: SpiffeId,
+    pub(crate) addresses: Vec<IpAddr>,
+    pub(crate) handshake_time_max: Duration,
+    pub(crate) certificates: CertificateStore,
+    limiter: Mutex<ClientLimiter>,
+    is_stopping: AtomicBool,
+    connections: Family<ListenerLabels, Counter>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct ListenerLabels {
+    port: u16,
+    protocol: &'static str,
+}
+
+/// One version of the Gateway's listeners and routes.
+#[derive(Debug)]
+pub(crate) struct EdgeView {
+    pub(crate) router: EdgeRouter,
+    pub(crate) state: Arc<EdgeState>,
+}
+
+/// A client's connection after its handshakes.
+#[derive(Debug)]
+pub(crate) struct EdgeClient {
+    /// The socket's peer, or the source in its PROXY header.
+    pub(crate) peer: IpAddr,
+    /// The listener's port.
+    pub(crate) port: u16,
+    pub(crate) server_name: Option<String>,
+    /// Set if the edge terminates TLS.
+    pub(crate) tls: Option<Rc<ClientTls>>,
+}
+
+/// Counts a connection or UDP flow towards its address's limit until it is dropped.
+#[derive(Debug)]
+pub(crate) struct ClientSlot {
+    state: Arc<EdgeState>,
+    address: IpAddr,
+}
+
+impl EdgeState {
+    pub(crate) fn new(config: &EdgeConfig, cluster: &ClusterName) -> Result<Self, rustls::Error> {
+        let GatewayName { namespace, name } = config.gateway.clone();
+        Ok(Self {
+            name: ServiceName::new(namespace, name),
+            caller: SpiffeId::edge_caller(&trust_domain(cluster), &config.gateway),
+            addresses: config.addresses.clone(),
+            handshake_time_max: config.handshake_time_max,
+            certificates: CertificateStore::new()?,
+            limiter: Mutex::default(),
+            is_stopping: AtomicBool::new(false),
+            connections: Family::default(),
+        })
+    }
+
+    pub(crate) fn register(&self, registry: &mut Registry) {
+        let registry = registry.sub_registry_with_prefix("rialto_gateway_edge");
+        let help = "client connections that completed their handshakes, and UDP flows";
+        registry.register("connections", help, self.connections.clone());
+        self.certificates.register(registry);
+    }
+
+    pub(crate) fn count_connection(&self, port: u16, protocol: ListenerProtocol) {
+        let protocol = match protocol {
+            ListenerProtocol::Http => "http",
+            ListenerProtocol::Https => "https",
+            ListenerProtocol::TlsPassthrough | ListenerProtocol::TlsTerminate => "tls",
+            ListenerProtocol::Tcp => "tcp",
+            ListenerProtocol::Udp => "udp",
+        };
+        self.connections.get_or_create(&ListenerLabels { port, protocol }).inc();
+    }
+
+    /// Makes the health path fail from now on.
+    pub(crate) fn begin_stopping(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Ordering::Relaxed)
+    }
+}
+
+impl EdgeView {
+    /// Blocks while it reads the certificates that are new in `table`.
+    pub(crate) fn new(table: Arc<EdgeTable>, state: Arc<EdgeState>) -> Self {
+        state.certificates.add(&table);
+        Self { router: EdgeRouter::new(table), state }
+    }
+
+    pub(crate) fn settings(&self) -> &EdgeSettings {
+        &self.router.table().settings
+    }
+
+    /// `None` if the address has reached its limit.
+    pub(crate) fn admit_connection(&self, address: IpAddr) -> Option<ClientSlot> {
+        self.state.limiter.lock().open(self.settings(), address).ok()?;
+        Some(ClientSlot { state: Arc::clone(&self.state), address })
+    }
+
+    /// The error is the time until the client may send a request.
+    pub(crate) fn admit_request(&self, address: IpAddr) -> Result<(), Duration> {
+        // Without a limit, workers do not contend for the lock.
+        if self.settings().requests_per_second_per_address.is_none() {
+            return Ok(());
+        }
+        self.state.limiter.lock().admit_request(self.settings(), address, Instant::now())
+    }
+}
+
+impl EdgeClient {
+    pub(crate) fn connection(&self) -> EdgeConnection<'_> {
+        let server_name = self.server_name.as_deref();
+        EdgeConnection { transport: Transport::Tcp, port: self.port, server_name }
+    }
+}
+
+impl Drop for ClientSlot {
+    fn drop(&mut self) {
+        self.state.limiter.lock().close(self.address);
+    }
+}
+
+/// The `reason` metric label for a request or connection that the router refuses.
+pub(crate) fn refusal_reason(error: &CallError) -> &'static str {
+    const REASONS: [(Code, &str); 3] = [
+        (Code::RouteUnmatched, "no_route"),
+        (Code::RouteWithoutBackend, "invalid_backend"),
+        (Code::Misdirected, "misdirected"),
+    ];
+    let known = REASONS.into_iter().find(|(code, _)| *code == error.code);
+    known.map_or("ambiguous_request", |(_, reason)| reason)
+}

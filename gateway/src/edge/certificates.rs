@@ -1,0 +1,270 @@
+//! The certificates of an edge's listeners: read from files, and read again when they change.
+//!
+//! Private keys stay in this store's memory. No error quotes a file, because a key may be in the
+//! wrong one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use aws_lc_rs::digest;
+use parking_lot::RwLock;
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use rialto_types::edge::{CertificateFiles, EdgeListener, EdgeTable};
+use rialto_types::error::Chain;
+use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::id::Timestamp;
+use rialto_wire::identity::{crypto, host_cert};
+use rustls::ServerConfig;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
+use rustls::sign::CertifiedKey;
+
+use crate::limits;
+use crate::metrics::ReasonLabel;
+
+pub(crate) struct CertificateStore {
+    /// All listeners and workers share its session cache and ticket keys.
+    template: ServerConfig,
+    entries: RwLock<BTreeMap<CertificateFiles, StoredCertificate>>,
+    loads: Family<ReasonLabel, Counter>,
+    expiry: Family<FileLabel, Gauge>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct FileLabel {
+    file: String,
+}
+
+#[derive(Default)]
+struct StoredCertificate {
+    /// The last good certificate.
+    current: Option<Arc<CertifiedKey>>,
+    /// The hash of both files when they were last parsed.
+    hash: Vec<u8>,
+    /// Why the files cannot be used as they are now.
+    problem: Option<String>,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum CertificateError {
+    #[error("cannot read `{}`", .0.display())]
+    Read(PathBuf, #[source] io::Error),
+    #[error("`{}` is not a chain of certificates in PEM", .0.display())]
+    Chain(PathBuf),
+    #[error("`{}` has no unencrypted RSA, ECDSA or Ed25519 private key in PEM", .0.display())]
+    Key(PathBuf),
+    #[error("the key in `{}` does not belong to the first certificate of its chain", .0.display())]
+    Mismatch(PathBuf),
+}
+
+impl CertificateStore {
+    pub(super) fn new() -> Result<Self, rustls::Error> {
+        let mut template = ServerConfig::builder_with_provider(Arc::clone(crypto::provider()))
+            .with_safe_default_protocol_versions()?
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::new(ListenerCertificates(Vec::new())));
+        template.ticketer = rustls::crypto::aws_lc_rs::Ticketer::new()?;
+        let (entries, loads, expiry) = Default::default();
+        Ok(Self { template, entries, loads, expiry })
+    }
+
+    pub(super) fn register(&self, registry: &mut Registry) {
+        let help = "changes of certificate files, by outcome";
+        registry.register("certificate_loads", help, self.loads.clone());
+        let help = "when the certificate in use expires";
+        registry.register("certificate_expiry_timestamp_seconds", help, self.expiry.clone());
+    }
+
+    /// Reads the certificates that are new in `table`. Blocks.
+    pub(super) fn add(&self, table: &EdgeTable) {
+        for files in files_of(table) {
+            if !self.entries.read().contains_key(files) {
+                self.entries.write().insert(files.clone(), StoredCertificate::default());
+                self.refresh(files);
+            }
+        }
+    }
+
+    /// Forgets the certificates that `table` does not use.
+    pub(crate) fn retain(&self, table: &EdgeTable) {
+        let used = files_of(table);
+        self.entries.write().retain(|files, _| {
+            if !used.contains(files) {
+                self.expiry.remove(&FileLabel::of(files));
+            }
+            used.contains(files)
+        });
+    }
+
+    /// Reads all files again. Blocks.
+    pub(crate) fn reload(&self) {
+        let all: Vec<CertificateFiles> = self.entries.read().keys().cloned().collect();
+        all.iter().for_each(|files| self.refresh(files));
+    }
+
+    /// The configuration for one handshake. `None` if the listener has no usable certificate.
+    pub(crate) fn server_config(&self, listener: &EdgeListener) -> Option<Arc<ServerConfig>> {
+        let entries = self.entries.read();
+        let usable = listener.certificates.iter().filter_map(|it| entries.get(it)?.current.clone());
+        let usable: Vec<Arc<CertifiedKey>> = usable.collect();
+        if usable.is_empty() {
+            return None;
+        }
+        let mut config = self.template.clone();
+        config.cert_resolver = Arc::new(ListenerCertificates(usable));
+        if listener.protocol.is_http() {
+            config.alpn_protocols = ["h2", "http/1.1", "http/1.0"].map(Vec::<u8>::from).into();
+        }
+        Some(Arc::new(config))
+    }
+
+    /// Certificate files that an operator must fix.
+    pub(crate) fn findings(&self) -> Vec<Finding> {
+        let finding = |entry: &StoredCertificate| {
+            let problem = entry.problem.as_ref()?;
+            let (level, effect) = match entry.current {
+                Some(_) => (FindingLevel::Warning, "an edge keeps its last good certificate"),
+                None => (FindingLevel::Failed, "a listener of an edge lacks its certificate"),
+            };
+            let fix = "correct the Secret or the files that the listener's `certificateRefs` name";
+            Some(Finding::new("certificates", level, format!("{effect}: {problem}")).with_fix(fix))
+        };
+        let entries = self.entries.read();
+        entries.values().filter_map(finding).take(limits::EDGE_CERTIFICATE_FINDINGS_MAX).collect()
+    }
+
+    fn refresh(&self, files: &CertificateFiles) {
+        let contents =
+            read_file(&files.chain).and_then(|chain| Ok((chain, read_file(&files.key)?)));
+        let hash = contents.as_ref().map(|(chain, key)| hash_of(chain, key)).unwrap_or_default();
+        let is_known = |entry: &StoredCertificate| !hash.is_empty() && entry.hash == hash;
+        if self.entries.read().get(files).is_none_or(is_known) {
+            return;
+        }
+        let parsed = contents.and_then(|(chain, key)| parse(files, &chain, &key));
+        let mut entries = self.entries.write();
+        let Some(entry) = entries.get_mut(files) else { return };
+        entry.hash = hash;
+        match parsed {
+            Ok((certificate, expires)) => {
+                entry.current = Some(Arc::new(certificate));
+                entry.problem = None;
+                drop(entries);
+                let seconds = i64::try_from(expires.unix_ms / 1_000).unwrap_or(i64::MAX);
+                self.expiry.get_or_create(&FileLabel::of(files)).set(seconds);
+                self.loads.get_or_create(&ReasonLabel { reason: "loaded" }).inc();
+                tracing::info!(file = %files.chain.display(), %expires, "certificate loaded");
+            }
+            Err(error) => {
+                let error = Chain(&error).to_string();
+                let is_new = entry.problem.replace(error.clone()).as_ref() != Some(&error);
+                let keeps_previous = entry.current.is_some();
+                drop(entries);
+                if is_new {
+                    self.loads.get_or_create(&ReasonLabel { reason: "failed" }).inc();
+                    tracing::warn!(%error, keeps_previous, "cannot load a certificate");
+                }
+            }
+        }
+    }
+}
+
+impl fmt::Debug for CertificateStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.entries.read().keys()).finish()
+    }
+}
+
+impl FileLabel {
+    fn of(files: &CertificateFiles) -> Self {
+        // The encoder does not escape label values.
+        Self { file: files.chain.to_string_lossy().replace(['"', '\\', '\n'], "_") }
+    }
+}
+
+fn files_of(table: &EdgeTable) -> BTreeSet<&CertificateFiles> {
+    table.listeners.iter().flat_map(|listener| &listener.certificates).collect()
+}
+
+fn read_file(path: &Path) -> Result<Vec<u8>, CertificateError> {
+    let read = || -> io::Result<Vec<u8>> {
+        let metadata = std::fs::metadata(path)?;
+        // Opening a pipe would block.
+        if !metadata.is_file() || metadata.len() > limits::EDGE_CERTIFICATE_FILE_BYTES_MAX {
+            return Err(io::Error::other("it is not a regular file of at most 1 MiB"));
+        }
+        let mut bytes = Vec::new();
+        File::open(path)?.take(limits::EDGE_CERTIFICATE_FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    };
+    read().map_err(|error| CertificateError::Read(path.to_owned(), error))
+}
+
+fn hash_of(chain: &[u8], key: &[u8]) -> Vec<u8> {
+    let mut context = digest::Context::new(&digest::SHA256);
+    context.update(&chain.len().to_be_bytes());
+    context.update(chain);
+    context.update(key);
+    context.finish().as_ref().to_vec()
+}
+
+/// Also returns when the certificate expires. The errors of the PEM parser are dropped, because
+/// they quote lines.
+fn parse(
+    files: &CertificateFiles,
+    chain: &[u8],
+    key: &[u8],
+) -> Result<(CertifiedKey, Timestamp), CertificateError> {
+    let bad_chain = || CertificateError::Chain(files.chain.clone());
+    let bad_key = || CertificateError::Key(files.key.clone());
+    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(chain).collect();
+    let chain = chain.map_err(|_| bad_chain())?;
+    let expires = chain.first().and_then(host_cert::expiry).ok_or_else(bad_chain)?;
+    let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| bad_key())?;
+    match CertifiedKey::from_der(chain, key, crypto::provider()) {
+        Ok(certificate) => Ok((certificate, expires)),
+        Err(rustls::Error::InconsistentKeys(_)) => {
+            Err(CertificateError::Mismatch(files.key.clone()))
+        }
+        Err(rustls::Error::InvalidCertificate(_)) => Err(bad_chain()),
+        Err(_) => Err(bad_key()),
+    }
+}
+
+/// The certificates of one listener, for example for several names, or with RSA and ECDSA keys.
+struct ListenerCertificates(Vec<Arc<CertifiedKey>>);
+
+impl ResolvesServerCert for ListenerCertificates {
+    /// Among those whose signature the client can verify: the first that is valid for its server
+    /// name, or else the first.
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        if let [only] = &self.0[..] {
+            return Some(Arc::clone(only));
+        }
+        let schemes = hello.signature_schemes();
+        let mut usable = self.0.iter().filter(|it| it.key.choose_scheme(schemes).is_some());
+        let name = hello.server_name().and_then(|name| ServerName::try_from(name).ok());
+        let named = name.and_then(|name| usable.clone().find(|it| is_valid_for(it, &name)));
+        named.or_else(|| usable.next()).cloned()
+    }
+}
+
+impl fmt::Debug for ListenerCertificates {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ListenerCertificates")
+    }
+}
+
+fn is_valid_for(certificate: &CertifiedKey, name: &ServerName<'_>) -> bool {
+    let parsed = certificate.end_entity_cert().and_then(ParsedCertificate::try_from);
+    parsed.is_ok_and(|parsed| rustls::client::verify_server_name(&parsed, name).is_ok())
+}

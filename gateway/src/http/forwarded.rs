@@ -1,0 +1,59 @@
+//! The headers with which an edge tells a service about the client. The edge replaces them and
+//! never appends, so a service can trust whichever entry it reads.
+
+use std::net::IpAddr;
+
+/// The values of the forwarding headers of one request.
+#[derive(Debug)]
+pub(super) struct ForwardedHeaders<'a> {
+    client: String,
+    scheme: &'static str,
+    host: &'a str,
+    forwarded: String,
+}
+
+impl<'a> ForwardedHeaders<'a> {
+    /// `host` is a validated `Host`, which has no quote or backslash.
+    pub(super) fn new(client: IpAddr, scheme: &'static str, host: &'a str) -> Self {
+        let text = client.to_string();
+        // RFC 7239, sections 4 and 6: a value with a colon is quoted.
+        let (open, close) = if client.is_ipv6() { ("\"[", "]\"") } else { ("", "") };
+        let forwarded = ["for=", open, &text, close, ";proto=", scheme, ";host=\"", host, "\""];
+        let forwarded = forwarded.concat();
+        Self { client: text, scheme, host, forwarded }
+    }
+
+    pub(super) fn fields(&self) -> [(&str, &[u8]); 4] {
+        [
+            ("x-forwarded-for", self.client.as_bytes()),
+            ("x-forwarded-proto", self.scheme.as_bytes()),
+            ("x-forwarded-host", self.host.as_bytes()),
+            ("forwarded", self.forwarded.as_bytes()),
+        ]
+    }
+}
+
+/// Whether only proxies may write this header, so that an edge drops it from a client's request.
+/// `_` counts as `-`, because CGI and WSGI servers cannot tell them apart.
+pub(super) fn is_reserved(name: &[u8]) -> bool {
+    const PREFIXES: [&str; 3] = ["x-forwarded-", "rialto-", "x-rialto-"];
+    const NAMES: [&str; 3] = ["forwarded", "x-forwarded", "x-real-ip"];
+    // The default header of session persistence. Its token is sealed, and clients return it.
+    const SESSION: &[u8] = b"rialto-session";
+    let starts_with = |known: &str| {
+        let fold = |byte: &u8| if *byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
+        name.get(..known.len()).is_some_and(|start| start.iter().map(fold).eq(known.bytes()))
+    };
+    NAMES.into_iter().any(|known| name.len() == known.len() && starts_with(known))
+        || (PREFIXES.into_iter().any(starts_with) && !name.eq_ignore_ascii_case(SESSION))
+}
+
+/// The scheme in a trusted proxy's `X-Forwarded-Proto`. A client may have written the entries
+/// before the last.
+pub(super) fn parse_scheme(value: &[u8]) -> Option<&'static str> {
+    let last = value.rsplit(|byte| *byte == b',').next()?.trim_ascii();
+    ["http", "https"].into_iter().find(|scheme| last.eq_ignore_ascii_case(scheme.as_bytes()))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,125 @@
+//! Accepts a client's connection at an edge: PROXY header, connection limit, server name and TLS
+//! handshake. Then it hands the connection to the HTTP or TCP proxy.
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use rialto_core::edge::{self, Destination};
+use rialto_types::edge::EdgeSettings;
+use rialto_types::service::Transport;
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use crate::edge::{ClientSlot, EdgeClient, EdgeView, refusal_reason};
+use crate::http::HttpContext;
+use crate::ingress::Downstream;
+use crate::metrics::Side;
+use crate::socket::tls::ClientTls;
+use crate::socket::{peek_until, reset_on_drop};
+use crate::{http, limits, tcp};
+
+/// Why a connection ends before it is proxied.
+enum AcceptFailure {
+    /// The client closed it, as a load balancer's TCP health check does.
+    Closed,
+    /// Holds the `reason` metric label.
+    Refused(&'static str),
+}
+
+/// Serves a connection until it ends. `view` decides only until the handshakes are done.
+pub(super) async fn serve(http: &Rc<HttpContext>, view: Arc<EdgeView>, mut client: Downstream) {
+    let shared = &http.shared;
+    // Boxed, so that an open connection does not keep the memory of its handshake.
+    let accepted =
+        Box::pin(timeout(view.state.handshake_time_max, accept(&view, &mut client))).await;
+    drop(view);
+    match accepted.unwrap_or(Err(AcceptFailure::Refused("handshake_timeout"))) {
+        Ok((_slot, EdgeProxy::Http)) => http::outbound::serve(http, client).await,
+        Ok((_slot, EdgeProxy::Tcp)) => drop(tcp::outbound::serve(shared, client, None).await),
+        Err(AcceptFailure::Closed) => {}
+        Err(AcceptFailure::Refused(reason)) => {
+            shared.metrics.count_refusal(Side::Near, reason);
+            tracing::debug!(client = %client.source, port = client.port, reason, "client refused");
+            // A reset could discard the TLS alert that explains a failed handshake.
+            if reason != TLS_HANDSHAKE {
+                reset_on_drop(&client.stream);
+            }
+        }
+    }
+}
+
+const TLS_HANDSHAKE: &str = "tls_handshake";
+
+/// The proxy that serves an accepted connection.
+enum EdgeProxy {
+    Http,
+    Tcp,
+}
+
+/// Updates `client` with its true source, its TLS state and, unless it carries HTTP, its backend.
+async fn accept(
+    view: &EdgeView,
+    client: &mut Downstream,
+) -> Result<(ClientSlot, EdgeProxy), AcceptFailure> {
+    use AcceptFailure::{Closed, Refused};
+    let EdgeView { router, state } = view;
+    let port = client.port;
+    if view.settings().proxy_protocol {
+        client.source = read_source(view.settings(), &mut client.stream, client.source).await?;
+    }
+    let peer = client.source.ip().to_canonical();
+    let slot = view.admit_connection(peer).ok_or(Refused("client_connections"))?;
+    let mut protocol = router.port_protocol(Transport::Tcp, port).ok_or(Refused("no_route"))?;
+    let mut accepted = EdgeClient { peer, port, server_name: None, tls: None };
+    if protocol.is_tls() {
+        accepted.server_name = tcp::peek_server_name(&client.stream).await.ok_or(Closed)?;
+        let listener = router.listener(accepted.connection()).ok_or(Refused("server_name"))?;
+        protocol = listener.protocol;
+        if protocol.terminates_tls() {
+            let config = state.certificates.server_config(listener);
+            let config = config.ok_or(Refused("no_certificate"))?;
+            let tls = ClientTls::accept(config, &client.stream).await.map_err(|error| {
+                tracing::debug!(client = %peer, %error, "TLS handshake failed");
+                Refused(TLS_HANDSHAKE)
+            })?;
+            accepted.tls = Some(Rc::new(tls));
+        }
+    }
+    state.count_connection(port, protocol);
+    let mut proxy = EdgeProxy::Http;
+    if !protocol.is_http() {
+        let routed = router.route_connection(accepted.connection(), rand::random());
+        let Destination { service, port } = routed.map_err(|it| Refused(refusal_reason(&it)))?;
+        client.service = service.clone();
+        client.port = port;
+        proxy = EdgeProxy::Tcp;
+    }
+    client.edge = Some(Rc::new(accepted));
+    Ok((slot, proxy))
+}
+
+/// Consumes the PROXY protocol header and nothing more, and returns the source that it names.
+async fn read_source(
+    settings: &EdgeSettings,
+    stream: &mut TcpStream,
+    peer: SocketAddr,
+) -> Result<SocketAddr, AcceptFailure> {
+    let refused = |error: edge::ProxyHeaderError| {
+        tracing::debug!(%peer, %error, "PROXY protocol header refused");
+        AcceptFailure::Refused("proxy_protocol")
+    };
+    let parse = |first: &[u8]| edge::parse_proxy_header(settings, peer.ip(), first).transpose();
+    // An untrusted peer is refused before it has sent anything.
+    let parsed = match parse(&[]) {
+        Some(parsed) => parsed,
+        None => {
+            let peeked = peek_until(stream, limits::EDGE_PROXY_HEADER_PEEK_BYTES, parse).await;
+            peeked.ok().flatten().ok_or(AcceptFailure::Closed)?
+        }
+    };
+    let header = parsed.map_err(refused)?;
+    stream.read_exact(&mut vec![0; header.length]).await.map_err(|_| AcceptFailure::Closed)?;
+    Ok(header.source.unwrap_or(peer))
+}

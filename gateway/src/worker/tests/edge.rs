@@ -1,0 +1,354 @@
+//! An edge in the cluster `east` of a [`World`], and its TCP, TLS and UDP listeners.
+
+use std::path::Path;
+
+use rialto_core::edge::{local_view, snapshot_view};
+use rialto_types::edge::{
+    BackendTarget, CertificateFiles, EdgeBackend, EdgeListener, EdgeRule, EdgeSettings, EdgeTable,
+    ListenerProtocol, ObjectName,
+};
+use rustls::pki_types::ServerName;
+use tokio::net::UdpSocket;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use super::*;
+use crate::config::EdgeConfig;
+use crate::edge::{EdgeState, EdgeView};
+use crate::metrics::SideReason;
+
+pub(crate) const CALLER: &str = "spiffe://east.rialto/ns/books/gateway/public";
+const HOST: &str = "shop.example";
+
+#[tokio::test]
+async fn a_tcp_listener_calls_another_cluster_as_the_gateway() {
+    local(async {
+        let mut world = world_with(&Origin::saying("west").await).await;
+        let edge = Edge::start(&world, edge_table(ListenerProtocol::Tcp, import())).await;
+        world.allow(CALLER);
+        edge.apply(&world);
+        assert_eq!(read_all(&mut edge.connect().await).await.expect("served"), b"west");
+        // The client's address is that of this workload, and must not lend it that identity.
+        world.allow("spiffe://east.rialto/ns/books/sa/productpage");
+        edge.apply(&world);
+        read_all(&mut edge.connect().await).await.expect_err("denied");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_edge_accepts_no_tunnel() {
+    local(async {
+        let world = world_with(&Origin::echo().await).await;
+        let edge = Edge::start(&world, edge_table(ListenerProtocol::Tcp, import())).await;
+        let refused = TcpStream::connect(edge.gateway.address).await.expect_err("no listener");
+        assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn connections_outlive_their_listener() {
+    local(async {
+        let world = world_with(&Origin::echo().await).await;
+        let mut table = edge_table(ListenerProtocol::Tcp, import());
+        let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds").local_addr();
+        let address = free.expect("bound");
+        table.listeners[0].port = address.port();
+        let mut edge = Edge::start_on(&world, table, &[address.ip()]).await;
+        let mut client = TcpStream::connect(address).await.expect("it listens");
+        client.write_all(b"begun").await.expect("writes");
+        client.read_exact(&mut [0; 5]).await.expect("echoed");
+        edge.table.listeners.clear();
+        edge.apply(&world);
+        assert!(edge.gateway.worker.listeners.borrow().addresses().is_empty());
+        client.write_all(b" and ended").await.expect("writes");
+        client.shutdown().await.expect("half-closes");
+        assert_eq!(read_all(&mut client).await.expect("an end"), b" and ended");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_udp_listener_relays_datagrams() {
+    local(async {
+        let bind = async || UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
+        let origin = bind().await;
+        let mut world = World::new(&["east", "west"]);
+        world.protocol = AppProtocol::Udp;
+        world.serve_at("east", &[origin.local_addr().expect("bound")]);
+        world.begin();
+        let address = bind().await.local_addr().expect("bound");
+        let mut table = edge_table(ListenerProtocol::Udp, import());
+        table.listeners[0].port = address.port();
+        let _edge = Edge::start_on(&world, table, &[address.ip()]).await;
+        let client = bind().await;
+        client.send_to(b"ping", address).await.expect("sends");
+        let mut datagram = [0; 4];
+        let (_, sender) = origin.recv_from(&mut datagram).await.expect("arrives");
+        assert_eq!(&datagram, b"ping");
+        origin.send_to(b"pong", sender).await.expect("sends");
+        assert_eq!(client.recv_from(&mut datagram).await.expect("returns"), (4, address));
+        assert_eq!(&datagram, b"pong");
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn one_port_terminates_tls_for_one_name_and_passes_it_through_for_another() {
+    local(async {
+        let dir = tempfile::tempdir().expect("a directory");
+        let certificate = Certificate::write(dir.path(), HOST);
+        let world = world_with(&Origin::echo().await).await;
+        let mut table = edge_table(ListenerProtocol::TlsTerminate, import());
+        table.listeners[0].hostname = HOST.into();
+        table.listeners[0].certificates = vec![certificate.files.clone()];
+        let passthrough = listener(ListenerProtocol::TlsPassthrough);
+        table.listeners.push(EdgeListener { hostname: "db.example".into(), ..passthrough });
+        let edge = Edge::start(&world, table).await;
+
+        let client = certificate.connect(edge.connect().await, HOST).await.expect("a handshake");
+        let (mut reader, mut writer) = tokio::io::split(client);
+        let sent: Vec<u8> = (0..500_000_u32).flat_map(u32::to_be_bytes).collect();
+        let mut echoed = Vec::new();
+        let send = async {
+            writer.write_all(&sent).await.expect("writes");
+            writer.shutdown().await.expect("half-closes");
+        };
+        let ((), read) = tokio::join!(send, reader.read_to_end(&mut echoed));
+        read.expect("ends with close_notify");
+        assert!(echoed == sent, "{} of {} bytes", echoed.len(), sent.len());
+
+        let hello = client_hello(&certificate, "db.example");
+        let mut client = edge.connect().await;
+        client.write_all(&hello).await.expect("writes");
+        client.shutdown().await.expect("half-closes");
+        assert_eq!(read_all(&mut client).await.expect("an end"), hello);
+
+        certificate.connect(edge.connect().await, "other.example").await.expect_err("no listener");
+        assert_eq!(edge.refusals("server_name"), 1);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn certificates_follow_the_server_name_and_a_bad_file_keeps_the_last_good_one() {
+    local(async {
+        let dir = tempfile::tempdir().expect("a directory");
+        let other = Certificate::write(dir.path(), "other.example");
+        let first = Certificate::write(dir.path(), HOST);
+        let world = world_with(&Origin::echo().await).await;
+        let mut table = edge_table(ListenerProtocol::TlsTerminate, import());
+        table.listeners[0].certificates = vec![other.files.clone(), first.files.clone()];
+        let edge = Edge::start(&world, table).await;
+        let store = &edge.state.certificates;
+        other.connect(edge.connect().await, "other.example").await.expect("its certificate");
+        let mut open = first.connect(edge.connect().await, HOST).await.expect("its certificate");
+
+        let key = std::fs::read_to_string(&first.files.key).expect("a key");
+        let secret = key.lines().nth(1).expect("a line of the key");
+        let foreign = std::fs::read_to_string(&other.files.key).expect("a key");
+        for bad in [String::new(), format!("-----BEGIN {secret}\n"), foreign] {
+            std::fs::write(&first.files.key, bad).expect("writes");
+            store.reload();
+            first.connect(edge.connect().await, HOST).await.expect("the last good certificate");
+            let reported = format!("{:?} {store:?}", store.findings());
+            assert!(reported.contains("last good") && !reported.contains(secret), "{reported}");
+        }
+
+        let second = Certificate::write(dir.path(), HOST);
+        store.reload();
+        assert!(store.findings().is_empty());
+        second.connect(edge.connect().await, HOST).await.expect("the new certificate");
+        first.connect(edge.connect().await, HOST).await.expect_err("the old one is gone");
+        open.write_all(b"x").await.expect("writes");
+        assert_eq!(open.read_u8().await.expect("the old connection works"), b'x');
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_client_that_stalls_in_its_handshake_is_dropped() {
+    local(async {
+        let mut world = World::new(&["east"]);
+        world.begin();
+        let table = edge_table(ListenerProtocol::TlsPassthrough, import());
+        let edge = Edge::start(&world, table).await;
+        let mut client = edge.connect().await;
+        client.write_all(&[0x16, 3, 1]).await.expect("writes");
+        tokio::time::pause();
+        read_all(&mut client).await.expect_err("a reset");
+        assert_eq!(edge.refusals("handshake_timeout"), 1);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_address_at_its_connection_limit_gets_another_when_one_closes() {
+    local(async {
+        let world = world_with(&Origin::echo().await).await;
+        let mut table = edge_table(ListenerProtocol::Tcp, import());
+        table.settings.set("max-connections-per-address", "1").expect("a setting");
+        let edge = Edge::start(&world, table).await;
+        let echoes = async |client: &mut TcpStream| {
+            client.write_all(b"x").await.is_ok() && client.read_u8().await.is_ok()
+        };
+        let mut first = edge.connect().await;
+        assert!(echoes(&mut first).await);
+        assert!(!echoes(&mut edge.connect().await).await);
+        assert_eq!(edge.refusals("client_connections"), 1);
+        assert!(echoes(&mut edge.connect_from(Ipv4Addr::new(127, 0, 0, 2)).await).await);
+        drop(first);
+        until_async("a free slot", async || echoes(&mut edge.connect().await).await).await;
+    })
+    .await;
+}
+
+/// Two clusters, of which only `west` has an endpoint.
+async fn world_with(origin: &Origin) -> World {
+    let mut world = World::new(&["east", "west"]);
+    world.serve("west", origin);
+    world.start().await;
+    world
+}
+
+fn client_hello(trusted: &Certificate, host: &'static str) -> Vec<u8> {
+    let name = ServerName::try_from(host).expect("a name");
+    let mut client = rustls::ClientConnection::new(trusted.client_config(), name).expect("starts");
+    let mut hello = Vec::new();
+    client.write_tls(&mut hello).expect("writes");
+    hello
+}
+
+pub(crate) fn import() -> BackendTarget {
+    BackendTarget::Import { service: service(), port: PORT }
+}
+
+/// A listener on [`PORT`] for all hosts, with rule 0.
+fn listener(protocol: ListenerProtocol) -> EdgeListener {
+    EdgeListener {
+        name: "main".into(),
+        port: PORT,
+        protocol,
+        hostname: "*".into(),
+        certificates: Vec::new(),
+        hosts: BTreeMap::from([("*".into(), vec![0])]),
+    }
+}
+
+/// One listener, and one rule that matches everything.
+pub(crate) fn edge_table(protocol: ListenerProtocol, target: BackendTarget) -> EdgeTable {
+    let source = "route books/shop rule 0".into();
+    let rule = RouteRule { source, http: protocol.is_http(), ..RouteRule::default() };
+    let backends = vec![EdgeBackend { target, weight: 1, filters: Vec::new() }];
+    EdgeTable {
+        gateway: ObjectName { namespace: "books".parse().expect("valid"), name: "public".into() },
+        settings: EdgeSettings::default(),
+        listeners: vec![listener(protocol)],
+        rules: vec![EdgeRule { rule, backends, mirrors: Vec::new() }],
+        services: BTreeMap::new(),
+    }
+}
+
+pub(crate) struct Edge {
+    gateway: Gateway,
+    pub(crate) state: Arc<EdgeState>,
+    pub(crate) table: EdgeTable,
+    pub(crate) is_drained: bool,
+}
+
+impl Edge {
+    /// Binds no listener. Clients use [`Self::connect`].
+    pub(crate) async fn start(world: &World, table: EdgeTable) -> Self {
+        Self::start_on(world, table, &[]).await
+    }
+
+    async fn start_on(world: &World, table: EdgeTable, addresses: &[IpAddr]) -> Self {
+        let config = serde_json::json!({
+            "gateway": "books/public",
+            "dataFolder": "unused",
+            "addresses": addresses,
+        });
+        let config: EdgeConfig = serde_json::from_value(config).expect("a configuration");
+        let state = Arc::new(EdgeState::new(&config, &name("east")).expect("starts"));
+        let gateway = world.start_gateway("east", LocalComponent::edge(config.gateway, instance()));
+        let edge = Self { gateway, state, table, is_drained: false };
+        edge.apply(world);
+        for worker in &edge.gateway.workers {
+            until("the peers' health", || world.is_informed(worker)).await;
+        }
+        edge
+    }
+
+    /// Applies the current state to the edge and to all gateways.
+    pub(crate) fn apply(&self, world: &World) {
+        world.apply();
+        let east = name("east");
+        let mut snapshot = snapshot_view(&world.snapshot(), &self.table, &east);
+        let own = snapshot.clusters.get(&east).expect("there").clone();
+        snapshot.clusters.insert(east.clone(), ClusterEntry { drained: self.is_drained, ..own });
+        let snapshot = Arc::new(snapshot);
+        let shared = &self.gateway.worker.shared;
+        shared.tokens.keys.add(&snapshot, &east);
+        let view = EdgeView::new(Arc::new(self.table.clone()), Arc::clone(&self.state));
+        let tables = Tables {
+            runtime: shared.tables.current().runtime.for_snapshot(&snapshot),
+            snapshot,
+            local: Arc::new(local_view(&world.table("east"), &self.table)),
+            edge: Some(Arc::new(view)),
+        };
+        self.gateway.workers.iter().for_each(|worker| worker.apply_tables(tables.clone()));
+    }
+
+    pub(crate) async fn connect(&self) -> TcpStream {
+        self.connect_from(Ipv4Addr::LOCALHOST).await
+    }
+
+    pub(crate) async fn connect_from(&self, address: Ipv4Addr) -> TcpStream {
+        connect_pair(&self.gateway.worker, address, self.state.name.clone()).await
+    }
+
+    pub(crate) fn refusals(&self, reason: &'static str) -> u64 {
+        self.gateway.metrics.refusals.get_or_create(&SideReason { side: Side::Near, reason }).get()
+    }
+}
+
+/// A self-signed certificate in files, and a client that trusts only it.
+pub(crate) struct Certificate {
+    pub(crate) files: CertificateFiles,
+    der: CertificateDer<'static>,
+}
+
+impl Certificate {
+    pub(crate) fn write(dir: &Path, host: &str) -> Self {
+        let key = rcgen::KeyPair::generate().expect("a key");
+        let params = rcgen::CertificateParams::new(vec![host.to_owned()]).expect("a name");
+        let certificate = params.self_signed(&key).expect("signs");
+        let chain = dir.join(format!("{host}.crt"));
+        let files = CertificateFiles { chain, key: dir.join(format!("{host}.key")) };
+        std::fs::write(&files.chain, certificate.pem()).expect("writes");
+        std::fs::write(&files.key, key.serialize_pem()).expect("writes");
+        Self { files, der: certificate.der().clone() }
+    }
+
+    /// Offers both HTTP versions by ALPN.
+    pub(crate) async fn connect(
+        &self,
+        stream: TcpStream,
+        host: &'static str,
+    ) -> std::io::Result<TlsStream<TcpStream>> {
+        let name = ServerName::try_from(host).expect("a name");
+        TlsConnector::from(self.client_config()).connect(name, stream).await
+    }
+
+    fn client_config(&self) -> Arc<rustls::ClientConfig> {
+        let mut roots = rustls::RootCertStore::empty();
+        roots.add(self.der.clone()).expect("a root");
+        let provider = Arc::clone(identity::crypto::provider());
+        let builder = rustls::ClientConfig::builder_with_provider(provider);
+        let builder = builder.with_safe_default_protocol_versions().expect("supported");
+        let mut config = builder.with_root_certificates(roots).with_no_client_auth();
+        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        Arc::new(config)
+    }
+}
