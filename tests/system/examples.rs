@@ -52,6 +52,7 @@ fn example_configs_parse_and_every_setting_is_documented() {
     check_settings(&guide, "bridge", read::<rialto_bridge::Config>(&settings("bridge")));
     check_settings(&guide, "agent", read::<rialto_agent::Config>(&settings("agent")));
     check_settings(&guide, "gateway", read::<rialto_gateway::Config>(&settings("gateway")));
+    check_settings(&guide, "edge", read::<rialto_gateway::EdgeConfig>(&settings("edge")));
     check_settings(&guide, "dns", read::<rialto_dns::Config>(&settings("dns")));
     let node: Value = read(&settings("node"));
     let _: rialto_agent::Config = part(&node, "agent");
@@ -80,6 +81,8 @@ fn the_guide_mentions_no_removed_metric() {
     let sources = [
         "bridge/src/metrics.rs",
         "agent/src/metrics.rs",
+        "gateway/src/edge.rs",
+        "gateway/src/edge/certificates.rs",
         "gateway/src/memory.rs",
         "gateway/src/metrics.rs",
         "gateway/src/metrics/worker_stats.rs",
