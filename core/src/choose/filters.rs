@@ -149,7 +149,8 @@ impl<'a> RouteFilters<'a> {
     }
 
     /// Like [`Self::redirect`], for a request that came in with `request_scheme`.
-    pub(crate) fn redirect_from(
+    /// Like [`Self::redirect`], for a request that came in with another scheme than `http`.
+    pub fn redirect_from(
         &self,
         request_scheme: Scheme,
         host: &str,

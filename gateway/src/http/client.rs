@@ -14,6 +14,7 @@ use bytes::Bytes;
 use rialto_core::authorize::CallerInfo;
 use rialto_types::error::Code;
 use rialto_types::id::ServiceName;
+use rialto_types::route::Scheme;
 use tokio::time::timeout;
 
 use super::alarm::LazyAlarm;
@@ -70,6 +71,8 @@ pub(super) struct ClientInfo<'a> {
     pub(super) port: u16,
     /// Whether the client speaks HTTP/2 on a port that is not declared to translate it to HTTP/1.1.
     pub(super) is_http2: bool,
+    /// The scheme and port of the edge listener that the client dialled instead, for redirects.
+    pub(super) listener: Option<(Scheme, u16)>,
 }
 
 /// Serves one client: reads its requests from `source` and writes the responses to `sink`.

@@ -10,7 +10,7 @@ use rialto_core::choose::{self, CallError, RouteFilters};
 use rialto_core::edge::{self, Destination, EdgeAction, RequestDecision};
 use rialto_core::refusal::Rejection;
 use rialto_types::error::Code;
-use rialto_types::route::{HeaderField, HeaderModifier};
+use rialto_types::route::{HeaderField, HeaderModifier, Scheme};
 
 use super::ClientInfo;
 use super::attempt::RequestAbort;
@@ -83,8 +83,10 @@ impl<'a> EdgeRequest<'a> {
         flow.set_edge_backend(service.clone(), port);
         // A browser's choice of HTTP/2 says nothing about the backend, but gRPC needs it.
         let is_http2 = head.version() == HttpVersion::Http2 && head.is_grpc();
+        let scheme = if client.tls.is_some() { Scheme::Https } else { Scheme::Http };
+        let listener = Some((scheme, client.port));
         Ok(Box::new(Self {
-            downstream: ClientInfo { address, service, port, is_http2 },
+            downstream: ClientInfo { address, service, port, is_http2, listener },
             head: filtered,
             filters,
             timeout,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use rialto_core::choose::{self, HttpRequest, RouteFilters};
-use rialto_types::route::HeaderField;
+use rialto_types::route::{HeaderField, Scheme};
 
 use super::{ClientInfo, default_host};
 use crate::http::head::RequestHead;
@@ -68,7 +68,8 @@ pub(super) fn route_response(
     let changes = changes.filter(|changes| changes.redirects())?;
     let host = head.host().map(String::from_utf8_lossy);
     let host = host.unwrap_or_else(|| default_host(head, service).into());
-    let (status, location) = changes.redirect(&host, port, &http)?;
+    let (scheme, port) = downstream.listener.unwrap_or((Scheme::Http, port));
+    let (status, location) = changes.redirect_from(scheme, &host, port, &http)?;
     Some(RouteResponse::redirect(status, location, changes.local_reply_headers(&http)))
 }
 

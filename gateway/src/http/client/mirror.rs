@@ -111,7 +111,7 @@ impl MirrorRequest {
         options.may_upgrade = false;
         let Self { address, port, is_http2, .. } = self;
         let service = &self.service;
-        let downstream = ClientInfo { address, service, port, is_http2 };
+        let downstream = ClientInfo { address, service, port, is_http2, listener: None };
         let headers = headers_for_routes(tables, downstream, &head);
         let kind = choose::FlowKind::Http(policy::http_request(&head, &headers));
         let draw = rand::random();

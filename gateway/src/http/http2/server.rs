@@ -290,7 +290,8 @@ async fn serve_request(
         body: None,
     };
     let Http2Client { address, ref service, port, .. } = *caller;
-    let downstream = ClientInfo { address, service, port, is_http2: !caller.is_translated };
+    let downstream =
+        ClientInfo { address, service, port, is_http2: !caller.is_translated, listener: None };
     let edge = caller.edge.as_deref();
     let mut client = ClientHandler::new(http, downstream, edge, RequestSource(body), sink);
     let head = match &parsed {

@@ -179,6 +179,24 @@ async fn an_open_connection_follows_changes_of_filters_and_backends() {
 }
 
 #[tokio::test]
+async fn a_redirect_in_the_services_own_route_keeps_the_listeners_scheme() {
+    local(async {
+        let (mut world, _server) = echo_in("east").await;
+        let redirect = json!({ "hostname": "new.example" });
+        let redirect = filter(json!({ "type": "RequestRedirect", "requestRedirect": redirect }));
+        world.rules = vec![RouteRule { filters: vec![redirect], ..route() }];
+        let (edge, certificate, _dir) = https_edge(&world).await;
+        let mut stream = certificate.connect(edge.connect().await, HOST).await.expect("connects");
+        let last = request("/reviews", "Connection: close\r\n");
+        stream.write_all(last.as_bytes()).await.expect("writes");
+        let mut head = String::new();
+        stream.read_to_string(&mut head).await.expect("an end");
+        assert!(head.contains("location: https://new.example:9080/reviews\r\n"), "{head}");
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn policies_apply_to_the_gateway_and_errors_name_nothing() {
     local(async {
         for cluster in ["east", "west"] {
