@@ -149,7 +149,6 @@ impl<'a> RouteFilters<'a> {
     }
 
     /// Like [`Self::redirect`], for a request that came in with `request_scheme`.
-    /// Like [`Self::redirect`], for a request that came in with another scheme than `http`.
     pub fn redirect_from(
         &self,
         request_scheme: Scheme,
