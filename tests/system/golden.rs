@@ -32,6 +32,7 @@ fn help() {
         &["top"],
         &["check"],
         &["explain"],
+        &["edge"],
         &["join"],
         &["join", "token"],
         &["join", "kubernetes"],

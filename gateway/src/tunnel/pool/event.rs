@@ -14,7 +14,6 @@ use crate::tunnel::{ConnectionId, ConnectionLost, RecvStream, SendStream, messag
 /// An event on the pool's connections. It is delivered synchronously, so the handler must not
 /// block.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "handed on at once, for which a box costs more")]
 pub enum PoolEvent {
     Up {
         peer: PeerId,
