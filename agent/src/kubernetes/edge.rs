@@ -26,7 +26,7 @@ use super::reflector::{self, WatchUpdate};
 use super::statements::gateway_routes::{GatewayRouteStatus, GatewayRouteStatuses, GatewayRoutes};
 use crate::aggregate::VersionedReport;
 use crate::edge::{EdgeTables, local_services, publish_tables};
-use crate::events::send_if_changed;
+use crate::events::{send_if_changed, services_changed};
 use crate::limits;
 
 mod cache;
@@ -71,18 +71,19 @@ impl EdgeController {
         let (failed, mut failures) = watch::channel(Failures::new());
         tasks.spawn(EdgeWriter::new(self.api.clone(), planned, failed).run());
         let mut renewals = self.identity.watch();
+        let mut snapshot: Option<Arc<Snapshot>> = None;
         loop {
             tokio::select! {
                 Some((source, update)) = updates.recv() => cache.handle(&source, update),
                 Ok(()) = self.routes.changed() => {}
                 Ok(()) = self.report.changed() => {}
-                Ok(()) = self.snapshot.changed() => {}
+                Ok(()) = services_changed(&mut self.snapshot, snapshot.as_deref()) => {}
                 Ok(()) = failures.changed() => {}
                 Ok(()) = renewals.changed() => {}
                 // Only a panic ends one of them.
                 _ = tasks.join_next() => return,
             }
-            tokio::time::sleep(limits::KUBERNETES_DEBOUNCE).await;
+            snapshot = self.snapshot.borrow().clone();
             for _ in 0..updates.len() {
                 let Ok((source, update)) = updates.try_recv() else { break };
                 cache.handle(&source, update);
@@ -91,6 +92,8 @@ impl EdgeController {
             if let Some(plan) = self.compile(&cache, &failures) {
                 send_if_changed(&plans, Arc::new(plan));
             }
+            // A single change is compiled at once, and a burst in batches.
+            tokio::time::sleep(limits::KUBERNETES_DEBOUNCE).await;
         }
     }
 

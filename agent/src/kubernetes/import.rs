@@ -14,6 +14,7 @@ use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use crate::events::services_changed;
 use crate::limits;
 use futures::StreamExt;
 use http::Method;
@@ -265,7 +266,11 @@ impl ServiceController {
             };
             tokio::select! {
                 () = tokio::time::sleep(wait) => {}
-                changed = self.snapshot.changed() => if changed.is_err() { return },
+                changed = services_changed(&mut self.snapshot, Some(&*snapshot)) => {
+                    if changed.is_err() {
+                        return;
+                    }
+                }
                 changed = self.virtual_ips.changed() => if changed.is_err() { return },
             }
         }

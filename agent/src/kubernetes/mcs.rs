@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::events::send_if_changed;
+use crate::events::{send_if_changed, services_changed};
 use crate::limits;
 use crate::refused_exports::RefusedExports;
 use rialto_types::error::Chain;
@@ -124,7 +124,11 @@ impl McsController {
             }
             tokio::select! {
                 () = tokio::time::sleep(wait) => {}
-                changed = self.snapshot.changed() => if changed.is_err() { return },
+                changed = services_changed(&mut self.snapshot, Some(&*snapshot)) => {
+                    if changed.is_err() {
+                        return;
+                    }
+                }
                 changed = self.virtual_ips.changed() => if changed.is_err() { return },
                 changed = self.exports.changed() => if changed.is_err() { return },
                 changed = self.refused.changed() => if changed.is_err() { return },

@@ -119,6 +119,22 @@ fn changed_services_are_written_and_unexported_ones_deleted() {
     );
 }
 
+#[tokio::test]
+async fn only_a_change_of_services_wakes_the_controllers() {
+    use futures::FutureExt;
+
+    let mut used = Snapshot::default();
+    used.insert(entry("books/details", &[(80, Some(20_000))], false));
+    let mut next = used.clone();
+    next.access.insert(service("books/details"), rialto_types::snapshot::Access::Unreadable);
+    let (sender, mut snapshots) = watch::channel(Some(Arc::new(next.clone())));
+    assert!(services_changed(&mut snapshots, None).now_or_never().is_some());
+    assert!(services_changed(&mut snapshots, Some(&used)).now_or_never().is_none());
+    next.insert(entry("books/details", &[(80, Some(20_001))], false));
+    sender.send_replace(Some(Arc::new(next)));
+    assert!(services_changed(&mut snapshots, Some(&used)).now_or_never().is_some());
+}
+
 #[test]
 fn a_deleted_service_is_recreated_with_its_address() {
     let new = entry("books/a-new-one", &[(80, Some(20_001))], false);

@@ -131,6 +131,34 @@ fn a_ready_generation_is_not_written_again() {
 }
 
 #[test]
+fn only_objects_with_a_new_version_answer_or_compilation_get_a_new_status() {
+    use super::gateway_routes::GatewayRouteStatus;
+    use super::writer::StatusInputs;
+
+    let id = |name: &str| -> cache::ObjectId { (Kind::HttpRoute, ("shop".into(), name.into())) };
+    let route = |name: &str| {
+        let spec = json!({"parentRefs": [gateway(), import("web")], "rules": [{}]});
+        live(name, spec, Value::Null).convert(Kind::HttpRoute)
+    };
+    let objects = ["a", "b", "c", "d"].into_iter().map(|it| (id(it), route(it).0)).collect();
+    let before = StatusInputs { objects, ..StatusInputs::default() };
+    let changed = |after: &StatusInputs, before: &StatusInputs| {
+        after.changed_since(before).iter().map(|(id, _)| &*id.1.1).collect::<String>()
+    };
+    let compiled = StatusInputs { gateway_statuses: Some(Default::default()), ..before.clone() };
+    assert_eq!(changed(&before, &before), "");
+    assert_eq!(changed(&compiled, &before), "abcd");
+
+    let mut after = compiled.clone();
+    after.objects.insert(id("a"), Observed { generation: 9, ..route("a").0 });
+    let answer = accepted(route("b").1.expect("a statement"));
+    after.statuses.insert(answer.key.clone(), answer);
+    let status = GatewayRouteStatus { uid: "u".into(), generation: 2, parents: Vec::new() };
+    after.gateway_statuses = Some(std::sync::Arc::new([(id("c"), status)].into()));
+    assert_eq!(changed(&after, &compiled), "abc");
+}
+
+#[test]
 fn an_answer_about_another_version_leaves_the_object_pending() {
     let (mut object, answer) = policy();
     object.status = written(Kind::AccessPolicy, &object, &answer).status;

@@ -1,6 +1,6 @@
 //! Writes the status of routes and policies when it changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::StreamExt;
 use http::Method;
@@ -17,7 +17,7 @@ use tokio::time::sleep;
 
 use super::cache::{ObjectId, ObservedObjects};
 use super::convert::Observed;
-use super::gateway_routes::{GatewayRouteStatuses, with_gateway_parents};
+use super::gateway_routes::{GatewayRouteStatus, GatewayRouteStatuses, with_gateway_parents};
 use super::status::{StatusChange, status_change};
 use crate::kubernetes::api::{BodyKind, Error, KubeClient, concurrently};
 use crate::kubernetes::mcs::MANAGER;
@@ -37,15 +37,56 @@ pub(crate) struct StatusWriter {
 /// watch to deliver the new version.
 type Outdated = BTreeMap<ObjectId, String>;
 
+/// What the statuses are computed from.
+#[derive(Debug, Clone, Default)]
+pub(super) struct StatusInputs {
+    pub(super) objects: ObservedObjects,
+    pub(super) statuses: Map<Key, StatementStatus>,
+    pub(super) gateway_statuses: Option<GatewayRouteStatuses>,
+}
+
+impl StatusInputs {
+    /// The objects whose status may differ from the one computed from `before`.
+    pub(super) fn changed_since(&self, before: &Self) -> Vec<(&ObjectId, &Observed)> {
+        let objects = self.objects.diff_since(&before.objects);
+        let edited: BTreeSet<&ObjectId> = objects.iter().map(|it| it.key).collect();
+        let statuses = self.statuses.diff_since(&before.statuses);
+        let answered: BTreeSet<&Key> = statuses.iter().map(|it| it.key).collect();
+        let is_recompiled = self.gateway_statuses != before.gateway_statuses;
+        let mut changed = Vec::new();
+        for (id, object) in &self.objects {
+            if edited.contains(id)
+                || object.key.as_ref().is_ok_and(|key| answered.contains(key))
+                || (is_recompiled && self.compiled(id) != before.compiled(id))
+            {
+                changed.push((id, object));
+            }
+        }
+        changed
+    }
+
+    /// `None` before the first compilation, and `Some(None)` for a route without a Gateway parent.
+    fn compiled(&self, id: &ObjectId) -> Option<Option<&GatewayRouteStatus>> {
+        self.gateway_statuses.as_ref().map(|all| all.get(id))
+    }
+}
+
 impl StatusWriter {
     /// Runs until dropped.
     pub(crate) async fn run(mut self) {
         let mut outdated = Outdated::new();
+        let mut written = StatusInputs::default();
         let mut backoff = Backoff::default();
         loop {
             sleep(limits::STATUS_DEBOUNCE).await;
-            let retry = match self.write_all(&mut outdated).await {
+            let inputs = StatusInputs {
+                objects: self.objects.borrow_and_update().clone(),
+                statuses: self.statuses.borrow_and_update().clone(),
+                gateway_statuses: self.gateway_statuses.borrow_and_update().clone(),
+            };
+            let retry = match self.write_changed(&inputs, &written, &mut outdated).await {
                 Ok(()) => {
+                    written = inputs;
                     backoff.reset();
                     None
                 }
@@ -66,20 +107,26 @@ impl StatusWriter {
     }
 
     /// An error about one object does not hold up the others.
-    async fn write_all(&mut self, outdated: &mut Outdated) -> Result<(), Error> {
-        let objects = self.objects.borrow_and_update().clone();
-        let statuses = self.statuses.borrow_and_update().clone();
-        let gateway_statuses = self.gateway_statuses.borrow_and_update().clone();
+    async fn write_changed(
+        &self,
+        inputs: &StatusInputs,
+        written: &StatusInputs,
+        outdated: &mut Outdated,
+    ) -> Result<(), Error> {
+        let StatusInputs { objects, statuses, .. } = inputs;
         outdated.retain(|id, version| {
             objects.get(id).is_some_and(|it| it.resource_version == *version)
         });
         let now = identity::now();
         let mut writes = Vec::new();
-        for (id, object) in objects.iter().filter(|(id, _)| !outdated.contains_key(*id)) {
+        for (id, object) in inputs.changed_since(written) {
+            if outdated.contains_key(id) {
+                continue;
+            }
             let answer = object.key.as_ref().ok().and_then(|key| statuses.get(key));
             let mut change = status_change(id.0, object, answer, now);
-            if let Some(compiled) = &gateway_statuses {
-                change = with_gateway_parents(change, object, compiled.get(id), now);
+            if let Some(compiled) = inputs.compiled(id) {
+                change = with_gateway_parents(change, object, compiled, now);
             }
             if let Some(change) = change {
                 writes.push(write(self.api.clone(), id.clone(), object.clone(), change));
