@@ -520,9 +520,13 @@ pub(crate) const EDGE_HANDSHAKE_TIME_CONFIGURED_MAX: Duration = Duration::from_s
 pub(crate) const EDGE_CLIENT_STREAMS_MAX: NonZeroU32 = NonZeroU32::new(256).expect("not 0");
 /// Default time for which a stopping edge keeps listening. kube-proxy needs a second or two.
 pub(crate) const EDGE_HANDOVER_TIME: Duration = Duration::from_secs(5);
-/// Encrypted bytes that wait for one client's socket: two TLS records. They are not charged to the
-/// memory budget.
+/// Encrypted bytes that wait for one client's socket: two TLS records, or less while the memory
+/// budget is short.
 pub(crate) const EDGE_TLS_UNSENT_BYTES_MAX: usize = 32 * 1024;
+/// What rustls holds of one client's data: a record, and the start of the next.
+pub(crate) const EDGE_TLS_UNREAD_BYTES_MAX: usize = 20 * 1024;
+/// Charged to the memory budget during a TLS handshake, for its messages and key exchange.
+pub(crate) const EDGE_TLS_HANDSHAKE_BYTES: usize = 16 * 1024;
 /// Chunks that are encrypted at once: two records of chunks that each came in one QUIC packet.
 pub(crate) const EDGE_TLS_SLICES_MAX: usize = 32;
 /// Bytes that are peeked for a PROXY protocol header. `core` accepts none that is longer.

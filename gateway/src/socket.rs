@@ -1,11 +1,13 @@
 //! TCP socket helpers: options, resets, and peeking at a client's first bytes.
 
+use std::future::poll_fn;
 use std::io;
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use crate::limits;
 use socket2::{SockRef, Socket, TcpKeepalive};
-use tokio::io::Interest;
+use tokio::io::{Interest, ReadBuf};
 use tokio::net::TcpStream;
 
 mod send;
@@ -46,15 +48,18 @@ pub(crate) async fn peek_until<T>(
     bytes_max: usize,
     classify: impl Fn(&[u8]) -> Option<T>,
 ) -> io::Result<Option<T>> {
-    let mut first = vec![0; bytes_max];
     loop {
-        let ready = stream.ready(Interest::READABLE).await?;
-        let count = stream.peek(&mut first).await?;
-        if let Some(result) = classify(&first[..count]) {
-            return Ok(Some(result));
-        }
-        if ready.is_read_closed() || count == first.len() {
-            return Ok(None);
+        let readiness = stream.ready(Interest::READABLE).await?;
+        // The buffer lives for one poll, so a client that stalls holds none.
+        let peek = poll_fn(|context| {
+            let mut storage = Vec::<u8>::with_capacity(bytes_max);
+            let mut first = ReadBuf::uninit(&mut storage.spare_capacity_mut()[..bytes_max]);
+            let count = ready!(stream.poll_peek(context, &mut first))?;
+            Poll::Ready(io::Result::Ok((classify(first.filled()), count)))
+        });
+        let (result, count) = peek.await?;
+        if result.is_some() || readiness.is_read_closed() || count == bytes_max {
+            return Ok(result);
         }
         // Peeked bytes stay readable, so clear the readiness to wait for new data.
         let none = || io::Result::<()>::Err(io::ErrorKind::WouldBlock.into());

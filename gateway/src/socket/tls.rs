@@ -17,20 +17,43 @@ use tokio::net::TcpStream;
 
 use super::poll_send_slices;
 use crate::limits;
+use crate::memory::{MemoryBudget, Reservation};
 
 /// The TLS state of a client's connection.
-pub(crate) struct ClientTls(RefCell<rustls::Connection>);
+pub(crate) struct ClientTls {
+    connection: RefCell<rustls::Connection>,
+    buffered: RefCell<BufferedBytes>,
+}
+
+/// An estimate of what rustls buffers. It is charged to the memory budget only when a call leaves
+/// bytes behind, so a request that never waits does not touch the shared counter.
+struct BufferedBytes {
+    /// Encrypted since the socket last took everything.
+    unsent: usize,
+    /// Read from the socket since the reader last took all plaintext.
+    unread: usize,
+    reservation: Reservation,
+}
+
+impl BufferedBytes {
+    fn charge(&mut self) {
+        self.reservation.resize(self.unsent + self.unread);
+    }
+}
 
 impl ClientTls {
     pub(crate) async fn accept(
         config: Arc<rustls::ServerConfig>,
         socket: &TcpStream,
+        budget: &MemoryBudget,
     ) -> io::Result<Self> {
+        let mut reservation = budget.reserve(limits::EDGE_TLS_HANDSHAKE_BYTES);
         let server = rustls::ServerConnection::new(config).map_err(io::Error::other)?;
         let mut tls = rustls::Connection::from(server);
         handshake(&mut tls, socket).await?;
-        tls.set_buffer_limit(Some(limits::EDGE_TLS_UNSENT_BYTES_MAX));
-        Ok(Self(RefCell::new(tls)))
+        reservation.resize(0);
+        let buffered = BufferedBytes { unsent: 0, unread: 0, reservation };
+        Ok(Self { connection: RefCell::new(tls), buffered: RefCell::new(buffered) })
     }
 
     /// Encrypts and sends all of `bytes`. If the future is cancelled, what it has taken from
@@ -62,7 +85,12 @@ impl ClientTls {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         ready!(self.poll_flush(socket, context))?;
-        let taken = self.0.borrow_mut().writer().write_vectored(slices)?;
+        let tls = &mut *self.connection.borrow_mut();
+        let buffered = &mut *self.buffered.borrow_mut();
+        let usage = buffered.reservation.usage();
+        tls.set_buffer_limit(Some(usage.read_size(limits::EDGE_TLS_UNSENT_BYTES_MAX)));
+        let taken = tls.writer().write_vectored(slices)?;
+        buffered.unsent += taken;
         Poll::Ready(if taken == 0 { Err(io::ErrorKind::WriteZero.into()) } else { Ok(taken) })
     }
 
@@ -71,21 +99,27 @@ impl ClientTls {
         socket: &TcpStream,
         context: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
-        let tls = &mut *self.0.borrow_mut();
+        let tls = &mut *self.connection.borrow_mut();
+        let buffered = &mut *self.buffered.borrow_mut();
         while tls.wants_write() {
             match tls.write_tls(&mut PollWriter { socket, context }) {
                 Ok(0) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 Ok(_) => {}
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Poll::Pending,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    buffered.charge();
+                    return Poll::Pending;
+                }
                 Err(error) => return Poll::Ready(Err(error)),
             }
         }
+        buffered.unsent = 0;
+        buffered.charge();
         Poll::Ready(Ok(()))
     }
 
     /// Encrypts a few bytes and sends them if the socket has room, or else with the next write.
     pub(crate) fn try_send(&self, socket: &TcpStream, bytes: &[u8]) -> io::Result<usize> {
-        let tls = &mut *self.0.borrow_mut();
+        let tls = &mut *self.connection.borrow_mut();
         if tls.wants_write() {
             return Err(io::ErrorKind::WouldBlock.into());
         }
@@ -102,7 +136,7 @@ impl ClientTls {
         socket: &TcpStream,
         context: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
-        self.0.borrow_mut().send_close_notify();
+        self.connection.borrow_mut().send_close_notify();
         self.poll_flush(socket, context)
     }
 
@@ -116,13 +150,18 @@ impl ClientTls {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let tls = &mut *self.0.borrow_mut();
+        let tls = &mut *self.connection.borrow_mut();
+        let buffered = &mut *self.buffered.borrow_mut();
         loop {
             let mut reader = tls.reader();
             match reader.fill_buf() {
                 Ok(plain) => {
                     let count = plain.len().min(buffer.remaining());
                     buffer.put_slice(&plain[..count]);
+                    if count == plain.len() {
+                        buffered.unread = 0;
+                    }
+                    buffered.charge();
                     reader.consume(count);
                     return Poll::Ready(Ok(()));
                 }
@@ -134,8 +173,15 @@ impl ClientTls {
                 Err(error) => return Poll::Ready(Err(error)),
             }
             match tls.read_tls(&mut PollReader { socket: &mut *socket, context }) {
-                Ok(_) => {}
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Poll::Pending,
+                // Records without plaintext, such as key updates, must not add up.
+                Ok(count) => {
+                    let unread = buffered.unread + count;
+                    buffered.unread = unread.min(limits::EDGE_TLS_UNREAD_BYTES_MAX);
+                }
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    buffered.charge();
+                    return Poll::Pending;
+                }
                 Err(error) => return Poll::Ready(Err(error)),
             }
             tls.process_new_packets().map_err(invalid_data)?;

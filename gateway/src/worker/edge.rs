@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use crate::edge::{ClientSlot, EdgeClient, EdgeView, refusal_reason};
 use crate::http::HttpContext;
 use crate::ingress::Downstream;
+use crate::memory::MemoryBudget;
 use crate::metrics::Side;
 use crate::socket::tls::ClientTls;
 use crate::socket::{peek_until, reset_on_drop};
@@ -31,9 +32,10 @@ enum AcceptFailure {
 /// Serves a connection until it ends. `view` decides only until the handshakes are done.
 pub(super) async fn serve(http: &Rc<HttpContext>, view: Arc<EdgeView>, mut client: Downstream) {
     let shared = &http.shared;
+    let budget = &shared.metrics.memory;
     // Boxed, so that an open connection does not keep the memory of its handshake.
     let accepted =
-        Box::pin(timeout(view.state.handshake_time_max, accept(&view, &mut client))).await;
+        Box::pin(timeout(view.state.handshake_time_max, accept(&view, &mut client, budget))).await;
     drop(view);
     match accepted.unwrap_or(Err(AcceptFailure::Refused("handshake_timeout"))) {
         Ok((_slot, EdgeProxy::Http)) => http::outbound::serve(http, client).await,
@@ -62,6 +64,7 @@ enum EdgeProxy {
 async fn accept(
     view: &EdgeView,
     client: &mut Downstream,
+    budget: &MemoryBudget,
 ) -> Result<(ClientSlot, EdgeProxy), AcceptFailure> {
     use AcceptFailure::{Closed, Refused};
     let EdgeView { router, state } = view;
@@ -80,7 +83,7 @@ async fn accept(
         if protocol.terminates_tls() {
             let config = state.certificates.server_config(listener);
             let config = config.ok_or(Refused("no_certificate"))?;
-            let tls = ClientTls::accept(config, &client.stream).await.map_err(|error| {
+            let tls = ClientTls::accept(config, &client.stream, budget).await.map_err(|error| {
                 tracing::debug!(client = %peer, %error, "TLS handshake failed");
                 Refused(TLS_HANDSHAKE)
             })?;

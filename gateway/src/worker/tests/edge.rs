@@ -15,7 +15,9 @@ use tokio_rustls::client::TlsStream;
 use super::*;
 use crate::config::EdgeConfig;
 use crate::edge::{EdgeState, EdgeView};
+use crate::memory::MemoryBudget;
 use crate::metrics::SideReason;
+use crate::socket::tls::ClientTls;
 
 pub(crate) const CALLER: &str = "spiffe://east.rialto/ns/books/gateway/public";
 const HOST: &str = "shop.example";
@@ -168,6 +170,55 @@ async fn certificates_follow_the_server_name_and_a_bad_file_keeps_the_last_good_
 }
 
 #[tokio::test]
+async fn a_returning_client_resumes_its_tls_session() {
+    local(async {
+        let dir = tempfile::tempdir().expect("a directory");
+        let (edge, certificate, _world, _origin) = terminating_edge(dir.path()).await;
+        let connector = TlsConnector::from(certificate.client_config());
+        for expected in [rustls::HandshakeKind::Full, rustls::HandshakeKind::Resumed] {
+            let name = ServerName::try_from(HOST).expect("a name");
+            let mut client = connector.connect(name, edge.connect().await).await.expect("connects");
+            client.write_all(b"x").await.expect("writes");
+            // The ticket arrives before the first data.
+            client.read_u8().await.expect("echoed");
+            assert_eq!(client.get_ref().1.handshake_kind(), Some(expected));
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn records_that_wait_for_a_slow_client_are_charged_to_the_memory_budget() {
+    local(async {
+        let dir = tempfile::tempdir().expect("a directory");
+        let (edge, certificate, _world, _origin) = terminating_edge(dir.path()).await;
+        let config = edge.state.certificates.server_config(&edge.table.listeners[0]);
+        let socket = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
+        let client = TcpStream::connect(socket.local_addr().expect("bound")).await;
+        let (server, _) = socket.accept().await.expect("accepts");
+        let budget = MemoryBudget::default();
+        let (tls, client) = tokio::join!(
+            ClientTls::accept(config.expect("a certificate"), &server, &budget),
+            certificate.connect(client.expect("connects"), HOST),
+        );
+        let (tls, mut client) = (tls.expect("accepted"), client.expect("connected"));
+        assert_eq!(budget.usage().used, 0);
+
+        // More than the kernel buffers.
+        let sent = vec![7_u8; 16 << 20];
+        let mut unsent = &sent[..];
+        assert!(futures::FutureExt::now_or_never(tls.send_all(&server, &mut unsent)).is_none());
+        assert!((1..=crate::limits::EDGE_TLS_UNSENT_BYTES_MAX).contains(&budget.usage().used));
+        let mut received = vec![0; sent.len()];
+        let (written, read) =
+            tokio::join!(tls.send_all(&server, &mut unsent), client.read_exact(&mut received));
+        written.and(read).expect("all arrives");
+        assert_eq!(budget.usage().used, 0);
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_client_that_stalls_in_its_handshake_is_dropped() {
     local(async {
         let mut world = World::new(&["east"]);
@@ -210,6 +261,16 @@ async fn world_with(origin: &Origin) -> World {
     world.serve("west", origin);
     world.start().await;
     world
+}
+
+/// An edge that terminates TLS in front of an echo server, and what must outlive it.
+async fn terminating_edge(dir: &Path) -> (Edge, Certificate, World, Origin) {
+    let certificate = Certificate::write(dir, HOST);
+    let origin = Origin::echo().await;
+    let world = world_with(&origin).await;
+    let mut table = edge_table(ListenerProtocol::TlsTerminate, import());
+    table.listeners[0].certificates = vec![certificate.files.clone()];
+    (Edge::start(&world, table).await, certificate, world, origin)
 }
 
 fn client_hello(trusted: &Certificate, host: &'static str) -> Vec<u8> {
