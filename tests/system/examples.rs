@@ -27,7 +27,7 @@ fn every_writable_kind_has_an_example_that_can_be_applied() {
 #[test]
 fn systemd_units_always_restart_and_gateways_route_both_ip_families() {
     let cluster: Value = read(&root().join("deploy/examples/cluster.yaml"));
-    for part in ["bridge", "agent", "gateway", "dns", "node"] {
+    for part in ["bridge", "agent", "gateway", "edge", "dns", "node"] {
         let path = root().join(format!("deploy/systemd/rialto-{part}.service"));
         let unit = fs::read_to_string(path).expect("a unit");
         assert!(unit.contains("\nStartLimitIntervalSec=0\n"), "{part}");

@@ -47,8 +47,8 @@ pub(crate) struct Arguments {
     connection: ConnectionOptions,
 }
 
-/// The default admin ports of the control plane, agent, gateway and DNS proxy.
-const DEFAULT_ADMIN_PORTS: [u16; 4] = [7602, 9902, 9903, 9904];
+/// The default admin ports of the control plane, agent, gateway, DNS proxy and edge.
+const DEFAULT_ADMIN_PORTS: [u16; 5] = [7602, 9902, 9903, 9904, 9906];
 const ADMIN_PAGES: [&str; 3] = ["readyz", "metrics", "debug/snapshot"];
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
