@@ -161,6 +161,10 @@ async fn handle(
         let page = include_str!("bookstore/live.html").to_owned();
         return text_response(StatusCode::OK, page, "text/html");
     }
+    if path == "/" && accepts_html(request.headers()) {
+        let page = include_str!("bookstore/index.html").to_owned();
+        return text_response(StatusCode::OK, page, "text/html");
+    }
     if let Some(size) = path.strip_prefix("/bytes/") {
         return download(size);
     }
@@ -182,6 +186,11 @@ async fn handle(
         };
     }
     serve_books(arguments, caller, &request).await
+}
+
+/// Browsers get a page, which fetches the JSON that all other clients get.
+fn accepts_html(headers: &HeaderMap) -> bool {
+    headers.get("accept").is_some_and(|kinds| kinds.as_bytes().starts_with(b"text/html"))
 }
 
 /// Calls the services that this one depends on, and combines their responses.

@@ -20,9 +20,9 @@ use super::process::Supervisor;
 pub(crate) enum ProcessRequest {
     /// Show the processes of the demo
     Ps,
-    /// Kill a process with SIGKILL, to simulate a crash
+    /// Kill a process or a whole cluster with SIGKILL, to simulate a crash
     Kill {
-        /// The process, as `rialto demo ps` names it
+        /// The process, as `rialto demo ps` names it, or a cluster
         name: String,
     },
     /// Stop a process with SIGTERM, as an upgrade does
@@ -30,9 +30,9 @@ pub(crate) enum ProcessRequest {
         /// The process, as `rialto demo ps` names it
         name: String,
     },
-    /// Restart a process that was killed or stopped
+    /// Restart a process or a cluster that was killed or stopped
     Start {
-        /// The process, as `rialto demo ps` names it
+        /// The process, as `rialto demo ps` names it, or a cluster
         name: String,
     },
 }
@@ -97,7 +97,9 @@ async fn execute(request: &ProcessRequest, supervisor: &mut Supervisor) -> Resul
     match request {
         ProcessRequest::Ps => Ok(table(supervisor)),
         ProcessRequest::Kill { name } => {
-            supervisor.kill(name).await?;
+            for process in select(supervisor, name, true) {
+                supervisor.kill(&process).await?;
+            }
             Ok(format!("killed {name}; start it again with `rialto demo start {name}`\n"))
         }
         ProcessRequest::Stop { name } => {
@@ -107,7 +109,7 @@ async fn execute(request: &ProcessRequest, supervisor: &mut Supervisor) -> Resul
         ProcessRequest::Start { name } => {
             let begun = tokio::time::Instant::now();
             // It may depend on other processes, which cannot be started until this request returns.
-            let started = timeout(limits::RESTART_TIMEOUT, supervisor.restart(name));
+            let started = timeout(limits::RESTART_TIMEOUT, restart(supervisor, name));
             let Ok(served) = started.await else {
                 return Ok(format!("{name} runs, but does not serve yet; its log says why\n"));
             };
@@ -115,6 +117,31 @@ async fn execute(request: &ProcessRequest, supervisor: &mut Supervisor) -> Resul
             Ok(format!("{name} serves after {} ms\n", begun.elapsed().as_millis()))
         }
     }
+}
+
+async fn restart(supervisor: &mut Supervisor, name: &str) -> Result<()> {
+    // A cluster's processes wait for each other, so all of them start first.
+    let processes = select(supervisor, name, false);
+    for process in &processes {
+        supervisor.relaunch(process)?;
+    }
+    for process in &processes {
+        supervisor.wait_ready(process).await?;
+    }
+    Ok(())
+}
+
+/// The processes of the cluster `name` that are running, or not running. For any other name, it
+/// returns that name, which the supervisor then checks.
+fn select(supervisor: &mut Supervisor, name: &str, is_running: bool) -> Vec<String> {
+    let prefix = format!("{name}.");
+    let in_cluster = supervisor.names().filter(|process| process.starts_with(&prefix));
+    let mut processes: Vec<String> = in_cluster.map(str::to_owned).collect();
+    if processes.is_empty() {
+        return vec![name.to_owned()];
+    }
+    processes.retain(|process| supervisor.is_running(process) == is_running);
+    processes
 }
 
 fn table(supervisor: &mut Supervisor) -> String {

@@ -102,7 +102,8 @@ impl DemoFiles {
             "admin": admin,
         });
         if self.has_edge {
-            config["edge"] = json!({ "objects": self.edge_objects_dir() });
+            let tls = self.dir.join("settings").join("tls");
+            config["edge"] = json!({ "objects": self.edge_objects_dir(), "certificates": tls });
         }
         write(&self.config_path(&format!("{token}.agent")), &config)
     }

@@ -2,9 +2,9 @@
 //!
 //! The host's listener forwards to the first edge that accepts, as a global load balancer would.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
 use super::config_files::{DemoFiles, NAMESPACE, write};
@@ -14,16 +14,30 @@ use super::process::ReadinessProbe;
 
 pub(crate) const SITES: [DemoSite; 2] = [DemoSite::East, DemoSite::West];
 const GATEWAY: &str = "public";
+/// The bookstore's usual port on the host, so that a browser's tab outlives a restart of the demo.
+const HOST_PORT: u16 = 7680;
+
+/// Opens the host's listener. Without `chosen`, a busy port is no error: demos may run in parallel.
+pub(crate) fn listen(chosen: Option<SocketAddr>) -> Result<TcpListener> {
+    let on_loopback = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+    let addresses = chosen.map_or_else(|| [HOST_PORT, 0].map(on_loopback).to_vec(), |it| vec![it]);
+    TcpListener::bind(&addresses[..]).with_context(|| {
+        format!("could not listen on {} for the bookstore; use `--edge`", addresses[0])
+    })
+}
 
 /// Starts the edges, and waits until they serve. The agents must run.
 pub(crate) async fn start(federation: &mut DemoFederation) -> Result<()> {
     let plan = federation.plan;
-    for site in SITES {
-        let name = format!("{site}.edge");
-        write(&federation.files.config_path(&name), &config(&federation.files, plan, site))?;
+    let names = SITES.map(|site| format!("{site}.edge"));
+    for (site, name) in SITES.into_iter().zip(&names) {
+        write(&federation.files.config_path(name), &config(&federation.files, plan, site))?;
         let admin = ReadinessProbe::Http(plan.edge_admin(site), "/readyz");
-        let spec = federation.server_spec("edge", &name, site, admin);
-        federation.supervisor.start(spec).await?;
+        let spec = federation.server_spec("edge", name, site, admin);
+        federation.supervisor.launch(spec)?;
+    }
+    for name in &names {
+        federation.supervisor.wait_ready(name).await?;
     }
     Ok(())
 }
@@ -48,7 +62,9 @@ pub(crate) fn write_objects(files: &DemoFiles) -> Result<()> {
     });
     let route =
         json!({ "parentRefs": [{ "name": GATEWAY }], "rules": [{ "backendRefs": [backend] }] });
-    write(&files.edge_objects_dir().join("gateway.yaml"), &object("Gateway", GATEWAY, gateway))?;
+    let mut gateway = object("Gateway", GATEWAY, gateway);
+    gateway["metadata"]["annotations"] = json!({ "edge.rialto.dev/health-path": "/healthz" });
+    write(&files.edge_objects_dir().join("gateway.yaml"), &gateway)?;
     write(&files.edge_objects_dir().join("route.yaml"), &object("HTTPRoute", "bookstore", route))
 }
 
@@ -62,6 +78,8 @@ fn config(files: &DemoFiles, plan: AddressPlan, site: DemoSite) -> Value {
         "addresses": [address],
         "tunnel": { "source": address },
         "admin": plan.edge_admin(site),
+        // The host's listener checks no health path, so there is nobody to wait for.
+        "handoverTimeMax": "0s",
     });
     files.add_tracing(&mut config);
     config
@@ -69,7 +87,7 @@ fn config(files: &DemoFiles, plan: AddressPlan, site: DemoSite) -> Value {
 
 pub(crate) fn instructions(outside: SocketAddr) -> String {
     format!(
-        "The bookstore, through the edge gateways of east and west:\n\n\
+        "The bookstore, through the edge gateways; it stays up after `rialto demo kill east`:\n\n\
          http://{outside}/\n\n"
     )
 }

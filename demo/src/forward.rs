@@ -28,6 +28,8 @@ pub(crate) async fn forward(listener: TcpListener, servers: Vec<SocketAddr>) {
         connections.spawn(async move {
             let _permit = permit;
             if let Some(mut inside) = connect_any(&servers).await {
+                // Without this, a response that arrives in two parts waits for an acknowledgement.
+                let _ = (outside.set_nodelay(true), inside.set_nodelay(true));
                 let _ = copy_bidirectional(&mut outside, &mut inside).await;
             }
         });

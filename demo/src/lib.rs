@@ -73,8 +73,8 @@ struct DemoOptions {
     /// The address of the REST API on this machine
     #[arg(long, default_value = "127.0.0.1:7601")]
     rest: SocketAddr,
-    /// Also start edge gateways in two clusters, and open the bookstore through them at this
-    /// address of this machine, for example 127.0.0.1:7680
+    /// The address on this machine that leads to the bookstore through the edge gateways;
+    /// defaults to 127.0.0.1:7680, or to a free port if that one is in use
     #[arg(long, value_name = "ADDRESS", conflicts_with = "script")]
     edge: Option<SocketAddr>,
     /// The random seed for packet loss on the links
@@ -149,7 +149,7 @@ struct InsideArgs {
     seed: u64,
     #[arg(long)]
     collector: Option<String>,
-    /// Stdout is the listener of `--edge`
+    /// Stdout is the bookstore's listener
     #[arg(long)]
     edge: bool,
 }
@@ -216,8 +216,7 @@ fn start(dir: &Path, options: &DemoOptions, program: Program) -> Result<ExitCode
     let rest = TcpListener::bind(options.rest).with_context(|| {
         format!("could not listen on {} for REST; choose another with `--rest`", options.rest)
     })?;
-    let bookstore = options.edge.map(TcpListener::bind).transpose();
-    let bookstore = bookstore.context("could not listen on the address of `--edge`")?;
+    let bookstore = (program == Program::Show).then(|| edge::listen(options.edge)).transpose()?;
     let listeners = HostListeners { rest, bookstore };
     let exe = current_exe()?;
     let network = choose_network(&exe, options)?;
@@ -292,7 +291,7 @@ fn run_in_namespaces(started: &DemoContext, listeners: HostListeners) -> Result<
         .args(started.collector.iter().flat_map(|collector| ["--collector", collector]))
         .args(bookstore.is_some().then_some("--edge"))
         .stdin(Stdio::from(OwnedFd::from(rest)))
-        // Only `--script` prints to stdout, and it excludes `--edge`.
+        // Only `--script` prints to stdout, and it starts no edge.
         .stdout(bookstore.map_or_else(Stdio::inherit, |it| Stdio::from(OwnedFd::from(it))))
         // Only this process gets Ctrl-C, so that the servers shut down in order.
         .process_group(0)
@@ -310,7 +309,7 @@ fn run_inner_process(dir: &Path, arguments: InsideArgs) -> Result<ExitCode> {
     let stdin = std::io::stdin().as_fd().try_clone_to_owned();
     let rest = TcpListener::from(stdin.context("the REST listener was not inherited")?);
     let stdout = arguments.edge.then(|| std::io::stdout().as_fd().try_clone_to_owned());
-    let stdout = stdout.transpose().context("the listener of `--edge` was not inherited")?;
+    let stdout = stdout.transpose().context("the bookstore's listener was not inherited")?;
     let listeners = HostListeners { rest, bookstore: stdout.map(TcpListener::from) };
     let plan = AddressPlan { network: Network::Namespaces };
     let namespaces = Namespaces::build(dir, plan)?;

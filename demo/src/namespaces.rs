@@ -13,7 +13,7 @@
 //! The outer process opens the REST listener before it leaves the host's user namespace, and passes
 //! it to the inner one as stdin. A socket stays in the network where it was opened, so the inner
 //! process accepts connections from the host directly. A forwarder and a Unix socket would add a
-//! process and a copy. The listener of `--edge` is passed in the same way, as stdout.
+//! process and a copy. The bookstore's listener is passed in the same way, as stdout.
 
 use std::fs::{self, File};
 use std::io::Write as _;

@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result};
 use serde_json::json;
 
 use super::config_files::{DemoFiles, write};
+use super::edge;
 use super::plan::{AddressPlan, BRIDGE_HOSTS, DemoSite, NetworkLocation, link_hosts};
 use super::process::{ProcessSpec, ReadinessProbe};
 
@@ -44,5 +45,6 @@ fn targets(plan: AddressPlan) -> Vec<SocketAddr> {
         targets.extend([plan.agent_admin(site), plan.dns_admin(site)]);
         targets.extend(link_hosts(site).iter().map(|host| plan.gateway_admin(site, *host)));
     }
+    targets.extend(edge::SITES.map(|site| plan.edge_admin(site)));
     targets
 }

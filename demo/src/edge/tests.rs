@@ -16,3 +16,13 @@ fn the_edge_and_its_agent_accept_their_configuration() -> Result<()> {
     serde_json::from_value::<rialto_gateway::EdgeConfig>(edge)?.check()?;
     Ok(())
 }
+
+#[test]
+fn parallel_demos_get_different_ports_unless_one_is_chosen() -> Result<()> {
+    let (first, second) = (listen(None)?, listen(None)?);
+    assert_ne!(first.local_addr()?, second.local_addr()?);
+    assert!(second.local_addr()?.ip().is_loopback());
+    let error = listen(Some(first.local_addr()?)).expect_err("the port is in use");
+    assert!(error.to_string().contains("--edge"), "{error}");
+    Ok(())
+}
