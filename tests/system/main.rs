@@ -11,6 +11,7 @@ mod demo;
 mod demo_tour;
 mod describe;
 mod duplicate_join;
+mod edge;
 mod examples;
 mod fault_injection;
 mod first_release;
