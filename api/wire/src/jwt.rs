@@ -95,7 +95,7 @@ impl From<KeySetDocument> for KeySet {
 
 impl PublicKey {
     fn parse(key: &Value) -> Option<Self> {
-        let jwk = Jwk::deserialize(key).ok()?;
+        let jwk = Jwk::deserialize(with_canonical_numbers(key)).ok()?;
         let key = DecodingKey::from_jwk(&jwk).ok()?;
         let common = jwk.common;
         let signs = common.public_key_use.is_none_or(|it| it == PublicKeyUse::Signature);
@@ -108,6 +108,21 @@ impl PublicKey {
         self.key.family() == algorithm.family()
             && self.algorithm.is_none_or(|it| it == KeyAlgorithm::from(algorithm))
     }
+}
+
+/// Some issuers pad their base64, or put a sign byte before an RSA modulus (RFC 7518, 6.3.1.1). The
+/// verifier accepts neither.
+fn with_canonical_numbers(key: &Value) -> Value {
+    let mut key = key.clone();
+    for name in ["n", "e", "x", "y"] {
+        let Some(Value::String(text)) = key.get_mut(name) else { continue };
+        let Ok(bytes) = URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')) else { continue };
+        // Coordinates have a fixed length.
+        let is_integer = matches!(name, "n" | "e");
+        let zeros = bytes.iter().take_while(|byte| is_integer && **byte == 0).count();
+        *text = URL_SAFE_NO_PAD.encode(&bytes[zeros..]);
+    }
+    key
 }
 
 /// The `iss` that a token claims. It is only good for choosing the keys that verify the token.

@@ -19,6 +19,8 @@ use super::*;
 use crate::http::head::RequestHead;
 use crate::jwt::{JwksConfig, KeyStore, RequestToken, TokenVerifier};
 
+mod interop;
+
 const ISSUER: &str = "https://id.example";
 
 pub(super) struct SigningKey {
