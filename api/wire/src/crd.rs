@@ -15,6 +15,8 @@ mod structural;
 
 use structural::to_structural;
 
+const KEEP_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
+
 /// One definition for each policy kind that a cluster can state.
 pub fn definitions() -> Vec<Value> {
     let is_policy = |kind: &Kind| kind.category() == Category::Policy;
@@ -86,7 +88,10 @@ fn object_schema(kind: Kind) -> Value {
     for (path, keywords) in constraints(kind) {
         constrain(&mut spec, path, &keywords);
     }
-    json!({
+    if kind == Kind::AccessPolicy {
+        keep_unknown_fields(&mut spec);
+    }
+    let mut schema = json!({
         "type": "object",
         "description": spec["description"],
         "required": ["spec"],
@@ -100,7 +105,25 @@ fn object_schema(kind: Kind) -> Value {
             "spec": spec,
             "status": status_schema(),
         },
-    })
+    });
+    if kind == Kind::AccessPolicy {
+        // A `jwt` that is indented too little ends up beside the spec.
+        schema[KEEP_UNKNOWN_FIELDS] = json!(true);
+    }
+    schema
+}
+
+/// Unless the client asks for strict validation, the API server drops a misspelled field, and a
+/// rule without its `from` matches every caller. The agent rejects the field if it gets to see it.
+/// The keyword does not reach into declared properties, so each object needs it.
+fn keep_unknown_fields(schema: &mut Value) {
+    if let Some(items) = schema.get_mut("items") {
+        keep_unknown_fields(items);
+    }
+    if let Some(Value::Object(fields)) = schema.get_mut("properties") {
+        fields.values_mut().for_each(keep_unknown_fields);
+        schema[KEEP_UNKNOWN_FIELDS] = json!(true);
+    }
 }
 
 /// Adds keywords to the schema at a path such as `rules.*.from`, where `*` is each item of a list.
@@ -151,7 +174,7 @@ fn access_constraints() -> Vec<(&'static str, Value)> {
         ("rules.*.claims", at_most(limits::POLICY_RULES_MAX)),
         ("rules", at_most(limits::POLICY_RULES_MAX)),
         ("rules.*.from", at_most(limits::POLICY_RULES_MAX)),
-        // The API server drops a misspelled field, and what is left would match everything.
+        // An empty entry would match everything.
         ("rules.*.from.*", json!({"minProperties": 1})),
         ("rules.*.to.*", json!({"minProperties": 1})),
         ("rules.*.from.*.identities.*", json!({"pattern": "^spiffe://[^/]+/.+$"})),

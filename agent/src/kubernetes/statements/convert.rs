@@ -1,11 +1,14 @@
 //! Converts one Kubernetes object to a statement. Pure.
 
+use std::collections::BTreeMap;
+
 use rialto_types::edge::{EdgeRoute, ObjectMeta, ObjectName, RouteKind};
 use rialto_types::id::{Namespace, ResourceName, ServiceName};
 use rialto_types::object::{self, Category, Document, Key, Kind, Metadata, Spec};
 use rialto_types::route::{HttpMatch, HttpRule};
 use rialto_types::statement::{InvalidSpec, Statement, StatementContent, StatementSource};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use crate::kubernetes::object::ObjectKey;
@@ -21,6 +24,9 @@ pub(super) struct LiveObject {
     metadata: LiveMetadata,
     spec: Value,
     status: Value,
+    /// `kind`, and what the CRD of AccessPolicy keeps beside the spec, such as a misplaced `jwt`.
+    #[serde(flatten)]
+    other_fields: BTreeMap<String, IgnoredAny>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -83,7 +89,8 @@ impl LiveObject {
     /// A route without a ServiceImport parent states nothing, and neither does an object whose name
     /// Rialto cannot use.
     pub(super) fn convert(self, kind: Kind) -> (Observed, Option<Statement>) {
-        let Self { api_version, metadata, spec, status } = self;
+        let Self { api_version, metadata, spec, status, other_fields } = self;
+        let unknown_field = other_fields.into_keys().find(|name| name != "kind");
         let key = key_of(kind, &metadata.namespace, &metadata.name);
         let parents: Vec<Value> =
             items(&spec["parentRefs"]).iter().filter(|it| is_import(it)).cloned().collect();
@@ -91,7 +98,7 @@ impl LiveObject {
         let statement = key.as_ref().ok().filter(|_| is_ours).map(|key| Statement {
             key: key.clone(),
             source: metadata.source(),
-            content: content(key, spec),
+            content: content(key, spec, unknown_field),
         });
         let LiveMetadata { uid, generation, resource_version, .. } = metadata;
         let observed =
@@ -135,9 +142,13 @@ fn is_import(reference: &Value) -> bool {
     reference["group"] == IMPORT_GROUP && reference["kind"] == "ServiceImport"
 }
 
-fn content(key: &Key, spec: Value) -> StatementContent {
+fn content(key: &Key, spec: Value, unknown_field: Option<String>) -> StatementContent {
     let targets = if key.kind == Kind::AccessPolicy { targets(key, &spec) } else { Vec::new() };
-    match parse(key, spec) {
+    let parsed = match unknown_field.filter(|_| key.kind == Kind::AccessPolicy) {
+        Some(field) => Err((field, "is unknown; move it into `spec`, or remove it".to_owned())),
+        None => parse(key, spec),
+    };
+    match parsed {
         Ok(spec) => StatementContent::Valid(Box::new(spec)),
         Err((field, reason)) => {
             let clip = |text: String| text.chars().take(limits::FINDING_TEXT_CHARS_MAX).collect();

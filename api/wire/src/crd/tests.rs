@@ -37,13 +37,32 @@ fn a_selector_may_not_be_empty_and_keeps_a_null() {
     assert_eq!((&from["minItems"], &from["nullable"]), (&json!(1), &json!(true)));
 }
 
+#[test]
+fn the_api_server_drops_no_field_of_an_access_policy() {
+    let mut pruned = Vec::new();
+    find_pruned(&object_schema(Kind::AccessPolicy), "", &mut pruned);
+    pruned.sort();
+    assert_eq!(pruned, [".metadata", ".status", ".status.conditions"]);
+}
+
+/// Collects the objects whose unknown fields the API server drops.
+fn find_pruned(schema: &Value, path: &str, pruned: &mut Vec<String>) {
+    let schema = schema.get("items").unwrap_or(schema);
+    if schema["type"] == "object" && schema.get(KEEP_UNKNOWN_FIELDS).is_none() {
+        pruned.push(path.to_owned());
+    }
+    for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+        find_pruned(field, &format!("{path}.{name}"), pruned);
+    }
+}
+
 fn check(schema: &Value, path: &str, is_bounded: bool) {
     let has = |keyword: &str| schema.get(keyword).is_some();
     for keyword in ["$ref", "oneOf", "anyOf", "allOf", "const", "patternProperties"] {
         assert!(!has(keyword), "{path} has {keyword}");
     }
     let is_untyped =
-        has("x-kubernetes-int-or-string") || has("x-kubernetes-preserve-unknown-fields");
+        has("x-kubernetes-int-or-string") || (has(KEEP_UNKNOWN_FIELDS) && !has("properties"));
     assert!(schema["type"].is_string() != is_untyped, "{path} needs one type");
     assert!(!(has("properties") && has("additionalProperties")), "{path} has both");
     assert!(is_bounded || !has("x-kubernetes-validations"), "{path} is in an unbounded list");

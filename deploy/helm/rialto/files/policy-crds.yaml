@@ -102,6 +102,7 @@ spec:
                 - issuer
                 - audiences
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-validations:
                 - message: needs exactly one of jwksUri and jwks
                   rule: has(self.jwksUri) != has(self.jwks)
@@ -140,6 +141,7 @@ spec:
                         - name
                         - values
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                       maxItems: 64
                       minItems: 1
                       nullable: true
@@ -180,6 +182,7 @@ spec:
                             nullable: true
                             type: array
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                       maxItems: 64
                       minItems: 1
                       nullable: true
@@ -208,11 +211,13 @@ spec:
                             nullable: true
                             type: array
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                       maxItems: 64
                       minItems: 1
                       nullable: true
                       type: array
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 maxItems: 64
                 type: array
               targetRefs:
@@ -238,6 +243,7 @@ spec:
                   - kind
                   - name
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 maxItems: 16
                 minItems: 1
                 type: array
@@ -245,6 +251,7 @@ spec:
             - targetRefs
             - action
             type: object
+            x-kubernetes-preserve-unknown-fields: true
             x-kubernetes-validations:
             - message: a DENY policy without rules denies nobody; add a rule ({} matches all)
               rule: self.action != 'DENY' || (has(self.rules) && size(self.rules) > 0)
@@ -295,6 +302,7 @@ spec:
         required:
         - spec
         type: object
+        x-kubernetes-preserve-unknown-fields: true
     served: true
     storage: true
     subresources:
