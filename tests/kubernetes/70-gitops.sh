@@ -83,7 +83,7 @@ step "the AccessPolicy denies the guest, and the HTTPRoute routes by header"
 
 expect "denies nobody" edit_policy "$EAST" rap/web-buyers '{"action": "DENY", "rules": []}'
 expect "at least 1 items" edit_policy "$EAST" rap/web-buyers '{"rules": [{"from": []}]}'
-expect "at least 1 properties" edit_policy "$EAST" rap/web-buyers '{"rules": [{"from": [{"identity": []}]}]}'
+expect "at least 1 properties" edit_policy "$EAST" rap/web-buyers '{"rules": [{"from": [{}]}]}'
 expect "exactly one of" edit_policy "$EAST" rtp/web '{"limits": [{"requests": 1, "bytes": 1}]}'
 edit_policy "$EAST" rap/web-buyers '{"rules": [{"to": [{"paths": ["/a//b"]}]}]}' >/dev/null
 until_has "Invalid Served Served Served" reasons "$EAST"
@@ -92,6 +92,32 @@ expect "version 1" fetch "$EAST" buyer
 k "$EAST" apply -k "$example" >/dev/null
 all_served
 step "the API server rejects common mistakes; another one leaves the last valid spec in force"
+
+# Like Helm 3, `kubectl patch` does not ask for strict validation. Both clusters get the mistake,
+# because one valid version would keep denying the guest.
+for config in "$EAST" "$WEST"; do
+  edit_policy "$config" rap/web-buyers '{"rules": [{"form": [{"clusters": ["east"]}]}]}' >/dev/null
+  until_has "Invalid Served Served Served" reasons "$config"
+done
+expect "form" in_store "$EAST" get rap -o wide
+expect "403" fetch "$EAST" guest
+expect "version 1" fetch "$EAST" buyer
+for config in "$EAST" "$WEST"; do k "$config" apply -k "$example" >/dev/null; done
+all_served
+in_store "$EAST" apply --validate=false -f - >/dev/null <<X
+apiVersion: rialto.dev/v1alpha1
+kind: AccessPolicy
+metadata: {name: misspelled}
+spec:
+  targetRefs: [{group: multicluster.x-k8s.io, kind: ServiceImport, name: web}]
+  action: ALLOW
+  rules: [{form: [{clusters: [east]}]}]
+X
+until_has "403" fetch "$EAST" buyer
+expect "403" fetch "$EAST" guest
+in_store "$EAST" delete rap/misspelled >/dev/null
+until_has "version 1" fetch "$EAST" buyer
+step "a misspelled field opens no service, whichever client applies it"
 
 edit_policy "$EAST" rfp/web '{"overprovisioningPercent": 300}' >/dev/null
 until_has "Served Conflicted Served Served" reasons "$EAST"
@@ -141,9 +167,11 @@ expect "web-buyers" stated
 expect "403" fetch "$WEST" guest
 k "$EAST" apply --server-side --field-manager helm -f "$work/policy-crd.json" >/dev/null
 k "$EAST" wait "$policy_crd" --for condition=Established >/dev/null
+until_has "store/web-buyers: orphan in effect" checked
+expect "403" fetch "$WEST" guest
 for config in "$EAST" "$WEST"; do k "$config" apply -k "$example" >/dev/null; done
 all_served
-step "deleting the CRD of AccessPolicy opens no service"
+step "deleting the CRD of AccessPolicy and creating it again opens no service"
 
 for config in "$EAST" "$WEST"; do k "$config" delete -k "$example" --wait=false >/dev/null; done
 until_has "none" none_stated

@@ -13,12 +13,12 @@ use rialto_types::error::Chain;
 use rialto_types::finding::Finding;
 use rialto_types::object::Kind;
 use rialto_types::statement::{ClusterStatements, STATED_KINDS};
+use serde_json::Value;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::api::KubeClient;
-use super::object::PartialObject;
 use super::reflector::{self, Collection, WatchUpdate};
 use crate::events::send_if_changed;
 use crate::limits;
@@ -79,8 +79,8 @@ impl StatementReader {
             if let Some(sender) = &self.gateway_routes {
                 send_if_changed(sender, gateway_routes.routes());
             }
-            if cache.needs_crd_check && self.has_access_policy_crd().await {
-                cache.needs_crd_check = false;
+            if cache.needs_crd_check {
+                cache.handle_crd(self.access_policy_crd().await.as_ref());
             }
             send_if_changed(&self.statements, cache.to_report());
             send_if_changed(&self.objects, cache.objects.clone());
@@ -88,17 +88,17 @@ impl StatementReader {
         }
     }
 
-    /// Whether the CRD is known to exist and is not being deleted.
-    async fn has_access_policy_crd(&self) -> bool {
+    /// `None` unless the CRD is known to exist.
+    async fn access_policy_crd(&self) -> Option<Value> {
         const PATH: &str =
             "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/accesspolicies.rialto.dev";
-        match self.api.get::<PartialObject>(PATH).await {
-            Ok(crd) => !crd.metadata.is_terminating,
-            Err(error) if error.is_not_found() => false,
+        match self.api.get::<Value>(PATH).await {
+            Ok(crd) => Some(crd),
+            Err(error) if error.is_not_found() => None,
             Err(error) => {
                 let error = Chain(&error);
                 tracing::warn!(%error, "deleted AccessPolicies stay until their CRD can be read");
-                false
+                None
             }
         }
     }

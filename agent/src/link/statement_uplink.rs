@@ -131,7 +131,8 @@ impl Session {
     fn next_batch(&mut self, current: &ClusterStatements) -> StatementBatch {
         self.listings.retain(|kind, _| current.listed.contains(kind));
         let mut budget = BatchBudget::default();
-        let mut batch = StatementBatch::default();
+        let policy_crd_created_at = current.policy_crd_created_at;
+        let mut batch = StatementBatch { policy_crd_created_at, ..StatementBatch::default() };
         let sent = self.sent.clone();
         let differences = current.statements.diff_since(&sent);
         for statement in differences.iter().filter_map(|it| it.after) {

@@ -83,6 +83,10 @@ pub struct StatementChange {
     /// New or changed statements.
     pub stated: Vec<Statement>,
     pub withdrawn: Vec<Key>,
+    /// When the cluster's CRD of AccessPolicy was created. An older policy was lost with an earlier
+    /// CRD or cluster, so withdrawing it makes it an orphan.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy_crd_created_at: Option<Timestamp>,
 }
 
 /// What an agent has read from Kubernetes.
@@ -91,6 +95,8 @@ pub struct ClusterStatements {
     /// The kinds that were listed completely. Only for these is a missing object a withdrawn one.
     pub listed: BTreeSet<Kind>,
     pub statements: Map<Key, Statement>,
+    /// When the CRD of AccessPolicy was created, as read after the last policy disappeared.
+    pub policy_crd_created_at: Option<Timestamp>,
 }
 
 /// What became of one cluster's statement.

@@ -16,7 +16,8 @@ pub(super) fn check_statements(state: &State) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
     for (key, cluster) in state.orphans() {
         let text = format!(
-            "{key}: orphan in effect; cluster {cluster} left, joined again or lost its grant"
+            "{key}: orphan in effect; cluster {cluster} left, joined again, or lost its grant or \
+             the CRD"
         );
         let fix = format!("state it in a granted cluster, or remove it with {}", delete(key));
         let finding = CheckOutcome::new(STATEMENTS, Level::Warning, text);

@@ -45,7 +45,8 @@ pub(super) struct Statements {
 struct StatedObject {
     key: Key,
     claims: Map<ClusterName, Claim>,
-    /// The versions of an AccessPolicy that were in effect when their cluster or grant was removed.
+    /// The versions of an AccessPolicy that were in effect when their cluster, grant or CRD was
+    /// removed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     orphans: BTreeMap<ClusterName, Spec>,
     /// The stated spec in force. The stored object differs from it while it is overridden.

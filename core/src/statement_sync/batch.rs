@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rialto_types::id::ServiceName;
+use rialto_types::id::{ServiceName, Timestamp};
 use rialto_types::object::{Key, Kind};
 use rialto_types::statement::{
     InvalidSpec, Statement, StatementChange, StatementContent, StatementSource,
@@ -15,10 +15,14 @@ use crate::limits;
 
 /// One message of an agent. Applying it twice changes nothing the second time.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct StatementBatch {
     pub stated: Vec<Statement>,
     pub withdrawn: BTreeSet<Key>,
     pub listings: Vec<KindListing>,
+    /// See [`StatementChange::policy_crd_created_at`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub policy_crd_created_at: Option<Timestamp>,
 }
 
 /// All objects of one kind within a range of keys. Any other statement in the range is withdrawn.
@@ -90,17 +94,20 @@ pub fn within_size_limit(statement: Statement) -> Statement {
 /// a newer agent, becomes an invalid statement.
 pub fn read_batch(json: &[u8]) -> Result<(StatementBatch, usize), serde_json::Error> {
     #[derive(Default, Deserialize)]
-    #[serde(default)]
+    #[serde(rename_all = "camelCase", default)]
     struct Items {
         stated: Vec<Value>,
         withdrawn: Vec<Value>,
         listings: Vec<Value>,
+        policy_crd_created_at: Option<Timestamp>,
     }
-    let Items { stated, withdrawn, listings } = serde_json::from_slice(json)?;
+    let Items { stated, withdrawn, listings, policy_crd_created_at } =
+        serde_json::from_slice(json)?;
     let batch = StatementBatch {
         stated: stated.iter().filter_map(read_statement).collect(),
         withdrawn: withdrawn.iter().filter_map(read).collect(),
         listings: listings.iter().filter_map(read).collect(),
+        policy_crd_created_at,
     };
     let skipped = (stated.len() + withdrawn.len() + listings.len())
         - (batch.stated.len() + batch.withdrawn.len() + batch.listings.len());
@@ -154,6 +161,7 @@ pub fn differences<'a>(
         if stated.peek().is_none() {
             while let Some(key) = withdrawn.next_if(|it| budget.take(it)) {
                 change.withdrawn.push(key.clone());
+                change.policy_crd_created_at = batch.policy_crd_created_at;
             }
         }
         changes.push(change);
@@ -169,6 +177,7 @@ pub fn halves(change: &StatementChange) -> Option<[StatementChange; 2]> {
     let half = |stated: &[Statement], withdrawn: &[Key]| StatementChange {
         stated: stated.to_vec(),
         withdrawn: withdrawn.to_vec(),
+        policy_crd_created_at: change.policy_crd_created_at,
     };
     (middle > 0).then(|| [half(stated.0, withdrawn.0), half(stated.1, withdrawn.1)])
 }

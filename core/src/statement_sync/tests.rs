@@ -43,7 +43,11 @@ fn only_real_differences_are_proposed() {
 
     batch.stated = vec![statement("a", 1), statement("b", 2)];
     batch.withdrawn.insert(key("c"));
-    let expected = StatementChange { stated: vec![statement("b", 2)], withdrawn: vec![key("c")] };
+    let expected = StatementChange {
+        stated: vec![statement("b", 2)],
+        withdrawn: vec![key("c")],
+        policy_crd_created_at: None,
+    };
     assert_eq!(differences(&batch, stored.iter()), [expected]);
 }
 
@@ -68,6 +72,7 @@ fn commands_are_limited_and_withdraw_last() {
         stated: vec![large("a"), large("b")],
         withdrawn: stored.iter().map(|it| it.key.clone()).collect(),
         listings: Vec::new(),
+        policy_crd_created_at: Some(Timestamp::from_unix_ms(5_000)),
     };
     let changes = differences(&batch, stored.iter());
     let sizes: Vec<_> = changes.iter().map(|it| (it.stated.len(), it.withdrawn.len())).collect();
@@ -76,6 +81,9 @@ fn commands_are_limited_and_withdraw_last() {
     let [first, second] = halves(&changes[1]).expect("many items");
     assert_eq!((first.stated.len(), first.withdrawn.len(), second.withdrawn.len()), (1, 249, 250));
     assert_eq!(halves(&changes[0]), None);
+    for change in [&first, &second, &changes[2]] {
+        assert_eq!(change.policy_crd_created_at, batch.policy_crd_created_at);
+    }
 }
 
 #[test]

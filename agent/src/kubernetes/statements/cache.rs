@@ -6,6 +6,7 @@ use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::map::Map;
 use rialto_types::object::Kind;
 use rialto_types::statement::ClusterStatements;
+use serde_json::Value;
 
 use super::convert::{LiveObject, Observed, key_of};
 use super::status::status_without_agent;
@@ -63,6 +64,16 @@ impl StatementCache {
             // The last complete list stays in use. Any object with metadata is readable.
             WatchUpdate::Watching | WatchUpdate::Failed(_) | WatchUpdate::Unreadable(_) => {}
         }
+    }
+
+    /// Takes the CRD of AccessPolicy, read after the last update. Its age tells the control plane
+    /// which missing policies went with an earlier CRD, also if this agent never saw them.
+    pub(super) fn handle_crd(&mut self, crd: Option<&Value>) {
+        let metadata = crd.map(|crd| &crd["metadata"]);
+        let intact = metadata.filter(|it| it["deletionTimestamp"].is_null());
+        let created_at = intact.and_then(|it| it["creationTimestamp"].as_str()?.parse().ok());
+        self.statements.policy_crd_created_at = created_at;
+        self.needs_crd_check = created_at.is_none();
     }
 
     pub(super) fn to_report(&self) -> ClusterStatements {

@@ -54,6 +54,34 @@ fn an_invalid_access_policy_names_its_field_and_targets() {
 }
 
 #[test]
+fn an_unknown_field_anywhere_makes_an_access_policy_invalid() {
+    let rule = json!({
+        "from": [{"clusters": ["east"]}],
+        "to": [{"methods": ["GET"]}],
+        "claims": [{"name": "scope", "values": ["read"]}],
+    });
+    let mut spec = allow_nobody();
+    spec["rules"] = json!([rule]);
+    spec["jwt"] = json!({"issuer": "a", "audiences": ["b"], "jwksUri": "https://id.example/keys"});
+    let metadata = json!({"namespace": "shop", "name": "web"});
+    let valid = json!({"kind": "AccessPolicy", "metadata": metadata, "spec": spec});
+    let content = |object: &Value| {
+        let object: LiveObject = serde_json::from_str(&object.to_string()).expect("readable");
+        object.convert(Kind::AccessPolicy).1.expect("a statement").content
+    };
+    assert!(matches!(content(&valid), StatementContent::Valid(_)));
+    let in_rule = ["", "/from/0", "/to/0", "/claims/0"].map(|it| format!("/spec/rules/0{it}"));
+    let others = ["", "/spec", "/spec/jwt", "/spec/targetRefs/0"].map(String::from);
+    for pointer in in_rule.iter().chain(&others) {
+        let mut object = valid.clone();
+        object.pointer_mut(pointer).expect("an object")["form"] = json!([{"clusters": ["west"]}]);
+        let StatementContent::Invalid(invalid) = content(&object) else { panic!("{pointer}") };
+        assert!(format!("{} {}", invalid.field, invalid.reason).contains("form"), "{invalid:?}");
+        assert_eq!(invalid.targets.len(), 1, "{pointer}");
+    }
+}
+
+#[test]
 fn one_bad_object_stops_nothing_and_only_a_list_makes_a_kind_listed() {
     let mut cache = StatementCache::default();
     let kind = Kind::AccessPolicy;
@@ -79,8 +107,17 @@ fn a_deleted_access_policy_is_withdrawn_only_after_its_crd_was_checked() {
     for update in [list(vec![("web", allow_nobody())]), deleted] {
         cache.handle(kind, update);
         assert!(cache.to_report().listed.is_empty());
-        cache.needs_crd_check = false;
-        assert!(cache.to_report().listed.contains(&kind));
+        let mut crd = json!({"metadata": {"creationTimestamp": "1970-01-01T00:00:20Z"}});
+        let intact = crd.clone();
+        crd["metadata"]["deletionTimestamp"] = json!("1970-01-01T00:00:30Z");
+        for unusable in [None, Some(&crd), Some(&Value::Null)] {
+            cache.handle_crd(unusable);
+            assert!(cache.to_report().listed.is_empty());
+        }
+        cache.handle_crd(Some(&intact));
+        let report = cache.to_report();
+        assert!(report.listed.contains(&kind));
+        assert_eq!(report.policy_crd_created_at, Some(Timestamp::from_unix_ms(20_000)));
     }
 }
 

@@ -22,6 +22,7 @@ fn cluster(listed: &[Kind], names: &[impl AsRef<str>]) -> ClusterStatements {
     ClusterStatements {
         listed: listed.iter().copied().collect(),
         statements: statements.map(|it| (it.key.clone(), it)).collect(),
+        policy_crd_created_at: None,
     }
 }
 
@@ -97,6 +98,23 @@ fn only_a_listed_kind_withdraws() {
 }
 
 #[test]
+fn every_withdrawal_has_the_age_of_the_crd() {
+    let now = Instant::now();
+    let policy_crd_created_at = Some(Timestamp::from_unix_ms(5_000));
+    let recreated = ClusterStatements { policy_crd_created_at, ..cluster(&[KIND], &["b"]) };
+    let before = cluster(&[KIND], &["a", "b"]);
+    let mut running = connected();
+    sync(&mut running, &before, &mut Map::default(), now);
+    let restarted = connected();
+    for mut uplink in [running, restarted] {
+        let batches = sync(&mut uplink, &recreated, &mut before.statements.clone(), now);
+        let changes = differences(&batches[0], before.statements.values());
+        assert_eq!(changes[0].withdrawn, [statement("a", 1).key]);
+        assert_eq!(changes[0].policy_crd_created_at, policy_crd_created_at);
+    }
+}
+
+#[test]
 fn thousands_of_objects_are_synchronised_in_chunks_and_then_by_deltas() {
     let (now, mut uplink) = (Instant::now(), connected());
     let names = |first: u32| (0..2_200).map(|n| format!("p-{}", first + 2 * n)).collect::<Vec<_>>();
@@ -111,8 +129,11 @@ fn thousands_of_objects_are_synchronised_in_chunks_and_then_by_deltas() {
     let (changed, gone) = (statement("p-2", 2), statement("p-4", 1).key);
     current.statements.insert(changed.key.clone(), changed.clone());
     current.statements.remove(&gone);
-    let delta =
-        StatementBatch { stated: vec![changed], withdrawn: [gone].into(), listings: vec![] };
+    let delta = StatementBatch {
+        stated: vec![changed],
+        withdrawn: [gone].into(),
+        ..StatementBatch::default()
+    };
     assert_eq!(sync(&mut uplink, &current, &mut stored, now), [delta]);
 
     uplink.handle_disconnected();

@@ -38,6 +38,10 @@ impl State {
         let restated: BTreeSet<&Key> = change.stated.iter().map(|it| &it.key).collect();
         for key in change.withdrawn.iter().filter(|key| !restated.contains(key)) {
             let mut record = self.statements.record(key);
+            let created_at = record.claims.get(cluster).map(|it| it.statement.source.created_at);
+            if created_at < change.policy_crd_created_at {
+                record.keep_as_orphan(cluster);
+            }
             if let Some(source) = record.withdraw(cluster) {
                 effects.push(with_source(self.resolve(record, at), &source));
             }

@@ -1,6 +1,6 @@
 //! The transcript commands for what clusters state.
 
-use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::object::{Key, Spec};
 use rialto_types::statement::{
     InvalidSpec, Statement, StatementChange, StatementContent, StatementSource,
@@ -21,12 +21,18 @@ impl StateFixture {
         let action = match command_name {
             "state" => {
                 let stated = rest.split(" and ").map(|text| self.statement(text)).collect();
-                let change = Box::new(StatementChange { stated, withdrawn: Vec::new() });
+                let change = Box::new(StatementChange { stated, ..StatementChange::default() });
                 Action::ApplyStatements { cluster: cluster(), change }
             }
             "withdraw" => {
-                let change =
-                    StatementChange { stated: Vec::new(), withdrawn: vec![key(&words[1..])] };
+                // With `new-crd`, the cluster's CRD is newer than all its objects.
+                let is_new = words.contains(&"new-crd");
+                let crd = Timestamp::from_unix_ms(if is_new { self.now.unix_ms + 1 } else { 0 });
+                let change = StatementChange {
+                    stated: Vec::new(),
+                    withdrawn: vec![key(&words[1..])],
+                    policy_crd_created_at: Some(crd),
+                };
                 Action::ApplyStatements { cluster: cluster(), change: Box::new(change) }
             }
             "silent" | "connected" => {
