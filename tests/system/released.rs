@@ -10,8 +10,9 @@ use std::process::Stdio;
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
-use crate::demo::{ChildGuard, PROGRAM, demo, wait_until};
+use crate::demo::{ChildGuard, PROGRAM, demo, demo_output, wait_until};
 use crate::manual_setup::{ManualSetup, REST};
+use crate::statements::directory_with_statements;
 
 const RELEASED: &str = "RIALTO_RELEASED";
 const WEST_TCP: &str = "10.88.2.11:443";
@@ -168,6 +169,84 @@ fn an_upgrade_and_a_downgrade_lose_no_call() -> anyhow::Result<()> {
     let report: Value = serde_json::from_str(&load.stop()?)?;
     writeln!(std::io::stderr(), "{report:#}")?;
     ensure!(report["good"].as_u64() > Some(0) && report["failed"] == json!({}), "{report:#}");
+    Ok(())
+}
+
+/// `west` runs the earlier release, `vms` this one, and `east` has stated policies and is gone.
+#[test]
+#[ignore = "needs an earlier release: run `make test-upgrade`"]
+fn an_earlier_gateway_follows_statements_and_weights_and_denies_under_jwt() -> anyhow::Result<()> {
+    let released = released()?;
+    let from_vms = json!({ "action": "ALLOW", "rules": [{ "from": [{ "clusters": ["vms"] }] }] });
+    let stated = [
+        policy("FailoverPolicy", SHARED, json!({ "weights": { "west": 1, "vms": 1 } })),
+        policy("AccessPolicy", "west", from_vms),
+    ];
+    let stored = tokio::runtime::Runtime::new()?.block_on(directory_with_statements(&stated));
+    let setup = ManualSetup::start()?;
+    std::fs::copy(stored.path().join("token"), setup.path("admin.token"))?;
+    let _bridge = setup.start_bridge(&json!({ "data": stored.path().join("data") }))?;
+    wait_until("its new address", || Ok(setup.rialto(&["members"])?.contains("10.88.0.11")))?;
+    let _west = setup.start_node_by(&released, "west", 2, &json!({}))?;
+    let _vms = setup.start_node("vms", 3)?;
+    share_page(&setup, "west", 2)?;
+    share_page(&setup, "vms", 3)?;
+    let _pages = (setup.serve_page("west")?, setup.serve_page("vms")?);
+    for (caller, home) in [("vms", "west"), ("west", "vms"), ("west", SHARED), ("vms", SHARED)] {
+        setup.until_page(caller, home)?;
+    }
+    expect_status(&setup, ("west", "west"), "", "403")?;
+    // Without the weights, `west` would serve all its own calls.
+    let log = || std::fs::read_to_string(setup.path("log"));
+    let served_by_vms = || anyhow::Ok(log()?.matches("\n10.89.3.").count());
+    let (before, calls) = (served_by_vms()?, 30);
+    for _ in 0..calls {
+        setup.expect_page("west", SHARED)?;
+    }
+    let remote = served_by_vms()? - before;
+    ensure!(0 < remote && remote < calls, "vms served {remote} of {calls} calls: {}", log()?);
+
+    let vectors: Value = serde_json::from_str(include_str!("../../gateway/testdata/pyjwt.json"))?;
+    let token = vectors["valid"]["RS256"].as_str().context("a token")?;
+    let keys = vectors["keySet"].to_string();
+    let jwt = json!({ "issuer": "https://id.example", "audiences": ["reviews"], "jwks": keys });
+    for home in ["west", "vms"] {
+        let spec = json!({ "action": "ALLOW", "jwt": jwt, "rules": [{}] });
+        let file = setup.write("jwt.yaml", &policy("AccessPolicy", home, spec))?;
+        setup.rialto(&["apply", "-f", &file, "--take-over", "--wait"])?;
+    }
+    for caller in ["west", "vms"] {
+        expect_status(&setup, (caller, "west"), "", "403")?;
+        expect_status(&setup, (caller, "west"), token, "403")?;
+        expect_status(&setup, (caller, "vms"), "", "401")?;
+        expect_status(&setup, (caller, "vms"), token, "200")?;
+        setup.expect_page(caller, SHARED)?;
+    }
+    Ok(())
+}
+
+/// A policy for the service of its name.
+fn policy(kind: &str, name: &str, mut spec: Value) -> Value {
+    let target = json!({ "group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": name });
+    spec["targetRefs"] = json!([target]);
+    let metadata = json!({ "namespace": "pages", "name": name });
+    json!({ "apiVersion": "rialto.dev/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec })
+}
+
+/// An empty `token` sends none.
+fn expect_status(
+    setup: &ManualSetup,
+    (caller, home): (&str, &str),
+    token: &str,
+    expected: &str,
+) -> anyhow::Result<()> {
+    let url = format!("http://{home}.pages.svc.clusterset.local/page.txt");
+    let mut curl = vec!["exec", caller, "--", "curl", "-s", "-m", "5", "-w", "%{http_code}", &url];
+    if !token.is_empty() {
+        curl.extend(["--oauth2-bearer", token]);
+    }
+    let printed = String::from_utf8(demo_output(&setup.dir, &curl)?.stdout)?;
+    ensure!(printed.ends_with(expected), "{caller} got from {home}, not {expected}: {printed}");
     Ok(())
 }
 

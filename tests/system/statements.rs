@@ -136,12 +136,17 @@ fn policy(name: &str, percent: u32) -> String {
 }
 
 fn statement(name: &str) -> Statement {
-    let document = Document::from_json(policy(name, 140).as_bytes()).expect("a document");
+    statement_of(&policy(name, 140))
+}
+
+fn statement_of(document: &str) -> Statement {
+    let document = Document::from_json(document.as_bytes()).expect("a document");
     let resource = document.into_resource().expect("a resource");
+    let uid = resource.metadata.name.to_string();
     let (created_at, manager) = (Timestamp { unix_ms: 0 }, Some("kubectl".into()));
     Statement {
         key: resource.key(),
-        source: StatementSource { uid: name.into(), generation: 1, created_at, manager },
+        source: StatementSource { uid, generation: 1, created_at, manager },
         content: StatementContent::Valid(Box::new(resource.spec)),
     }
 }
