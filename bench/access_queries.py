@@ -8,27 +8,21 @@ import argparse
 import json
 import resource
 import statistics
-import subprocess
 import sys
 import tempfile
 import time
-import urllib.error
-import urllib.request
 from collections.abc import Callable
-from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
-from http import HTTPStatus
 from pathlib import Path
 
-from kit import interrupts, processes, usage
+from kit import interrupts, usage
+from kit.federation import TIMEOUT_SECONDS, Client, Servers, add_cluster, start_agent, start_node
 
 NAMESPACES_PER_TEAM = 4
 CLUSTERS_PER_SERVICE = 2
-TIMEOUT_SECONDS = 600
 # The control plane caches a view for one second.
 VIEW_CACHE_SECONDS = 1.05
-ANY_PORT = "127.0.0.1:0"
 
 
 @dataclass(frozen=True)
@@ -46,104 +40,12 @@ class Federation:
         return [it for it in every if (it - cluster) % self.clusters < CLUSTERS_PER_SERVICE]
 
 
-@dataclass(frozen=True)
-class Client:
-    """One user of the control plane."""
-
-    binary: Path
-    server: str
-    token_file: Path
-
-    def run(self, line: str) -> str:
-        connection = ["--server", self.server, "--token-file", self.token_file]
-        command = [self.binary, *line.split(), *connection, "--timeout", f"{TIMEOUT_SECONDS}s"]
-        result = processes.capture(command, timeout=TIMEOUT_SECONDS)
-        if result.returncode != 0:
-            raise SystemExit(f"{line}: {result.stderr.strip()}")
-        return result.stdout
-
-    def request(self, path: str, document: object = None) -> str:
-        """A GET, or the PUT of a document."""
-        request = urllib.request.Request(
-            f"{self.server}/api/v1/{path}",
-            data=None if document is None else json.dumps(document).encode(),
-            method="GET" if document is None else "PUT",
-            headers={
-                "Authorization": f"Bearer {self.token_file.read_text().strip()}",
-                "Content-Type": "application/json",
-            },
-        )
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with direct.open(request, timeout=60) as response:
-            return str(response.read().decode())
-
-    def put(self, kind: str, name: str, spec: object, namespace: str | None = None) -> None:
-        metadata = {"name": name}
-        path = f"{kind.lower().replace('policy', 'policie')}s/{name}"
-        if namespace:
-            metadata["namespace"] = namespace
-            path = f"namespaces/{namespace}/{path}"
-        document = {"apiVersion": "rialto.dev/v1alpha1", "kind": kind, "metadata": metadata}
-        deadline = time.monotonic() + TIMEOUT_SECONDS
-        while True:
-            try:
-                self.request(path, {**document, "spec": spec})
-                return
-            except urllib.error.HTTPError as error:
-                # On a busy machine a commit can time out.
-                if error.code != HTTPStatus.SERVICE_UNAVAILABLE or time.monotonic() > deadline:
-                    raise SystemExit(f"PUT {path}: {error.read().decode()}") from error
-
-
-class Servers(ExitStack):
-    """Rialto's servers, which stop when the `with` block ends."""
-
-    def __init__(self, binary: Path, directory: Path) -> None:
-        super().__init__()
-        self.binary = binary
-        self.directory = directory
-
-    def write(self, name: str, content: object) -> str:
-        path = self.directory / name
-        path.write_text(json.dumps(content))
-        return str(path)
-
-    def start(self, role: str, name: str, config: object) -> processes.Process:
-        command = [str(self.binary), role, "--log", "error", "--config", self.write(name, config)]
-        process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
-        self.enter_context(process)
-        self.callback(process.kill)
-        return process
-
-
-def start_node(servers: Servers) -> tuple[int, Client]:
-    """Returns the node's process id and its administrator."""
-    token_file = servers.directory / "admin.token"
-    config = {
-        **dict.fromkeys(("listen", "rest", "admin"), ANY_PORT),
-        "data": str(servers.directory / "node"),
-        "adminTokenFile": str(token_file),
-    }
-    node = servers.start("bridge", "node.yaml", config)
-    printed = {}
-    for line in node.stdout or ():
-        key, _, value = line.strip().partition(" ")
-        printed[key] = value
-        if key == "ready":
-            return node.pid, Client(servers.binary, f"http://{printed['rest']}", token_file)
-    raise SystemExit("the control plane node did not start")
-
-
 def add_clusters(servers: Servers, admin: Client, federation: Federation) -> None:
     for number in range(federation.clusters):
-        name = f"cluster-{number}"
-        admin.put("Cluster", name, {"region": f"region-{number % 5}"})
-        token = admin.run(f"join token --cluster {name} --ttl 1h")
-        (servers.directory / f"{name}.token").write_text(token)
+        add_cluster(servers, admin, f"cluster-{number}", f"region-{number % 5}")
 
 
-def start_agent(servers: Servers, federation: Federation, number: int) -> None:
-    name = f"cluster-{number}"
+def start_cluster(servers: Servers, federation: Federation, number: int) -> None:
     services = [
         {
             "namespace": federation.namespace(service),
@@ -156,15 +58,7 @@ def start_agent(servers: Servers, federation: Federation, number: int) -> None:
         }
         for service in federation.services_in(number)
     ]
-    registry = servers.write(f"{name}.registry.yaml", {"allowLoopback": True, "services": services})
-    config = {
-        **dict.fromkeys(("listen", "admin"), ANY_PORT),
-        "dataFolder": str(servers.directory / name),
-        "socket": str(servers.directory / f"{name}.sock"),
-        "tokenFile": str(servers.directory / f"{name}.token"),
-        "registry": {"static": registry},
-    }
-    servers.start("agent", f"{name}.yaml", config)
+    start_agent(servers, f"cluster-{number}", services)
 
 
 def wait_for_report(admin: Client, number: int) -> None:
@@ -270,7 +164,7 @@ def main() -> None:
         add_clusters(servers, admin, federation)
         add_teams(admin, federation)
         for number in range(federation.clusters):
-            start_agent(servers, federation, number)
+            start_cluster(servers, federation, number)
             wait_for_report(admin, number)
         print(f"set up in {time.monotonic() - started:.0f} s", file=sys.stderr)
         report(admin, federation, node, options.repetitions)
