@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from kit import interrupts, tools
-from kit.cases import dns, etcd, failover, limits, short_path, wan
+from kit.cases import dns, edge, etcd, failover, limits, short_path, wan
 from kit.options import Options, parse
 from kit.processes import LOAD_CORE, PEER_CORE, capture, require
 from kit.results import NOT_READY, Rows, log, medians
@@ -29,6 +29,7 @@ class Case(NamedTuple):
     run: Callable[[Options, Path, Quiet], Rows]
     # What it cannot run without. A proxy that is missing is only reported as not ready.
     programs: str
+    needs_tools: bool = True
 
 
 CASES = {
@@ -37,6 +38,7 @@ CASES = {
     "twohop": Case(short_path.two_hops, "ip sysctl"),
     "wan-cubic": Case(partial(wan.run, "cubic"), "ip sysctl"),
     "wan-bbr": Case(partial(wan.run, "bbr"), "ip sysctl"),
+    "edge": Case(edge.run, "nginx h2load", needs_tools=False),
     "etcd": Case(etcd.run, "etcd etcdctl h2load"),
     "dns": Case(dns.run, "dnsperf unbound dnsmasq named pdns_recursor knotd nsd"),
     "failover": Case(failover.run, "ip sysctl iptables-legacy"),
@@ -81,7 +83,8 @@ def main() -> None:
     options = parse(CASES)
     check_machine(options.cases)
     interrupts.exit_on_signals()
-    tools.directory()  # Compiles now, not beside a measurement.
+    if any(CASES[case].needs_tools for case in options.cases):
+        tools.directory()  # Compiles now, not beside a measurement.
     open_files = min(65536, resource.getrlimit(resource.RLIMIT_NOFILE)[1])
     resource.setrlimit(resource.RLIMIT_NOFILE, (open_files, open_files))
     given = os.environ.get("FB_WORKDIR")

@@ -43,6 +43,15 @@ COLUMNS = {
         "mixed_p50_ms": "beside bulk p50 ms",
         "mixed_p99_ms": "beside bulk p99 ms",
     },
+    "edge": {
+        "http1_cpu_us": "HTTP/1.1 CPU us/req",
+        "http1_rps": "req/s",
+        "http2_cpu_us": "HTTP/2 CPU us/req",
+        "http2_rps": "req/s",
+        "conn_cpu_us": "CPU us/new conn",
+        "rss_idle_mb": "PSS idle MB",
+        "rss_loaded_mb": "PSS loaded MB",
+    },
     "dns": {
         "qps": "queries/s sat.",
         "cpu_s_per_1M": "CPU s/1M",

@@ -1,6 +1,7 @@
 """Two network namespaces joined by a veth pair, and the host settings that they need."""
 
 import os
+import socket
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path
@@ -26,6 +27,13 @@ NAMESPACE_SETTINGS = (
     "net.ipv4.tcp_rmem=4096 131072 67108864",
     "net.ipv4.tcp_wmem=4096 131072 67108864",
 )
+
+
+def free_addresses(count: int) -> list[str]:
+    """Different TCP ports on the host's loopback that nothing uses now."""
+    with ExitStack() as stack:
+        probes = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
+        return [f"127.0.0.1:{probe.getsockname()[1]}" for probe in probes]
 
 
 @contextmanager

@@ -39,6 +39,7 @@ TWO_HOPS = [
     _peer("stunnel", "tcp"),
     *map(_peer, ["envoy-tcp", "envoy-connect", "envoy-h2", "envoy-h3", "caddy-h2", "caddy-h3"]),
 ]
+EDGE = [_peer("nginx", "l7"), _peer("haproxy", "h2"), _peer("envoy", "h2")]
 FAILOVER = [*map(_peer, ["envoy-h2", "envoy-h3", "haproxy-h2", "nginx-l7"])]
 
 
@@ -46,18 +47,18 @@ def launch(
     group: Group, work: Path, peer: Peer, role: str, listen: str, upstream: str, **more: str
 ) -> Process:
     """Starts one proxy. bench/README.md describes the variables; `more` adds some."""
+    namespace = {"onehop": None, "edge": None, "gwa": SOURCE, "gwb": DESTINATION}[role]
     destination_host = (upstream if role == "gwa" else listen).rpartition(":")[0]
     environment = {
         "FB_ROLE": role,
         "FB_VARIANT": peer.variant,
         "FB_LISTEN": listen,
         "FB_UPSTREAM": upstream,
-        "FB_SVC": upstream if role == "onehop" else f"{destination_host}:{ORIGIN_PORT}",
+        "FB_SVC": f"{destination_host}:{ORIGIN_PORT}" if namespace else upstream,
         "FB_CERTS": str(work / "certs"),
         "FB_WORK": str(work / f"{peer.name}-{role}"),
         **more,
     }
-    namespace = {"onehop": None, "gwa": SOURCE, "gwb": DESTINATION}[role]
     return group.start(peer.name, ["bash", peer.launcher], PEER_CORE, namespace, environment)
 
 

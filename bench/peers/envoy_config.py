@@ -99,6 +99,8 @@ def network_filter() -> Json:
                 upgrade_configs=[{"upgrade_type": "CONNECT"}],
                 http2_protocol_options={"allow_connect": True},
             )
+        case "edge", _:
+            return http_filter({"prefix": "/"}, {}, use_remote_address=True)
         case _:
             return http_filter({"prefix": "/"}, retries() if BACKUP else {})
 
@@ -106,6 +108,10 @@ def network_filter() -> Json:
 def listener() -> Json:
     chain: Json = {"filters": [network_filter()]}
     result = {"name": "l", **address(os.environ["FB_LISTEN"]), "filter_chains": [chain]}
+    if ROLE == "edge":
+        context = tls_context("b", "a") | {"alpn_protocols": ["h2", "http/1.1"]}
+        del context["validation_context"]
+        chain["transport_socket"] = transport_socket("Downstream", common_tls_context=context)
     if ROLE == "gwb":
         chain["transport_socket"] = transport_socket(
             "Downstream", common_tls_context=tls_context("b", "a"), require_client_certificate=True

@@ -4,7 +4,7 @@ set -euo pipefail
 mkdir -p "$FB_WORK"
 
 tls="ca-file $FB_CERTS/ca.pem verify required ssl-min-ver TLSv1.3"
-mode=http reuse="http-reuse always" bind_options="" server_options=""
+mode=http reuse="http-reuse always" bind_options="" server_options="" forwarded=""
 case "$FB_ROLE:${FB_VARIANT:-tcp}" in
   gw?:tcp) mode=tcp reuse="" ;;
   gw?:h2) tls+=" alpn h2" ;;
@@ -12,6 +12,10 @@ esac
 case "$FB_ROLE" in
   gwa) server_options="ssl crt $FB_CERTS/a.both.pem $tls verifyhost gw-b.test" ;;
   gwb) bind_options="ssl crt $FB_CERTS/b.both.pem $tls" ;;
+  edge)
+    bind_options="ssl crt $FB_CERTS/b.both.pem ssl-min-ver TLSv1.3 alpn h2,http/1.1"
+    forwarded="option forwardfor"
+    ;;
 esac
 
 failover=()
@@ -37,6 +41,7 @@ defaults
   option dontlognull
 frontend f
   bind $FB_LISTEN backlog 4096 $bind_options
+  $forwarded
   default_backend u
 backend u
   $reuse

@@ -3,7 +3,7 @@
 set -euo pipefail
 mkdir -p "$FB_WORK"
 
-listen_options="" scheme=http tls="" stream_tls=""
+listen_options="" scheme=http tls="" stream_tls="" forwarded=""
 case "$FB_ROLE" in
   gwa)
     scheme=https stream_tls="proxy_ssl on;"
@@ -16,6 +16,12 @@ case "$FB_ROLE" in
     tls="ssl_certificate $FB_CERTS/b.crt; ssl_certificate_key $FB_CERTS/b.key;
     ssl_client_certificate $FB_CERTS/ca.pem; ssl_verify_client on;
     ssl_protocols TLSv1.3; ssl_session_tickets off;"
+    ;;
+  edge)
+    listen_options="ssl http2"
+    tls="ssl_certificate $FB_CERTS/b.crt; ssl_certificate_key $FB_CERTS/b.key;
+    ssl_protocols TLSv1.3;"
+    forwarded="proxy_set_header X-Forwarded-For \$remote_addr;"
     ;;
 esac
 
@@ -50,7 +56,7 @@ $(for kind in client_body proxy fastcgi uwsgi scgi; do echo "  ${kind}_temp_path
     location / {
       proxy_pass $scheme://u; proxy_http_version 1.1; proxy_set_header Connection "";
       proxy_buffering on; proxy_max_temp_file_size 0;
-      $retries
+      $forwarded $retries
     }
   }
 }
