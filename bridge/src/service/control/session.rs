@@ -1,0 +1,257 @@
+//! An agent's leased session: its reports, health summaries, diagnostics and statements.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
+
+use bytes::Bytes;
+use rialto_core::join::{self, Vacancy};
+use rialto_core::liveness::{StreamId, SubscriberKey};
+use rialto_core::state::command::Action;
+use rialto_types::error::{Code, Problem};
+use rialto_types::format::Format;
+use rialto_types::id::{ClusterName, InstanceId, Revision, Role};
+use rialto_types::report::{HealthSummary, ReportChange};
+use rialto_wire::grpc::agent_message::Message as FromAgent;
+use rialto_wire::grpc::agent_reply::Message as ToAgent;
+use rialto_wire::grpc::{AgentMessage, AgentReply, Heartbeat, ReportPosition, problem_to_status};
+use rialto_wire::heartbeat::{HeartbeatTick, HeartbeatTimer};
+use rialto_wire::identity;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tonic::{Status, Streaming};
+
+use super::{StreamEnded, build_heartbeat};
+use crate::limits;
+use crate::node::Node;
+use crate::service::join::await_agent_vacancy;
+use crate::service::statements::StatementSession;
+use crate::store::CommandOutcome;
+
+/// Serves an authenticated agent until its stream ends.
+pub(super) async fn serve(
+    node: Arc<Node>,
+    cluster: ClusterName,
+    id: InstanceId,
+    incoming: Streaming<AgentMessage>,
+    replies: mpsc::Sender<Result<AgentReply, Status>>,
+) {
+    let (batches, queued) = mpsc::channel(limits::STATEMENT_BATCHES_QUEUED_MAX);
+    let session = AgentSession {
+        node,
+        cluster,
+        id,
+        epoch: Arc::default(),
+        joined_by: String::new(),
+        batches,
+        replies,
+        agent_format: Format::FIRST,
+        sent_format: Format::FIRST,
+    };
+    session.run(incoming, queued).await;
+}
+
+struct AgentSession {
+    node: Arc<Node>,
+    cluster: ClusterName,
+    id: InstanceId,
+    replies: mpsc::Sender<Result<AgentReply, Status>>,
+    agent_format: Format,
+    /// The storage format that the agent was last sent.
+    sent_format: Format,
+    /// The highest epoch that the agent was sent or has reported.
+    epoch: Arc<AtomicU64>,
+    joined_by: String,
+    /// Passes statements to the [`StatementSession`].
+    batches: mpsc::Sender<Bytes>,
+}
+
+impl AgentSession {
+    /// Reads and validates the hello. Until then, this session must not replace the cluster's
+    /// agent.
+    async fn handshake(&mut self, incoming: &mut Streaming<AgentMessage>) -> Result<(), Problem> {
+        let first = tokio::time::timeout(limits::CONNECT_TIMEOUT, incoming.message()).await;
+        let Ok(Ok(Some(AgentMessage { message: Some(FromAgent::Hello(hello)) }))) = first else {
+            return Err(Problem::new(Code::Unparsable, "the first message must be a hello"));
+        };
+        self.agent_format = hello.format.into();
+        self.joined_by.clone_from(&hello.joined_by);
+        if let Some(cluster) = self.node.store.read().cluster(&self.cluster) {
+            join::check_not_replaced(&cluster, &hello.joined_by, self.agent_format)?;
+        }
+        // A copy of a data directory has the same certificate, and another epoch.
+        let Some(stored) = self.stored_position().filter(|stored| stored.epoch != hello.epoch)
+        else {
+            return Ok(());
+        };
+        join::check_can_report(&self.cluster, hello.epoch, stored.epoch, self.agent_format)?;
+        let vacancy = tokio::select! {
+            found = await_agent_vacancy(&self.node, &self.cluster, false) => found,
+            () = self.replies.closed() => Vacancy::Undecided,
+        };
+        if vacancy == Vacancy::Occupied {
+            self.node.liveness.lock().duplicate_agent_refused(&self.cluster, Instant::now());
+            return Err(join::duplicate_agent_error(&self.cluster));
+        }
+        Ok(())
+    }
+
+    /// The position of the cluster's last report.
+    fn stored_position(&self) -> Option<Revision> {
+        self.node.store.read().cluster(&self.cluster).and_then(|cluster| cluster.report_revision)
+    }
+
+    async fn run(mut self, mut incoming: Streaming<AgentMessage>, queued: mpsc::Receiver<Bytes>) {
+        if let Err(problem) = self.handshake(&mut incoming).await {
+            tracing::warn!(cluster = %self.cluster, %problem, "an agent was refused");
+            // The stream ends either way.
+            let _ = self.replies.send(Err(problem_to_status(&problem))).await;
+            return;
+        }
+        if self.send_position().await.is_err() {
+            return;
+        }
+        let stream = self.node.liveness.lock().agent_opened(&self.cluster, Instant::now());
+        tracing::info!(cluster = %self.cluster, "agent connected");
+        let statements = StatementSession {
+            node: self.node.clone(),
+            cluster: self.cluster.clone(),
+            joined_by: self.joined_by.clone(),
+            epoch: self.epoch.clone(),
+            replies: self.replies.clone(),
+        };
+        // Dropping the set aborts the task.
+        let mut tasks = JoinSet::new();
+        tasks.spawn(statements.run(queued));
+        let mut beat = HeartbeatTimer::default();
+        loop {
+            let message = tokio::select! {
+                message = incoming.message() => message,
+                () = self.node.shutdown.grpc.cancelled() => break,
+                due = beat.next() => {
+                    if due == HeartbeatTick::TimedOut || self.on_heartbeat_tick().await.is_err() {
+                        break;
+                    }
+                    continue;
+                }
+            };
+            let Ok(Some(AgentMessage { message })) = message else { break };
+            beat.record_activity();
+            if !self.node.liveness.lock().agent_seen(&self.cluster, stream, Instant::now()) {
+                break;
+            }
+            // An unknown message from a newer agent still counts as a heartbeat.
+            let Some(message) = message else { continue };
+            if self.handle(message, stream).await.is_err() {
+                break;
+            }
+        }
+        self.node.liveness.lock().agent_closed(&self.cluster, stream);
+        tracing::info!(cluster = %self.cluster, "agent disconnected");
+    }
+
+    async fn on_heartbeat_tick(&mut self) -> Result<(), StreamEnded> {
+        // Another process has reported for the cluster. A new session sends everything again.
+        let epoch = self.epoch.load(Ordering::Relaxed);
+        if self.stored_position().is_some_and(|stored| stored.epoch > epoch) {
+            return Err(StreamEnded);
+        }
+        // After an upgrade is finished, the agent may report data that could not be stored before.
+        if self.sent_format < self.agent_format.min(self.node.store.format()) {
+            self.send_position().await?;
+        }
+        let mut heartbeat = build_heartbeat(&self.node, &self.cluster);
+        heartbeat.refused_namespaces = refused_namespaces(&self.node, &self.cluster);
+        self.reply(ToAgent::Heartbeat(heartbeat)).await
+    }
+
+    async fn send_position(&mut self) -> Result<(), StreamEnded> {
+        self.sent_format = self.node.store.format();
+        let stored = self.stored_position().unwrap_or_default();
+        self.epoch.fetch_max(stored.epoch, Ordering::Relaxed);
+        let epoch = stored.epoch;
+        let revision = stored.index;
+        let format = self.sent_format.into();
+        self.reply(ToAgent::Position(ReportPosition { epoch, revision, format })).await
+    }
+
+    async fn reply(&self, message: ToAgent) -> Result<(), StreamEnded> {
+        self.replies.send(Ok(AgentReply { message: Some(message) })).await.map_err(|_| StreamEnded)
+    }
+
+    async fn send_refusal(&self, problem: &Problem) -> Result<(), StreamEnded> {
+        let problem = serde_json::to_vec(problem).expect("text keys only").into();
+        self.reply(ToAgent::Refused(problem)).await
+    }
+
+    async fn handle(&mut self, message: FromAgent, stream: StreamId) -> Result<(), StreamEnded> {
+        match message {
+            FromAgent::Hello(_) => Ok(()),
+            FromAgent::Report(document) => self.commit_report(&document).await,
+            FromAgent::Statements(batch) => self.batches.try_send(batch).map_err(|_| StreamEnded),
+            FromAgent::Health(document) => {
+                match serde_json::from_slice::<Vec<HealthSummary>>(&document) {
+                    Ok(health) => {
+                        let mut liveness = self.node.liveness.lock();
+                        liveness.set_agent_health(&self.cluster, stream, health, Instant::now());
+                        Ok(())
+                    }
+                    Err(error) => {
+                        self.send_refusal(&Problem::new(Code::Unparsable, error.to_string())).await
+                    }
+                }
+            }
+            FromAgent::Examination(document) => match serde_json::from_slice(&document) {
+                Ok(diagnosis) => {
+                    let clock = identity::now();
+                    let now = Instant::now();
+                    let mut liveness = self.node.liveness.lock();
+                    liveness.set_agent_diagnostics(&self.cluster, stream, diagnosis, clock, now);
+                    Ok(())
+                }
+                Err(error) => {
+                    self.send_refusal(&Problem::new(Code::Unparsable, error.to_string())).await
+                }
+            },
+            FromAgent::Heartbeat(Heartbeat { trust, .. }) => {
+                let cluster = self.cluster.clone();
+                let id = self.id.clone();
+                let key = SubscriberKey { cluster, role: Role::Agent, id };
+                self.node.liveness.lock().record_heartbeat(key, &trust, false, Instant::now());
+                Ok(())
+            }
+        }
+    }
+
+    async fn commit_report(&mut self, document: &[u8]) -> Result<(), StreamEnded> {
+        let change: ReportChange = match serde_json::from_slice(document) {
+            Ok(change) => change,
+            Err(error) => {
+                return self.send_refusal(&Problem::new(Code::Unparsable, error.to_string())).await;
+            }
+        };
+        if change.cluster != self.cluster {
+            let text = format!(
+                "the agent of `{}` reported for `{}`; it may report for its own cluster only",
+                self.cluster, change.cluster
+            );
+            return self.send_refusal(&Problem::new(Code::IdentityRefused, text)).await;
+        }
+        self.epoch.fetch_max(change.epoch, Ordering::Relaxed);
+        let revision = change.revision;
+        let actor = format!("agent:{}", self.cluster);
+        let action = Action::ApplyReport(Box::new(change));
+        match self.node.commit(actor, None, action).await {
+            Ok(CommandOutcome::NeedsFull) => {
+                self.reply(ToAgent::NeedFull(Heartbeat::default())).await
+            }
+            Ok(_) => self.reply(ToAgent::Committed(revision)).await,
+            Err(problem) => self.send_refusal(&problem).await,
+        }
+    }
+}
+
+fn refused_namespaces(node: &Node, cluster: &ClusterName) -> Vec<String> {
+    let state = node.store.copy();
+    state.refused_namespaces(cluster).into_iter().map(ToString::to_string).collect()
+}

@@ -1,0 +1,277 @@
+//! A subscription to a cluster's snapshot, and what else travels on its stream.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use bytes::Bytes;
+use rialto_core::liveness::{StreamId, SubscriberKey};
+use rialto_core::traffic::GatewayKey;
+use rialto_types::error::{Code, Problem};
+use rialto_types::id::{ClusterName, InstanceId, Revision, Role};
+use rialto_wire::grpc::bridge_message::Message as ToSubscriber;
+use rialto_wire::grpc::subscriber_message::Message as FromSubscriber;
+use rialto_wire::grpc::{
+    BridgeMessage, ExplainAnswer, ExplainQuestion, Heartbeat, SubscriberMessage, problem_to_status,
+};
+use rialto_wire::heartbeat::{HeartbeatTick, HeartbeatTimer};
+use tokio::sync::{mpsc, oneshot};
+use tonic::{Status, Streaming};
+
+use super::{StreamEnded, build_heartbeat};
+use crate::limits;
+use crate::mutex::lock;
+use crate::node::Node;
+use crate::publish::{DeltaCursor, Publisher};
+use crate::quota::NodeQuotas;
+use crate::service::restored::reconcile_after_restore;
+use crate::traffic::{PushError, TrafficStore};
+
+type ExplainCall = (Bytes, oneshot::Sender<ExplainAnswer>);
+
+/// What this node exchanges with its subscribers: snapshots, rate limit shares, traffic statistics
+/// and `explain` requests.
+#[derive(Debug)]
+pub(in crate::service) struct Subscribers {
+    pub(in crate::service) publisher: Publisher,
+    pub(in crate::service) quotas: NodeQuotas,
+    pub(in crate::service) traffic: Arc<TrafficStore>,
+    /// The gateways that can serve `explain` requests.
+    explain_queues: Mutex<BTreeMap<SubscriberKey, mpsc::Sender<ExplainCall>>>,
+}
+
+impl Subscribers {
+    pub(in crate::service) fn new(publisher: Publisher, traffic: Arc<TrafficStore>) -> Self {
+        Self { publisher, quotas: NodeQuotas::default(), traffic, explain_queues: Mutex::default() }
+    }
+
+    fn open_explain_queue(&self, key: &SubscriberKey) -> mpsc::Receiver<ExplainCall> {
+        let (sender, receiver) = mpsc::channel(limits::EXPLAIN_QUEUE_MAX);
+        if matches!(key.role, Role::Gateway | Role::Edge) {
+            lock(&self.explain_queues).insert(key.clone(), sender);
+        }
+        receiver
+    }
+
+    /// Sends an `explain` request to a gateway of the cluster that is subscribed at this node.
+    pub(in crate::service) async fn explain(
+        &self,
+        cluster: &ClusterName,
+        gateway: Option<&InstanceId>,
+        request: Bytes,
+    ) -> Option<ExplainAnswer> {
+        let candidates: Vec<mpsc::Sender<ExplainCall>> = {
+            let mut open = lock(&self.explain_queues);
+            open.retain(|_, sender| !sender.is_closed());
+            // An edge responds only if it is named.
+            let is_match = |key: &SubscriberKey| {
+                key.cluster == *cluster
+                    && gateway.map_or(key.role == Role::Gateway, |gateway| *gateway == key.id)
+            };
+            open.iter()
+                .filter(|(name, _)| is_match(name))
+                .map(|(_, sender)| sender.clone())
+                .collect()
+        };
+        for sender in candidates {
+            let (reply, response) = oneshot::channel();
+            if sender.try_send((request.clone(), reply)).is_err() {
+                continue;
+            }
+            if let Ok(Ok(response)) = tokio::time::timeout(limits::EXPLAIN_TIMEOUT, response).await
+            {
+                return Some(response);
+            }
+        }
+        None
+    }
+}
+
+pub(super) struct Subscription {
+    pub(super) node: Arc<Node>,
+    pub(super) subscribers: Arc<Subscribers>,
+    pub(super) key: SubscriberKey,
+    pub(super) replies: mpsc::Sender<Result<BridgeMessage, Status>>,
+}
+
+impl Subscription {
+    pub(super) async fn run(self, mut incoming: Streaming<SubscriberMessage>) {
+        let first = tokio::time::timeout(limits::CONNECT_TIMEOUT, incoming.message()).await;
+        let Ok(Ok(Some(SubscriberMessage { message: Some(FromSubscriber::Hello(hello)) }))) = first
+        else {
+            let problem = Problem::new(Code::Unparsable, "the first message must be a hello");
+            let _ = self.replies.send(Err(problem_to_status(&problem))).await;
+            return;
+        };
+        // Start at the subscriber's revision: it would reject an older snapshot from a lagging
+        // node.
+        let current = hello.revision.unwrap_or_default().into();
+        let cursor = DeltaCursor::new(hello.format.into(), current, hello.have);
+        let stream = self.node.liveness.lock().subscriber_opened(self.key.clone(), Instant::now());
+        let version = hello.version;
+        let format = hello.format.into();
+        self.node.liveness.lock().set_subscriber_version(&self.key, stream, version, format);
+        let SubscriberKey { cluster, role, id } = &self.key;
+        tracing::info!(%cluster, %role, %id, "subscriber connected");
+        if let Some(reason) = self.epoch_conflict(current) {
+            self.node.liveness.lock().subscriber_refused(&self.key, stream, reason);
+        }
+        let ready = reconcile_after_restore(&self.node, cluster, current, &hello.addresses);
+        let _ = self.serve(incoming, cursor, stream, ready).await;
+        self.node.liveness.lock().subscriber_closed(&self.key, stream);
+        tracing::info!(%cluster, %role, %id, "subscriber disconnected");
+    }
+
+    /// Returns why the subscriber will reject every snapshot, if it has a revision from a later
+    /// restore or recovery.
+    fn epoch_conflict(&self, current: Revision) -> Option<String> {
+        let own = self.node.store.read().revision();
+        (own != Revision::default() && current.epoch > own.epoch).then(|| {
+            format!(
+                "it has revision {current} of another restore or recovery; stop this control \
+                 plane, or restore it again with `--after {current}`"
+            )
+        })
+    }
+
+    /// Serves the subscription. Sends no snapshot until `ready` resolves.
+    async fn serve(
+        &self,
+        mut incoming: Streaming<SubscriberMessage>,
+        mut cursor: DeltaCursor,
+        stream: StreamId,
+        ready: impl Future<Output = ()>,
+    ) -> Result<(), StreamEnded> {
+        let mut ready = pin!(ready);
+        let mut is_ready = false;
+        let mut published = self.subscribers.publisher.subscribe(&self.key.cluster);
+        published.mark_changed();
+        let gateway = self.gateway_key();
+        let mut shares = self.subscribers.quotas.watch_shares();
+        let mut explains = self.subscribers.open_explain_queue(&self.key);
+        let mut pending: BTreeMap<u64, oneshot::Sender<ExplainAnswer>> = BTreeMap::new();
+        let mut explain_id = 0;
+        let mut beat = HeartbeatTimer::default();
+        loop {
+            tokio::select! {
+                message = incoming.message() => {
+                    let Ok(Some(SubscriberMessage { message })) = message else {
+                        return Err(StreamEnded);
+                    };
+                    beat.record_activity();
+                    let now = Instant::now();
+                    if !self.node.liveness.lock().subscriber_seen(&self.key, stream, now) {
+                        return Err(StreamEnded);
+                    }
+                    // `None` is an unknown message from a newer release.
+                    if let Some(message) = message {
+                        self.handle(message, stream, &mut cursor, &mut pending);
+                    }
+                }
+                () = &mut ready, if !is_ready => is_ready = true,
+                changed = published.changed(), if is_ready => {
+                    if changed.is_err() {
+                        return Err(StreamEnded);
+                    }
+                    let current = published.borrow_and_update().clone();
+                    // This is `None` until the cluster is compiled for its first subscriber.
+                    for delta in current.iter().flat_map(|current| cursor.advance(current)) {
+                        self.send(ToSubscriber::Delta(delta))?;
+                    }
+                }
+                Some((request, reply)) = explains.recv() => {
+                    pending.retain(|_, reply| !reply.is_closed());
+                    explain_id += 1;
+                    pending.insert(explain_id, reply);
+                    self.send(ToSubscriber::Explain(ExplainQuestion { id: explain_id, request }))?;
+                }
+                Ok(()) = shares.changed(), if gateway.is_some() => {
+                    let given = shares.borrow_and_update().clone();
+                    if let Some(shares) = gateway.as_ref().and_then(|name| given.get(name)) {
+                        self.send(ToSubscriber::Shares(shares.clone()))?;
+                    }
+                }
+                () = self.node.shutdown.grpc.cancelled() => return Err(StreamEnded),
+                due = beat.next() => {
+                    if due == HeartbeatTick::TimedOut {
+                        return Err(StreamEnded);
+                    }
+                    let heartbeat = build_heartbeat(&self.node, &self.key.cluster);
+                    self.send(ToSubscriber::Heartbeat(heartbeat))?;
+                }
+            }
+        }
+    }
+
+    /// Disconnects a subscriber whose queue is full. It resumes from its revision when it
+    /// reconnects.
+    fn send(&self, message: ToSubscriber) -> Result<(), StreamEnded> {
+        let message = BridgeMessage { message: Some(message) };
+        self.replies.try_send(Ok(message)).map_err(|_| StreamEnded)
+    }
+
+    fn handle(
+        &self,
+        message: FromSubscriber,
+        stream: StreamId,
+        cursor: &mut DeltaCursor,
+        pending: &mut BTreeMap<u64, oneshot::Sender<ExplainAnswer>>,
+    ) {
+        match message {
+            FromSubscriber::Ack(revision) => {
+                let revision = revision.into();
+                cursor.ack(revision);
+                self.node.liveness.lock().subscriber_acked(&self.key, stream, revision);
+            }
+            FromSubscriber::Refused(refused) => {
+                cursor.nack();
+                let SubscriberKey { cluster, id, .. } = &self.key;
+                let reason = refused.reason;
+                tracing::warn!(%cluster, %id, %reason, "a subscriber refused a snapshot");
+                self.node.liveness.lock().subscriber_refused(&self.key, stream, reason);
+            }
+            FromSubscriber::Explained(response) => {
+                if let Some(reply) = pending.remove(&response.id) {
+                    // The caller may have given up.
+                    let _ = reply.send(response);
+                }
+            }
+            FromSubscriber::Traffic(document) => self.record_traffic(&document),
+            FromSubscriber::Demands(demands) => {
+                if let Some(gateway) = self.gateway_key() {
+                    self.subscribers.quotas.record_demands(gateway, demands, Instant::now());
+                }
+            }
+            FromSubscriber::Heartbeat(Heartbeat { trust, agent_lost, .. }) => {
+                let mut liveness = self.node.liveness.lock();
+                liveness.record_heartbeat(self.key.clone(), &trust, agent_lost, Instant::now());
+            }
+            FromSubscriber::Hello(_) => {}
+        }
+    }
+
+    fn gateway_key(&self) -> Option<GatewayKey> {
+        let SubscriberKey { cluster, role, id } = &self.key;
+        let gateway = || GatewayKey { cluster: cluster.clone(), id: id.clone() };
+        matches!(role, Role::Gateway | Role::Edge).then(gateway)
+    }
+
+    /// Stores a gateway's traffic report. A rejected report leaves a gap but does not end the
+    /// stream.
+    fn record_traffic(&self, document: &[u8]) {
+        let SubscriberKey { cluster, id, .. } = &self.key;
+        let Some(gateway) = self.gateway_key() else {
+            tracing::debug!(%cluster, role = %self.key.role, %id, "ignored a traffic report from \
+                 a component that is not a gateway");
+            return;
+        };
+        let pushed = self.subscribers.traffic.push(gateway, document, Instant::now());
+        let result = pushed.as_ref().map_or_else(PushError::label, |()| "kept");
+        self.node.metrics.record_traffic_report(result);
+        if let Err(refused) = pushed {
+            let error: &dyn std::error::Error = &refused;
+            tracing::debug!(%cluster, %id, error, "dropped a traffic report");
+        }
+    }
+}
