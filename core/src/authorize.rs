@@ -10,6 +10,8 @@
 //! - **Fail closed**: an unauthenticated caller matches every DENY rule that names identities or
 //!   workspaces, and no such ALLOW rule. The same holds for rules with methods or paths on a port
 //!   that is not HTTP.
+//! - An edge gateway calls for anybody outside. An ALLOW rule matches it only if the rule does not
+//!   restrict callers at all, or names its Gateway. DENY rules match it like a workload.
 //! - The tunnel authenticates the caller's cluster, so cluster rules also match callers without an
 //!   identity.
 //! - If any rule matches on paths, an ambiguous path is rejected before rules are evaluated.
@@ -49,6 +51,12 @@ pub struct CallerInfo {
     pub cluster: ClusterName,
     /// The source address; `None` if the call came through a peer gateway.
     pub address: Option<IpAddr>,
+}
+
+impl CallerInfo {
+    fn is_edge(&self) -> bool {
+        self.identity.as_ref().is_some_and(SpiffeId::is_edge_caller)
+    }
 }
 
 impl fmt::Display for CallerInfo {
@@ -189,6 +197,9 @@ impl<'a> AuthzDecision<'a> {
             AuthzReason::NoRuleMatches if caller.identity.is_none() && self.guardrail.is_none() => {
                 let service = self.service;
                 format!("no ALLOW rule of `{service}` admits unauthenticated clients, and {caller}")
+            }
+            AuthzReason::NoRuleMatches if caller.is_edge() => {
+                format!("{self}; {caller}, an edge gateway, which a rule must name in `identities`")
             }
             AuthzReason::Denied | AuthzReason::NoRuleMatches => format!("{self}; {caller}"),
             AuthzReason::Open
@@ -445,10 +456,23 @@ fn rule_matches(
     caller: &CallerInfo,
     operation: &Operation<'_>,
 ) -> bool {
-    let is_match = |source| source_matches(source, action, caller);
+    let is_match = |source| {
+        source_matches(source, action, caller)
+            && (action == AccessAction::Deny || !is_unnamed_edge(source, caller))
+    };
     let from = rule.from.is_empty() || rule.from.iter().any(is_match);
     let http = operation.http.as_ref();
     from && (rule.to.is_empty() || rule.to.iter().any(|to| operation_matches(to, action, http)))
+}
+
+/// Whether the caller is an edge gateway that the source selects only as part of a workspace,
+/// namespace or cluster. Allowing those must not open a service to whoever can reach the edge.
+fn is_unnamed_edge(source: &CompiledSource, caller: &CallerInfo) -> bool {
+    let Some(edge) = caller.identity.as_ref().filter(|it| it.is_edge_caller()) else {
+        return false;
+    };
+    !source.is_unrestricted()
+        && !source.identities.iter().any(|it| it.names_gateway() && it.matches(edge))
 }
 
 /// Whether the caller matches any source, or `sources` is empty. An unauthenticated caller matches

@@ -186,6 +186,11 @@ impl IdentityPattern {
         (domain == "*" || domain == of_domain) && path_matches
     }
 
+    /// Whether the pattern is for edge gateways only: `ns/NAMESPACE/gateway/NAME` or `.../*`.
+    pub fn names_gateway(&self) -> bool {
+        self.split().1.strip_prefix("ns/").is_some_and(|it| it.split('/').nth(1) == Some("gateway"))
+    }
+
     /// The trust domain and the path, either of which may have a wildcard.
     pub fn split(&self) -> (&str, &str) {
         self.0["spiffe://".len()..].split_once('/').expect("checked when it was made")

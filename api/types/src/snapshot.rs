@@ -272,6 +272,11 @@ pub struct CompiledSource {
 }
 
 impl CompiledSource {
+    /// Whether no field is set, so that it matches every caller.
+    pub fn is_unrestricted(&self) -> bool {
+        self.identities.is_empty() && self.clusters.is_empty() && self.namespaces.is_none()
+    }
+
     fn has_patterns(&self) -> bool {
         !self.namespaces.iter().flatten().all(NamespacePattern::is_exact)
     }

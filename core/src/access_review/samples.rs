@@ -10,9 +10,9 @@ use rialto_types::access_review::{AccessCell, CallAccess};
 use rialto_types::cluster::trust_domain;
 use rialto_types::error::Code;
 use rialto_types::id::{
-    AccountName, ClusterName, Namespace, NamespacePattern, ServiceName, SpiffeId,
+    AccountName, ClusterName, GatewayName, Namespace, NamespacePattern, ServiceName, SpiffeId,
 };
-use rialto_types::policy::AccessOperation;
+use rialto_types::policy::{AccessOperation, IdentityPattern};
 use rialto_types::snapshot::{Access, AccessGuardrails, CompiledPolicy, CompiledSource, Snapshot};
 
 use crate::authorize::{AuthzDecision, CallerInfo, Operation, audit, authorize};
@@ -32,6 +32,8 @@ pub(super) struct CallSamples<'a> {
     clusters: Vec<ClusterName>,
     /// The namespaces that the rules name, each with its named accounts.
     accounts: BTreeMap<Namespace, BTreeSet<AccountName>>,
+    /// The edge gateways that the rules name.
+    gateways: BTreeSet<GatewayName>,
     methods: BTreeSet<String>,
     /// Empty if the service has no HTTP port.
     paths: BTreeSet<String>,
@@ -62,8 +64,20 @@ impl<'a> CallSamples<'a> {
         for admitted in isolation.flat_map(|isolation| &isolation.namespaces) {
             accounts.entry(example_namespace(admitted)).or_default();
         }
+        let patterns = sources.iter().flat_map(|source| &source.identities);
+        let gateways = patterns.filter_map(example_gateway).collect();
         let checks_left = limits::REVIEW_CHECKS_PER_SERVICE_MAX;
-        Self { service, snapshot, clusters, accounts, methods, paths, has_opaque_port, checks_left }
+        Self {
+            service,
+            snapshot,
+            clusters,
+            accounts,
+            gateways,
+            methods,
+            paths,
+            has_opaque_port,
+            checks_left,
+        }
     }
 
     pub(super) fn policies(&self) -> &[CompiledPolicy] {
@@ -84,11 +98,22 @@ impl<'a> CallSamples<'a> {
         audited(&self.snapshot, self.service)
     }
 
-    /// The access of unauthenticated clients, and of the workloads in all but these namespaces.
+    /// The access of unauthenticated clients, of the edge gateways that rules name, and of the
+    /// workloads in all but these namespaces.
     pub(super) fn access_of_others(&mut self, except: &BTreeSet<Namespace>) -> AccessCell {
         let unnamed: Namespace = UNNAMED.parse().expect("a label");
         let named = self.accounts.keys().filter(|namespace| !except.contains(*namespace));
         let mut callers = self.workloads(named.chain([&unnamed]));
+        for gateway in &self.gateways {
+            if callers.len() > self.checks_left {
+                break;
+            }
+            callers.extend(self.clusters.iter().map(|cluster| CallerInfo {
+                identity: Some(SpiffeId::edge_caller(&trust_domain(cluster), gateway)),
+                cluster: cluster.clone(),
+                address: None,
+            }));
+        }
         let clusters = self.clusters.iter().cloned();
         callers.extend(clusters.map(|cluster| CallerInfo {
             identity: None,
@@ -175,6 +200,12 @@ pub(super) fn example_namespace(pattern: &NamespacePattern) -> Namespace {
     text(UNNAMED).or_else(|_| text("0")).expect("a prefix leaves room for one character")
 }
 
+/// A Gateway that the pattern matches, if it is for edge gateways.
+fn example_gateway(pattern: &IdentityPattern) -> Option<GatewayName> {
+    let (namespace, name) = pattern.split().1.strip_prefix("ns/")?.split_once("/gateway/")?;
+    format!("{namespace}/{}", name.replace('*', UNNAMED)).parse().ok()
+}
+
 /// Each exact path, and one path below each prefix.
 fn example_paths(operation: &AccessOperation) -> impl Iterator<Item = String> {
     operation.paths.iter().map(|path| match path.strip_suffix("/*") {
@@ -207,7 +238,8 @@ fn named_accounts(sources: &[&CompiledSource]) -> BTreeMap<Namespace, BTreeSet<A
     let listed = sources.iter().flat_map(|source| source.namespaces.iter().flatten());
     let mut accounts: BTreeMap<Namespace, BTreeSet<AccountName>> =
         listed.map(|pattern| (example_namespace(pattern), BTreeSet::new())).collect();
-    for pattern in sources.iter().flat_map(|source| &source.identities) {
+    let patterns = sources.iter().flat_map(|source| &source.identities);
+    for pattern in patterns.filter(|pattern| !pattern.names_gateway()) {
         // The path is `ns/NAMESPACE/sa/ACCOUNT`, or a prefix of it.
         let mut segments = pattern.split().1.split('/');
         let Some(namespace) = segments.nth(1).and_then(|name| name.parse().ok()) else { continue };

@@ -413,6 +413,21 @@ fn callers_that_need_a_token_are_partly_allowed() {
     assert!(answer.rules[0].callers.ends_with("token from id for shop whose scope has read"));
 }
 
+#[test]
+fn an_edge_gateway_is_among_the_other_callers() {
+    let mut fixture = federation();
+    let rules = json!([{ "from": [{ "identities": ["spiffe://*/ns/books/gateway/*"] }] }]);
+    policy(&mut fixture, "books/reviews", "ALLOW", rules);
+    let seen = matrix(&fixture.state, "user:lead");
+    assert_eq!(row(&seen, "books/reviews"), "shop=denied toys=denied all others=partly");
+    let answer = Reviewer::new(&fixture.state, &user("user:lead"))
+        .who_can_call(&parse("books/reviews"), None);
+    assert_eq!(
+        answer.expect("readable").summary,
+        "a call must match an ALLOW rule and no DENY rule"
+    );
+}
+
 /// 50 clusters, and 50 teams with 40 services each. Every fourth service has a policy.
 fn large_federation() -> StateFixture {
     let mut fixture = StateFixture::default();

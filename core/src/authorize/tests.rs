@@ -158,3 +158,32 @@ fn an_edge_gateway_belongs_to_the_namespace_of_its_gateway() {
         assert_eq!(super::namespace_of(&identity), expected, "{path}");
     }
 }
+
+#[test]
+fn an_edge_gateway_is_allowed_only_by_name_but_denied_like_a_workload() {
+    let service = parse("b/web");
+    let operation = Operation { service: &service, backend: &service, http: None };
+    for (namespace, from, is_allowed, is_denied) in [
+        ("shop", "any", true, true),
+        ("shop", "identity:spiffe://*/ns/shop/gateway/public", true, true),
+        ("shop", "identity:spiffe://*/ns/shop/gateway/*+cluster:east", true, true),
+        ("shop", "identity:spiffe://*/ns/shop/gateway/*+workspace:shop", true, true),
+        ("shop", "identity:spiffe://*/ns/shop/gateway/*+cluster:west", false, false),
+        ("shop", "identity:spiffe://*/ns/shop/gateway/other", false, false),
+        ("shop", "identity:spiffe://*/ns/b/gateway/*+identity:spiffe://*/ns/shop/*", false, true),
+        ("shop", "identity:spiffe://*/*", false, true),
+        ("shop", "workspace:shop", false, true),
+        ("shop", "cluster:east", false, true),
+        ("gateway", "identity:spiffe://*/ns/gateway/*", false, true),
+    ] {
+        let identity = parse(&format!("spiffe://east.rialto/ns/{namespace}/gateway/public"));
+        let caller = CallerInfo { identity: Some(identity), cluster: parse("east"), address: None };
+        for (action, expected) in [("allow", is_allowed), ("deny", !is_denied)] {
+            let world = World::from_script(&format!(
+                "service b/web ports=80/tcp clusters=east\naccess b/web {action} rule from={from}"
+            ));
+            let decision = authorize(&world.snapshot, &caller, &operation);
+            assert_eq!(decision.allowed, expected, "{action} {from}");
+        }
+    }
+}

@@ -168,8 +168,16 @@ fn intersect_sources(
     other: &CompiledSource,
     budget: &mut usize,
 ) -> Option<CompiledSource> {
-    let identities =
+    let mut identities =
         intersect_selectors(&one.identities, &other.identities, budget, intersect_identities)?;
+    // A source that names only workspaces or clusters allows no edge gateway.
+    let excludes_edges = |it: &CompiledSource| it.identities.is_empty() && !it.is_unrestricted();
+    if !identities.is_empty() && (excludes_edges(one) || excludes_edges(other)) {
+        identities.retain(|pattern| !pattern.names_gateway());
+        if identities.is_empty() {
+            return None;
+        }
+    }
     let clusters = intersect_selectors(&one.clusters, &other.clusters, budget, disjoint)?;
     // Both lists are made of the patterns of whole workspaces, which do not overlap.
     let namespaces = match (&one.namespaces, &other.namespaces) {
@@ -187,6 +195,10 @@ fn intersect_identities(
     other: &IdentityPattern,
     _: &mut usize,
 ) -> Option<IdentityPattern> {
+    // A pattern allows either workloads or edge gateways.
+    if one.names_gateway() != other.names_gateway() {
+        return None;
+    }
     let (one, other) = (one.split(), other.split());
     let (domain, path) = (narrower(one.0, other.0)?, narrower(one.1, other.1)?);
     IdentityPattern::try_from(format!("spiffe://{domain}/{path}")).ok()

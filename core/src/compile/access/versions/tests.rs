@@ -41,3 +41,26 @@ fn differing_inline_key_sets_keep_their_shared_keys() {
         assert!(intersect_policies(old.clone(), other).rules.is_empty());
     }
 }
+
+#[test]
+fn differing_versions_allow_an_edge_gateway_only_if_both_do() {
+    let source = |identities: &[&str], clusters: &[&str], namespaces: Value| -> CompiledSource {
+        let identities: Vec<String> =
+            identities.iter().map(|path| format!("spiffe://*/{path}")).collect();
+        let source =
+            json!({ "identities": identities, "clusters": clusters, "namespaces": namespaces });
+        serde_json::from_value(source).expect("a source")
+    };
+    let edge = source(&["ns/shop/gateway/public"], &[], Value::Null);
+    for (other, is_allowed) in [
+        (source(&[], &[], Value::Null), true),
+        (source(&["ns/shop/gateway/*"], &[], Value::Null), true),
+        (source(&["ns/shop/*", "ns/bank/gateway/*"], &[], Value::Null), false),
+        (source(&[], &["east"], Value::Null), false),
+        (source(&[], &[], json!(["shop"])), false),
+    ] {
+        let expected = is_allowed.then(|| edge.clone());
+        assert_eq!(intersect_sources(&edge, &other, &mut 100), expected, "{other:?}");
+        assert_eq!(intersect_sources(&other, &edge, &mut 100), expected, "{other:?}");
+    }
+}
