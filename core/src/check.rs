@@ -19,6 +19,7 @@ use crate::view::FederationView;
 
 mod clusters;
 mod components;
+mod edges;
 mod exports;
 mod internal;
 mod rules;
@@ -92,6 +93,7 @@ impl CheckInput {
         };
         checks.extend(components::check_clusters(&self.status));
         checks.extend(components::check_data_planes(&self.status));
+        checks.extend(edges::check_edges(&self.status));
         checks.extend(self.internal.check_agent_connections(&self.status));
         checks.extend(clusters::check_each(&stored.clusters, version));
         checks.extend(clusters::check_connectivity(&stored.clusters, self.traffic.as_ref()));

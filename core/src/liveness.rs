@@ -15,7 +15,7 @@ use std::time::Duration;
 use rialto_types::api::{Convergence, MemberRole, MemberStatus};
 use rialto_types::cluster::{ComponentContact, ContactState, GatewayAddress, SubscriberStatus};
 use rialto_types::format::Format;
-use rialto_types::id::{ClusterName, InstanceId, Revision, Role};
+use rialto_types::id::{ClusterName, GatewayName, InstanceId, Revision, Role};
 
 use crate::limits;
 use crate::saturate::millis;
@@ -72,12 +72,34 @@ pub(crate) fn unseen_gateway(cluster: &ClusterName, id: &InstanceId) -> Subscrib
         cluster: cluster.clone(),
         role: Role::Gateway,
         id: id.clone(),
+        gateway: None,
         contact: ComponentContact { state: ContactState::Unknown, age_ms: None },
         acked: None,
         refused: None,
         version: None,
         format: None,
     }
+}
+
+/// The edge processes of one Gateway in one cluster.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct EdgeCount {
+    pub connected: usize,
+    pub total: usize,
+}
+
+/// Counts the edges of each Gateway that the user may read.
+pub fn count_edges(
+    subscribers: &[SubscriberStatus],
+) -> BTreeMap<(&GatewayName, &ClusterName), EdgeCount> {
+    let mut counts: BTreeMap<_, EdgeCount> = BTreeMap::new();
+    for subscriber in subscribers {
+        let Some(gateway) = &subscriber.gateway else { continue };
+        let count = counts.entry((gateway, &subscriber.cluster)).or_default();
+        count.connected += usize::from(subscriber.contact.state == ContactState::Connected);
+        count.total += 1;
+    }
+    counts
 }
 
 /// Counts the subscribers that serve `revision`. A disconnected subscriber counts until its lease

@@ -11,9 +11,11 @@ use serde::{Deserialize, Serialize};
 use crate::duration;
 use crate::finding::AgentDiagnostics;
 use crate::format::Format;
-use crate::id::{ClusterName, InstanceId, Revision, Role, Timestamp, TrustDomain};
+use crate::id::{ClusterName, GatewayName, InstanceId, Revision, Role, Timestamp, TrustDomain};
 use crate::limits;
 use crate::spec::{Reference, References, ResourceSpec};
+
+mod role_fields;
 use crate::validate::{FieldError, invalid};
 
 /// A cluster or VM fleet of the federation.
@@ -166,13 +168,18 @@ pub enum ContactState {
     Silent,
 }
 
-/// One gateway or DNS proxy that receives the cluster's snapshot.
+/// One gateway, edge or DNS proxy that receives the cluster's snapshot.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SubscriberStatus {
     pub cluster: ClusterName,
+    #[serde(flatten, with = "role_fields")]
+    #[schemars(with = "role_fields::RoleFields")]
     pub role: Role,
     pub id: InstanceId,
+    /// The Gateway that an edge serves; absent if the user may not read its namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<GatewayName>,
     pub contact: ComponentContact,
     /// The newest revision that it acknowledged.
     #[serde(skip_serializing_if = "Option::is_none")]

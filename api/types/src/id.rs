@@ -256,6 +256,12 @@ impl SpiffeId {
         self.path().strip_prefix("ns/").is_some_and(|it| it.split('/').nth(1) == Some("gateway"))
     }
 
+    /// The Gateway of an identity that comes from [`Self::edge_caller`].
+    pub fn as_edge_caller(&self) -> Option<GatewayName> {
+        let (namespace, name) = self.path().strip_prefix("ns/")?.split_once("/gateway/")?;
+        Some(GatewayName { namespace: namespace.parse().ok()?, name: name.parse().ok()? })
+    }
+
     /// The namespace and account of a workload's identity.
     pub fn as_workload(&self) -> Option<(Namespace, AccountName)> {
         let (namespace, account) = self.path().strip_prefix("ns/")?.split_once("/sa/")?;

@@ -3,7 +3,7 @@
 use rialto_types::cluster::trust_domain;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
-use rialto_types::id::{ClusterName, InstanceId, Role, SpiffeId};
+use rialto_types::id::{ClusterName, GatewayName, InstanceId, Role, SpiffeId};
 use rialto_wire::digest::{hex, sha256};
 use rialto_wire::enroll::LocalComponent;
 use rialto_wire::grpc::{Anchor, Credentials, IssueRequest};
@@ -118,6 +118,12 @@ pub(super) fn authenticate_component(
     };
     let instance = if role == Role::Edge { qualified_id(id, &instance) } else { instance };
     Ok((cluster, role, instance))
+}
+
+/// The Gateway in the caller's certificate, if it is an edge.
+pub(super) fn edge_gateway(extensions: &tonic::Extensions) -> Option<GatewayName> {
+    let PeerIdentity(id) = extensions.get::<PeerIdentity>()?;
+    id.as_ref()?.as_edge().map(|(gateway, _)| gateway)
 }
 
 /// An edge's id is unique only within its Gateway, and whoever owns the namespace chooses it. The

@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::certificates::{authenticate_component, issue_certificate};
+use super::certificates::{authenticate_component, edge_gateway, issue_certificate};
 use crate::node::Node;
 use crate::{limits, trust};
 use subscription::Subscription;
@@ -65,6 +65,7 @@ impl Control for ControlService {
             node: self.node.clone(),
             subscribers: self.subscribers.clone(),
             key,
+            edge_gateway: edge_gateway(request.extensions()),
             replies,
         };
         // Ends with its stream, as above.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_core::check::text::format_gateways;
+use rialto_core::liveness::count_edges;
 use rialto_types::api::{FederationStatus, MemberRole, MemberStatus};
 use rialto_types::cluster::ContactState;
 use rialto_types::id::ClusterName;
@@ -55,6 +56,7 @@ fn render(status: &FederationStatus, style: Style) -> String {
         text.push_str(&render_clusters(status));
     }
     text.push('\n');
+    text.push_str(&render_edges(status));
     text.push_str(&render_convergence(status, style));
     text
 }
@@ -103,6 +105,19 @@ fn render_clusters(status: &FederationStatus) -> String {
         ]);
     }
     table.render()
+}
+
+fn render_edges(status: &FederationStatus) -> String {
+    let counts = count_edges(&status.subscribers);
+    if counts.is_empty() {
+        return String::new();
+    }
+    let mut table = TextTable::new(&["EDGE GATEWAY", "CLUSTER", "CONNECTED"]);
+    for ((gateway, cluster), count) in counts {
+        let connected = format!("{}/{}", count.connected, count.total);
+        table.add_row(vec![gateway.to_string(), cluster.to_string(), connected]);
+    }
+    table.render() + "\n"
 }
 
 /// The revision of the cluster's slowest gateway or DNS proxy, with `?` if one is unreachable.

@@ -347,3 +347,21 @@ fn self_diagnostics_of_nodes_and_gateways_are_reported() {
         ]
     );
 }
+
+#[test]
+fn an_old_gateway_is_reported_if_an_edge_of_another_cluster_may_dial_it() {
+    let check = |edge_cluster: &str, format: u32| {
+        let mut status = status();
+        status.subscribers[0].format = Some(format);
+        let edge = json!({
+            "cluster": edge_cluster, "role": "gateway", "edge": true, "gateway": "shop/public",
+            "id": "one", "contact": { "state": "Connected" }, "acked": "1.42",
+        });
+        status.subscribers.push(serde_json::from_value(edge).expect("a subscriber"));
+        render(&super::edges::check_edges(&status))
+    };
+    let warning = "gateway gw-1 of east runs an older release and refuses calls from the edge";
+    assert!(check("vms", 7).contains(warning), "{}", check("vms", 7));
+    assert!(!check("east", 7).contains(warning) && !check("vms", 8).contains(warning));
+    assert!(check("vms", 8).contains("shop/public in vms: 1 of 1 connected"));
+}

@@ -69,9 +69,11 @@ pub fn parse_status<T: DeserializeOwned>(item: &Document) -> Option<T> {
     serde_json::from_value(item.status.clone()?).ok()
 }
 
-/// `east gateway gw-1`
+/// `east gateway gw-1`, or `east edge one of shop/public`
 pub fn subscriber_name(subscriber: &SubscriberStatus) -> String {
-    format!("{} {} {}", subscriber.cluster, subscriber.role, subscriber.id)
+    let SubscriberStatus { cluster, role, id, gateway, .. } = subscriber;
+    let of = gateway.as_ref().map(|gateway| format!(" of {gateway}")).unwrap_or_default();
+    format!("{cluster} {role} {id}{of}")
 }
 
 /// Describes why a subscriber is not serving the current revision.

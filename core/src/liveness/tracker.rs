@@ -6,7 +6,7 @@ use std::time::Instant;
 use rialto_types::cluster::{ComponentContact, ContactState, SubscriberStatus};
 use rialto_types::finding::{AgentDiagnostics, DiagnosticsReport, Finding, FindingLevel};
 use rialto_types::format::Format;
-use rialto_types::id::{ClusterName, Revision, Timestamp};
+use rialto_types::id::{ClusterName, GatewayName, Revision, Timestamp};
 use rialto_types::report::HealthSummary;
 
 use super::report::{
@@ -40,6 +40,7 @@ struct TrackedSubscriber {
     refused: Option<String>,
     version: Option<String>,
     format: Option<Format>,
+    gateway: Option<GatewayName>,
 }
 
 #[derive(Debug, Clone)]
@@ -91,9 +92,17 @@ impl LivenessTracker {
         let (acked, refused) =
             previous.map(|previous| (previous.acked, previous.refused)).unwrap_or_default();
         self.left.remove(&key);
-        self.subscribers
-            .insert(key, TrackedSubscriber { lease, acked, refused, version: None, format: None });
+        let tracked =
+            TrackedSubscriber { lease, acked, refused, version: None, format: None, gateway: None };
+        self.subscribers.insert(key, tracked);
         stream
+    }
+
+    /// Records the Gateway that an edge's certificate names.
+    pub fn set_edge_gateway(&mut self, key: &SubscriberKey, stream: StreamId, name: GatewayName) {
+        if let Some(subscriber) = self.subscriber(key, stream) {
+            subscriber.gateway = Some(name);
+        }
     }
 
     /// Records the subscriber's release and the newest format that it reads.
@@ -243,6 +252,7 @@ impl LivenessTracker {
             cluster: key.cluster.clone(),
             role: key.role,
             id: key.id.clone(),
+            gateway: entry.gateway.clone(),
             contact: entry.lease.contact(now),
             acked: entry.acked,
             refused: entry.refused.clone(),

@@ -37,6 +37,9 @@ impl ViewFixture {
         match words[..] {
             ["member", name, role] => self.member(name, role),
             ["agent", cluster, state, ref rest @ ..] => self.agent(cluster, state, rest),
+            ["edge", gateway, cluster, id, state, ref rest @ ..] => {
+                self.edge(gateway, cluster, id, state, rest);
+            }
             ["gateway", cluster, id, state, ref rest @ ..] => {
                 self.gateway(cluster, id, state, rest)
             }
@@ -156,12 +159,21 @@ impl ViewFixture {
             cluster: cluster.parse().expect("a cluster"),
             role: rialto_types::id::Role::Gateway,
             id,
+            gateway: None,
             contact: contact(state),
             acked: rest.first().map(|revision| revision.parse().expect("a revision")),
             refused: rest.get(1).map(|word| format!("an entry is {word}")),
             version: None,
             format: None,
         });
+    }
+
+    /// `edge NAMESPACE/NAME`, and then the words of `gateway`.
+    fn edge(&mut self, gateway: &str, cluster: &str, id: &str, state: &str, rest: &[&str]) {
+        self.gateway(cluster, id, state, rest);
+        let edge = self.liveness.subscribers.last_mut().expect("just added");
+        edge.role = rialto_types::id::Role::Edge;
+        edge.gateway = Some(gateway.parse().expect("a Gateway"));
     }
 
     /// `flow FROM CALLER|- SERVICE TO|- REQUESTS/ERRORS|unknown`, over ten seconds.
@@ -172,7 +184,9 @@ impl ViewFixture {
         let to: Option<ClusterName> = (to != "-").then(|| to.parse().expect("a cluster"));
         let caller = (caller != "-").then(|| {
             let (namespace, account) = caller.split_once('/').expect("NAMESPACE/ACCOUNT");
-            let text = format!("spiffe://{from}.rialto/ns/{namespace}/sa/{account}");
+            // `NAMESPACE/gateway/NAME` is an edge gateway.
+            let kind = if account.contains('/') { "" } else { "sa/" };
+            let text = format!("spiffe://{from}.rialto/ns/{namespace}/{kind}{account}");
             text.parse().expect("an identity")
         });
         let rates = rates.split_once('/').map(|(requests, errors)| {
@@ -466,7 +480,7 @@ fn row(row: &ServiceRow) -> String {
 
 fn card(card: &ClusterCard) -> String {
     let mut text = format!("{} {}: {}\n", card.name, card.level.as_str(), card.text);
-    for line in card.gateways.iter().chain(&card.dns) {
+    for line in card.gateways.iter().chain(&card.dns).chain(&card.edges) {
         let behind = if line.behind { ", behind" } else { "" };
         text += &format!("  {} {}: {}{behind}\n", line.id, line.level.as_str(), line.text);
     }

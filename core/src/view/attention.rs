@@ -192,6 +192,7 @@ fn item(level: Level, subject: Ref, title: String, detail: String) -> Attention 
 fn component_items(cluster: &ClusterName, card: &ClusterCard) -> Vec<Attention> {
     let lines = card.gateways.iter().map(|line| ("Gateway", "gateway", line));
     let lines = lines.chain(card.dns.iter().map(|line| ("DnsProxy", "DNS proxy", line)));
+    let lines = lines.chain(card.edges.iter().map(|line| ("Gateway", "edge", line)));
     let part = |(kind, word, line): (&str, &str, &ComponentSummary)| {
         let is_silent = line.contact.state == ContactState::Silent;
         // Losing one gateway only reduces redundancy. The cluster's own item covers the rest.

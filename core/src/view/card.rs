@@ -33,6 +33,7 @@ pub(super) fn build_card(input: CardInput<'_>) -> (ClusterCard, Assessment) {
     let lines = |role| component_summaries(&input, role);
     let gateways = lines(Role::Gateway);
     let dns = lines(Role::Dns);
+    let edges = lines(Role::Edge);
     let own = assess_components(&input, &agent, &gateways);
     let (level, text) = downgrade_if_failing(own.clone(), &input);
     let card = ClusterCard {
@@ -44,6 +45,7 @@ pub(super) fn build_card(input: CardInput<'_>) -> (ClusterCard, Assessment) {
         agent,
         gateways,
         dns,
+        edges,
         services: input.services,
         rates: input.rates,
     };
@@ -100,6 +102,7 @@ fn component_summary(input: &CardInput<'_>, subscriber: &SubscriberStatus) -> Co
     ComponentSummary {
         id: id.clone(),
         role: *role,
+        gateway: subscriber.gateway.clone(),
         level,
         text,
         contact: contact.clone(),

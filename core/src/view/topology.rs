@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::limits;
 use rialto_types::error::Problem;
-use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::id::{ClusterName, GatewayName, ServiceName};
 use rialto_types::traffic::Rates;
 use rialto_types::view::services::ServiceRow;
 use rialto_types::view::topology::{
@@ -17,6 +17,7 @@ use super::level::{CallCounts, group_level};
 use super::services::{check_search, descending, matches_search, service_name};
 use super::stats::{FlowStats, add_rates};
 use super::{FederationView, text};
+use crate::liveness::{EdgeCount, count_edges};
 
 /// The ids of an edge's source and destination nodes.
 type EdgeKey = (String, String);
@@ -49,10 +50,11 @@ impl FederationView {
             Zoom::Workspaces => usize::MAX,
         };
         let shown = &matched[..matched.len().min(shown_max)];
-        let clusters = federation.topology_clusters(shown, zoom, query);
+        let mut clusters = federation.topology_clusters(shown, zoom, query);
         let groups = clusters.iter().flat_map(|cluster| &cluster.nodes);
         let groups: BTreeSet<&String> = groups.map(|node| &node.label).collect();
         let sentence = caption(groups.len(), shown.len(), matched.len(), self.rows.len(), zoom);
+        federation.add_edge_gateways(&mut clusters, zoom, matched.len() == self.rows.len());
         let (edges, edges_omitted) = federation.edges(&clusters, zoom);
         Ok(Topology {
             grouped: zoom == Zoom::Workspaces,
@@ -106,6 +108,28 @@ impl FederationView {
             }
         };
         cards.map(area).collect()
+    }
+
+    /// Adds a node for each edge gateway. A filtered map has only those that call one of its nodes.
+    fn add_edge_gateways(&self, clusters: &mut [TopologyCluster], zoom: Zoom, is_whole: bool) {
+        let shown = clusters.iter().flat_map(|area| &area.nodes);
+        let shown: BTreeSet<String> = shown.map(|node| node.id.clone()).collect();
+        let mut rates: BTreeMap<String, Option<Rates>> = BTreeMap::new();
+        for flow in &self.stats.flows {
+            let Some(id) = edge_gateway_of(flow) else { continue };
+            if self.destination_node(flow, zoom).is_some_and(|(_, to)| shown.contains(&to)) {
+                let sum = rates.entry(id).or_default();
+                if let Some(of_flow) = &flow.rates {
+                    add_rates(sum.get_or_insert_default(), of_flow);
+                }
+            }
+        }
+        for ((gateway, cluster), count) in count_edges(&self.liveness.subscribers) {
+            let Some(area) = clusters.iter_mut().find(|it| it.name == *cluster) else { continue };
+            let id = edge_gateway_id(cluster, gateway);
+            let rates = rates.remove(&id).or_else(|| is_whole.then(|| self.stats.idle_rates()));
+            area.nodes.extend(rates.map(|rates| edge_gateway_node(id, gateway, count, rates)));
+        }
     }
 
     /// The rates served at each node. A node with several flows has no quantiles.
@@ -175,7 +199,7 @@ impl FederationView {
         });
         let row = service.and_then(|service| self.rows.get(&service));
         let row = row.filter(|row| row.clusters.iter().any(|cell| cell.name == flow.from));
-        let id = row.map(|row| node_id(&flow.from, row, zoom));
+        let id = row.map(|row| node_id(&flow.from, row, zoom)).or_else(|| edge_gateway_of(flow));
         id.filter(|id| nodes.contains(id.as_str())).unwrap_or_else(|| flow.from.to_string())
     }
 }
@@ -243,12 +267,48 @@ fn new_node(id: String, row: &ServiceRow, zoom: Zoom) -> TopologyNode {
         id,
         label,
         kind,
+        gateway: None,
         namespace,
         name,
         workspace: row.workspace.clone(),
         level: Level::Unknown,
         services: LevelCounts::default(),
         rates: None,
+    }
+}
+
+fn edge_gateway_id(cluster: &ClusterName, gateway: &GatewayName) -> String {
+    format!("{cluster}/gateway:{gateway}")
+}
+
+/// The node id of the edge gateway that a flow comes from.
+fn edge_gateway_of(flow: &FlowStats) -> Option<String> {
+    Some(edge_gateway_id(&flow.from, &flow.caller.as_ref()?.as_edge_caller()?))
+}
+
+/// It has no `NodeKind` of its own, which released clients would reject.
+fn edge_gateway_node(
+    id: String,
+    gateway: &GatewayName,
+    count: EdgeCount,
+    rates: Option<Rates>,
+) -> TopologyNode {
+    let level = match count.connected {
+        0 => Level::Failing,
+        connected if connected < count.total => Level::Degraded,
+        _ => rates.as_ref().map_or(Level::Healthy, |rates| edge_level(Some(rates))),
+    };
+    TopologyNode {
+        id,
+        label: gateway.to_string(),
+        kind: NodeKind::Service,
+        gateway: Some(gateway.clone()),
+        namespace: None,
+        name: None,
+        workspace: None,
+        level,
+        services: LevelCounts::default(),
+        rates,
     }
 }
 

@@ -28,7 +28,8 @@ impl Visibility {
         let visible = subscribers.iter().filter(|part| self.sees_cluster(&part.cluster));
         let restrict = |part: &SubscriberStatus| {
             let refused = part.refused.as_deref().map(|text| self.free_text(text));
-            SubscriberStatus { refused, ..part.clone() }
+            let gateway = part.gateway.clone().filter(|it| self.sees_services_in(&it.namespace));
+            SubscriberStatus { refused, gateway, ..part.clone() }
         };
         visible.map(restrict).collect()
     }

@@ -74,6 +74,7 @@ export function ClusterDetails({ card, at }: { card: ClusterCard; at: number }) 
         </dd>
         <Components name="Gateways" lines={card.gateways} />
         <Components name="DNS proxies" lines={card.dns} />
+        {card.edges && <Components name="Edge gateways" lines={card.edges} />}
       </dl>
     </>
   );

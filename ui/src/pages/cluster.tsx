@@ -97,7 +97,10 @@ export function ClusterPageView() {
                 <RateMetrics rates={page.card.rates} />
               </Panel>
               <Panel title="Gateways and DNS proxies" isFlush>
-                <ComponentTable lines={[...page.card.gateways, ...page.card.dns]} at={at} />
+                <ComponentTable
+                  lines={[...page.card.gateways, ...(page.card.edges ?? []), ...page.card.dns]}
+                  at={at}
+                />
               </Panel>
             </div>
             <div className="column">
@@ -206,10 +209,13 @@ function componentColumns(at: number): Column<ComponentSummary>[] {
     {
       name: 'Component',
       className: 'wrap',
-      cell: ({ id, role }) => (
+      cell: ({ id, role, gateway }) => (
         <>
           <span className="strong">{id}</span>{' '}
-          <span className="dim">{role === 'dns' ? 'DNS proxy' : 'gateway'}</span>
+          <span className="dim">
+            {role === 'dns' ? 'DNS proxy' : role}
+            {gateway != null && ` of ${gateway}`}
+          </span>
         </>
       ),
     },

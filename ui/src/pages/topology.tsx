@@ -52,7 +52,10 @@ export function TopologyPage() {
       if (id.startsWith('@'))
         return void navigate({ to: '/clusters/$name', params: { name: id.slice(1) } });
       const node = data?.clusters.flatMap(({ nodes }) => nodes).find((one) => one.id === id);
-      if (node?.kind === 'service' && node.namespace && node.name)
+      const cluster = data?.clusters.find(({ nodes }) => node && nodes.includes(node));
+      if (node?.gateway != null && cluster)
+        void navigate({ to: '/clusters/$name', params: { name: cluster.name } });
+      else if (node?.kind === 'service' && node.namespace && node.name)
         void navigate({
           to: '/services/$namespace/$name',
           params: { namespace: node.namespace, name: node.name },

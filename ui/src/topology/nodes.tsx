@@ -93,7 +93,9 @@ const Item = memo(function Item({ data: { node, cluster, selection } }: NodeProp
     >
       <HealthIcon level={node.level} />
       <b title={node.label}>
-        <VisuallyHidden>{node.kind === 'workspace' ? 'Workspace' : 'Service'} </VisuallyHidden>
+        {node.gateway == null && (
+          <VisuallyHidden>{node.kind === 'workspace' ? 'Workspace' : 'Service'} </VisuallyHidden>
+        )}
         {node.name ?? node.label}
         <VisuallyHidden>
           {' '}
@@ -102,6 +104,7 @@ const Item = memo(function Item({ data: { node, cluster, selection } }: NodeProp
       </b>
       {node.kind === 'workspace' && <HealthBar of={node.services} hasCounts={false} />}
       <small>
+        {node.gateway != null && 'edge gateway · '}
         {rates ? perSecond(rates.requestsPerSecond) : 'no traffic data'}
         {rates && rates.errorShare > 0 && (
           <span className={node.level === 'healthy' ? undefined : 'bad'}> · {failures(rates)}</span>

@@ -12,7 +12,7 @@ use super::{Level, LevelCounts};
 use crate::cluster::{ComponentContact, SubscriberStatus};
 use crate::duration;
 use crate::finding::AgentDiagnostics;
-use crate::id::{ClusterName, InstanceId, Revision, Role, TrustDomain};
+use crate::id::{ClusterName, GatewayName, InstanceId, Revision, Role, TrustDomain};
 use crate::traffic::{Rates, ReportingGap};
 
 /// The query of the cluster list and of a cluster's page.
@@ -51,6 +51,9 @@ pub struct ClusterCard {
     pub agent: ComponentContact,
     pub gateways: Vec<ComponentSummary>,
     pub dns: Vec<ComponentSummary>,
+    /// The processes of its edge gateways.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub edges: Vec<ComponentSummary>,
     /// Its exported services, counted by their health in this cluster.
     pub services: LevelCounts,
     /// The traffic that it serves; absent when unknown.
@@ -58,13 +61,16 @@ pub struct ClusterCard {
     pub rates: Option<Rates>,
 }
 
-/// A gateway or DNS proxy.
+/// A gateway, edge or DNS proxy.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "PartLine")]
 pub struct ComponentSummary {
     pub id: InstanceId,
     pub role: Role,
+    /// The Gateway that an edge serves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<GatewayName>,
     pub level: Level,
     /// What is wrong, or "serves revision 1.42".
     pub text: String,

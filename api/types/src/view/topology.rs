@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Level, LevelCounts, WorkspaceFilter};
 use crate::duration;
-use crate::id::{ClusterName, InstanceId, Namespace, ResourceName, Revision};
+use crate::id::{ClusterName, GatewayName, InstanceId, Namespace, ResourceName, Revision};
 use crate::traffic::{Rates, ReportingGap};
 
 /// What to draw.
@@ -82,6 +82,9 @@ pub struct TopologyNode {
     pub id: String,
     pub label: String,
     pub kind: NodeKind,
+    /// Set for an edge gateway, whose `kind` is `service` and whose `rates` are those of its calls.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<GatewayName>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<Namespace>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

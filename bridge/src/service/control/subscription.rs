@@ -9,7 +9,7 @@ use bytes::Bytes;
 use rialto_core::liveness::{StreamId, SubscriberKey};
 use rialto_core::traffic::GatewayKey;
 use rialto_types::error::{Code, Problem};
-use rialto_types::id::{ClusterName, InstanceId, Revision, Role};
+use rialto_types::id::{ClusterName, GatewayName, InstanceId, Revision, Role};
 use rialto_wire::grpc::bridge_message::Message as ToSubscriber;
 use rialto_wire::grpc::subscriber_message::Message as FromSubscriber;
 use rialto_wire::grpc::{
@@ -92,6 +92,7 @@ pub(super) struct Subscription {
     pub(super) node: Arc<Node>,
     pub(super) subscribers: Arc<Subscribers>,
     pub(super) key: SubscriberKey,
+    pub(super) edge_gateway: Option<GatewayName>,
     pub(super) replies: mpsc::Sender<Result<BridgeMessage, Status>>,
 }
 
@@ -112,6 +113,9 @@ impl Subscription {
         let version = hello.version;
         let format = hello.format.into();
         self.node.liveness.lock().set_subscriber_version(&self.key, stream, version, format);
+        if let Some(gateway) = self.edge_gateway.clone() {
+            self.node.liveness.lock().set_edge_gateway(&self.key, stream, gateway);
+        }
         let SubscriberKey { cluster, role, id } = &self.key;
         tracing::info!(%cluster, %role, %id, "subscriber connected");
         if let Some(reason) = self.epoch_conflict(current) {

@@ -15,6 +15,7 @@ fn subscriber(id: &str, acked: Option<u64>, state: ContactState) -> SubscriberSt
         format: None,
         cluster: "west".parse().expect("a cluster"),
         role: Role::Gateway,
+        gateway: None,
         id: id.parse().expect("an id"),
         contact: ComponentContact { state, age_ms: Some(134_000) },
         acked: acked.map(|index| Revision::new(1, index)),
