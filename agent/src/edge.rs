@@ -40,6 +40,14 @@ pub(crate) fn publish_tables(
     send_if_changed(sender, Some(Arc::new(tables)));
 }
 
+/// The settings of the published tables.
+pub(crate) fn served_settings(
+    sender: &watch::Sender<Option<EdgeTables>>,
+) -> BTreeMap<ObjectName, EdgeSettings> {
+    let tables = sender.borrow().clone().unwrap_or_default();
+    tables.values().flatten().map(|it| (it.gateway.clone(), it.settings.clone())).collect()
+}
+
 /// `None` if the name is not one RFC 1123 label, which identities and Kubernetes labels need.
 pub(crate) fn gateway_name(name: &ObjectName) -> Option<GatewayName> {
     Some(GatewayName { namespace: name.namespace.clone(), name: name.name.parse().ok()? })

@@ -60,8 +60,10 @@ impl EdgeFiles {
         let report = self.report.borrow_and_update().clone();
         let may_publish = findings.is_empty() || self.tables.borrow().is_some();
         if let Some(report) = report.filter(|_| may_publish) {
-            let (inputs, duplicates) = directory.inputs(&report.report, &self.config.certificates);
+            let (mut inputs, duplicates) =
+                directory.inputs(&report.report, &self.config.certificates);
             findings.extend(duplicates.iter().map(file_finding));
+            inputs.served_settings = super::served_settings(&self.tables);
             let compilation = edge::compile(&inputs);
             findings.extend(status_findings(&inputs, &compilation));
             publish_tables(&compilation, &self.tables);

@@ -108,6 +108,7 @@ impl EdgeController {
         inputs.routes = routes.values().map(|it| it.route.clone()).collect();
         inputs.services = local_services(&report.report);
         inputs.imports = snapshot.as_deref().map(imported_ports);
+        inputs.served_settings = crate::edge::served_settings(&self.tables);
         let compilation = edge::compile(&inputs);
         publish_tables(&compilation, &self.tables);
         send_if_changed(&self.route_statuses, Some(route_statuses(&routes, &compilation)));

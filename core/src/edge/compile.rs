@@ -34,7 +34,8 @@ pub struct EdgeCompilation {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CompiledGateway {
-    /// `None` if the Gateway's spec or settings are rejected. A running edge then keeps its table.
+    /// `None` if the Gateway's spec is rejected, or if its settings are and none are served. A
+    /// running edge then keeps its table.
     pub table: Option<EdgeTable>,
     pub status: GatewayStatus,
 }
@@ -101,10 +102,16 @@ impl Draft<'_> {
         let (table, conditions) = match settings {
             Ok(settings) => (Some(self.table(settings, routes)), self.conditions()),
             Err(rejection) => {
-                let message = rejection.message.clone();
+                // A misspelt setting must not keep a deleted route in service.
+                let served = inputs.served_settings.get(&self.gateway.meta.name);
+                let served = served.filter(|_| rejection.reason == Reason::InvalidParameters);
+                let table = served.map(|settings| self.table(settings.clone(), routes));
+                let kept =
+                    if table.is_some() { "; the last valid settings stay in use" } else { "" };
+                let message = format!("{}{kept}", rejection.message);
                 let programmed =
                     Condition::unmet(ConditionKind::Programmed, Reason::Invalid, message);
-                (None, vec![rejection, programmed])
+                (table, vec![rejection, programmed])
             }
         };
         CompiledGateway { table, status: GatewayStatus { conditions, listeners } }

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rialto_types::edge::{CertificateFiles, EdgeRoute, Gateway, ObjectName, ReferenceGrant};
+use rialto_types::edge::{
+    CertificateFiles, EdgeRoute, EdgeSettings, Gateway, ObjectName, ReferenceGrant,
+};
 use rialto_types::id::{Namespace, ServiceName};
 use rialto_types::service::ServicePort;
 
@@ -26,4 +28,6 @@ pub struct EdgeInputs {
     pub secrets: BTreeMap<ObjectName, Result<CertificateFiles, String>>,
     /// The data of the ConfigMaps that Gateways name in `infrastructure.parametersRef`.
     pub config_maps: BTreeMap<ObjectName, BTreeMap<String, String>>,
+    /// The settings of the tables in use. They stand in for settings that have become invalid.
+    pub served_settings: BTreeMap<ObjectName, EdgeSettings>,
 }

@@ -149,6 +149,23 @@ fn annotations_override_parameters() {
     assert_eq!(gateway_summary(&cluster), "!Accepted:InvalidParameters !Programmed:Invalid");
 }
 
+#[test]
+fn routes_still_change_while_a_setting_is_invalid() {
+    let mut cluster = Cluster::http();
+    cluster.annotate("health-path", "/healthz");
+    cluster.route(RouteKind::Http, "infra/route", json!({ "rules": [super::prefix("/", "v1")] }));
+    let served = cluster.table();
+    assert_eq!(served.rules.len(), 1);
+    cluster.annotate("health-path", "healthz");
+    assert_eq!(cluster.compiled().table, None);
+
+    cluster.inputs.served_settings.insert(served.gateway, served.settings.clone());
+    cluster.inputs.routes.clear();
+    let table = cluster.table();
+    assert_eq!((table.settings, table.rules.len()), (served.settings, 0));
+    assert_eq!(gateway_summary(&cluster), "!Accepted:InvalidParameters !Programmed:Invalid");
+}
+
 // GatewaySecretInvalidReferenceGrant, GatewaySecretReferenceGrantSpecific and AllInNamespace
 #[test]
 fn only_a_grant_that_matches_in_every_field_permits_a_secret() {
