@@ -105,6 +105,8 @@ pub(crate) const UPGRADE_STORED_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time for a node to relay an `explain` request; enough to try two gateways.
 pub(crate) const EXPLAIN_RELAY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Edges of one Gateway that are asked to `explain`; each may take the two timeouts above.
+pub(crate) const EXPLAIN_EDGES_MAX: usize = 3;
 /// Queued `explain` requests per gateway. Further requests go to other gateways.
 pub(crate) const EXPLAIN_QUEUE_MAX: usize = 16;
 

@@ -22,7 +22,7 @@ use prometheus_client::registry::Registry;
 use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::cluster::{bridge_trust_domain, trust_domain};
-use rialto_types::edge::EdgeTable;
+use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::finding::Finding;
 use rialto_types::id::{ClusterName, InstanceId, Role, TrustDomain};
@@ -285,6 +285,14 @@ impl ConfigHandler for GatewayControl {
     async fn explain(&self, request: ExplainRequest) -> Result<Explanation, Problem> {
         let explained = self.workers.explain(request).await;
         explained.map_err(|error| Problem::new(Code::Internal, error.to_string()))
+    }
+
+    async fn explain_edge(&self, request: EdgeExplainRequest) -> Result<EdgeExplanation, Problem> {
+        let explained = self.workers.explain_edge(request).await;
+        let explained = explained.map_err(|it| Problem::new(Code::Internal, it.to_string()))?;
+        let text =
+            "the edge has no configuration yet; `rialto check` shows if it reaches its agent";
+        explained.ok_or_else(|| Problem::new(Code::GatewaySilent, text))
     }
 
     async fn next_traffic(&self) -> TrafficReport {

@@ -12,6 +12,7 @@ use std::time::Instant;
 
 use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
+use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation};
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::TrafficReport;
@@ -101,6 +102,17 @@ impl Workers {
     pub(crate) async fn explain(&self, request: ExplainRequest) -> Result<Explanation, Stopping> {
         let (reply, explained) = oneshot::channel();
         let command = WorkerCommand::Explain { request, reply };
+        self.commands[0].send(command).await.map_err(|_| Stopping)?;
+        explained.await.map_err(|_| Stopping)
+    }
+
+    /// `None` until the workers serve a Gateway.
+    pub(crate) async fn explain_edge(
+        &self,
+        request: EdgeExplainRequest,
+    ) -> Result<Option<EdgeExplanation>, Stopping> {
+        let (reply, explained) = oneshot::channel();
+        let command = WorkerCommand::ExplainEdge { request, reply };
         self.commands[0].send(command).await.map_err(|_| Stopping)?;
         explained.await.map_err(|_| Stopping)
     }

@@ -39,9 +39,17 @@ impl Agent {
 
     /// Requests a certificate for a gateway or DNS proxy, as an agent does.
     pub(crate) async fn certify(&self, role: Role, id: &str) -> Identity {
+        self.issue(role, id, "").await
+    }
+
+    pub(crate) async fn certify_edge(&self, gateway: &str, id: &str) -> Identity {
+        self.issue(Role::Edge, id, gateway).await
+    }
+
+    async fn issue(&self, role: Role, id: &str, gateway: &str) -> Identity {
         let key = KeyRequest::new().expect("a key");
         let request = IssueRequest {
-            gateway: String::new(),
+            gateway: gateway.into(),
             certificate_request: key.csr().to_vec().into(),
             role: role.to_string(),
             id: id.into(),

@@ -33,6 +33,7 @@ getTraffic getPastTraffic                  -  x  x  x  x   x       x        x  x
 viewOverview viewServices viewTopology     -  x  x  x  x   x       x        x  x  x  x
 listNamespacedService getService           -  x  x  x  x   x       -        x  x  x  x
 viewService explainRequest                 -  x  x  x  x   x       -        x  x  x  x
+explainEdgeRequest                         -  .  .  .  .   .       -        .  .  .  .
 shiftService unshiftService                -  x  -  x  -   x       -        -  x  -  x
 beginRollout steerRollout                  -  x  -  x  -   x       -        -  x  -  x
 startFault stopFaults                      -  x  -  x  -   x       -        -  x  -  x

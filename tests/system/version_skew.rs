@@ -78,3 +78,31 @@ async fn apply_warns_for_each_rule_that_a_first_release_gateway_cannot_apply() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edge_is_listed_with_a_role_that_released_clients_know() {
+    let bridge = Bridge::start();
+    let agent = Agent::join(&bridge).await;
+    let edge = agent.certify_edge("shop/public", "one").await;
+    let (sender, outgoing) = mpsc::channel(8);
+    let hello = Some(FromSubscriber::Hello(SubscriberHello::default()));
+    sender.send(SubscriberMessage { message: hello }).await.expect("room");
+    let mut client = ControlClient::new(transport::connect(agent.bridges, &edge, agent.member));
+    let deltas = client.subscribe(ReceiverStream::new(outgoing)).await.expect("a stream");
+    let mut deltas = deltas.into_inner();
+    deltas.message().await.expect("it is subscribed");
+
+    for (path, list) in [
+        ("/api/v1/status", "/subscribers"),
+        ("/api/v1/convergence", "/missing"),
+        ("/api/v1/clusters/east", "/status/subscribers"),
+    ] {
+        sender.send(SubscriberMessage { message: None }).await.expect("a sign of life");
+        let response = bridge.get(path).json();
+        let edge = &response.pointer(list).expect(path)[0];
+        let fields = json!([edge["role"], edge["edge"], edge["gateway"]]);
+        assert_eq!(fields, json!(["gateway", true, "shop/public"]), "{path}");
+    }
+    let status = bridge.stdout_of(&["status"]);
+    assert!(status.contains("EDGE GATEWAY") && status.contains("! east edge one-"), "{status}");
+}

@@ -331,8 +331,8 @@ impl Explanation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExplainStep {
-    /// `name`, `route`, `access`, `health`, `cluster`, `gateway`, `endpoint`, `fault`, `fallback`,
-    /// `retry`.
+    /// `listener`, `name`, `route`, `access`, `health`, `cluster`, `gateway`, `endpoint`, `fault`,
+    /// `fallback`, `retry`.
     pub stage: String,
     pub text: String,
 }

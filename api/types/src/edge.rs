@@ -7,6 +7,7 @@
 //!
 //! None of it leaves the cluster or enters the replicated state.
 
+mod explain;
 mod gateway;
 mod object;
 mod route;
@@ -14,6 +15,7 @@ mod settings;
 mod status;
 mod table;
 
+pub use explain::{EdgeExplainRequest, EdgeExplanation};
 pub use gateway::{
     AllowedNamespaces, AllowedRoutes, Gateway, GatewaySpec, Infrastructure, LabelRequirement,
     LabelSelector, Listener, ListenerTls, NamespacesFrom, RouteGroupKind, SelectorOperator,
@@ -29,8 +31,8 @@ pub use status::{
     Condition, ConditionKind, GatewayStatus, ListenerStatus, Reason, RouteParentStatus,
 };
 pub use table::{
-    BackendTarget, CertificateFiles, EdgeBackend, EdgeExplainRequest, EdgeListener, EdgeMirror,
-    EdgeRule, EdgeTable, ListenerProtocol,
+    BackendTarget, CertificateFiles, EdgeBackend, EdgeListener, EdgeMirror, EdgeRule, EdgeTable,
+    ListenerProtocol,
 };
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ use rialto_types::backup::Backup;
 use rialto_types::check::CheckReport;
 use rialto_types::cluster::{JoinTokenIssued, JoinTokenRequest};
 use rialto_types::duration;
+use rialto_types::edge::EdgeExplainRequest;
 use rialto_types::error::Problem;
 use rialto_types::fault::{FaultRequest, FaultsChanged};
 use rialto_types::id::{ClusterName, InstanceId, Namespace, Revision, ServiceName};
@@ -321,6 +322,11 @@ impl RestClient {
 
     pub async fn explain(&self, request: &ExplainRequest) -> ClientResult<Explanation> {
         self.write(Method::POST, "/api/v1/explain", Some(request), &WriteOptions::default()).await
+    }
+
+    pub async fn explain_edge(&self, request: &EdgeExplainRequest) -> ClientResult<Explanation> {
+        let options = WriteOptions::default();
+        self.write(Method::POST, "/api/v1/explain/edge", Some(request), &options).await
     }
 
     pub async fn traffic(&self, query: &traffic::TrafficQuery) -> ClientResult<TrafficSummary> {

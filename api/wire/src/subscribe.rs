@@ -21,8 +21,8 @@ use std::future::Future;
 use std::sync::Arc;
 
 use rialto_types::api::{ExplainRequest, Explanation};
-use rialto_types::edge::EdgeTable;
-use rialto_types::error::Problem;
+use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
+use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
@@ -62,6 +62,14 @@ pub trait ConfigHandler: Send + Sync + 'static {
         &self,
         request: ExplainRequest,
     ) -> impl Future<Output = Result<Explanation, Problem>> + Send;
+
+    /// Explains a hypothetical request from outside. Only an edge can.
+    fn explain_edge(
+        &self,
+        _request: EdgeExplainRequest,
+    ) -> impl Future<Output = Result<EdgeExplanation, Problem>> + Send {
+        std::future::ready(Err(Problem::new(Code::NotFound, "this component is not an edge")))
+    }
 
     /// Waits for the next traffic report. Cancel-safe. Never resolves for a component that carries
     /// no traffic.

@@ -14,9 +14,11 @@ use rialto_core::status;
 use rialto_core::visibility::Visibility;
 use rialto_types::api::{Convergence, ExplainRequest, Explanation, FederationStatus};
 use rialto_types::check::{CheckOutcome, CheckReport};
+use rialto_types::cluster::ContactState;
+use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation};
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::{Finding, FindingLevel};
-use rialto_types::id::Revision;
+use rialto_types::id::{ClusterName, InstanceId, Revision};
 use rialto_types::object::{Kind, Permission, RoleKind};
 use rialto_types::rbac::{Location, UserInfo, Verb};
 use rialto_types::snapshot::Snapshot;
@@ -25,6 +27,8 @@ use rialto_wire::grpc::{ExplainAnswer, ExplainRelay};
 use rialto_wire::identity::bundle::TrustAnchor;
 use rialto_wire::identity::now;
 use rialto_wire::rest::{ApiResult, StatusApi};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
 use super::control::Subscribers;
@@ -104,16 +108,9 @@ impl StatusApi for DiagnosticsService {
         if state.cluster(&request.from_cluster).is_none() {
             return Err(unknown_cluster(&request.from_cluster).with_field("fromCluster"));
         }
-        if let Some(response) = self.explain_at_gateway(&request).await {
-            let unreadable = |error: serde_json::Error| {
-                Problem::new(Code::Internal, format!("the gateway's response: {error}"))
-            };
-            if response.failed {
-                let problem: Problem =
-                    serde_json::from_slice(&response.answer).map_err(unreadable)?;
-                return Err(problem);
-            }
-            return serde_json::from_slice(&response.answer).map_err(unreadable);
+        let gateway = request.gateway.as_ref();
+        if let Some(response) = self.ask_gateway(&request.from_cluster, gateway, &request).await {
+            return parse_answer(&response);
         }
         if let Some(gateway) = &request.gateway {
             let text = format!("gateway `{gateway}` of {} does not respond", request.from_cluster);
@@ -123,6 +120,29 @@ impl StatusApi for DiagnosticsService {
         let snapshot = Snapshot::from_entries(state.revision(), entries);
         let now = (Instant::now(), now());
         Ok(explain(&snapshot, None, &request, now, rand::random()))
+    }
+
+    async fn explain_edge(
+        &self,
+        user: &UserInfo,
+        request: EdgeExplainRequest,
+    ) -> ApiResult<Explanation> {
+        let permission = Permission::new(Verb::Read, Kind::Service);
+        let state = self.node.store.copy();
+        let permissions = Permissions::of(&state, user);
+        let location = Location::Namespace(request.gateway.namespace.clone());
+        permissions.check(&state, permission, Some(&location))?;
+        if let Some(name) = request.from_cluster.as_ref().filter(|it| state.cluster(it).is_none()) {
+            return Err(unknown_cluster(name).with_field("fromCluster"));
+        }
+        let EdgeExplanation { explanation, namespaces } = self.ask_edge(&request).await?;
+        if namespaces.iter().all(|it| permissions.may_read_services(&state, it)) {
+            return Ok(explanation);
+        }
+        let gateway = &request.gateway;
+        let text = format!("Gateway {gateway} has routes or backends that you may not read");
+        let hint = "ask someone who may read the services of all their namespaces";
+        Err(Problem::new(Code::Forbidden, text).with_hint(hint))
     }
 
     async fn traffic(&self, user: &UserInfo, query: TrafficQuery) -> ApiResult<TrafficSummary> {
@@ -181,10 +201,13 @@ impl DiagnosticsService {
     }
 
     /// Sends an `explain` request to a gateway of the cluster, at whichever node it is subscribed.
-    async fn explain_at_gateway(&self, request: &ExplainRequest) -> Option<ExplainAnswer> {
+    async fn ask_gateway(
+        &self,
+        cluster: &ClusterName,
+        gateway: Option<&InstanceId>,
+        request: &(impl Serialize + Sync),
+    ) -> Option<ExplainAnswer> {
         let bytes = bytes::Bytes::from(serde_json::to_vec(request).expect("text keys only"));
-        let cluster = &request.from_cluster;
-        let gateway = request.gateway.as_ref();
         if let Some(response) = self.subscribers.explain(cluster, gateway, bytes.clone()).await {
             return Some(response);
         }
@@ -193,10 +216,47 @@ impl DiagnosticsService {
         self.node.members.relay_explain(relay).await
     }
 
+    /// Asks the Gateway's connected edges in turn, until one can explain the request.
+    async fn ask_edge(&self, request: &EdgeExplainRequest) -> ApiResult<EdgeExplanation> {
+        let EdgeExplainRequest { gateway, from_cluster, .. } = request;
+        let mut edges = self.node.gather_liveness().await.merged.subscribers;
+        edges.retain(|it| {
+            it.gateway.as_ref() == Some(gateway)
+                && from_cluster.as_ref().is_none_or(|cluster| *cluster == it.cluster)
+        });
+        let place = from_cluster.as_ref().map(|it| format!(" in {it}")).unwrap_or_default();
+        let code = if edges.is_empty() { Code::NotFound } else { Code::GatewaySilent };
+        let mut problem =
+            Problem::new(code, format!("no edge of Gateway {gateway} responds{place}"))
+                .with_hint("`rialto status` lists the edge gateways that are connected");
+        edges.retain(|it| it.contact.state == ContactState::Connected);
+        edges.truncate(limits::EXPLAIN_EDGES_MAX);
+        for edge in edges {
+            let response = self.ask_gateway(&edge.cluster, Some(&edge.id), request).await;
+            match response.as_ref().map(parse_answer::<EdgeExplanation>) {
+                Some(Ok(explained)) => return Ok(explained),
+                Some(Err(failure)) => problem = failure,
+                None => {}
+            }
+        }
+        Err(problem)
+    }
+
     fn federation_status(&self, state: &State, gathered: &LivenessReports) -> FederationStatus {
         let members = self.node.member_statuses(gathered);
         status::federation(state, &gathered.merged, members, &gathered.warnings)
     }
+}
+
+fn parse_answer<T: DeserializeOwned>(response: &ExplainAnswer) -> ApiResult<T> {
+    let unreadable = |error: serde_json::Error| {
+        Problem::new(Code::Internal, format!("the gateway's response: {error}"))
+    };
+    if response.failed {
+        let problem: Problem = serde_json::from_slice(&response.answer).map_err(unreadable)?;
+        return Err(problem);
+    }
+    serde_json::from_slice(&response.answer).map_err(unreadable)
 }
 
 fn internal_status(state: &State, gathered: LivenessReports) -> InternalStatus {

@@ -1,8 +1,11 @@
 //! `explain`: shows how a request would be routed.
 
+use std::collections::BTreeMap;
+
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::cluster::trust_domain;
-use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId};
+use rialto_types::edge::EdgeExplainRequest;
+use rialto_types::id::{ClusterName, GatewayName, InstanceId, ServiceName, SpiffeId};
 
 use super::ApiOptions;
 use crate::failure::{CliError, Exit};
@@ -15,14 +18,28 @@ use crate::print::Style;
 #[command(after_help = "\
 Examples:
   rialto explain --from books/productpage@east --to books/reviews
-  rialto explain --from east --to books/reviews:9080 --method POST --path /admin")]
+  rialto explain --from east --to books/reviews:9080 --method POST --path /admin
+  rialto explain --gateway shop/public https://shop.example.com/cart")]
 pub(crate) struct Arguments {
-    /// The caller, or only its cluster
+    #[command(flatten)]
+    request: RequestArguments,
+    #[command(flatten)]
+    api: ApiOptions,
+}
+
+#[derive(Debug, clap::Args)]
+struct RequestArguments {
+    /// A request from outside to an edge gateway; the scheme is http, https, tls, tcp or udp
+    #[arg(value_parser = edge_url, requires = "gateway", conflicts_with_all = ["to", "path"])]
+    url: Option<EdgeUrl>,
+    /// The caller, or only its cluster; with a URL, the Gateway's cluster
     #[arg(long, value_name = "NAMESPACE/ACCOUNT@CLUSTER|CLUSTER", value_parser = caller)]
-    from: ExplainSource,
+    #[arg(required_unless_present = "url")]
+    from: Option<ExplainSource>,
     /// The service that is called, and its port
     #[arg(long, value_name = "NAMESPACE/SERVICE[:PORT[/udp]]", value_parser = callee)]
-    to: ExplainTarget,
+    #[arg(required_unless_present = "url")]
+    to: Option<ExplainTarget>,
     /// The request's method [default: GET]
     #[arg(long)]
     method: Option<String>,
@@ -35,11 +52,58 @@ pub(crate) struct Arguments {
     /// The TLS server name (SNI), for TLSRoutes
     #[arg(long, value_name = "NAME")]
     server_name: Option<String>,
-    /// Ask this gateway of the cluster [default: any]
-    #[arg(long, value_name = "ID")]
-    gateway: Option<InstanceId>,
-    #[command(flatten)]
-    api: ApiOptions,
+    /// Ask this gateway of the cluster [default: any]; with a URL, the Gateway that receives it
+    #[arg(long, value_name = "ID|NAMESPACE/NAME", value_parser = gateway)]
+    gateway: Option<GatewayArgument>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum GatewayArgument {
+    Instance(InstanceId),
+    Edge(GatewayName),
+}
+
+fn gateway(text: &str) -> Result<GatewayArgument, String> {
+    let parsed = match text.contains('/') {
+        true => text.parse().map(GatewayArgument::Edge),
+        false => text.parse().map(GatewayArgument::Instance),
+    };
+    parsed.map_err(|error: rialto_types::id::Error| error.to_string())
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct EdgeUrl {
+    udp: bool,
+    host: String,
+    /// The host, with the port if the URL has one.
+    authority: String,
+    port: u16,
+    /// With the query.
+    path: String,
+}
+
+fn edge_url(text: &str) -> Result<EdgeUrl, String> {
+    let invalid = |what: &str| format!("`{text}` {what}; expected SCHEME://HOST[:PORT][/PATH]");
+    let (scheme, rest) = text.split_once("://").ok_or_else(|| invalid("has no scheme"))?;
+    let default_port = match scheme {
+        "http" => Some(80),
+        "https" | "tls" => Some(443),
+        "tcp" | "udp" => None,
+        _ => return Err(invalid("has a scheme other than http, https, tls, tcp or udp")),
+    };
+    let rest = rest.split_once('#').map_or(rest, |(before, _)| before);
+    let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+    // The last colon of `[::1]` is part of the address.
+    let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
+        Some((host, port)) => (host, port.parse::<u16>().ok().filter(|port| *port != 0)),
+        None => (authority, default_port),
+    };
+    if host.is_empty() || host.contains('@') {
+        return Err(invalid("has no valid host"));
+    }
+    let port = port.ok_or_else(|| invalid("needs a port from 1 to 65535"))?;
+    let path = if path.starts_with('/') { path.to_owned() } else { format!("/{path}") };
+    Ok(EdgeUrl { udp: scheme == "udp", host: host.into(), authority: authority.into(), port, path })
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,22 +165,64 @@ pub(super) fn header(text: &str) -> Result<(String, String), String> {
     Ok((name.trim().to_ascii_lowercase(), value.trim().to_string()))
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
-    let (client, printer) = arguments.api.client_and_printer()?;
-    let ExplainTarget { service, port, udp } = arguments.to;
-    let request = ExplainRequest {
-        from_cluster: arguments.from.cluster,
-        caller: arguments.from.identity,
-        service,
-        port,
-        method: arguments.method,
-        path: arguments.path,
-        headers: arguments.headers.into_iter().collect(),
-        udp,
-        server_name: arguments.server_name,
-        gateway: arguments.gateway,
+#[derive(Debug, PartialEq, Eq)]
+enum Question {
+    Call(ExplainRequest),
+    Edge(EdgeExplainRequest),
+}
+
+fn question(arguments: RequestArguments) -> Result<Question, &'static str> {
+    let RequestArguments { url, from, to, method, path, headers, server_name, gateway } = arguments;
+    let mut headers: BTreeMap<String, String> = headers.into_iter().collect();
+    if let Some(url) = url {
+        let Some(GatewayArgument::Edge(gateway)) = gateway else {
+            return Err("with a URL, `--gateway` must be a Gateway's NAMESPACE/NAME");
+        };
+        if from.as_ref().is_some_and(|from| from.identity.is_some()) {
+            return Err("with a URL, `--from` must be only a cluster: the edge is the caller");
+        }
+        let host = headers.remove("host").unwrap_or(url.authority);
+        return Ok(Question::Edge(EdgeExplainRequest {
+            gateway,
+            from_cluster: from.map(|from| from.cluster),
+            port: url.port,
+            udp: url.udp,
+            host: Some(host),
+            server_name: server_name.or(Some(url.host)),
+            method,
+            path: Some(url.path),
+            headers,
+        }));
+    }
+    let gateway = match gateway {
+        Some(GatewayArgument::Edge(_)) => {
+            return Err("`--gateway NAMESPACE/NAME` needs a URL in place of `--to`");
+        }
+        Some(GatewayArgument::Instance(id)) => Some(id),
+        None => None,
     };
-    let explanation = client.explain(&request).await?;
+    let (from, to) = from.zip(to).ok_or("`--from` and `--to` are required without a URL")?;
+    Ok(Question::Call(ExplainRequest {
+        from_cluster: from.cluster,
+        caller: from.identity,
+        service: to.service,
+        port: to.port,
+        method,
+        path,
+        headers,
+        udp: to.udp,
+        server_name,
+        gateway,
+    }))
+}
+
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
+    let question = question(arguments.request).map_err(CliError::usage)?;
+    let (client, printer) = arguments.api.client_and_printer()?;
+    let explanation = match question {
+        Question::Call(request) => client.explain(&request).await?,
+        Question::Edge(request) => client.explain_edge(&request).await?,
+    };
     printer.print(&explanation, |style| render(&explanation, style))?;
     Ok(match verdict(&explanation) {
         ExplainVerdict::Arrives => Exit::Done,

@@ -1,11 +1,12 @@
 //! `rialto explain` for an edge: the edge's own decision, then the call that it makes.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use rialto_types::api::{ExplainRequest, ExplainStep, Explanation};
-use rialto_types::edge::{EdgeExplainRequest, ListenerProtocol};
+use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable, ListenerProtocol};
 use rialto_types::error::Code;
-use rialto_types::id::{SpiffeId, Timestamp};
+use rialto_types::id::{Namespace, SpiffeId, Timestamp};
 use rialto_types::route::HeaderModifier;
 use rialto_types::service::Transport;
 use rialto_types::snapshot::Snapshot;
@@ -30,12 +31,16 @@ pub fn explain(
     request: &EdgeExplainRequest,
     (now, time): (Instant, Timestamp),
     draw: u64,
-) -> Explanation {
+) -> EdgeExplanation {
     let mut explainer = Explainer { router, snapshot, view, caller, request, steps: Vec::new() };
     let result = explainer.trace(draw);
-    let mut steps = explainer.steps;
+    let mut steps: Vec<ExplainStep> = Vec::new();
+    steps.step(Stage::Listener, format_args!("the caller is the edge gateway `{caller}`"));
+    steps.extend(explainer.steps);
+    let mut namespaces = route_namespaces(router.table());
     let (outcome, allowed) = match result {
         Ok(EdgeOutcome::Call(call)) => {
+            namespaces.insert(call.service.namespace.clone());
             let rest = crate::explain::explain(snapshot, Some(view), &call, (now, time), draw);
             // An edge resolves no DNS name.
             steps.extend(rest.steps.into_iter().filter(|it| it.stage != Stage::Name.as_str()));
@@ -44,7 +49,15 @@ pub fn explain(
         Ok(EdgeOutcome::Response(outcome)) => (outcome, true),
         Err(error) => (format!("{}: {error}", error.code), false),
     };
-    Explanation { steps, outcome, allowed, gateway: None, revision: snapshot.revision }
+    let revision = snapshot.revision;
+    let explanation = Explanation { steps, outcome, allowed, gateway: None, revision };
+    EdgeExplanation { explanation, namespaces }
+}
+
+/// A rule's source is `KIND NAMESPACE/NAME rule NUMBER`.
+fn route_namespaces(table: &EdgeTable) -> BTreeSet<Namespace> {
+    let names = table.rules.iter().filter_map(|it| it.rule.source.split([' ', '/']).nth(1));
+    names.filter_map(|name| name.parse().ok()).collect()
 }
 
 struct Explainer<'a> {
@@ -148,7 +161,7 @@ impl Explainer<'_> {
             port: Some(destination.port),
             method: None,
             path: None,
-            headers: Default::default(),
+            headers: BTreeMap::new(),
             udp: self.request.udp,
             server_name: None,
             gateway: None,
@@ -157,7 +170,7 @@ impl Explainer<'_> {
 }
 
 fn filtered_headers<'a>(
-    headers: &'a [(String, String)],
+    headers: &'a BTreeMap<String, String>,
     modifier: Option<&'a HeaderModifier>,
 ) -> impl Iterator<Item = (&'a str, &'a str)> {
     let given = headers.iter().map(|(name, value)| (name.as_str(), value.as_str()));

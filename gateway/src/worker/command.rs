@@ -7,6 +7,7 @@ use std::{io, thread};
 
 use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
+use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation};
 use rialto_types::id::{ClusterName, InstanceId};
 use rialto_types::local::LocalTable;
 use rialto_types::service::Transport;
@@ -55,6 +56,11 @@ pub(crate) enum WorkerCommand {
     Explain {
         request: ExplainRequest,
         reply: oneshot::Sender<Explanation>,
+    },
+    /// The reply is `None` until the worker serves a Gateway.
+    ExplainEdge {
+        request: EdgeExplainRequest,
+        reply: oneshot::Sender<Option<EdgeExplanation>>,
     },
     /// Another worker has ejected an endpoint.
     Ejected {

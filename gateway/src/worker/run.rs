@@ -8,6 +8,7 @@ use std::time::Duration;
 use rialto_core::health::{self, HealthEvent};
 use rialto_core::{explain, rate};
 use rialto_types::api::{ExplainRequest, Explanation};
+use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation};
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::ServiceName;
 use rialto_wire::identity::{self, ExpectedPeer};
@@ -68,6 +69,9 @@ impl Worker {
             WorkerCommand::RenewConnections => self.shared.pool.renew_connections(),
             WorkerCommand::RecheckTrust { rotated } => self.recheck_identities(&rotated),
             WorkerCommand::Explain { request, reply } => drop(reply.send(self.explain(&request))),
+            WorkerCommand::ExplainEdge { request, reply } => {
+                drop(reply.send(self.explain_edge(&request)));
+            }
             WorkerCommand::Ejected { transport, address, duration } => {
                 let event = HealthEvent::EjectedElsewhere { transport, address, duration };
                 self.shared.health.observe(event);
@@ -224,6 +228,20 @@ impl Worker {
         let mut explanation = explain::explain(&snapshot, Some(view), request, now, rand::random());
         self.shared.pool.explain_transports(&mut explanation.steps);
         Explanation { gateway: Some(self.gateway.clone()), ..explanation }
+    }
+
+    fn explain_edge(&self, request: &EdgeExplainRequest) -> Option<EdgeExplanation> {
+        let Tables { snapshot, local, edge, .. } = self.shared.tables.with(Tables::clone);
+        let edge = edge?;
+        let health = self.shared.health.state.borrow();
+        let views = (&*snapshot, explain::LocalView { table: &local, health: &health });
+        let now = (std::time::Instant::now(), identity::now());
+        let (router, caller) = (&edge.router, &edge.state.caller);
+        let mut explained =
+            rialto_core::edge::explain(router, views, caller, request, now, rand::random());
+        self.shared.pool.explain_transports(&mut explained.explanation.steps);
+        explained.explanation.gateway = Some(self.gateway.clone());
+        Some(explained)
     }
 
     /// Stops accepting, and lets open flows finish for at most `within`.

@@ -119,6 +119,7 @@ impl Operation {
             "explainRequest" => {
                 json!({ "fromCluster": "west", "service": format!("{team}-ns/{team}-web") })
             }
+            "explainEdgeRequest" => json!({ "gateway": format!("{team}-ns/public"), "port": 80 }),
             "planChange" => json!({ "apply": [teams::object(Kind::HttpRoute, team)] }),
             "rehearseOutage" => json!({ "lose": ["east"] }),
             "finishOidcSignIn" => json!({}),

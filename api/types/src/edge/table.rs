@@ -129,21 +129,3 @@ pub enum BackendTarget {
     /// Requests get status 500, and connections are closed.
     Invalid { reason: String },
 }
-
-/// A hypothetical request, connection or UDP flow that arrives at an edge.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct EdgeExplainRequest {
-    /// The listener's port.
-    pub port: u16,
-    pub udp: bool,
-    /// The `Host` header.
-    pub host: Option<String>,
-    /// The TLS server name; `host` by default.
-    pub server_name: Option<String>,
-    /// `GET` by default.
-    pub method: Option<String>,
-    /// With the query; `/` by default.
-    pub path: Option<String>,
-    pub headers: Vec<(String, String)>,
-}

@@ -19,6 +19,7 @@ use rialto_types::api::{
 use rialto_types::backup::Backup;
 use rialto_types::check::CheckReport;
 use rialto_types::cluster::{JoinTokenIssued, JoinTokenRequest};
+use rialto_types::edge::EdgeExplainRequest;
 use rialto_types::fault::{FaultRequest, FaultsChanged};
 use rialto_types::object::{Kind, RoleKind};
 use rialto_types::rbac::Verb::{Delete, Operate, Read, Write};
@@ -226,6 +227,11 @@ fn status_routes(routes: &mut ApiRoutes) {
         .body(BodySchema::of::<ExplainRequest>())
         .response::<Explanation>(200);
     routes.add(status::explain, Anywhere.needs(Read, Kind::Service), operation);
+    let operation = ApiOperation::new(Method::POST, "/api/v1/explain/edge", "explainEdgeRequest")
+        .summary("Explains how an edge gateway would route a hypothetical request from outside.")
+        .body(BodySchema::of::<EdgeExplainRequest>())
+        .response::<Explanation>(200);
+    routes.add(status::explain_edge, Anywhere.needs(Read, Kind::Service), operation);
     let operation = read_op("/api/v1/traffic", "getTraffic")
         .summary("Current traffic: rates, errors, latencies, and the gateways that did not report.")
         .query::<TrafficQuery>()

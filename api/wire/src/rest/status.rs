@@ -8,6 +8,7 @@ use axum::Json;
 use axum::extract::State;
 use rialto_types::api::{Convergence, ExplainRequest, Explanation, FederationStatus};
 use rialto_types::check::CheckReport;
+use rialto_types::edge::EdgeExplainRequest;
 use rialto_types::id::Revision;
 use rialto_types::rbac::UserInfo;
 use rialto_types::traffic::{TrafficHistory, TrafficHistoryQuery, TrafficQuery, TrafficSummary};
@@ -27,6 +28,13 @@ pub trait StatusApi: Debug + Send + Sync {
     async fn convergence(&self, user: &UserInfo, revision: Option<Revision>) -> Convergence;
 
     async fn explain(&self, user: &UserInfo, request: ExplainRequest) -> ApiResult<Explanation>;
+
+    /// Asks an edge of the Gateway, because the control plane does not have its routes.
+    async fn explain_edge(
+        &self,
+        user: &UserInfo,
+        request: EdgeExplainRequest,
+    ) -> ApiResult<Explanation>;
 
     /// Returns the gateways' current traffic statistics.
     async fn traffic(&self, user: &UserInfo, query: TrafficQuery) -> ApiResult<TrafficSummary>;
@@ -72,6 +80,15 @@ pub(super) async fn explain(
     body: JsonBody<ExplainRequest>,
 ) -> HandlerResult<Json<Explanation>> {
     Ok(Json(api.explain(&caller.user, body?.0).await?))
+}
+
+pub(super) async fn explain_edge(
+    api: Backend,
+    caller: Principal,
+    _: StrictQuery<NoQuery>,
+    body: JsonBody<EdgeExplainRequest>,
+) -> HandlerResult<Json<Explanation>> {
+    Ok(Json(api.explain_edge(&caller.user, body?.0).await?))
 }
 
 pub(super) async fn traffic(

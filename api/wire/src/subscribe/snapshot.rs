@@ -22,8 +22,8 @@ use crate::grpc::bridge_message::Message as FromBridge;
 use crate::grpc::control_client::ControlClient;
 use crate::grpc::subscriber_message::Message as ToBridge;
 use crate::grpc::{
-    BridgeMessage, Delta, ExplainAnswer, Heartbeat, SnapshotRefused, SubscriberHello,
-    SubscriberMessage, status_to_problem,
+    BridgeMessage, Delta, ExplainAnswer, ExplainQuestion, Heartbeat, SnapshotRefused,
+    SubscriberHello, SubscriberMessage, status_to_problem,
 };
 use crate::heartbeat::{HeartbeatTick, HeartbeatTimer};
 
@@ -273,30 +273,34 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
     }
 
     /// Responds from a separate task. Its send fails once the stream has ended.
-    fn explain(
-        &self,
-        question: crate::grpc::ExplainQuestion,
-        sender: &mpsc::Sender<SubscriberMessage>,
-    ) {
+    fn explain(&self, question: ExplainQuestion, sender: &mpsc::Sender<SubscriberMessage>) {
         let receiver = self.receiver.clone();
         let sender = sender.clone();
         tokio::spawn(async move {
-            let result = match serde_json::from_slice(&question.request) {
-                Ok(request) => receiver.explain(request).await,
-                Err(error) => Err(Problem::new(Code::Unparsable, error.to_string())),
+            let ExplainQuestion { id, request } = question;
+            // Both kinds of request reject the other's required fields.
+            let answer = if let Ok(request) = serde_json::from_slice(&request) {
+                explain_answer(id, &receiver.explain_edge(request).await)
+            } else {
+                let result = match serde_json::from_slice(&request) {
+                    Ok(request) => receiver.explain(request).await,
+                    Err(error) => Err(Problem::new(Code::Unparsable, error.to_string())),
+                };
+                explain_answer(id, &result)
             };
-            let failed = result.is_err();
-            let answer = match &result {
-                Ok(explanation) => serde_json::to_vec(explanation),
-                Err(problem) => serde_json::to_vec(problem),
-            };
-            let answer = answer.expect("text keys only").into();
-            let answer = ExplainAnswer { id: question.id, answer, failed };
             if send(&sender, ToBridge::Explained(answer)).await.is_err() {
                 tracing::debug!("nobody waits for the explanation any more");
             }
         });
     }
+}
+
+fn explain_answer<T: serde::Serialize>(id: u64, result: &Result<T, Problem>) -> ExplainAnswer {
+    let answer = match result {
+        Ok(explanation) => serde_json::to_vec(explanation),
+        Err(problem) => serde_json::to_vec(problem),
+    };
+    ExplainAnswer { id, answer: answer.expect("text keys only").into(), failed: result.is_err() }
 }
 
 type SnapshotStream = (mpsc::Sender<SubscriberMessage>, Streaming<BridgeMessage>);

@@ -83,3 +83,24 @@ fn a_denied_or_unevaluated_call_is_not_a_success() {
     assert!(text.starts_with(" ? to `books/reviews`"), "{text}");
     assert!(text.ends_with("`rialto status` shows which gateways are connected\n"), "{text}");
 }
+
+#[test]
+fn a_url_has_a_host_a_port_and_a_path() {
+    let parts = |text: &str| {
+        let url = super::edge_url(text).ok()?;
+        Some(format!("{} {} {} {}", url.host, url.authority, url.port, url.path))
+    };
+    for (text, expected) in [
+        ("https://shop.example/a?b=c#d", Some("shop.example shop.example 443 /a?b=c")),
+        ("http://shop.example:8080?b", Some("shop.example shop.example:8080 8080 /?b")),
+        ("http://[::1]", Some("[::1] [::1] 80 /")),
+        ("udp://dns.example:53", Some("dns.example dns.example:53 53 /")),
+        ("tcp://db.example", None),
+        ("http://shop.example:0", None),
+        ("http:///a", None),
+        ("ftp://shop.example", None),
+        ("shop.example", None),
+    ] {
+        assert_eq!(parts(text).as_deref(), expected, "{text}");
+    }
+}

@@ -58,9 +58,13 @@ fn explain_path(snapshot: &Snapshot, port: u16, path: &str) -> Explanation {
     let health = Health::default();
     let view = LocalView { table: &table, health: &health };
     let caller = "spiffe://east.rialto/ns/infra/gateway/edge".parse().expect("an identity");
-    let host = Some("shop.example.com".into());
-    let request = EdgeExplainRequest { port, host, path: Some(path.into()), ..Default::default() };
-    explain(&router, (&snapshot, view), &caller, &request, (some_time(), Timestamp::default()), 0)
+    let request =
+        json!({ "gateway": "infra/edge", "port": port, "host": "shop.example.com", "path": path });
+    let request: EdgeExplainRequest = serde_json::from_value(request).expect("a request");
+    let now = (some_time(), Timestamp::default());
+    let explained = explain(&router, (&snapshot, view), &caller, &request, now, 0);
+    assert_eq!(json!(explained.namespaces), json!(["infra"]));
+    explained.explanation
 }
 
 #[test]
@@ -68,7 +72,7 @@ fn a_local_service_is_reached_through_the_outbound_path() {
     let explanation = explain_path(&snapshot(false), 80, "/v1/books");
     let outcome = "to `infra/v1.local` port 8080: local endpoint 10.0.0.7:3000";
     assert_eq!((explanation.outcome.as_str(), explanation.allowed), (outcome, true));
-    assert_eq!(explanation.steps[0].text, "listener http of Gateway infra/edge serves *:80");
+    assert_eq!(explanation.steps[1].text, "listener http of Gateway infra/edge serves *:80");
     assert!(explanation.steps.iter().any(|it| it.text == "HTTPRoute infra/route rule 0 matches"));
 }
 
