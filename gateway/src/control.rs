@@ -502,8 +502,11 @@ impl Admin for GatewayControl {
         if !*self.has_table.borrow() {
             pending.push("a first local table from the agent".into());
         }
-        if self.edge.as_ref().is_some_and(|edge| edge.table.borrow().is_none()) {
-            pending.push("the Gateway's listeners and routes from the agent".into());
+        if let Some(edge) = &self.edge {
+            // Listeners open only once the other documents are there.
+            let open = pending.is_empty().then(|| self.metrics.workers.total().listeners);
+            let table = edge.table.borrow().clone();
+            pending.extend(edge.state.pending(table.as_deref(), open).map(str::to_owned));
         }
         if *self.is_stopping.borrow() {
             pending.push("nothing: this gateway is stopping".into());

@@ -114,6 +114,25 @@ impl EdgeState {
         self.connections.get_or_create(&ListenerLabels { port, protocol }).inc();
     }
 
+    /// What keeps the edge from serving any client, given its number of open sockets. One broken
+    /// listener among others does not count: an ACME issuer needs the HTTP listener first.
+    pub(crate) fn pending(
+        &self,
+        table: Option<&EdgeTable>,
+        open_sockets: Option<usize>,
+    ) -> Option<&'static str> {
+        let Some(EdgeTable { listeners, .. }) = table else {
+            return Some("the Gateway's listeners and routes from the agent");
+        };
+        if listeners.is_empty() {
+            None
+        } else if listeners.iter().all(|listener| self.certificates.is_waiting(listener)) {
+            Some("a usable certificate for one of the Gateway's listeners")
+        } else {
+            (open_sockets == Some(0)).then_some("a port that this edge may bind")
+        }
+    }
+
     /// Makes the health path fail from now on.
     pub(crate) fn begin_stopping(&self) {
         self.is_stopping.store(true, Ordering::Relaxed);

@@ -35,6 +35,8 @@ pub(crate) struct CertificateStore {
     /// All listeners and workers share its session cache and ticket keys.
     template: ServerConfig,
     entries: RwLock<BTreeMap<CertificateFiles, StoredCertificate>>,
+    /// By port and hostname.
+    listeners: RwLock<BTreeMap<(u16, String), ListenerHistory>>,
     loads: Family<ReasonLabel, Counter>,
     expiry: Family<FileLabel, Gauge>,
 }
@@ -52,6 +54,14 @@ struct StoredCertificate {
     hash: Vec<u8>,
     /// Why the files cannot be used as they are now.
     problem: Option<String>,
+}
+
+/// Keeps a listener serving when its `certificateRefs` change: in Kubernetes, only new pods mount
+/// the new Secret.
+struct ListenerHistory {
+    files: Vec<CertificateFiles>,
+    /// The listener's earlier certificates, which serve while none of `files` is usable.
+    previous: Vec<Arc<CertifiedKey>>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -73,8 +83,8 @@ impl CertificateStore {
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(ListenerCertificates(Vec::new())));
         template.ticketer = rustls::crypto::aws_lc_rs::Ticketer::new()?;
-        let (entries, loads, expiry) = Default::default();
-        Ok(Self { template, entries, loads, expiry })
+        let (entries, listeners, loads, expiry) = Default::default();
+        Ok(Self { template, entries, listeners, loads, expiry })
     }
 
     pub(super) fn register(&self, registry: &mut Registry) {
@@ -92,6 +102,15 @@ impl CertificateStore {
                 self.refresh(files);
             }
         }
+        let mut listeners = BTreeMap::new();
+        // A listener that names no file has lost its permission, and must lose its certificate too.
+        for listener in table.listeners.iter().filter(|it| !it.certificates.is_empty()) {
+            let files = listener.certificates.clone();
+            let is_usable = !self.usable(&files).is_empty();
+            let previous = if is_usable { Vec::new() } else { self.last_served(listener) };
+            listeners.insert(key_of(listener), ListenerHistory { files, previous });
+        }
+        *self.listeners.write() = listeners;
     }
 
     /// Forgets the certificates that `table` does not use.
@@ -113,9 +132,7 @@ impl CertificateStore {
 
     /// The configuration for one handshake. `None` if the listener has no usable certificate.
     pub(crate) fn server_config(&self, listener: &EdgeListener) -> Option<Arc<ServerConfig>> {
-        let entries = self.entries.read();
-        let usable = listener.certificates.iter().filter_map(|it| entries.get(it)?.current.clone());
-        let usable: Vec<Arc<CertifiedKey>> = usable.collect();
+        let usable = self.certificates_of(listener);
         if usable.is_empty() {
             return None;
         }
@@ -127,19 +144,42 @@ impl CertificateStore {
         Some(Arc::new(config))
     }
 
+    /// Whether the listener names certificate files and has no certificate to serve.
+    pub(crate) fn is_waiting(&self, listener: &EdgeListener) -> bool {
+        !listener.certificates.is_empty() && self.certificates_of(listener).is_empty()
+    }
+
     /// Certificate files that an operator must fix.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let finding = |entry: &StoredCertificate| {
             let problem = entry.problem.as_ref()?;
             let (level, effect) = match entry.current {
                 Some(_) => (FindingLevel::Warning, "an edge keeps its last good certificate"),
-                None => (FindingLevel::Failed, "a listener of an edge lacks its certificate"),
+                None => (FindingLevel::Failed, "an edge cannot load a listener's certificate"),
             };
             let fix = "correct the Secret or the files that the listener's `certificateRefs` name";
             Some(Finding::new("certificates", level, format!("{effect}: {problem}")).with_fix(fix))
         };
         let entries = self.entries.read();
         entries.values().filter_map(finding).take(limits::EDGE_CERTIFICATE_FINDINGS_MAX).collect()
+    }
+
+    fn certificates_of(&self, listener: &EdgeListener) -> Vec<Arc<CertifiedKey>> {
+        let usable = self.usable(&listener.certificates);
+        if usable.is_empty() { self.last_served(listener) } else { usable }
+    }
+
+    /// What the listener of this port and hostname serves under the table that was added last.
+    fn last_served(&self, listener: &EdgeListener) -> Vec<Arc<CertifiedKey>> {
+        let listeners = self.listeners.read();
+        let Some(history) = listeners.get(&key_of(listener)) else { return Vec::new() };
+        let usable = self.usable(&history.files);
+        if usable.is_empty() { history.previous.clone() } else { usable }
+    }
+
+    fn usable(&self, files: &[CertificateFiles]) -> Vec<Arc<CertifiedKey>> {
+        let entries = self.entries.read();
+        files.iter().filter_map(|it| entries.get(it)?.current.clone()).collect()
     }
 
     fn refresh(&self, files: &CertificateFiles) {
@@ -189,6 +229,10 @@ impl FileLabel {
         // The encoder does not escape label values.
         Self { file: files.chain.to_string_lossy().replace(['"', '\\', '\n'], "_") }
     }
+}
+
+fn key_of(listener: &EdgeListener) -> (u16, String) {
+    (listener.port, listener.hostname.clone())
 }
 
 fn files_of(table: &EdgeTable) -> BTreeSet<&CertificateFiles> {

@@ -49,7 +49,7 @@ impl WorkerStatsMap {
     }
 
     /// Aggregates the workers' gauges. A listener counts only if every worker has opened it.
-    fn total(&self) -> WorkerStats {
+    pub(crate) fn total(&self) -> WorkerStats {
         let workers = self.0.lock();
         let listeners = workers.values().map(|stats| stats.listeners).min().unwrap_or_default();
         let mut total = WorkerStats { listeners, ..WorkerStats::default() };

@@ -170,6 +170,48 @@ async fn certificates_follow_the_server_name_and_a_bad_file_keeps_the_last_good_
 }
 
 #[tokio::test]
+async fn a_listener_keeps_its_certificate_until_the_one_that_replaces_it_loads() {
+    local(async {
+        let dir = tempfile::tempdir().expect("a directory");
+        let (mut edge, old, world, _origin) = terminating_edge(dir.path()).await;
+        let later = tempfile::tempdir().expect("a directory");
+        let chain = later.path().join(format!("{HOST}.crt"));
+        let files = CertificateFiles { key: chain.with_extension("key"), chain };
+        edge.table.listeners[0].certificates = vec![files];
+        for _ in 0..2 {
+            edge.apply(&world);
+            edge.state.certificates.retain(&edge.table);
+            old.connect(edge.connect().await, HOST).await.expect("the old certificate");
+        }
+        let new = Certificate::write(later.path(), HOST);
+        edge.state.certificates.reload();
+        new.connect(edge.connect().await, HOST).await.expect("the new certificate");
+
+        edge.table.listeners[0].certificates.clear();
+        edge.apply(&world);
+        new.connect(edge.connect().await, HOST).await.expect_err("its reference is gone");
+        assert_eq!(edge.refusals("no_certificate"), 1);
+    })
+    .await;
+}
+
+#[test]
+fn an_edge_is_not_ready_while_no_listener_can_serve() {
+    let state = EdgeState::new(&config(&[]), &name("east")).expect("starts");
+    let dir = tempfile::tempdir().expect("a directory");
+    let missing = CertificateFiles { chain: dir.path().join("crt"), key: dir.path().join("key") };
+    let mut table = edge_table(ListenerProtocol::Https, import());
+    table.listeners[0].certificates = vec![missing];
+    let pending = |table: &EdgeTable, open| state.pending(Some(table), Some(open));
+    assert!(pending(&table, 1).is_some_and(|it| it.contains("certificate")));
+    table.listeners.push(EdgeListener { port: 80, ..listener(ListenerProtocol::Http) });
+    assert_eq!(pending(&table, 2), None);
+    assert!(pending(&table, 0).is_some_and(|it| it.contains("port")));
+    table.listeners.clear();
+    assert_eq!(pending(&table, 0), None);
+}
+
+#[tokio::test]
 async fn a_returning_client_resumes_its_tls_session() {
     local(async {
         let dir = tempfile::tempdir().expect("a directory");
@@ -281,6 +323,15 @@ fn client_hello(trusted: &Certificate, host: &'static str) -> Vec<u8> {
     hello
 }
 
+fn config(addresses: &[IpAddr]) -> EdgeConfig {
+    let config = serde_json::json!({
+        "gateway": "books/public",
+        "dataFolder": "unused",
+        "addresses": addresses,
+    });
+    serde_json::from_value(config).expect("a configuration")
+}
+
 pub(crate) fn import() -> BackendTarget {
     BackendTarget::Import { service: service(), port: PORT }
 }
@@ -325,12 +376,7 @@ impl Edge {
     }
 
     async fn start_on(world: &World, table: EdgeTable, addresses: &[IpAddr]) -> Self {
-        let config = serde_json::json!({
-            "gateway": "books/public",
-            "dataFolder": "unused",
-            "addresses": addresses,
-        });
-        let config: EdgeConfig = serde_json::from_value(config).expect("a configuration");
+        let config = config(addresses);
         let state = Arc::new(EdgeState::new(&config, &name("east")).expect("starts"));
         let gateway = world.start_gateway("east", LocalComponent::edge(config.gateway, instance()));
         let edge = Self { gateway, state, table, is_drained: false };
