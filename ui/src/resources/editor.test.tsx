@@ -167,3 +167,62 @@ test('the failover order follows the buttons', async () => {
   const body = { spec: { order: ['vms', 'west'] } };
   await waitFor(() => expect(writes).toMatchObject([{ body }]));
 });
+
+const policy = (kind: string, spec: object, resourceVersion?: string): Document => ({
+  apiVersion: 'rialto.dev/v1alpha1',
+  kind,
+  metadata: { namespace: 'books', name: 'reviews', resourceVersion },
+  spec: { targetRefs: [{ ...SERVICE_REF, name: 'reviews' }], ...spec },
+});
+
+/** Edits a stored policy in its form, and expects exactly the spec `after` to be written. */
+async function expectEdit(kind: string, before: object, act: () => Promise<void>, after: object) {
+  const writes = edit(policy(kind, before, '1.4'), policy(kind, before, '1.4'));
+  await act();
+  await press('Review…');
+  await press('Save');
+  await waitFor(() => expect(writes.map(({ body }) => body)).toEqual([policy(kind, after)]));
+}
+
+test('an edit of a rule keeps the token issuer and the claims', async () => {
+  const jwt = { issuer: 'https://id.example', audiences: ['a b', '7'], jwks: '{\n"keys": []}\n' };
+  const claims = [{ name: 'groups', values: ['Sales, Europe', 'true'] }];
+  const spec = (method: string) => ({
+    action: 'ALLOW',
+    jwt,
+    rules: [{ to: [{ methods: [method] }], claims }],
+  });
+  await expectEdit('AccessPolicy', spec('GET'), () => fill('Methods', 'PUT'), spec('PUT'));
+});
+
+test('the form adds a token issuer and a claim', async () => {
+  const act = async () => {
+    await userEvent.click(screen.getByLabelText('Check a JSON Web Token'));
+    await fill('Issuer', 'id');
+    await fill('Key set URL', 'https://id/k');
+    await fill('Audience 1', 'web');
+    await press('Add claim');
+    await fill('Claim', 'role');
+    await fill('Value 1', 'a b');
+  };
+  await expectEdit('AccessPolicy', { action: 'ALLOW', rules: [{}] }, act, {
+    action: 'ALLOW',
+    jwt: { issuer: 'id', audiences: ['web'], jwksUri: 'https://id/k' },
+    rules: [{ claims: [{ name: 'role', values: ['a b'] }] }],
+  });
+});
+
+test('an edit of one weight and the order keeps the other weights, also one of 0', async () => {
+  const act = async () => {
+    await fill('Choice 1', 'west');
+    await fill('Weight of east', '30');
+  };
+  const before = { order: ['vms'], weights: { east: 9, vms: 0, west: 1 } };
+  const after = { order: ['west'], weights: { east: 30, vms: 0, west: 1 } };
+  await expectEdit('FailoverPolicy', before, act, after);
+});
+
+test('clearing the last weight removes the weights', async () => {
+  const act = () => userEvent.clear(screen.getByLabelText('Weight of east'));
+  await expectEdit('FailoverPolicy', { weights: { east: 9 } }, act, {});
+});

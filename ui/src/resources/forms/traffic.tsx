@@ -1,12 +1,14 @@
 // Forms for the objects that configure a service: its export, routes and policies.
 
+import { Switch } from '@mantine/core';
+import { useState } from 'react';
 import { views } from '../../api/paths';
 import type { ServicePage } from '../../api/views';
 import { share } from '../../format';
 import { useView } from '../../live/live';
 import { SERVICE_REF } from '../document';
 import { useNames, useServiceNames } from '../suggestions';
-import { type Path, getIn, listAt, textAt } from '../value';
+import { type Path, getIn, isRecord, listAt, textAt } from '../value';
 import { ListField, Section, SelectField, TextField, WordsField, useForm } from './fields';
 
 const BLANK_REF = { ...SERVICE_REF, name: '' };
@@ -189,12 +191,62 @@ export function AccessPolicyForm() {
           />
         )}
       </div>
+      <TokenIssuer />
       <Section title="Rules" help="The policy matches a call if any rule matches.">
         <ListField path={['spec', 'rules']} noun="rule" blank={{ from: [{}] }} isBoxed>
           {(rule) => <AccessRule rule={rule} />}
         </ListField>
       </Section>
     </>
+  );
+}
+
+const JWT = ['spec', 'jwt'];
+
+function TokenIssuer() {
+  const { value, set } = useForm();
+  const isRequired = isRecord(getIn(value, JWT));
+  return (
+    <Section title="End users">
+      <Switch
+        label="Check a JSON Web Token"
+        checked={isRequired}
+        onChange={() => set(JWT, isRequired ? undefined : { issuer: '', audiences: [''] })}
+      />
+      {isRequired && (
+        <>
+          <div className="fields">
+            <TextField path={[...JWT, 'issuer']} label="Issuer" />
+            <TextField path={[...JWT, 'jwksUri']} label="Key set URL" />
+            <TextField path={[...JWT, 'jwks']} label="Key set" help="JSON, instead of a URL." />
+          </div>
+          <ListField path={[...JWT, 'audiences']} noun="audience" blank="">
+            {(path, index) => <TextField path={path} label={`Audience ${index + 1}`} />}
+          </ListField>
+        </>
+      )}
+    </Section>
+  );
+}
+
+/** Each value has its own field, because it may contain spaces and commas. */
+function Claims({ path }: { path: Path }) {
+  const { value } = useForm();
+  const isEmpty = listAt(value, path).length === 0;
+  if (isEmpty && !isRecord(getIn(value, JWT))) return null;
+  return (
+    <Section title="Claims" help={isEmpty ? 'Every valid token.' : 'Every claim must match.'}>
+      <ListField path={path} noun="claim" blank={{ name: '', values: [''] }} isBoxed>
+        {(claim) => (
+          <>
+            <TextField path={[...claim, 'name']} label="Claim" placeholder="scope" />
+            <ListField path={[...claim, 'values']} noun="value" blank="">
+              {(item, index) => <TextField path={item} label={`Value ${index + 1}`} />}
+            </ListField>
+          </>
+        )}
+      </ListField>
+    </Section>
   );
 }
 
@@ -247,6 +299,7 @@ function AccessRule({ rule }: { rule: Path }) {
           )}
         </ListField>
       </Section>
+      <Claims path={[...rule, 'claims']} />
     </>
   );
 }
@@ -266,7 +319,28 @@ export function FailoverPolicyForm() {
           )}
         </ListField>
       </Section>
+      <ClusterWeights clusters={clusters} />
     </>
+  );
+}
+
+function ClusterWeights({ clusters }: { clusters: string[] }) {
+  const path = ['spec', 'weights'];
+  const weighted = Object.keys(getIn(useForm().value, path) ?? {});
+  // A cluster that is not listed keeps its field while that is empty.
+  const [initial] = useState(weighted);
+  const names = [...new Set([...clusters, ...initial, ...weighted])].sort();
+  return (
+    <Section
+      title="Weights"
+      help="With weights, the calls from every cluster are divided between these clusters."
+    >
+      <div className="fields">
+        {names.map((name) => (
+          <TextField key={name} path={[...path, name]} label={`Weight of ${name}`} isNumber />
+        ))}
+      </div>
+    </Section>
   );
 }
 
