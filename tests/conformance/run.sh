@@ -13,6 +13,7 @@ cd "$(dirname "$0")/../.."
 RIALTO=$(realpath "${RIALTO:-target/release/rialto}") IMAGE=${IMAGE:-rialto:test}
 REPORT=$(realpath -m "${REPORT:-target/conformance.yaml}")
 KUBEBOX_EAST=${KUBEBOX_EAST:-east 1} KUBEBOX_WEST='' EAST='' WEST=''
+export CGO_ENABLED=0
 work=$(mktemp -d)
 began=$EPOCHREALTIME
 . tests/kubernetes/federation.sh
@@ -28,7 +29,7 @@ load_backends() {
   local suite cluster=${KUBEBOX_EAST% *} image
   suite=$(module_directory sigs.k8s.io/gateway-api/conformance)
   mkdir -p "$work/echo" "$work/coredns"
-  CGO_ENABLED=0 go -C tests/conformance build -o "$work/echo/echo-basic" \
+  go -C tests/conformance build -o "$work/echo/echo-basic" \
     sigs.k8s.io/gateway-api/conformance/echo-basic
   cp "$(command -v coredns)" "$work/coredns/"
   for image in $(grep -rhoE 'registry\.k8s\.io/[^ ]+' "$suite/base" "$suite/tests" | sort -u); do
@@ -42,8 +43,11 @@ load_backends() {
 
 make_clusters
 load_backends
-k "$EAST" apply --server-side \
-  -f "$(module_directory sigs.k8s.io/gateway-api)/config/crd/standard" >/dev/null
+# The standard channel lacks `retry`.
+crds=$(module_directory sigs.k8s.io/gateway-api)/config/crd/experimental
+for crd in "$crds"/gateway.networking.k8s.io_*.yaml; do
+  [[ $crd == *_vap_* ]] || k "$EAST" apply --server-side -f "$crd" >/dev/null
+done
 k "$EAST" wait --for condition=Established crd --all --timeout 60s >/dev/null
 step "the cluster has Gateway API's CRDs and the suite's images"
 
@@ -63,8 +67,10 @@ prepare east "$EAST"
 join east "$EAST" --values "$work/values.yaml"
 
 mkdir -p "$(dirname "$REPORT")"
-KUBECONFIG=$EAST go -C tests/conformance test -count 1 -timeout 90m -v . -args \
-  --gateway-class rialto --conformance-profiles GATEWAY-HTTP,GATEWAY-GRPC,GATEWAY-TLS \
-  --organization rialto --project rialto --url https://rialto.dev --contact maintainers \
+# The suite requires a URL and a contact, and the project has published neither.
+KUBECONFIG=$EAST go -C tests/conformance test -vet=off -count 1 -timeout 90m -v . -args \
+  --gateway-class rialto --cleanup-base-resources=false \
+  --conformance-profiles GATEWAY-HTTP,GATEWAY-GRPC,GATEWAY-TLS,GATEWAY-TCP,GATEWAY-UDP \
+  --organization rialto --project rialto --url none --contact none \
   --version "$(git describe --always --dirty)" --report-output "$REPORT" "$@"
 echo "passed; the report is $REPORT"
