@@ -17,7 +17,7 @@ use rialto_core::traffic::{
     ForwardedReport, GatewayKey, MetricsStore, MetricsWindow, ReportRejected, UnreachableNode,
     WindowSources,
 };
-use rialto_types::id::InstanceId;
+use rialto_types::id::{InstanceId, SpiffeId};
 use rialto_types::traffic::{self, TrafficReport};
 use rialto_wire::grpc::{TrafficInterval, TrafficReply, TrafficRequest};
 use rialto_wire::identity::now;
@@ -92,6 +92,18 @@ impl TrafficStore {
     ) -> Result<(), PushError> {
         let report = TrafficReport::parse(document).map_err(PushError::Invalid)?;
         lock(&self.own).push(gateway, report, now).map_err(PushError::Refused)
+    }
+
+    /// Stores an edge's report, without the entries of any caller but its own.
+    pub(crate) fn push_from_edge(
+        &self,
+        (edge, caller): (GatewayKey, &SpiffeId),
+        document: &[u8],
+        now: Instant,
+    ) -> Result<(), PushError> {
+        let mut report = TrafficReport::parse(document).map_err(PushError::Invalid)?;
+        report.entries.retain(|entry| entry.key.caller.as_ref() == Some(caller));
+        lock(&self.own).push(edge, report, now).map_err(PushError::Refused)
     }
 
     /// Returns the next page of reports for another node.

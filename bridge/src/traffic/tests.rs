@@ -88,3 +88,24 @@ fn an_unreachable_node_is_reported() {
     let gaps: Vec<_> = window.gaps().iter().map(|gap| gap.text.as_str()).collect();
     assert_eq!(gaps, ["node b has not responded: metrics of its gateways are missing"]);
 }
+
+#[test]
+fn an_edge_reports_only_its_own_calls() {
+    let identity = |path: &str| -> SpiffeId {
+        format!("spiffe://east.rialto/ns/{path}").parse().expect("an identity")
+    };
+    let own = identity("shop/gateway/public");
+    let mut sent = report(1);
+    for caller in [identity("bank/sa/teller"), own.clone()] {
+        let mut entry = sent.entries[0].clone();
+        entry.key.caller = Some(caller);
+        sent.entries.push(entry);
+    }
+    let traffic = TrafficStore::new();
+    let now = Instant::now() + limits::TRAFFIC_INTERVAL;
+    traffic.push_from_edge((gateway(), &own), &sent.to_json(), now).expect("in order");
+    let page = lock(&traffic.own).reports_since(0, usize::MAX, now);
+    let entries = page.reports[0].report.entries.iter();
+    let callers: Vec<_> = entries.map(|entry| entry.key.caller.clone()).collect();
+    assert_eq!(callers, [Some(own)]);
+}

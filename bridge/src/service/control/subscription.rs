@@ -8,8 +8,9 @@ use std::time::Instant;
 use bytes::Bytes;
 use rialto_core::liveness::{StreamId, SubscriberKey};
 use rialto_core::traffic::GatewayKey;
+use rialto_types::cluster::trust_domain;
 use rialto_types::error::{Code, Problem};
-use rialto_types::id::{ClusterName, GatewayName, InstanceId, Revision, Role};
+use rialto_types::id::{ClusterName, GatewayName, InstanceId, Revision, Role, SpiffeId};
 use rialto_wire::grpc::bridge_message::Message as ToSubscriber;
 use rialto_wire::grpc::subscriber_message::Message as FromSubscriber;
 use rialto_wire::grpc::{
@@ -270,7 +271,14 @@ impl Subscription {
                  a component that is not a gateway");
             return;
         };
-        let pushed = self.subscribers.traffic.push(gateway, document, Instant::now());
+        let (traffic, now) = (&self.subscribers.traffic, Instant::now());
+        let pushed = match &self.edge_gateway {
+            Some(name) => {
+                let caller = SpiffeId::edge_caller(&trust_domain(cluster), name);
+                traffic.push_from_edge((gateway, &caller), document, now)
+            }
+            None => traffic.push(gateway, document, now),
+        };
         let result = pushed.as_ref().map_or_else(PushError::label, |()| "kept");
         self.node.metrics.record_traffic_report(result);
         if let Err(refused) = pushed {
