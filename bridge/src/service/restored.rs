@@ -2,7 +2,7 @@
 
 use rialto_core::state::command::{Action, Command};
 use rialto_types::cluster::ContactState;
-use rialto_types::id::{ClusterName, Revision};
+use rialto_types::id::{ClusterName, Revision, Role};
 use rialto_wire::identity::now;
 use tokio::time::{sleep, timeout};
 
@@ -42,11 +42,11 @@ async fn adopt_addresses(node: &Node, cluster: &ClusterName, addresses: &[u8]) -
     // Subscribers of earlier releases send none.
     let Ok(addresses) = serde_json::from_slice(addresses) else { return true };
     // Clients already use the addresses that another subscriber of the cluster got after the
-    // restore.
+    // restore. An edge gives none to clients.
     let gathered = node.gather_liveness().await;
     let epoch = node.store.read().revision().epoch;
-    let mut acked =
-        gathered.merged.subscribers_of(cluster).filter_map(|subscriber| subscriber.acked);
+    let subscribers = gathered.merged.subscribers_of(cluster).filter(|it| it.role != Role::Edge);
+    let mut acked = subscribers.filter_map(|subscriber| subscriber.acked);
     if acked.any(|acked| acked.epoch == epoch) {
         return true;
     }

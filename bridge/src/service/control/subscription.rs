@@ -122,7 +122,9 @@ impl Subscription {
         if let Some(reason) = self.epoch_conflict(current) {
             self.node.liveness.lock().subscriber_refused(&self.key, stream, reason);
         }
-        let ready = reconcile_after_restore(&self.node, cluster, current, &hello.addresses);
+        // An edge runs in a team's namespace, so it must not choose its cluster's virtual IPs.
+        let addresses: &[u8] = if *role == Role::Edge { &[] } else { &hello.addresses[..] };
+        let ready = reconcile_after_restore(&self.node, cluster, current, addresses);
         let _ = self.serve(incoming, cursor, stream, ready).await;
         self.node.liveness.lock().subscriber_closed(&self.key, stream);
         tracing::info!(%cluster, %role, %id, "subscriber disconnected");
