@@ -12,6 +12,7 @@ mod demo_tour;
 mod describe;
 mod duplicate_join;
 mod edge;
+mod edge_explain;
 mod examples;
 mod fault_injection;
 mod first_release;
