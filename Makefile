@@ -40,10 +40,10 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
   $(shell find ui/src ui/build -type f ! -name api.gen.ts)
 
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-kubernetes conformance test-upgrade test-programs test-telemetry \
+.PHONY: help demo test test-kubernetes test-gitops conformance test-upgrade test-programs test-telemetry \
   test-clients test-clients-fast test-soak simulate test-api test-sso test-sso-debug \
   test-throughput test-overload test-rust test-page bench bench-page bench-access \
-  bench-kubernetes screenshots check build ui \
+  bench-kubernetes bench-routes screenshots check build ui \
   check-format check-rust check-page check-scripts page deb test-deb image-root \
   setup-demo setup-test setup-python
 
@@ -72,6 +72,9 @@ test-throughput: setup-test ## test large downloads, a lossy link and UDP at 20 
 # EAST and WEST are kubeconfigs, BRIDGE is HOST:PORT; or KUBEBOX creates two clusters.
 test-kubernetes: $(BUILD_UNLESS_GIVEN) ## test on real clusters: KUBEBOX=PATH, or EAST=, WEST= and BRIDGE=
 	RIALTO=$(RIALTO) tests/kubernetes/run.sh $(CHECKS)
+
+test-gitops: $(BUILD_UNLESS_GIVEN) ## apply, change and delete the bookstore's directory in two clusters: KUBEBOX=PATH
+	RIALTO=$(RIALTO) tests/gitops/run.sh $(CHECKS)
 
 conformance: $(BUILD_UNLESS_GIVEN) ## run Gateway API's conformance suite against the edge gateway: KUBEBOX=PATH
 	RIALTO=$(RIALTO) tests/conformance/run.sh $(ARGS)
@@ -129,6 +132,9 @@ bench-access: $(BUILD_UNLESS_GIVEN) ## time who-can-call, history and who-can wi
 
 bench-kubernetes: ## benchmark an agent against a large cluster: KUBEBOX=PATH
 	CARGO=$(CARGO) bench/kubernetes.sh $(ARGS)
+
+bench-routes: $(BUILD_UNLESS_GIVEN) ## time route changes and an agent's restart with 2,000 services and routes: KUBEBOX=PATH
+	RIALTO=$(RIALTO) bench/routes.sh $(ARGS)
 
 screenshots: build ## take the screenshots in docs/ from a demo
 	RIALTO_BIN=$(CURDIR)/$(RIALTO) $(NPM) run screenshots

@@ -3,9 +3,7 @@
 # shellcheck shell=bash
 
 example=deploy/examples/gitops
-route_crd=$(cd "$work" && go mod download -json sigs.k8s.io/gateway-api@v1.6.3 |
-  python3 -c 'import json, sys; print(json.load(sys.stdin)["Dir"])')
-route_crd+=/config/crd/standard/gateway.networking.k8s.io_httproutes.yaml
+route_crd=$(gateway_api_crds)/gateway.networking.k8s.io_httproutes.yaml
 cat >"$work/grant.yaml" <<X
 apiVersion: rialto.dev/v1alpha1
 kind: Workspace
@@ -40,14 +38,6 @@ reasons() {
 }
 route_status() { in_store "$1" get httproute/web -o 'jsonpath={.status}'; }
 all_served() { for config in "$EAST" "$WEST"; do until_has "Served Served Served Served" reasons "$config"; done; }
-# in_5_s WHAT COMMAND…
-in_5_s() {
-  local since=$EPOCHREALTIME took
-  "${@:2}"
-  took=$(((${EPOCHREALTIME/./} - ${since/./}) / 1000))
-  [ "$took" -le 5000 ] || { echo "only after $took ms: $1" >&2; return 1; }
-  step "$1 after $took ms"
-}
 stated() {
   for kind in accesspolicies failoverpolicies trafficpolicies httproutes; do
     r get "$kind" --namespace store --output name 2>/dev/null

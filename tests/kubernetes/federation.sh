@@ -51,6 +51,15 @@ expect() {
   echo "\"$text\" is missing in: $*" >&2; echo "$output" >&2; return 1
 }
 
+# in_5_s WHAT COMMAND…
+in_5_s() {
+  local since=$EPOCHREALTIME took
+  "${@:2}"
+  took=$(((${EPOCHREALTIME/./} - ${since/./}) / 1000))
+  [ "$took" -le 5000 ] || { echo "only after $took ms: $1" >&2; return 1; }
+  step "$1 after $took ms"
+}
+
 is_wanted() {
   local check=$1 part; shift
   [ $# = 0 ] && return 0
@@ -175,6 +184,17 @@ for line in sys.stdin.read().splitlines():
     elif line.strip() and line != "}": part.append(line.strip())
 ' | sort
   fi
+}
+
+# The directory with Gateway API's CRDs, which Go downloads.
+gateway_api_crds() {
+  (cd "$work" && go mod download -json sigs.k8s.io/gateway-api@v1.6.3) |
+    python3 -c 'import json, sys; print(json.load(sys.stdin)["Dir"] + "/config/crd/standard")'
+}
+
+install_gateway_api() {
+  k "$1" apply --server-side -f "$(gateway_api_crds)" >/dev/null
+  k "$1" wait --for condition=Established crd --all --timeout 60s >/dev/null
 }
 
 install_dns() {
