@@ -113,8 +113,9 @@ fn kept(format: &str) -> PathBuf {
 /// timeouts. Format 7: a load-based rate limit, and priority by header. Format 7, upgraded: created
 /// by the first release; a request queue, a byte rate limit, and packet loss. Format 8: shifts and
 /// rollouts on three kinds of ports, a deadline, and a stripped prefix. Format 8, teams: a tenant,
-/// roles, tokens, a Guardrail, a refused write and a team's revert. `history.json` is the history
-/// that the release reported.
+/// roles, tokens, a Guardrail, a refused write and a team's revert. Format 8, statements: two
+/// clusters' statements that agree, wait, are rejected or orphaned, with JWTs, weights and a shift
+/// over a stated route. `history.json` is the history that the release reported.
 #[tokio::test]
 async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
     let dirs = [
@@ -128,6 +129,7 @@ async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
         ("format-7-upgraded", 1, 9),
         ("format-8", 2, 25),
         ("format-8-teams", 1, 18),
+        ("format-8-statements", 2, 33),
     ];
     for (format, member, applied) in dirs {
         let dir = stored(format);
