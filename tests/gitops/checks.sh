@@ -286,6 +286,7 @@ left_in_federation() {
 
 check_delete() {
   open_store plain
+  expect "still serves these Gateways: bookstore/public" r uninstall kubernetes east --kubeconfig "$EAST" --dry-run
   k "$EAST" delete -k "$work/plain" --wait=false >/dev/null
   k "$EAST" wait namespace/bookstore --for delete --timeout 180s >/dev/null
   expect "productpage:v1@west" page "$west"

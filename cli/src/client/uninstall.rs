@@ -91,6 +91,7 @@ async fn uninstall_kubernetes(arguments: UninstallKubernetes) -> Result<Exit, Cl
     if !is_installed {
         target::check_no_agent_runs(&cluster, &name).await?;
     }
+    target::check_no_edges(&cluster).await?;
     if !keep_cluster {
         target::check_unprotected(&client, &name).await?;
         target::check_agent_is_here(&client, &cluster, &name).await?;

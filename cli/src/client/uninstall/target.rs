@@ -1,7 +1,9 @@
 //! Checks that the kubeconfig points to the cluster that a command is meant for.
 
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::core::v1::{Pod, Secret, Service};
+use kube::ResourceExt;
+use kube::api::{ListParams, PartialObjectMeta};
 use rialto_core::check::text::parse_status;
 use rialto_core::state::ApplyError;
 use rialto_types::cluster::{ClusterStatus, ContactState};
@@ -30,6 +32,24 @@ pub(super) async fn check_unprotected(
     let protected = fetch_cluster(client, name).await?.filter(|it| it.metadata.is_protected());
     let Some(key) = protected.as_ref().and_then(Document::key) else { return Ok(()) };
     Err(Error::Refused(Problem::from(ApplyError::Protected { key }).into()).into())
+}
+
+/// Fails while a Gateway has edges. They belong to the Gateway, so they would outlive the release.
+pub(super) async fn check_no_edges(cluster: &KubeCluster) -> Result<(), CliError> {
+    let edges = ListParams::default().labels("app.kubernetes.io/name=rialto-edge");
+    let services = cluster.all::<Service>().list_metadata(&edges).await?;
+    let gateway = |service: &PartialObjectMeta<Service>| {
+        let name = service.labels().get("gateway.networking.k8s.io/gateway-name")?;
+        Some(format!("{}/{name}", service.namespace()?))
+    };
+    let running = services.iter().filter(|it| it.metadata.deletion_timestamp.is_none());
+    let gateways: Vec<String> = running.filter_map(gateway).collect();
+    if gateways.is_empty() {
+        return Ok(());
+    }
+    let text = format!("Rialto still serves these Gateways: {}", gateways.join(", "));
+    Err(CliError::new(Exit::Conflict, text)
+        .with_hint("delete them with kubectl, or move them to another class; nothing was changed"))
 }
 
 async fn fetch_cluster(
