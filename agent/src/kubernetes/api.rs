@@ -109,6 +109,11 @@ impl Error {
         self.has_status(StatusCode::CONFLICT)
     }
 
+    /// 403: the API server knows the agent, and RBAC does not allow the request.
+    pub fn is_not_permitted(&self) -> bool {
+        self.has_status(StatusCode::FORBIDDEN)
+    }
+
     /// 401 or 403: the agent's RBAC rules need fixing.
     pub fn is_forbidden(&self) -> bool {
         self.has_status(StatusCode::FORBIDDEN) || self.has_status(StatusCode::UNAUTHORIZED)

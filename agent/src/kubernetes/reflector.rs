@@ -102,7 +102,7 @@ pub(crate) async fn run<T, U, W>(
                 limits::KUBERNETES_WATCH_MIN.saturating_sub(began.elapsed())
             }
             WatchEnd::KindMissing => reflector.report_missing().await,
-            WatchEnd::Failed(error) if may_be_forbidden && error.is_forbidden() => {
+            WatchEnd::Failed(error) if may_be_forbidden && error.is_not_permitted() => {
                 reflector.report_missing().await
             }
             // The server keeps only recent changes: listing again is routine.

@@ -57,7 +57,7 @@ impl StatementReader {
             let wrap = move |update: WatchUpdate<LiveObject>| (kind, update);
             watchers.spawn(reflector::run(
                 self.api.clone(),
-                collection(kind),
+                collection(kind, self.gateway_routes.is_some()),
                 sender.clone(),
                 wrap,
             ));
@@ -104,15 +104,16 @@ impl StatementReader {
     }
 }
 
-fn collection(kind: Kind) -> Collection<LiveObject> {
+fn collection(kind: Kind, has_edges: bool) -> Collection<LiveObject> {
     let path = |version: &&str| format!("/apis/{version}/{}", kind.plural());
     Collection {
         name: kind.as_str(),
         paths: kind.api_versions().iter().map(path).collect(),
         filter: "",
         may_be_missing: true,
-        // Older charts grant nothing for these kinds.
-        may_be_forbidden: true,
+        // Older charts grant nothing for these kinds, and have no edges. To edges, a forbidden kind
+        // that counted as missing would look like an empty list of routes.
+        may_be_forbidden: !has_edges,
         identify: LiveObject::identify,
     }
 }

@@ -59,7 +59,6 @@ impl GatewayRouteCache {
                 self.put(kind, name, object.to_edge_route(route_kind));
             }
             WatchUpdate::Changed(Delta::Deleted(name)) => self.put(kind, name, None),
-            // A lost permission looks the same, and must not take routes out of service.
             WatchUpdate::Missing => {
                 self.known.insert(route_kind);
             }

@@ -369,3 +369,9 @@ fn summary(holder: &Value) -> String {
     };
     items(&holder["conditions"]).iter().map(word).collect::<Vec<_>>().join(" ")
 }
+
+#[test]
+fn a_forbidden_kind_counts_as_missing_only_without_edges() {
+    assert!(collection(Kind::HttpRoute, false).may_be_forbidden);
+    assert!(!collection(Kind::HttpRoute, true).may_be_forbidden);
+}

@@ -248,8 +248,9 @@ async fn an_rbac_denial_names_the_missing_permission() {
 }
 
 #[tokio::test]
-async fn a_forbidden_kind_that_is_optional_is_missing_and_no_failure() {
-    let stub = stub(vec![(403, &[][..], status(403, "forbidden").to_string())]).await;
+async fn a_forbidden_kind_that_is_optional_is_missing_but_a_refused_token_is_a_failure() {
+    let refusal = |code| (code, &[][..], status(code, "refused").to_string());
+    let stub = stub(vec![refusal(401), refusal(403)]).await;
     let collection = Collection::<Namespace> {
         name: Namespace::NAME,
         paths: vec!["/api/v1/namespaces".to_owned()],
@@ -261,6 +262,7 @@ async fn a_forbidden_kind_that_is_optional_is_missing_and_no_failure() {
     let (sender, mut updates) = mpsc::channel(limits::KUBERNETES_UPDATES_MAX);
     let wrap = std::convert::identity::<WatchUpdate<Namespace>>;
     let watching = tokio::spawn(reflector::run(stub.api.clone(), collection, sender, wrap));
+    assert!(matches!(updates.recv().await, Some(WatchUpdate::Failed(_))));
     assert!(matches!(updates.recv().await, Some(WatchUpdate::Missing)));
     assert!(matches!(updates.recv().await, Some(WatchUpdate::Watching)));
     watching.abort();
