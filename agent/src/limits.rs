@@ -60,8 +60,15 @@ pub(crate) const EDGE_FILES_MAX: usize = 4_096;
 pub(crate) const EDGE_FILE_DEPTH_MAX: usize = 32;
 /// Findings about these files, so that one wrong Gateway does not list all its routes.
 pub(crate) const EDGE_FINDINGS_MAX: usize = 16;
-/// How long an edge's pod may take to stop: twice its default handover and drain times.
-pub(crate) const EDGE_TERMINATION_GRACE: Duration = Duration::from_secs(60);
+/// How long an edge's stopping pod keeps listening by default. A cloud load balancer stops using a
+/// node after two or three failed checks, which are 5 to 10 s apart.
+pub(crate) const EDGE_HANDOVER_TIME: Duration = Duration::from_secs(20);
+/// How long its open connections may then take by default, as for gateways.
+pub(crate) const EDGE_DRAIN_TIME: Duration = Duration::from_secs(25);
+/// The time that it gets beyond those two, before the kubelet kills it.
+pub(crate) const EDGE_EXIT_TIME: Duration = Duration::from_secs(10);
+/// How long a new pod is ready before an old one stops, so that load balancers have found its node.
+pub(crate) const EDGE_READY_TIME_MIN: Duration = Duration::from_secs(10);
 /// How far ahead of the agent's clock an edge may move the local table's epoch: more than the clock
 /// of an earlier agent was plausibly wrong.
 pub(crate) const EDGE_EPOCH_AHEAD_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);

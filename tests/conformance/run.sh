@@ -59,7 +59,7 @@ edge:
   enabled: true
   replicas: 1
   secretNamespaces: [${namespaces[0]}, ${namespaces[1]}]
-  config: {workers: 1, accessLog: "off"}
+  config: {workers: 1, accessLog: "off", handoverTimeMax: 0s}
   resources: {requests: {cpu: 10m, memory: 32Mi}}
 X
 start_bridge
@@ -67,8 +67,9 @@ prepare east "$EAST"
 join east "$EAST" --values "$work/values.yaml"
 
 mkdir -p "$(dirname "$REPORT")"
+# One test at a time, because a ReferenceGrant of one makes another fail.
 # The suite requires a URL and a contact, and the project has published neither.
-KUBECONFIG=$EAST go -C tests/conformance test -vet=off -count 1 -timeout 90m -v . -args \
+KUBECONFIG=$EAST go -C tests/conformance test -vet=off -count 1 -parallel 1 -timeout 90m -v . -args \
   --gateway-class rialto --cleanup-base-resources=false \
   --conformance-profiles GATEWAY-HTTP,GATEWAY-GRPC,GATEWAY-TLS,GATEWAY-TCP,GATEWAY-UDP \
   --organization rialto --project rialto --url none --contact none \

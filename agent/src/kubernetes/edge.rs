@@ -8,7 +8,7 @@
 //!                                └───── failures ──────┘
 //! ```
 //!
-//! The writer is a task of its own, so that a slow API server does not delay a table.
+//! The writes run in tasks of their own, so that a slow API server does not delay a table.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -69,6 +69,7 @@ impl EdgeController {
         }
         let (plans, planned) = watch::channel(Arc::<Plan>::default());
         let (failed, mut failures) = watch::channel(Failures::new());
+        tasks.spawn(writer::write_statuses(self.api.clone(), planned.clone()));
         tasks.spawn(EdgeWriter::new(self.api.clone(), planned, failed).run());
         let mut renewals = self.identity.watch();
         let mut snapshot: Option<Arc<Snapshot>> = None;

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::edge::ObjectName;
-use rialto_types::id::Namespace;
+use rialto_types::id::{GatewayName, Namespace};
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::kubernetes::object::ObjectKey;
 use crate::kubernetes::reflector::{Collection, Delta, WatchUpdate};
+use crate::kubernetes::review::edge_object_name;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum EdgeKind {
@@ -214,6 +215,12 @@ impl EdgeCache {
     pub(super) fn get(&self, kind: EdgeKind, namespace: &str, name: &str) -> Option<&EdgeObject> {
         let key: ObjectKey = (namespace.into(), name.into());
         self.objects.get(&kind)?.get(&key)
+    }
+
+    /// The Gateway's Deployment, Service or ServiceAccount.
+    pub(super) fn owned(&self, kind: EdgeKind, gateway: &GatewayName) -> Option<&EdgeObject> {
+        let found = self.get(kind, gateway.namespace.as_str(), &edge_object_name(gateway));
+        found.filter(|it| it.owner() == Some(gateway.name.as_str()))
     }
 
     pub(super) fn reads_secrets_of(&self, namespace: &Namespace) -> bool {

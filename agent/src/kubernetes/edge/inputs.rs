@@ -21,13 +21,20 @@ pub(super) fn is_own_class(class: &EdgeObject) -> bool {
     class.spec["controllerName"] == CONTROLLER
 }
 
-/// The Gateways of Rialto's classes, except those that are being deleted.
+/// The Gateways of Rialto's classes, except those that are being deleted. A running Gateway whose
+/// class is missing stays, so that recreating a class does not give away a public address.
 pub(super) fn own_gateways(cache: &EdgeCache) -> impl Iterator<Item = &EdgeObject> {
     cache.all(EdgeKind::Gateway).filter(move |gateway| {
         let class = gateway.spec["gatewayClassName"].as_str().unwrap_or_default();
-        cache.get(EdgeKind::GatewayClass, "", class).is_some_and(is_own_class)
+        let class = cache.get(EdgeKind::GatewayClass, "", class);
+        class.map_or_else(|| has_service(cache, gateway), is_own_class)
             && gateway.metadata.deletion_timestamp.is_none()
     })
+}
+
+fn has_service(cache: &EdgeCache, gateway: &EdgeObject) -> bool {
+    let name = gateway.name().as_ref().and_then(gateway_name);
+    name.is_some_and(|name| cache.owned(EdgeKind::Service, &name).is_some())
 }
 
 /// Everything but routes, services and imports.

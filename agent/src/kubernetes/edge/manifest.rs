@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::time::Duration;
 
+use rialto_types::duration;
 use rialto_types::edge::{EdgeTable, GATEWAY_GROUP, GatewaySpec, ObjectName};
 use rialto_types::id::{ClusterName, GatewayName, Namespace};
 use rialto_types::service::Transport;
@@ -109,11 +111,14 @@ impl Manifests<'_> {
         let config = self.edge_config(context);
         let mut annotations = self.spec.infrastructure.annotations.clone();
         annotations.insert(CONFIG_ANNOTATION.into(), config.to_string());
+        let grace = handover_time(&config)
+            .saturating_add(time_setting(&config, "drainTimeMax", limits::EDGE_DRAIN_TIME))
+            .saturating_add(limits::EDGE_EXIT_TIME);
         let pod = json!({
             "serviceAccountName": name,
             "automountServiceAccountToken": false,
             "enableServiceLinks": false,
-            "terminationGracePeriodSeconds": limits::EDGE_TERMINATION_GRACE.as_secs(),
+            "terminationGracePeriodSeconds": grace.as_secs(),
             "securityContext": {
                 "runAsNonRoot": true,
                 "runAsUser": USER,
@@ -139,6 +144,7 @@ impl Manifests<'_> {
         let metadata = json!({"labels": self.labels(), "annotations": annotations});
         let mut spec = json!({
             "selector": {"matchLabels": self.selector()},
+            "minReadySeconds": limits::EDGE_READY_TIME_MIN.as_secs(),
             "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0}},
             "template": {"metadata": metadata, "spec": pod},
         });
@@ -160,6 +166,8 @@ impl Manifests<'_> {
                 "tokenFile": "/var/run/rialto/token",
             },
             "admin": format!("0.0.0.0:{ADMIN_PORT}"),
+            "handoverTimeMax": duration::format(limits::EDGE_HANDOVER_TIME),
+            "drainTimeMax": duration::format(limits::EDGE_DRAIN_TIME),
         });
         with_fields(defaults, &context.config.config)
     }
@@ -246,7 +254,14 @@ fn container(edge_config: &Value, config: &EdgePodsConfig) -> Value {
         // As for the chart's gateways, which also respond only once they have an identity.
         "startupProbe": {"httpGet": live, "periodSeconds": 1, "failureThreshold": 600},
         "livenessProbe": {"httpGet": live, "timeoutSeconds": 5, "failureThreshold": 6},
-        "readinessProbe": {"httpGet": ready, "periodSeconds": 1, "timeoutSeconds": 5},
+        "readinessProbe": {
+            "httpGet": ready,
+            "periodSeconds": 1,
+            "timeoutSeconds": 5,
+            // A stopping edge fails the probe at once. kube-proxy sends it what the load balancer
+            // still sends to its node, but only while the pod counts as ready.
+            "failureThreshold": handover_time(edge_config).as_secs() + 3,
+        },
         "volumeMounts": [
             {"name": "config", "mountPath": "/etc/rialto", "readOnly": true},
             {"name": "data", "mountPath": "/var/lib/rialto"},
@@ -255,6 +270,15 @@ fn container(edge_config: &Value, config: &EdgePodsConfig) -> Value {
         ],
     });
     with_fields(container, &config.container)
+}
+
+fn handover_time(edge_config: &Value) -> Duration {
+    time_setting(edge_config, "handoverTimeMax", limits::EDGE_HANDOVER_TIME)
+}
+
+/// The edge itself reports an invalid value.
+fn time_setting(edge_config: &Value, name: &str, default: Duration) -> Duration {
+    edge_config[name].as_str().and_then(|text| duration::parse(text).ok()).unwrap_or(default)
 }
 
 fn with_fields(mut object: Value, fields: &Map<String, Value>) -> Value {

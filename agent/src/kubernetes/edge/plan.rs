@@ -13,7 +13,6 @@ use super::inputs::{copy_hint, is_own_class, own_gateways};
 use super::manifest::{Manifests, PodContext};
 use super::status::{Workload, class_status, gateway_status};
 use crate::edge::{UNUSABLE_NAME, gateway_name};
-use crate::kubernetes::review::edge_object_name;
 
 /// For each Gateway, why one of its objects cannot be written.
 pub(super) type Failures = BTreeMap<GatewayName, String>;
@@ -68,11 +67,8 @@ pub(super) fn build(
                     .insert((object.metadata.namespace.as_str(), object.metadata.name.as_str()));
             }
         }
-        let owned = |kind: EdgeKind| {
-            let found = cache.get(kind, name.namespace.as_str(), &edge_object_name(&name));
-            found.filter(|it| it.owner() == Some(name.name.as_str()))
-        };
-        let (deployment, service) = (owned(EdgeKind::Deployment), owned(EdgeKind::Service));
+        let deployment = cache.owned(EdgeKind::Deployment, &name);
+        let service = cache.owned(EdgeKind::Service, &name);
         let workload = Workload { deployment, service, failure };
         let status = gateway_status(object, &compiled.status, &workload, now);
         plan.add_status(EdgeKind::Gateway, object, status);

@@ -107,10 +107,10 @@ pub(super) fn gateway_status(
 /// Why a Gateway with a table does not serve it. The message has no count, which would change the
 /// status whenever a pod restarts.
 fn obstacle(workload: &Workload<'_>, addresses: &[Value]) -> Option<(Reason, String)> {
-    let available = workload.deployment.and_then(|it| it.status["availableReplicas"].as_u64());
+    let ready = workload.deployment.and_then(|it| it.status["readyReplicas"].as_u64());
     if let Some(failure) = &workload.failure {
         Some((Reason::Invalid, failure.clone()))
-    } else if available.unwrap_or(0) == 0 {
+    } else if ready.unwrap_or(0) == 0 {
         Some((Reason::Pending, "no pod of the Gateway's Deployment is ready yet".into()))
     } else if addresses.is_empty() {
         let message = "the Gateway's Service has no address yet; in a cluster without load \

@@ -56,7 +56,7 @@ fn a_status_is_written_on_transitions_only_and_keeps_other_conditions() {
     assert!(!planned(&cache, 9_000).statuses.contains_key(GATEWAY));
 
     let [_, mut service, mut deployment]: [Value; 3] = objects(&plan).try_into().expect("three");
-    deployment["status"] = json!({"availableReplicas": 1});
+    deployment["status"] = json!({"readyReplicas": 1});
     put(&mut cache, EdgeKind::Deployment, deployment);
     let status = |cache: &EdgeCache| planned(cache, 0).statuses[GATEWAY]["status"].clone();
     assert_eq!(reason(&status(&cache), "Programmed"), "AddressNotAssigned");
@@ -106,11 +106,42 @@ fn a_rejected_gateway_keeps_its_objects_and_one_of_another_class_loses_them() {
     assert!(plan.objects.is_empty() && plan.obsolete.is_empty());
     assert_ne!(reason(&plan.statuses[GATEWAY]["status"], "Accepted"), "Accepted");
 
+    let class = json!({"metadata": {"name": "other"}, "spec": {"controllerName": "example.com/x"}});
+    put(&mut cache, EdgeKind::GatewayClass, class);
     object["spec"]["gatewayClassName"] = json!("other");
     put(&mut cache, EdgeKind::Gateway, object);
     let plan = planned(&cache, 0);
     assert!(plan.obsolete.keys().eq(["/api/v1/namespaces/shop/services/public-rialto"]));
     assert!(!plan.statuses.contains_key(GATEWAY));
+}
+
+#[test]
+fn without_its_class_only_a_running_gateway_is_served() {
+    let mut cache = cluster(&[]);
+    put(&mut cache, EdgeKind::Gateway, gateway(json!({"name": "shop"})));
+    let before = objects(&planned(&cache, 0));
+    let deleted = WatchUpdate::Changed(Delta::Deleted(("".into(), "rialto".into())));
+    cache.handle(&Source { kind: EdgeKind::GatewayClass, namespace: Box::default() }, deleted);
+    assert!(planned(&cache, 0).objects.is_empty());
+
+    put(&mut cache, EdgeKind::Service, before[1].clone());
+    let plan = planned(&cache, 0);
+    assert_eq!(objects(&plan), before);
+    assert!(plan.obsolete.is_empty());
+}
+
+#[test]
+fn a_stopping_pod_stays_in_service_for_its_handover_and_may_finish_its_drain() {
+    let mut cache = cluster(&[]);
+    put(&mut cache, EdgeKind::Gateway, gateway(json!({"name": "shop"})));
+    let longer = json!({"config": {"handoverTimeMax": "1m", "drainTimeMax": "2m"}});
+    for (config, failures, grace) in [(json!({}), 23, 55), (longer, 63, 190)] {
+        let config = serde_json::from_value(config).expect("valid");
+        let deployment = objects(&planned_with(&cache, &config, 0)).remove(2);
+        let pod = &deployment["spec"]["template"]["spec"];
+        assert_eq!(pod["containers"][0]["readinessProbe"]["failureThreshold"], failures);
+        assert_eq!(pod["terminationGracePeriodSeconds"], grace);
+    }
 }
 
 #[test]
@@ -177,12 +208,14 @@ fn secret() -> Value {
 }
 
 fn planned(cache: &EdgeCache, unix_ms: u64) -> Plan {
+    planned_with(cache, &EdgePodsConfig::default(), unix_ms)
+}
+
+fn planned_with(cache: &EdgeCache, config: &EdgePodsConfig, unix_ms: u64) -> Plan {
     let inputs = inputs::collect(cache);
-    let config = EdgePodsConfig::default();
     let cluster = "east".parse().expect("a name");
     let agent_address = "agent:9905";
-    let context =
-        PodContext { config: &config, cluster: &cluster, agent_address, anchor: "00".into() };
+    let context = PodContext { config, cluster: &cluster, agent_address, anchor: "00".into() };
     let now = Timestamp::from_unix_ms(unix_ms);
     plan::build(cache, &inputs, &edge::compile(&inputs), &context, &Failures::new(), now)
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::StreamExt;
 use http::Method;
@@ -52,13 +53,7 @@ impl EdgeWriter {
         loop {
             let plan = self.plans.borrow_and_update().clone();
             let has_applied = self.apply_all(&plan).await;
-            let retry = match self.write_rest(&plan).await && has_applied {
-                true => {
-                    backoff.reset();
-                    None
-                }
-                false => Some(backoff.next(rand::random())),
-            };
+            let retry = retry_delay(self.delete_obsolete(&plan).await && has_applied, &mut backoff);
             tokio::select! {
                 changed = self.plans.changed() => if changed.is_err() { return },
                 () = sleep(retry.unwrap_or_default()), if retry.is_some() => {}
@@ -103,28 +98,54 @@ impl EdgeWriter {
         self.applied.len() == plan.objects.len()
     }
 
-    /// Deletes obsolete objects and patches statuses. Returns whether nothing needs a retry.
-    async fn write_rest(&self, plan: &Plan) -> bool {
+    async fn delete_obsolete(&self, plan: &Plan) -> bool {
         let mut writes = Vec::new();
         for (path, uid) in &plan.obsolete {
             let options = json!({"preconditions": {"uid": uid}});
             writes.push(send(self.api.clone(), Method::DELETE, path.clone(), options));
         }
+        write_all(writes).await
+    }
+}
+
+/// Runs until the sender of the plans is dropped. It is separate from [`EdgeWriter`], so that a
+/// status does not wait until other Gateways' objects are written.
+pub(super) async fn write_statuses(api: KubeClient, mut plans: watch::Receiver<Arc<Plan>>) {
+    let mut backoff = Backoff::default();
+    loop {
+        let plan = plans.borrow_and_update().clone();
+        let mut writes = Vec::new();
         for (path, patch) in &plan.statuses {
             let path = format!("{path}/status?fieldManager={MANAGER}");
-            writes.push(send(self.api.clone(), Method::PATCH, path, patch.clone()));
+            writes.push(send(api.clone(), Method::PATCH, path, patch.clone()));
         }
-        let mut is_written = true;
-        let mut results = concurrently(writes);
-        while let Some(result) = results.next().await {
-            // After a conflict, the watch delivers the newer object and with it a new plan.
-            if let Some(error) = result.err().filter(|error| !error.is_conflict()) {
-                tracing::warn!(error = %Chain(&error), "cannot update an edge gateway");
-                is_written = false;
-            }
+        let retry = retry_delay(write_all(writes).await, &mut backoff);
+        tokio::select! {
+            changed = plans.changed() => if changed.is_err() { return },
+            () = sleep(retry.unwrap_or_default()), if retry.is_some() => {}
         }
-        is_written
     }
+}
+
+fn retry_delay(is_written: bool, backoff: &mut Backoff) -> Option<Duration> {
+    if is_written {
+        backoff.reset();
+    }
+    (!is_written).then(|| backoff.next(rand::random()))
+}
+
+/// Returns whether nothing needs a retry.
+async fn write_all(writes: Vec<impl Future<Output = Result<(), Error>>>) -> bool {
+    let mut is_written = true;
+    let mut results = concurrently(writes);
+    while let Some(result) = results.next().await {
+        // After a conflict, the watch delivers the newer object and with it a new plan.
+        if let Some(error) = result.err().filter(|error| !error.is_conflict()) {
+            tracing::warn!(error = %Chain(&error), "cannot update an edge gateway");
+            is_written = false;
+        }
+    }
+    is_written
 }
 
 async fn send(api: KubeClient, method: Method, path: String, body: Value) -> Result<(), Error> {
