@@ -35,7 +35,7 @@ local function of_agent(conditions)
   return health("Healthy", is(resolved, "False") and resolved.message or ready.message)
 end
 
--- Gateway API's conditions, for a route's parents that other controllers serve.
+-- Gateway API's conditions, for a route's Gateways and for the parents that other controllers serve.
 local function of_other(conditions)
   for _, name in ipairs({ "Accepted", "ResolvedRefs" }) do
     local condition = find(conditions, name)
@@ -59,7 +59,7 @@ end
 local results = {}
 local own = nil
 for _, parent in ipairs(status.parents or {}) do
-  if parent.controllerName == "rialto.dev/agent" then
+  if parent.controllerName == "rialto.dev/agent" and parent.parentRef.kind == "ServiceImport" then
     own = parent.conditions
   else
     results[#results + 1] = of_other(parent.conditions)

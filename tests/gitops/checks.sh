@@ -144,6 +144,18 @@ storefront_says() {
   until_has "$2" conditions "$EAST" httproute/storefront
 }
 
+# argo_health OBJECT: what Argo CD's health script makes of an object in east.
+argo_health() {
+  in_store "$EAST" get "$1" -o json | python3 -c '
+import json, sys
+def lua(it):
+    if isinstance(it, dict): return "{%s}" % ",".join("[%s]=%s" % (lua(k), lua(v)) for k, v in it.items())
+    if isinstance(it, list): return "{%s}" % ",".join(map(lua, it))
+    return "nil" if it is None else json.dumps(it, ensure_ascii=False)
+print("obj =", lua(json.load(sys.stdin)))' |
+    lua -e "dofile(); print(dofile('deploy/argocd/health.lua').status)"
+}
+
 check_outside() {
   for config in "$EAST" "$WEST"; do
     k "$config" apply -k "$work/plain" >/dev/null
@@ -164,9 +176,13 @@ check_outside() {
   step "the edge speaks HTTP/2, redirects plain HTTP, and applies the AccessPolicy"
 
   in_5_s "a route to a missing port says so" storefront_says 9 "Accepted !ResolvedRefs"
-  expect "5" from_outside "$east" /about --output /dev/null --write-out '%{http_code}'
+  expect Degraded argo_health httproute/storefront
+  expect 500 from_outside "$east" /about --output /dev/null --write-out '%{http_code}'
   in_5_s "the corrected route says so" storefront_says 9080 "Accepted ResolvedRefs"
   expect "productpage:v1@east" page "$east"
+  for object in httproute/storefront httproute/reviews accesspolicy/backends; do
+    expect Healthy argo_health "$object"
+  done
 
   outside_caller failover "$east" /about
   in_store "$EAST" scale deployment/productpage --replicas 0 >/dev/null

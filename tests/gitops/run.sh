@@ -4,7 +4,7 @@
 #   KUBEBOX=PATH tests/gitops/run.sh [CHECK…]
 #
 # The CHECKs are `outside`, `protocols`, `rollout`, `delete` and `change`; all by default. Needs Go,
-# `helm`, `curl`, `openssl` and a binary (RIALTO, default target/release/rialto). With KEEP=1 the
+# `helm`, `curl`, `lua`, `openssl` and a binary (RIALTO, default target/release/rialto). With KEEP=1 the
 # clusters stay. Exits with 75 if KUBEBOX cannot make them.
 # shellcheck disable=SC2034  # federation.sh reads these variables
 set -euo pipefail
