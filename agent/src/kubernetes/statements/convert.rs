@@ -39,6 +39,14 @@ struct LiveMetadata {
     resource_version: String,
     creation_timestamp: Option<String>,
     managed_fields: Vec<Value>,
+    annotations: LiveAnnotations,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct LiveAnnotations {
+    #[serde(rename = "kubectl.kubernetes.io/last-applied-configuration")]
+    last_applied: String,
 }
 
 /// What the status writer needs of an object.
@@ -91,6 +99,7 @@ impl LiveObject {
     pub(super) fn convert(self, kind: Kind) -> (Observed, Option<Statement>) {
         let Self { api_version, metadata, spec, status, other_fields } = self;
         let unknown_field = other_fields.into_keys().find(|name| name != "kind");
+        let spec = metadata.spec_as_written(kind, spec);
         let key = key_of(kind, &metadata.namespace, &metadata.name);
         let parents: Vec<Value> =
             items(&spec["parentRefs"]).iter().filter(|it| is_import(it)).cloned().collect();
@@ -108,6 +117,26 @@ impl LiveObject {
 }
 
 impl LiveMetadata {
+    /// A client-side `kubectl apply` drops null fields, which turns an AccessPolicy's `from:` with
+    /// nothing below it into "any caller". Its annotation still has them, so that they are rejected.
+    fn spec_as_written(&self, kind: Kind, mut spec: Value) -> Value {
+        let text = &self.annotations.last_applied;
+        if kind != Kind::AccessPolicy || !text.contains("null") {
+            return spec;
+        }
+        let applied: Value = serde_json::from_str(text).unwrap_or_default();
+        for field in ["rules", "jwt"] {
+            // Somebody may have edited the field since.
+            if let Some(written) = applied["spec"].get(field)
+                && without_nulls(written) == spec[field]
+                && let Some(spec) = spec.as_object_mut()
+            {
+                spec.insert(field.to_owned(), written.clone());
+            }
+        }
+        spec
+    }
+
     fn source(&self) -> StatementSource {
         let writers = self.managed_fields.iter().filter(|it| it["fieldsV1"]["f:spec"].is_object());
         // The times are in UTC and of one length, so they sort as text.
@@ -119,6 +148,17 @@ impl LiveMetadata {
             created_at: created_at.unwrap_or_default(),
             manager: last.and_then(|it| it["manager"].as_str()).map(str::to_owned),
         }
+    }
+}
+
+fn without_nulls(value: &Value) -> Value {
+    match value {
+        Value::Array(items) => items.iter().map(without_nulls).collect(),
+        Value::Object(fields) => {
+            let present = fields.iter().filter(|(_, value)| !value.is_null());
+            present.map(|(name, value)| (name.clone(), without_nulls(value))).collect()
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value.clone(),
     }
 }
 

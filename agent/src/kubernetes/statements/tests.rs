@@ -375,3 +375,19 @@ fn a_forbidden_kind_counts_as_missing_only_without_edges() {
     assert!(collection(Kind::HttpRoute, false).may_be_forbidden);
     assert!(!collection(Kind::HttpRoute, true).may_be_forbidden);
 }
+
+#[test]
+fn a_null_that_kubectl_dropped_from_an_access_policy_is_rejected_until_the_rules_change() {
+    let applied = json!({"spec": {"rules": [{"from": null}]}}).to_string();
+    let annotations = json!({"kubectl.kubernetes.io/last-applied-configuration": applied});
+    let edited = json!([{"from": [{"clusters": ["east"]}]}]);
+    for (rules, is_valid) in [(json!([{}]), false), (edited, true)] {
+        let object: LiveObject = serde_json::from_value(json!({
+            "metadata": {"namespace": "shop", "name": "web", "annotations": annotations},
+            "spec": {"targetRefs": [import("web")], "action": "ALLOW", "rules": rules},
+        }))
+        .expect("readable");
+        let content = object.convert(Kind::AccessPolicy).1.expect("a statement").content;
+        assert_eq!(matches!(content, StatementContent::Valid(_)), is_valid, "{content:?}");
+    }
+}
