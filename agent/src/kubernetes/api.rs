@@ -357,7 +357,7 @@ fn http2_client(
 fn tls_config(path: &PathBuf) -> Result<ClientConfig, Error> {
     let pem = std::fs::read(path).map_err(|source| Error::File { path: path.clone(), source })?;
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(&pem) {
+    for certificate in CertificateDer::pem_slice_iter(&rialto_types::text::plain_pem(&pem)) {
         let certificate = certificate.map_err(|_| Error::InvalidCa { path: path.clone() })?;
         roots.add(certificate).map_err(|_| Error::InvalidCa { path: path.clone() })?;
     }

@@ -26,6 +26,12 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, EncodingError> {
     text.ok().filter(|_| rest.is_empty()).ok_or(EncodingError::Utf16)
 }
 
+/// PEM as parsers expect it: not in UTF-16, and without byte order marks, of which a chain has one
+/// for each file that it was joined from.
+pub fn plain_pem(bytes: &[u8]) -> Vec<u8> {
+    decode(bytes.to_vec()).map_or_else(|_| bytes.to_vec(), |it| it.replace('\u{feff}', "").into())
+}
+
 fn decode_utf8(bytes: Vec<u8>) -> Result<String, EncodingError> {
     match String::from_utf8(bytes) {
         Ok(text) => Ok(text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text)),

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Limited};
-use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, InvalidDnsNameError, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 use serde::{Deserialize, Serialize};
@@ -73,8 +72,7 @@ pub fn tls_config(ca_file: Option<&Path>, protocol: &[u8]) -> Result<Arc<ClientC
 }
 
 fn read_anchors(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    match read {
+    match crate::identity::host_cert::read_certificates(path) {
         Ok(anchors) if !anchors.is_empty() => Ok(anchors),
         Ok(_) => Err(Error::Anchors(path.to_owned(), None)),
         Err(source) => Err(Error::Anchors(path.to_owned(), Some(source))),

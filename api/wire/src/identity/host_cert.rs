@@ -1,6 +1,6 @@
 //! Host name certificates, for clients that verify one: browsers, resolvers and curl.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rialto_types::error::Chain;
@@ -32,6 +32,15 @@ pub enum Error {
     Pair { key: PathBuf, certificate: PathBuf, source: rustls::Error },
 }
 
+/// The certificates of a PEM file that a user supplies.
+pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, pem::Error> {
+    CertificateDer::pem_slice_iter(&read_pem(path)?).collect()
+}
+
+fn read_pem(path: &Path) -> Result<Vec<u8>, pem::Error> {
+    std::fs::read(path).map(|bytes| rialto_types::text::plain_pem(&bytes)).map_err(pem::Error::Io)
+}
+
 impl CertificateFiles {
     pub fn read(&self) -> Result<CertifiedKey, Error> {
         let Self { certificate_file, key_file } = self;
@@ -39,10 +48,9 @@ impl CertificateFiles {
             let path = path.clone();
             |source| Error::File { path, source }
         };
-        let chain =
-            CertificateDer::pem_file_iter(certificate_file).map_err(of(certificate_file))?;
-        let chain = chain.collect::<Result<Vec<_>, _>>().map_err(of(certificate_file))?;
-        let key = PrivateKeyDer::from_pem_file(key_file).map_err(of(key_file))?;
+        let chain = read_certificates(certificate_file).map_err(of(certificate_file))?;
+        let key = read_pem(key_file).and_then(|pem| PrivateKeyDer::from_pem_slice(&pem));
+        let key = key.map_err(of(key_file))?;
         CertifiedKey::from_der(chain, key, crypto::provider()).map_err(|source| Error::Pair {
             key: key_file.clone(),
             certificate: certificate_file.clone(),
