@@ -15,6 +15,7 @@ use anyhow::Context;
 use prometheus_client::registry::Registry;
 use rialto_types::cluster::trust_domain;
 use rialto_types::error::Problem;
+use rialto_types::finding::Finding;
 use rialto_types::id::ClusterName;
 use rialto_types::local::LocalTable;
 use rialto_types::map::Map;
@@ -39,6 +40,7 @@ use crate::check;
 use crate::config::{Config, RegistrySource};
 use crate::documents::{EventLoop, Inputs, Outputs};
 use crate::edge::files::EdgeFiles;
+use crate::edge::{self, ConnectedEdges, EdgeTables};
 use crate::feed::Feed;
 use crate::link;
 use crate::metrics::Metrics;
@@ -132,14 +134,14 @@ impl RunningAgent {
 
         let cluster_findings = watch::Sender::default();
         let component_findings = watch::Sender::default();
+        let edges = start_edges(&mut tasks, config, &joined, &outputs);
         let findings = link::FindingSources {
             registry: outputs.findings.subscribe(),
             cluster: cluster_findings.subscribe(),
+            edges: edges.findings,
             components: component_findings.subscribe(),
         };
         start_link(&mut tasks, config, &joined, &outputs, findings, &control);
-        let (edge_tables, edges) = watch::channel(None);
-        let report = outputs.report.subscribe();
         if let Some(kube) = in_cluster {
             kube.start_diagnostics(&mut tasks, outputs.unaddressed.subscribe(), cluster_findings);
             let statuses = control.statement_statuses.subscribe();
@@ -147,11 +149,6 @@ impl RunningAgent {
             let virtual_ips = outputs.virtual_ips.subscribe();
             let refused = control.refused_exports.subscribe();
             kube.start_imports(&mut tasks, bridges, config, (virtual_ips, refused), measured);
-            kube.start_edge(&mut tasks, config, (cluster, identity), report, edge_tables);
-        } else if let Some(config) = config.edge.clone() {
-            let files =
-                EdgeFiles { config, report, tables: edge_tables, findings: cluster_findings };
-            spawn(&mut tasks, "the reader of Gateways", files.run());
         }
         let checks = check::run(outputs.check_targets.subscribe(), check_sender);
         spawn(&mut tasks, "the health checks", checks);
@@ -168,7 +165,8 @@ impl RunningAgent {
             control_plane: Arc::new(control_plane),
             routing: outputs.routing.subscribe(),
             table: outputs.table.subscribe(),
-            edges,
+            edges: edges.tables,
+            connected_edges: edges.connected,
             events: gateway_sender,
             findings: component_findings,
             streams: TaskTracker::new(),
@@ -217,6 +215,36 @@ impl RunningAgent {
 }
 
 /// Starts the control plane session, rejoining and certificate renewal.
+struct EdgeChannels {
+    tables: watch::Receiver<Option<EdgeTables>>,
+    connected: watch::Sender<ConnectedEdges>,
+    findings: watch::Receiver<Vec<Finding>>,
+}
+
+/// Compiles the Gateways of the Kubernetes cluster or of a directory, if the agent has either.
+fn start_edges(
+    tasks: &mut JoinSet<&'static str>,
+    config: &Config,
+    joined: &Joined<'_>,
+    outputs: &Outputs,
+) -> EdgeChannels {
+    let (table_sender, tables) = watch::channel(None);
+    let (finding_sender, compiled) = watch::channel(Vec::new());
+    let report = outputs.report.subscribe();
+    if let Some(kube) = joined.in_cluster {
+        let agent = (&joined.cluster, &joined.identity);
+        kube.start_edge(tasks, config, agent, report, (table_sender, finding_sender));
+    } else if let Some(config) = config.edge.clone() {
+        let files = EdgeFiles { config, report, tables: table_sender, findings: finding_sender };
+        spawn(tasks, "the reader of Gateways", files.run());
+    }
+    let (connected, streams) = watch::channel(ConnectedEdges::new());
+    let (sender, findings) = watch::channel(Vec::new());
+    let reporting = edge::findings::report(compiled, tables.clone(), streams, sender);
+    spawn(tasks, "the findings about Gateways", reporting);
+    EdgeChannels { tables, connected, findings }
+}
+
 fn start_link(
     tasks: &mut JoinSet<&'static str>,
     config: &Config,

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  files, or kubernetes::edge ─▶ EdgeInputs ─▶ core::edge::compile ─┬─▶ EdgeTables ─▶ feed
-//!  the report's services ────────┘                                  └─▶ statuses, or findings
+//!  the report's services ────────┘                                  └─▶ statuses and findings
 //! ```
 
 use std::collections::BTreeMap;
@@ -19,6 +19,9 @@ use tokio::sync::watch;
 use crate::events::send_if_changed;
 
 pub(crate) mod files;
+pub(crate) mod findings;
+
+pub use findings::ConnectedEdges;
 
 /// The table of each Gateway. It is `None` for a Gateway that was rejected ever since the agent
 /// started; its edges keep the table that they have.

@@ -39,7 +39,7 @@ use tonic::transport::Channel;
 
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::edge::EdgeTables;
+use crate::edge::{ConnectedEdges, EdgeTables};
 use crate::gateways::Advertised;
 use crate::kubernetes::review::TokenReviewer;
 use crate::metrics::Metrics;
@@ -80,6 +80,7 @@ pub struct Feed {
     pub routing: watch::Receiver<BTreeMap<InstanceId, Routing>>,
     pub table: watch::Receiver<Option<Arc<LocalTable>>>,
     pub edges: watch::Receiver<Option<EdgeTables>>,
+    pub connected_edges: watch::Sender<ConnectedEdges>,
     pub events: mpsc::Sender<FeedEvent>,
     pub findings: watch::Sender<ComponentFindings>,
     /// Owns the tasks of open streams.
@@ -321,7 +322,11 @@ impl TableSubscriber {
     async fn run(mut self) {
         tracing::info!(role = %self.role, id = %self.id, "a local component connected");
         self.feed.metrics.subscribers.inc();
+        if let Some(gateway) = self.edge.gateway.clone() {
+            self.feed.connected_edges.send_modify(|all| drop(all.insert(self.stream_id, gateway)));
+        }
         let reason = self.serve().await;
+        self.feed.connected_edges.send_if_modified(|all| all.remove(&self.stream_id).is_some());
         self.feed.findings.send_if_modified(|current| current.remove(&self.stream_id).is_some());
         self.feed.metrics.subscribers.dec();
         tracing::info!(role = %self.role, id = %self.id, reason, "a local component disconnected");

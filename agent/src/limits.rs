@@ -58,7 +58,7 @@ pub(crate) const CHECK_HEADER_BYTES_MAX: usize = 16 * 1024;
 pub(crate) const EDGE_FILES_MAX: usize = 4_096;
 /// The nesting of such a file. A backend's header filter is at depth 12.
 pub(crate) const EDGE_FILE_DEPTH_MAX: usize = 32;
-/// Findings about these files, so that one wrong Gateway does not list all its routes.
+/// Findings about Gateways and their routes, so that one wrong Gateway does not list all its routes.
 pub(crate) const EDGE_FINDINGS_MAX: usize = 16;
 /// How long an edge's stopping pod keeps listening by default. A cloud load balancer stops using a
 /// node after two or three failed checks, which are 5 to 10 s apart.

@@ -69,6 +69,8 @@ pub struct FindingSources {
     pub registry: watch::Receiver<Vec<Finding>>,
     /// About the Kubernetes cluster.
     pub cluster: watch::Receiver<Vec<Finding>>,
+    /// About Gateways and their routes.
+    pub edges: watch::Receiver<Vec<Finding>>,
     /// About the machines of gateways and DNS proxies.
     pub components: watch::Receiver<ComponentFindings>,
 }
@@ -78,6 +80,7 @@ impl FindingSources {
         tokio::select! {
             Ok(()) = self.registry.changed() => {}
             Ok(()) = self.cluster.changed() => {}
+            Ok(()) = self.edges.changed() => {}
             Ok(()) = self.components.changed() => {}
             else => std::future::pending().await,
         }
@@ -86,6 +89,7 @@ impl FindingSources {
     fn merge_latest(&mut self) -> Vec<Finding> {
         let mut all = self.cluster.borrow_and_update().clone();
         all.extend(self.registry.borrow_and_update().iter().cloned());
+        all.extend(self.edges.borrow_and_update().iter().cloned());
         for found in self.components.borrow_and_update().values().flatten() {
             // Gateways of one cluster report the same findings.
             if !all.contains(found) {

@@ -20,12 +20,12 @@ mod view;
 
 pub use client::{client_address, trusts_forwarded_headers};
 pub use compile::{CompiledGateway, EdgeCompilation, compile, permitted_secrets};
-pub use explain::explain;
+pub use explain::{ListenerFaults, explain};
 pub use inputs::EdgeInputs;
 pub use limiter::ClientLimiter;
 pub use proxy_protocol::{ProxyHeader, ProxyHeaderError, parse_proxy_header};
 pub use router::{Destination, EdgeAction, EdgeConnection, EdgeRouter, RequestDecision};
-pub use view::{is_drained, local_view, snapshot_view};
+pub use view::{is_drained, local_view, missing_imports, snapshot_view};
 
 #[cfg(test)]
 mod tests;

@@ -8,6 +8,7 @@
 //!                                                      └─> tcp, udp ─────────> call::outbound
 //! ```
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -20,14 +21,19 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use rialto_core::choose::CallError;
-use rialto_core::edge::{ClientLimiter, EdgeConnection, EdgeRouter};
+use rialto_core::edge::{
+    ClientLimiter, EdgeConnection, EdgeRouter, ListenerFaults, missing_imports,
+};
 use rialto_types::cluster::trust_domain;
 use rialto_types::edge::{EdgeSettings, EdgeTable, ListenerProtocol};
 use rialto_types::error::Code;
+use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::{ClusterName, GatewayName, ServiceName, SpiffeId};
 use rialto_types::service::Transport;
+use rialto_types::snapshot::Snapshot;
 
 use crate::config::EdgeConfig;
+use crate::limits;
 use crate::socket::tls::ClientTls;
 
 mod certificates;
@@ -152,6 +158,31 @@ impl EdgeView {
 
     pub(crate) fn settings(&self) -> &EdgeSettings {
         &self.router.table().settings
+    }
+
+    /// Unusable certificates and missing ServiceImports. Outside Kubernetes, the agent knows neither.
+    pub(crate) fn findings(&self, snapshot: &Snapshot) -> Vec<Finding> {
+        let table = self.router.table();
+        let finding = |(service, port): (&ServiceName, u16)| {
+            let text = format!(
+                "a route of Gateway {} leads to port {port} of ServiceImport {service}, which this \
+                 cluster does not import",
+                table.gateway
+            );
+            Finding::new("edge routes", FindingLevel::Warning, text)
+                .with_fix("export the service with that port, or correct the route's `backendRefs`")
+        };
+        let missing = missing_imports(snapshot, table).into_iter().take(limits::EDGE_FINDINGS_MAX);
+        self.state.certificates.findings().into_iter().chain(missing.map(finding)).collect()
+    }
+
+    pub(crate) fn faults(&self, unbound_ports: BTreeSet<(Transport, u16)>) -> ListenerFaults {
+        let listeners = self.router.table().listeners.iter();
+        let waiting = listeners.filter(|it| self.state.certificates.is_waiting(it));
+        ListenerFaults {
+            unbound_ports,
+            without_certificate: waiting.map(|it| it.name.clone()).collect(),
+        }
     }
 
     /// `None` if the address has reached its limit.

@@ -3,7 +3,7 @@
 //! of its Gateway instead.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
@@ -198,8 +198,20 @@ impl IngressListeners {
     }
 
     /// Listener failures that an operator must fix.
-    pub(crate) fn findings(&self) -> Vec<Finding> {
-        findings(&self.failed)
+    pub(crate) fn findings(&self, edge: Option<&EdgeView>) -> Vec<Finding> {
+        let Some(edge) = edge else { return findings(&self.failed) };
+        let finding = |(address, error): (&ListenAddress, &String)| {
+            let gateway = &edge.router.table().gateway;
+            let text = format!("an edge of Gateway {gateway} cannot listen on {address}: {error}");
+            Finding::new("listeners", FindingLevel::Failed, text).with_fix(
+                "free the port or choose another; one below 1024 needs CAP_NET_BIND_SERVICE",
+            )
+        };
+        self.failed.iter().take(limits::EDGE_FINDINGS_MAX).map(finding).collect()
+    }
+
+    pub(crate) fn failed_ports(&self) -> BTreeSet<(Transport, u16)> {
+        self.failed.keys().map(|it| (it.transport, it.address.port())).collect()
     }
 
     /// Opens the listeners of services that have become available again.

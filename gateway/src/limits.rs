@@ -536,5 +536,5 @@ pub(crate) const EDGE_PROXY_HEADER_PEEK_BYTES: usize = 4 * 1024 + 16;
 pub(crate) const EDGE_CERTIFICATE_RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 /// Bytes of a certificate or key file: the most that a Kubernetes Secret holds.
 pub(crate) const EDGE_CERTIFICATE_FILE_BYTES_MAX: u64 = 1024 * 1024;
-/// Unusable certificates that an edge reports, so that its other findings keep their place.
-pub(crate) const EDGE_CERTIFICATE_FINDINGS_MAX: usize = 4;
+/// Findings of one kind that an edge reports, so that its other findings keep their place.
+pub(crate) const EDGE_FINDINGS_MAX: usize = 4;

@@ -28,8 +28,15 @@ fn edges_serve_https_through_changes_and_outages() -> anyhow::Result<()> {
     let page = open_bookstore(&running)?;
     ensure!(page.contains("Comedy of Errors"), "{page}");
 
-    install_certificate(&running)?;
     write_gateway(&running)?;
+    let explain = ["explain", "--gateway", "books/public", "https://shop.example:8443/"];
+    wait_until("explain notices the missing certificate", || {
+        Ok(output_of(&running, &explain).contains("cannot load the certificate of listener https"))
+    })?;
+    install_certificate(&running)?;
+    route_to(&running, "ServiceImport", "missing")?;
+    until_response(&running, EAST, "/about", &["status 500"])?;
+    until_check_says(&running, "port 9080 of ServiceImport books/missing")?;
     route_to(&running, "ServiceImport", "ratings")?;
     // Only `vms` has this service.
     until_response(&running, EAST, "/about", &[r#""cluster":"vms""#, "status 200 by HTTP/2"])?;
@@ -43,6 +50,10 @@ fn edges_serve_https_through_changes_and_outages() -> anyhow::Result<()> {
     require_token(&running)?;
     drain(&running)?;
     ensure_key_stays_local(&running, &key)?;
+    running.run(&["kill", "west.edge"])?;
+    until_check_says(&running, "no edge of Gateway books/public is connected")?;
+    running.run(&["start", "west.edge"])?;
+    until_response(&running, WEST, "/about", &["status 200"])?;
     change_routes_without_control_plane(&running)?;
 
     running.run(&["kill", "east"])?;
@@ -135,6 +146,15 @@ fn change_routes_without_control_plane(running: &RunningDemo) -> anyhow::Result<
     until_response(running, EAST, "/about", &["details", r#""cluster":"west""#])
 }
 
+fn until_check_says(running: &RunningDemo, text: &str) -> anyhow::Result<()> {
+    wait_until(text, || Ok(output_of(running, &["check"]).contains(text)))
+}
+
+/// What a command prints, also if it fails.
+fn output_of(running: &RunningDemo, command: &[&str]) -> String {
+    running.rialto(command).unwrap_or_else(|error| format!("{error:#}"))
+}
+
 /// The response at the URL that the demo has printed, from the host's network.
 fn open_bookstore(running: &RunningDemo) -> anyhow::Result<String> {
     let printed = running.stderr()?;
@@ -180,7 +200,8 @@ fn install_certificate(running: &RunningDemo) -> anyhow::Result<KeyPair> {
     let chain = CertificateParams::new(vec![HOST.to_owned()])?.self_signed(&key)?.pem();
     let dir = running.dir.join("settings/tls/books/shop");
     fs::create_dir_all(&dir)?;
-    fs::write(dir.join("tls.crt"), &chain)?;
+    // As Notepad saves it.
+    fs::write(dir.join("tls.crt"), format!("\u{feff}{}", chain.replace('\n', "\r\n")))?;
     fs::write(dir.join("tls.key"), key.serialize_pem())?;
     fs::write(path(running, "trusted.crt"), chain)?;
     Ok(key)

@@ -86,6 +86,7 @@ impl East {
             findings: FindingSources {
                 registry: constant(),
                 cluster: constant(),
+                edges: constant(),
                 components: constant(),
             },
             statements: stated,

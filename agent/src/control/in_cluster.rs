@@ -177,7 +177,7 @@ impl InCluster {
         config: &Config,
         (cluster, identity): (&ClusterName, &Identity),
         report: watch::Receiver<Option<VersionedReport>>,
-        tables: watch::Sender<Option<EdgeTables>>,
+        (tables, findings): (watch::Sender<Option<EdgeTables>>, watch::Sender<Vec<Finding>>),
     ) {
         let Some(pods) = self.config.edge.clone() else { return };
         let controller = EdgeController {
@@ -190,6 +190,7 @@ impl InCluster {
             report,
             snapshot: self.snapshot.subscribe(),
             tables,
+            findings,
             route_statuses: self.gateway_route_statuses.clone(),
         };
         tasks.spawn(controller.run().map(|()| "the controller of edge gateways"));

@@ -10,15 +10,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rialto_core::edge::{self, EdgeCompilation, EdgeInputs};
-use rialto_types::edge::{Condition, ConditionKind};
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::report::ClusterReport;
 use tokio::sync::watch;
 
+use super::findings::{publish_findings, status_findings};
 use super::{EdgeTables, certificate_files, local_services, publish_tables};
 use crate::aggregate::VersionedReport;
 use crate::config::EdgeFilesConfig;
-use crate::events::send_if_changed;
 use crate::limits;
 use crate::provider::static_file::FileWatch;
 
@@ -65,15 +64,11 @@ impl EdgeFiles {
             findings.extend(duplicates.iter().map(file_finding));
             inputs.served_settings = super::served_settings(&self.tables);
             let compilation = edge::compile(&inputs);
-            findings.extend(status_findings(&inputs, &compilation));
+            findings.extend(status_findings(&compilation));
+            findings.extend(unattached_routes(&inputs, &compilation));
             publish_tables(&compilation, &self.tables);
         }
-        findings.truncate(limits::EDGE_FINDINGS_MAX);
-        let findings: Vec<Finding> = findings.into_iter().map(Finding::truncated).collect();
-        for finding in findings.iter().filter(|it| !self.findings.borrow().contains(it)) {
-            tracing::warn!(about = finding.about, problem = finding.text, "edge configuration");
-        }
-        send_if_changed(&self.findings, findings);
+        publish_findings(findings, &self.findings);
     }
 }
 
@@ -181,40 +176,15 @@ fn file_finding(error: impl Into<String>) -> Finding {
         .with_fix("correct the file; edges keep their last valid configuration until then")
 }
 
-/// What would be a failed condition in Kubernetes, and routes whose Gateway does not exist.
-fn status_findings(inputs: &EdgeInputs, compilation: &EdgeCompilation) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    let mut add = |about: String, conditions: &[Condition]| {
-        let failed = conditions.iter().find(|it| match it.kind {
-            ConditionKind::Accepted | ConditionKind::ResolvedRefs => !it.is_true,
-            ConditionKind::Conflicted => it.is_true,
-            ConditionKind::Programmed | ConditionKind::OverlappingTLSConfig => false,
-        });
-        findings.extend(failed.map(|Condition { reason, message, .. }| {
-            Finding::new(&about, FindingLevel::Warning, format!("{}: {message}", reason.as_str()))
-        }));
+/// In Kubernetes, such a route is another controller's.
+fn unattached_routes(inputs: &EdgeInputs, compilation: &EdgeCompilation) -> Vec<Finding> {
+    let finding = |key: String| {
+        Finding::new(&key, FindingLevel::Warning, "none of its parents is a Gateway here")
+            .with_fix("correct `spec.parentRefs`; a ServiceImport's route needs `rialto apply`")
     };
-    for (name, compiled) in &compilation.gateways {
-        add(format!("Gateway {name}"), &compiled.status.conditions);
-        for listener in &compiled.status.listeners {
-            add(format!("Gateway {name}, listener {}", listener.name), &listener.conditions);
-        }
-    }
-    for (key, parents) in &compilation.routes {
-        for parent in parents {
-            add(key.to_string(), &parent.conditions);
-        }
-    }
     let keys = inputs.routes.iter().map(|route| route.key());
-    findings.extend(keys.filter(|key| !compilation.routes.contains_key(key)).map(|key| {
-        Finding::new(
-            &key.to_string(),
-            FindingLevel::Warning,
-            "none of its parents is a Gateway here",
-        )
-        .with_fix("correct `spec.parentRefs`; a ServiceImport's route needs `rialto apply`")
-    }));
-    findings
+    let unattached = keys.filter(|key| !compilation.routes.contains_key(key));
+    unattached.map(|key| finding(key.to_string())).collect()
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use crate::edge::{EdgeTables, empty_table};
 
 pub(super) struct EdgeSubscription {
     /// `None` for a gateway or DNS proxy.
-    gateway: Option<GatewayName>,
+    pub(super) gateway: Option<GatewayName>,
     tables: watch::Receiver<Option<EdgeTables>>,
     sent: Option<Arc<EdgeTable>>,
 }

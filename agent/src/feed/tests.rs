@@ -25,6 +25,7 @@ fn feed() -> (Feed, mpsc::Receiver<FeedEvent>) {
         routing: watch::channel(BTreeMap::new()).1,
         table: watch::channel(None).1,
         edges: watch::channel(None).1,
+        connected_edges: watch::Sender::default(),
         events,
         findings: watch::Sender::default(),
         streams: TaskTracker::new(),

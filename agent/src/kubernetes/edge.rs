@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rialto_core::edge::{self, EdgeCompilation};
+use rialto_types::finding::Finding;
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::Snapshot;
@@ -25,6 +26,7 @@ use super::api::KubeClient;
 use super::reflector::{self, WatchUpdate};
 use super::statements::gateway_routes::{GatewayRouteStatus, GatewayRouteStatuses, GatewayRoutes};
 use crate::aggregate::VersionedReport;
+use crate::edge::findings::{publish_findings, status_findings};
 use crate::edge::{EdgeTables, local_services, publish_tables};
 use crate::events::{send_if_changed, services_changed};
 use crate::limits;
@@ -53,6 +55,7 @@ pub(crate) struct EdgeController {
     pub(crate) report: watch::Receiver<Option<VersionedReport>>,
     pub(crate) snapshot: watch::Receiver<Option<Arc<Snapshot>>>,
     pub(crate) tables: watch::Sender<Option<EdgeTables>>,
+    pub(crate) findings: watch::Sender<Vec<Finding>>,
     pub(crate) route_statuses: watch::Sender<Option<GatewayRouteStatuses>>,
 }
 
@@ -110,8 +113,12 @@ impl EdgeController {
         inputs.services = local_services(&report.report);
         inputs.imports = snapshot.as_deref().map(imported_ports);
         inputs.served_settings = crate::edge::served_settings(&self.tables);
+        inputs.admin_port = Some(self.config.admin_port());
         let compilation = edge::compile(&inputs);
         publish_tables(&compilation, &self.tables);
+        let mut findings = inputs::unusable_names(cache);
+        findings.extend(status_findings(&compilation));
+        publish_findings(findings, &self.findings);
         send_if_changed(&self.route_statuses, Some(route_statuses(&routes, &compilation)));
         let svid = self.identity.svid();
         let context = PodContext {

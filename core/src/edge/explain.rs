@@ -16,6 +16,14 @@ use super::view::is_drained;
 use crate::choose::{CallError, DecisionTrace, HttpRequest, Stage};
 use crate::explain::LocalView;
 
+/// What keeps a running edge from serving its table.
+#[derive(Debug, Default)]
+pub struct ListenerFaults {
+    pub unbound_ports: BTreeSet<(Transport, u16)>,
+    /// The names of the listeners whose certificate files cannot be loaded.
+    pub without_certificate: BTreeSet<String>,
+}
+
 /// How the edge stage ends.
 enum EdgeOutcome {
     Call(Box<ExplainRequest>),
@@ -25,14 +33,15 @@ enum EdgeOutcome {
 /// Explains a hypothetical request at an edge whose calls have the identity `caller`. `snapshot`
 /// and `view` are the edge's views, which have its local Services.
 pub fn explain(
-    router: &EdgeRouter,
+    (router, faults): (&EdgeRouter, &ListenerFaults),
     (snapshot, view): (&Snapshot, LocalView<'_>),
     caller: &SpiffeId,
     request: &EdgeExplainRequest,
     (now, time): (Instant, Timestamp),
     draw: u64,
 ) -> EdgeExplanation {
-    let mut explainer = Explainer { router, snapshot, view, caller, request, steps: Vec::new() };
+    let mut explainer =
+        Explainer { router, faults, snapshot, view, caller, request, steps: Vec::new() };
     let result = explainer.trace(draw);
     let mut steps: Vec<ExplainStep> = Vec::new();
     steps.step(Stage::Listener, format_args!("the caller is the edge gateway `{caller}`"));
@@ -62,6 +71,7 @@ fn route_namespaces(table: &EdgeTable) -> BTreeSet<Namespace> {
 
 struct Explainer<'a> {
     router: &'a EdgeRouter,
+    faults: &'a ListenerFaults,
     snapshot: &'a Snapshot,
     view: LocalView<'a>,
     caller: &'a SpiffeId,
@@ -81,6 +91,10 @@ impl Explainer<'_> {
             );
             return Err(CallError::new(Code::RouteUnmatched, text));
         };
+        if self.faults.unbound_ports.contains(&(transport, port)) {
+            let text = format!("the edge cannot listen on port {port}; `rialto check` says why");
+            return Err(CallError::new(Code::RouteUnmatched, text));
+        }
         let name = request.server_name.as_deref().or(request.host.as_deref());
         let server_name = name.filter(|_| protocol.is_tls());
         let connection = EdgeConnection { transport, port, server_name };
@@ -99,6 +113,11 @@ impl Explainer<'_> {
             None => "the TLS handshake fails: no listener serves this server name".to_owned(),
             Some(it) if it.protocol.terminates_tls() && it.certificates.is_empty() => format!(
                 "the TLS handshake fails: listener {} has no certificate; see the Gateway's status",
+                it.name
+            ),
+            Some(it) if self.faults.without_certificate.contains(&it.name) => format!(
+                "the TLS handshake fails: the edge cannot load the certificate of listener {}; \
+                 `rialto check` says why",
                 it.name
             ),
             Some(listener) => return Ok(listener.protocol),

@@ -28,6 +28,8 @@ pub struct EdgeInputs {
     pub secrets: BTreeMap<ObjectName, Result<CertificateFiles, String>>,
     /// The data of the ConfigMaps that Gateways name in `infrastructure.parametersRef`.
     pub config_maps: BTreeMap<ObjectName, BTreeMap<String, String>>,
+    /// The TCP port of the edges' health endpoints and metrics, where the agent knows it.
+    pub admin_port: Option<u16>,
     /// The settings of the tables in use. They stand in for settings that have become invalid.
     pub served_settings: BTreeMap<ObjectName, EdgeSettings>,
 }

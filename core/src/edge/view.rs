@@ -3,10 +3,10 @@
 //! A local Service appears under [`ServiceName::to_local`] as a service that only this cluster
 //! exports, so the outbound path serves it without knowing the difference.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rialto_types::edge::EdgeTable;
+use rialto_types::edge::{BackendTarget, EdgeTable};
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local::LocalTable;
 use rialto_types::service::{AppProtocol, ServicePort};
@@ -45,6 +45,25 @@ pub fn local_view(table: &LocalTable, edge: &EdgeTable) -> LocalTable {
         }
     }
     view
+}
+
+/// The ServiceImports and ports that routes lead to, and that no cluster exports.
+pub fn missing_imports<'a>(
+    snapshot: &Snapshot,
+    edge: &'a EdgeTable,
+) -> BTreeSet<(&'a ServiceName, u16)> {
+    let has_port = |entry: &ServiceEntry, port: u16| {
+        let tcp = entry.ports.iter().map(|it| it.port);
+        tcp.chain(entry.udp_ports.iter().map(|it| it.port)).any(|it| it.get() == port)
+    };
+    let backends = edge.rules.iter().flat_map(|it| &it.backends).filter(|it| it.weight > 0);
+    let imports = backends.filter_map(|backend| match &backend.target {
+        BackendTarget::Import { service, port } => Some((service, *port)),
+        BackendTarget::Local { .. } | BackendTarget::Invalid { .. } => None,
+    });
+    imports
+        .filter(|(name, port)| !snapshot.services.get(*name).is_some_and(|it| has_port(it, *port)))
+        .collect()
 }
 
 /// Whether `rialto drain` has drained the cluster, which fails the health path.

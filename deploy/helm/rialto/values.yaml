@@ -127,7 +127,7 @@ edge:
   enabled: false
   # The GatewayClass to create; empty for none.
   className: rialto
-  # Pods of each Gateway; null leaves the number to an autoscaler.
+  # Pods of each Gateway; null in a values file leaves the number to an autoscaler.
   replicas: 2
   # Fields of each Gateway's Service spec.
   service:

@@ -21,6 +21,7 @@ use rialto_types::edge::{CertificateFiles, EdgeListener, EdgeTable};
 use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::Timestamp;
+use rialto_types::text::plain_pem;
 use rialto_wire::identity::{crypto, host_cert};
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject as _;
@@ -161,7 +162,7 @@ impl CertificateStore {
             Some(Finding::new("certificates", level, format!("{effect}: {problem}")).with_fix(fix))
         };
         let entries = self.entries.read();
-        entries.values().filter_map(finding).take(limits::EDGE_CERTIFICATE_FINDINGS_MAX).collect()
+        entries.values().filter_map(finding).take(limits::EDGE_FINDINGS_MAX).collect()
     }
 
     fn certificates_of(&self, listener: &EdgeListener) -> Vec<Arc<CertifiedKey>> {
@@ -270,10 +271,10 @@ fn parse(
 ) -> Result<(CertifiedKey, Timestamp), CertificateError> {
     let bad_chain = || CertificateError::Chain(files.chain.clone());
     let bad_key = || CertificateError::Key(files.key.clone());
-    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(chain).collect();
+    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&plain_pem(chain)).collect();
     let chain = chain.map_err(|_| bad_chain())?;
     let expires = chain.first().and_then(host_cert::expiry).ok_or_else(bad_chain)?;
-    let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| bad_key())?;
+    let key = PrivateKeyDer::from_pem_slice(&plain_pem(key)).map_err(|_| bad_key())?;
     match CertifiedKey::from_der(chain, key, crypto::provider()) {
         Ok(certificate) => Ok((certificate, expires)),
         Err(rustls::Error::InconsistentKeys(_)) => {

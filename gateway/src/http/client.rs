@@ -163,7 +163,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
             }
         };
         if let (Some(edge), Err(abort)) = (edge, &mut result) {
-            edge.add_response_headers(abort);
+            edge.adapt_response(abort);
         }
         let (close, status) =
             self.finish_request(result, head, (keep_alive, is_consumed), &mut flow).await;

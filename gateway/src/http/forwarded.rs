@@ -37,7 +37,8 @@ impl<'a> ForwardedHeaders<'a> {
 /// `_` counts as `-`, because CGI and WSGI servers cannot tell them apart.
 pub(super) fn is_reserved(name: &[u8]) -> bool {
     const PREFIXES: [&str; 3] = ["x-forwarded-", "rialto-", "x-rialto-"];
-    const NAMES: [&str; 3] = ["forwarded", "x-forwarded", "x-real-ip"];
+    // CGI servers turn `Proxy` into the variable HTTP_PROXY.
+    const NAMES: [&str; 4] = ["forwarded", "x-forwarded", "x-real-ip", "proxy"];
     // The default header of session persistence. Its token is sealed, and clients return it.
     const SESSION: &[u8] = b"rialto-session";
     let starts_with = |known: &str| {

@@ -127,9 +127,9 @@ impl Worker {
     fn reconcile_listeners(&self) {
         self.listeners.borrow_mut().reconcile(&self.shared, self.group.index);
         if self.is_first() {
-            let mut findings = self.listeners.borrow().findings();
             let Tables { snapshot, local, edge, .. } = self.shared.tables.with(Tables::clone);
-            findings.extend(edge.iter().flat_map(|edge| edge.state.certificates.findings()));
+            let mut findings = self.listeners.borrow().findings(edge.as_deref());
+            findings.extend(edge.iter().flat_map(|edge| edge.findings(&snapshot)));
             findings.extend(missing_load_finding(rate::services_without_usage(&snapshot, &local)));
             findings.extend(self.shared.tokens.keys.findings());
             self.shared.metrics.set_findings(findings);
@@ -236,7 +236,8 @@ impl Worker {
         let health = self.shared.health.state.borrow();
         let views = (&*snapshot, explain::LocalView { table: &local, health: &health });
         let now = (std::time::Instant::now(), identity::now());
-        let (router, caller) = (&edge.router, &edge.state.caller);
+        let faults = edge.faults(self.listeners.borrow().failed_ports());
+        let (router, caller) = ((&edge.router, &faults), &edge.state.caller);
         let mut explained =
             rialto_core::edge::explain(router, views, caller, request, now, rand::random());
         self.shared.pool.explain_transports(&mut explained.explanation.steps);

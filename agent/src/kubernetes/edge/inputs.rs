@@ -7,6 +7,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rialto_core::edge::{self, EdgeInputs};
 use rialto_types::edge::{CertificateFiles, Gateway, ObjectMeta, ObjectName, ReferenceGrant};
+use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::text::plain_pem;
 use rialto_wire::identity::crypto;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -14,7 +16,7 @@ use rustls::sign::CertifiedKey;
 
 use super::cache::{EdgeCache, EdgeKind, EdgeObject};
 use super::manifest::CERTIFICATES_PATH;
-use crate::edge::{certificate_files, gateway_name};
+use crate::edge::{UNUSABLE_NAME, certificate_files, gateway_name};
 use crate::kubernetes::statements::CONTROLLER;
 
 pub(super) fn is_own_class(class: &EdgeObject) -> bool {
@@ -66,6 +68,15 @@ pub(super) fn collect(cache: &EdgeCache) -> EdgeInputs {
     }
 }
 
+/// The Gateways that are not compiled because of their names.
+pub(super) fn unusable_names(cache: &EdgeCache) -> Vec<Finding> {
+    let names = own_gateways(cache).filter_map(EdgeObject::name);
+    let finding = |name: ObjectName| {
+        Finding::new(&format!("Gateway {name}"), FindingLevel::Warning, UNUSABLE_NAME)
+    };
+    names.filter(|name| gateway_name(name).is_none()).map(finding).collect()
+}
+
 fn parse_gateway(object: &EdgeObject) -> Option<Gateway> {
     let name = object.name().filter(|name| gateway_name(name).is_some())?;
     let created_at = object.metadata.creation_timestamp.as_deref().and_then(|it| it.parse().ok());
@@ -102,7 +113,8 @@ pub(super) fn copy_hint(secret: &ObjectName, gateway: &ObjectName) -> String {
 /// The error quotes nothing of the Secret, because it ends up in a status.
 fn check_certificate(secret: &EdgeObject) -> Result<(), String> {
     let field = |name: &str| {
-        secret.data.get(name).and_then(|text| STANDARD.decode(text).ok()).unwrap_or_default()
+        let bytes = secret.data.get(name).and_then(|text| STANDARD.decode(text).ok());
+        plain_pem(&bytes.unwrap_or_default())
     };
     let chain = field("tls.crt");
     let chain = CertificateDer::pem_slice_iter(&chain).collect::<Result<Vec<_>, _>>().ok();

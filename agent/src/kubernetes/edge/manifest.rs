@@ -44,6 +44,13 @@ pub struct EdgePodsConfig {
     pub secret_namespaces: Vec<Namespace>,
 }
 
+impl EdgePodsConfig {
+    pub(super) fn admin_port(&self) -> u16 {
+        let admin = self.config.get("admin").and_then(Value::as_str);
+        admin.and_then(|it| it.parse::<SocketAddr>().ok()).map_or(ADMIN_PORT, |it| it.port())
+    }
+}
+
 /// What the pods of all Gateways have in common.
 pub(super) struct PodContext<'a> {
     pub(super) config: &'a EdgePodsConfig,
@@ -237,7 +244,6 @@ impl Manifests<'_> {
 
 /// It lists no port of a listener, so that a new listener does not replace the pods.
 fn container(edge_config: &Value, config: &EdgePodsConfig) -> Value {
-    let admin = edge_config["admin"].as_str().and_then(|it| it.parse::<SocketAddr>().ok());
     let log = config.log.as_deref().unwrap_or("info");
     let live = json!({"path": "/livez", "port": "admin"});
     let ready = json!({"path": "/readyz?peers=optional", "port": "admin"});
@@ -245,7 +251,7 @@ fn container(edge_config: &Value, config: &EdgePodsConfig) -> Value {
         "name": "edge",
         "args": ["edge", "--config", "/etc/rialto/edge.yaml", "--log", log],
         "env": [{"name": "RIALTO_ID", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
-        "ports": [{"name": "admin", "containerPort": admin.map_or(ADMIN_PORT, |it| it.port())}],
+        "ports": [{"name": "admin", "containerPort": config.admin_port()}],
         "securityContext": {
             "allowPrivilegeEscalation": false,
             "readOnlyRootFilesystem": true,

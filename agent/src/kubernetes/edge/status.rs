@@ -107,11 +107,17 @@ pub(super) fn gateway_status(
 /// Why a Gateway with a table does not serve it. The message has no count, which would change the
 /// status whenever a pod restarts.
 fn obstacle(workload: &Workload<'_>, addresses: &[Value]) -> Option<(Reason, String)> {
-    let ready = workload.deployment.and_then(|it| it.status["readyReplicas"].as_u64());
+    let count = |field: &str| workload.deployment.and_then(|it| it.status[field].as_u64());
+    let [ready, all, updated] =
+        ["readyReplicas", "replicas", "updatedReplicas"].map(|it| count(it).unwrap_or(0));
     if let Some(failure) = &workload.failure {
         Some((Reason::Invalid, failure.clone()))
-    } else if ready.unwrap_or(0) == 0 {
+    } else if ready == 0 {
         Some((Reason::Pending, "no pod of the Gateway's Deployment is ready yet".into()))
+    } else if ready <= all.saturating_sub(updated) {
+        let message = "the earlier pods serve, without certificates that were added since; no new \
+                       pod is ready yet, and it needs the control plane to start";
+        Some((Reason::Pending, message.into()))
     } else if addresses.is_empty() {
         let message = "the Gateway's Service has no address yet; in a cluster without load \
                        balancers, set the chart's `edge.service.type` to NodePort";

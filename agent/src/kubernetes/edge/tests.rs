@@ -57,13 +57,19 @@ fn a_status_is_written_on_transitions_only_and_keeps_other_conditions() {
 
     let [_, mut service, mut deployment]: [Value; 3] = objects(&plan).try_into().expect("three");
     deployment["status"] = json!({"readyReplicas": 1});
-    put(&mut cache, EdgeKind::Deployment, deployment);
+    put(&mut cache, EdgeKind::Deployment, deployment.clone());
     let status = |cache: &EdgeCache| planned(cache, 0).statuses[GATEWAY]["status"].clone();
     assert_eq!(reason(&status(&cache), "Programmed"), "AddressNotAssigned");
     service["status"] = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}});
     put(&mut cache, EdgeKind::Service, service);
     assert_eq!(reason(&status(&cache), "Programmed"), "Programmed");
     assert_eq!(status(&cache)["addresses"], json!([{"type": "IPAddress", "value": "192.0.2.1"}]));
+
+    for (ready, expected) in [(2, "Pending"), (3, "Programmed")] {
+        deployment["status"] = json!({"replicas": 3, "updatedReplicas": 1, "readyReplicas": ready});
+        put(&mut cache, EdgeKind::Deployment, deployment.clone());
+        assert_eq!(reason(&status(&cache), "Programmed"), expected);
+    }
 }
 
 #[test]

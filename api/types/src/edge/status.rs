@@ -66,6 +66,7 @@ spelled!(
         ListenersNotValid,
         UnsupportedAddress,
         AddressNotAssigned,
+        PortUnavailable,
         UnsupportedProtocol,
         UnsupportedValue,
         HostnameConflict,

@@ -129,7 +129,8 @@ impl Resolver<'_> {
             if let Some(imports) = &inputs.imports
                 && let Err(what) = find_port(imports.get(&service), route.kind, port)
             {
-                self.report(Reason::BackendNotFound, field, &not_found(&what).1);
+                let what = if what == MISSING { NOT_EXPORTED } else { &what };
+                self.report(Reason::BackendNotFound, field, &not_found(what).1);
             }
             return Ok(BackendTarget::Import { service, port });
         }
@@ -147,6 +148,7 @@ impl Resolver<'_> {
     }
 }
 
+const NOT_EXPORTED: &str = "does not exist; export the service, or correct the name";
 const MISSING: &str = "does not exist; create it, or correct the name";
 
 fn with_targets(

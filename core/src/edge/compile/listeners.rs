@@ -41,6 +41,7 @@ pub(super) fn check<'a>(
     let mut listeners = Vec::new();
     for listener in &spec.listeners {
         let mut checked = CheckedListener::new(listener, namespace, spec);
+        checked.check_port(inputs.admin_port);
         checked.resolve_certificates(inputs, grants);
         checked.resolve_kinds();
         listeners.push(checked);
@@ -81,6 +82,15 @@ impl<'a> CheckedListener<'a> {
     pub(super) fn is_programmed(&self) -> bool {
         let needs_certificate = self.protocol.is_some_and(ListenerProtocol::terminates_tls);
         self.is_accepted() && (!needs_certificate || !self.certificates.is_empty())
+    }
+
+    /// The Service would otherwise publish the edge's metrics.
+    fn check_port(&mut self, admin_port: Option<u16>) {
+        let port = self.spec.port.get();
+        if admin_port == Some(port) && self.protocol != Some(ListenerProtocol::Udp) {
+            let message = format!("`port`: the edge serves its metrics on {port}; use another");
+            self.unsupported.get_or_insert((Reason::PortUnavailable, message));
+        }
     }
 
     fn resolve_certificates(&mut self, inputs: &EdgeInputs, grants: &Grants<'_>) {

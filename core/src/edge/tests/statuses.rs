@@ -331,3 +331,15 @@ fn the_order_of_the_inputs_does_not_matter() {
     cluster.inputs.routes.reverse();
     assert_eq!(compile(&cluster.inputs), before);
 }
+
+#[test]
+fn the_admin_port_is_unavailable_for_tcp() {
+    let mut cluster = Cluster::new(json!([
+        { "name": "http", "port": 9906, "protocol": "HTTP" },
+        { "name": "udp", "port": 9906, "protocol": "UDP" },
+    ]));
+    cluster.inputs.admin_port = Some(9906);
+    let status = summary(&cluster.compiled().status.listeners[0].conditions);
+    assert!(status.starts_with("!Accepted:PortUnavailable"), "{status}");
+    assert!(cluster.table().listeners.iter().map(|it| it.name.as_str()).eq(["udp"]));
+}

@@ -6,14 +6,17 @@ use rialto_types::cluster::trust_domain;
 use rialto_types::edge::{EdgeExplainRequest, RouteKind};
 use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
-use rialto_types::service::AppProtocol;
+use rialto_types::service::{AppProtocol, Transport};
 use rialto_types::snapshot::{AccessEntry, ClusterEntry, Snapshot, SnapshotEntry};
 use serde_json::json;
 
 use super::{Cluster, port, prefix, service, some_time};
-use crate::edge::{explain, local_view, snapshot_view};
+use crate::edge::{ListenerFaults, explain, local_view, snapshot_view};
 use crate::explain::LocalView;
 use crate::health::Health;
+
+/// A listener's port that the edge cannot bind.
+const TAKEN: u16 = 8000;
 
 fn east() -> ClusterName {
     "east".parse().expect("a cluster name")
@@ -33,7 +36,10 @@ fn snapshot(drained: bool) -> Snapshot {
 
 /// Explains a request at an edge that sends `/v1` to the Service `v1`, which has one endpoint.
 fn explain_path(snapshot: &Snapshot, port: u16, path: &str) -> Explanation {
-    let mut cluster = Cluster::http();
+    let mut cluster = Cluster::new(json!([
+        { "name": "http", "port": 80, "protocol": "HTTP" },
+        { "name": "taken", "port": TAKEN, "protocol": "HTTP" },
+    ]));
     cluster.annotate("health-path", "/healthz");
     let rules = json!([prefix("/v1", "v1"), prefix("/broken", "missing")]);
     cluster.route(RouteKind::Http, "infra/route", json!({ "rules": rules }));
@@ -62,7 +68,9 @@ fn explain_path(snapshot: &Snapshot, port: u16, path: &str) -> Explanation {
         json!({ "gateway": "infra/edge", "port": port, "host": "shop.example.com", "path": path });
     let request: EdgeExplainRequest = serde_json::from_value(request).expect("a request");
     let now = (some_time(), Timestamp::default());
-    let explained = explain(&router, (&snapshot, view), &caller, &request, now, 0);
+    let faults =
+        ListenerFaults { unbound_ports: [(Transport::Tcp, TAKEN)].into(), ..Default::default() };
+    let explained = explain((&router, &faults), (&snapshot, view), &caller, &request, now, 0);
     assert_eq!(json!(explained.namespaces), json!(["infra"]));
     explained.explanation
 }
@@ -124,4 +132,10 @@ fn the_table_has_the_ports_that_attached_routes_use() {
         (service("infra/v2"), vec![port(8080, AppProtocol::Http2)]),
     ]);
     assert_eq!(cluster.table().services, expected);
+}
+
+#[test]
+fn a_request_to_a_port_that_is_not_bound_fails() {
+    let explanation = explain_path(&snapshot(false), TAKEN, "/v1");
+    assert!(!explanation.allowed && explanation.outcome.contains("cannot listen on port 8000"));
 }

@@ -8,6 +8,7 @@ fn every_spelling_of_a_proxy_header_is_reserved() {
         "X-Forwarded-Client-Cert",
         "Forwarded",
         "X-Real-IP",
+        "Proxy",
         "rialto-endpoint",
         "X-Rialto-CSRF",
     ] {
