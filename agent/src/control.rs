@@ -214,7 +214,6 @@ impl RunningAgent {
     }
 }
 
-/// Starts the control plane session, rejoining and certificate renewal.
 struct EdgeChannels {
     tables: watch::Receiver<Option<EdgeTables>>,
     connected: watch::Sender<ConnectedEdges>,
@@ -245,6 +244,7 @@ fn start_edges(
     EdgeChannels { tables, connected, findings }
 }
 
+/// Starts the control plane session, rejoining and certificate renewal.
 fn start_link(
     tasks: &mut JoinSet<&'static str>,
     config: &Config,

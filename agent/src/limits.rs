@@ -58,7 +58,7 @@ pub(crate) const CHECK_HEADER_BYTES_MAX: usize = 16 * 1024;
 pub(crate) const EDGE_FILES_MAX: usize = 4_096;
 /// The nesting of such a file. A backend's header filter is at depth 12.
 pub(crate) const EDGE_FILE_DEPTH_MAX: usize = 32;
-/// Findings about Gateways and their routes, so that one wrong Gateway does not list all its routes.
+/// Findings about Gateways and routes, so that one wrong Gateway does not list all its routes.
 pub(crate) const EDGE_FINDINGS_MAX: usize = 16;
 /// How long an edge's stopping pod keeps listening by default. A cloud load balancer stops using a
 /// node after two or three failed checks, which are 5 to 10 s apart.
@@ -145,8 +145,8 @@ pub(crate) const KUBERNETES_UPDATES_MAX: usize = 1_024;
 /// The Lease duration (client-go's default) and its renewal interval.
 pub(crate) const KUBERNETES_LEASE: Duration = Duration::from_secs(15);
 pub(crate) const KUBERNETES_LEASE_RENEW: Duration = Duration::from_secs(4);
-/// Findings per gateway or DNS proxy. Each runs two checks, so this leaves headroom.
-pub(crate) const COMPONENT_FINDINGS_MAX: usize = 8;
+/// Findings per component. An edge has up to four each about ports, certificates and routes.
+pub(crate) const COMPONENT_FINDINGS_MAX: usize = 20;
 /// The poll interval of pod metrics; kubelets measure every 15 s.
 pub(crate) const USAGE_POLL: Duration = Duration::from_secs(10);
 /// Services whose pod metrics are polled, at three requests each.

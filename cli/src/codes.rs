@@ -27,7 +27,7 @@ pub(crate) fn hint_for(code: Code) -> &'static str {
         Code::UpstreamTimeout => "check the service; raise the route's `timeouts` if it is slow",
         Code::UpstreamFailed => "look at the log of the endpoint that the access log names",
         Code::CallerForged => "a gateway may only assert callers of its own trust domain; check it",
-        Code::RouteWithoutBackend => "give a backend of the rule a weight above 0",
+        Code::RouteWithoutBackend => "give the rule an existing backend with a weight above 0",
         Code::PolicyUnreadable => "upgrade the gateway to the control plane's version",
         Code::RequestMalformed => "correct the client: the detail says what is ambiguous",
         Code::RequestTooLarge => "send fewer or shorter headers",

@@ -160,7 +160,7 @@ impl EdgeView {
         &self.router.table().settings
     }
 
-    /// Unusable certificates and missing ServiceImports. Outside Kubernetes, the agent knows neither.
+    /// Unusable certificates and missing ServiceImports. An agent on a machine knows neither.
     pub(crate) fn findings(&self, snapshot: &Snapshot) -> Vec<Finding> {
         let table = self.router.table();
         let finding = |(service, port): (&ServiceName, u16)| {

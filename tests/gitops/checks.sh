@@ -177,7 +177,7 @@ check_outside() {
 
   in_5_s "a route to a missing port says so" storefront_says 9 "Accepted !ResolvedRefs"
   expect Degraded argo_health httproute/storefront
-  expect 500 from_outside "$east" /about --output /dev/null --write-out '%{http_code}'
+  expect "status 500" from_outside "$east" /about --output /dev/null --write-out 'status %{http_code}'
   in_5_s "the corrected route says so" storefront_says 9080 "Accepted ResolvedRefs"
   expect "productpage:v1@east" page "$east"
   for object in httproute/storefront httproute/reviews accesspolicy/backends; do
@@ -255,30 +255,54 @@ Y
   step "they route one gRPC method and all connections across clusters, until they are deleted"
 }
 
-# Begins an apply every second, or as soon as the last one has ended. Logs a line for each.
+# Applies every object of the directory each second, on the server side as Flux does, and logs a
+# line for each round. kubectl itself takes longer than that to start on a small machine.
 keep_applying() {
-  while [ -e "$work/applying" ]; do
-    sleep 1 &
-    k "$1" apply -k "$work/plain" >/dev/null
-    name_of "$1" >>"$work/applies"
-    wait "$!"
-  done
+  local socket proxy
+  socket=$work/$(name_of "$1").sock
+  in_store "$1" apply -k "$work/plain" -o json >"$socket.json"
+  kubectl --kubeconfig "$1" proxy --unix-socket "$socket" >"$socket.log" &
+  proxy=$!
+  until_has serve cat "$socket.log"
+  python3 -c '
+import http.client, json, os, socket, sys, time
+path, flag = sys.argv[1:]
+api = http.client.HTTPConnection("localhost")
+api.sock = socket.socket(socket.AF_UNIX)
+api.sock.connect(path)
+objects = [json.loads(it["metadata"]["annotations"]["kubectl.kubernetes.io/last-applied-configuration"])
+           for it in json.load(open(path + ".json"))["items"] if it["kind"] != "Namespace"]
+while os.path.exists(flag):
+    began = time.monotonic()
+    for it in objects:
+        version, plural = it["apiVersion"], it["kind"].lower().replace("policy", "policie") + "s"
+        url = "/%s/%s/namespaces/bookstore/%s/%s?fieldManager=sync&force=true" % (
+            "api" if version == "v1" else "apis", version, plural, it["metadata"]["name"])
+        api.request("PATCH", url, json.dumps(it), {"Content-Type": "application/apply-patch+yaml"})
+        response = api.getresponse()
+        body = response.read()
+        assert response.status == 200, body
+    print(path, flush=True)
+    time.sleep(max(0, began + 1 - time.monotonic()))' "$socket" "$work/applying" >>"$work/applies" ||
+    { kill "$proxy"; return 1; }
+  kill "$proxy"
 }
 
 check_rollout() {
-  local appliers=() applier since
+  local appliers=() applier name since
   open_store plain
   caller "$EAST" shopper productpage reviews
   touch "$work/applying"
-  since=$SECONDS
   for config in "$EAST" "$WEST"; do keep_applying "$config" & appliers+=($!); done
   started+=("${appliers[@]}")
+  for name in east west; do until_has "$name.sock" cat "$work/applies"; done
+  since=$SECONDS
   r shift bookstore/reviews reviews-v2 --steps 20,50,100 --every 10s --requests 20 --guard 'errors<5%' >/dev/null
   until_has "Overridden" conditions "$WEST" httproute/reviews
   until_has " Done " r rollout
   rm "$work/applying"
   for applier in "${appliers[@]}"; do wait "$applier"; done
-  step "a rollout finished in $((SECONDS - since)) s, under $(wc -l <"$work/applies") applies"
+  step "a rollout finished in $((SECONDS - since)) s, under $(wc -l <"$work/applies") applies to the two clusters"
   stop_caller "$EAST" shopper
   counted shopper 'versions["v1"] > 0 and versions["v2"] > 0 and lost < good / 20'
   for config in "$EAST" "$WEST"; do apply "$config" plain; done
@@ -289,9 +313,14 @@ check_rollout() {
   step "its weights outlast a further apply, until \`rialto unshift\`"
 }
 
-is_as_before() { state "$1" | diff "$(state_file "$1")" - | cut -c -300 && echo "as before"; }
+# kube-proxy empties the chain of a deleted Service at once, and removes it much later.
+is_as_before() {
+  state "$1" | grep -vE 'kube-proxy . chain (service|endpoint|external)-[^ ]+ .$' |
+    diff "$(state_file "$1")" - | cut -c -300 && echo "as before"
+}
 left_in_federation() {
   local kind
+  r status >/dev/null || return
   { for kind in services serviceexports httproutes accesspolicies failoverpolicies trafficpolicies; do
       r get "$kind" --namespace bookstore --output name 2>/dev/null
     done

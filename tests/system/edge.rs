@@ -50,6 +50,10 @@ fn edges_serve_https_through_changes_and_outages() -> anyhow::Result<()> {
     require_token(&running)?;
     drain(&running)?;
     ensure_key_stays_local(&running, &key)?;
+    // The gateway that the edges have called does not take them for gateways of their clusters.
+    let log = fs::read_to_string(running.dir.join("logs/vms.gateway-1.log"))?;
+    let peers: Vec<&str> = log.lines().filter(|it| it.contains("peer gateway is up")).collect();
+    ensure!(!peers.is_empty() && peers.iter().all(|it| it.contains("gateway-")), "{peers:?}");
     running.run(&["kill", "west.edge"])?;
     until_check_says(&running, "no edge of Gateway books/public is connected")?;
     running.run(&["start", "west.edge"])?;

@@ -141,7 +141,9 @@ impl Worker {
         self.shared.flows.reap_tasks();
         self.shared.health.handle_tick(now);
         let connections = self.shared.pool.connections();
-        for report in connections.iter().filter(|report| report.idle_time < limits::WORKER_TICK) {
+        // An edge says nothing about the health of its cluster.
+        let to_gateways = connections.iter().filter(|report| report.peer.edge.is_none());
+        for report in to_gateways.filter(|report| report.idle_time < limits::WORKER_TICK) {
             let path = super::path_stats(&report.stats);
             let peer = super::peer_ref(&report.peer);
             self.shared.health.observe(HealthEvent::PeerSeen { peer, path });

@@ -15,6 +15,7 @@ use serde_json::{Map, Value, json};
 use super::cache::EdgeObject;
 use crate::kubernetes::mcs::MANAGER;
 use crate::kubernetes::review::{AUDIENCE, edge_object_name};
+use crate::kubernetes::statements::items;
 use crate::limits;
 
 /// Where an edge's pod has its listeners' Secrets.
@@ -240,6 +241,14 @@ impl Manifests<'_> {
             ("gateway.networking.k8s.io/gateway-name", self.name.name.as_str()),
         ])
     }
+}
+
+/// The names of the Secrets that a Deployment's spec mounts as certificates.
+pub(super) fn mounted_secrets(spec: &Value) -> Vec<&Value> {
+    let volumes = items(&spec["template"]["spec"]["volumes"]).iter();
+    let certificates = volumes.filter(|it| it["name"] == "certificates");
+    let sources = certificates.flat_map(|it| items(&it["projected"]["sources"]));
+    sources.map(|it| &it["secret"]["name"]).collect()
 }
 
 /// It lists no port of a listener, so that a new listener does not replace the pods.

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::cache::{EdgeCache, EdgeKind, EdgeObject};
 use super::inputs::{copy_hint, is_own_class, own_gateways};
-use super::manifest::{Manifests, PodContext};
+use super::manifest::{Manifests, PodContext, mounted_secrets};
 use super::status::{Workload, class_status, gateway_status};
 use crate::edge::{UNUSABLE_NAME, gateway_name};
 
@@ -69,7 +69,12 @@ pub(super) fn build(
         }
         let deployment = cache.owned(EdgeKind::Deployment, &name);
         let service = cache.owned(EdgeKind::Service, &name);
-        let workload = Workload { deployment, service, failure };
+        let planned = plan.objects.get(&name).and_then(|objects| objects.last());
+        let is_outdated = deployment.zip(planned).is_some_and(|(actual, (_, planned))| {
+            actual.status["observedGeneration"].as_i64().unwrap_or(0) < actual.metadata.generation
+                || mounted_secrets(&actual.spec) != mounted_secrets(&planned["spec"])
+        });
+        let workload = Workload { deployment, service, is_outdated, failure };
         let status = gateway_status(object, &compiled.status, &workload, now);
         plan.add_status(EdgeKind::Gateway, object, status);
     }

@@ -57,6 +57,8 @@ const FEATURES: &[&str] = &[
 pub(super) struct Workload<'a> {
     pub(super) deployment: Option<&'a EdgeObject>,
     pub(super) service: Option<&'a EdgeObject>,
+    /// Whether the Deployment, or its status, is from before the latest change of certificates.
+    pub(super) is_outdated: bool,
     /// Why one of its objects cannot be written.
     pub(super) failure: Option<String>,
 }
@@ -114,7 +116,7 @@ fn obstacle(workload: &Workload<'_>, addresses: &[Value]) -> Option<(Reason, Str
         Some((Reason::Invalid, failure.clone()))
     } else if ready == 0 {
         Some((Reason::Pending, "no pod of the Gateway's Deployment is ready yet".into()))
-    } else if ready <= all.saturating_sub(updated) {
+    } else if workload.is_outdated || ready <= all.saturating_sub(updated) {
         let message = "the earlier pods serve, without certificates that were added since; no new \
                        pod is ready yet, and it needs the control plane to start";
         Some((Reason::Pending, message.into()))

@@ -70,6 +70,8 @@ fn a_status_is_written_on_transitions_only_and_keeps_other_conditions() {
         put(&mut cache, EdgeKind::Deployment, deployment.clone());
         assert_eq!(reason(&status(&cache), "Programmed"), expected);
     }
+    put(&mut cache, EdgeKind::Gateway, gateway(json!({"name": "not-yet-mounted"})));
+    assert_eq!(reason(&status(&cache), "Programmed"), "Pending");
 }
 
 #[test]

@@ -118,7 +118,7 @@ impl LiveObject {
 
 impl LiveMetadata {
     /// A client-side `kubectl apply` drops null fields, which turns an AccessPolicy's `from:` with
-    /// nothing below it into "any caller". Its annotation still has them, so that they are rejected.
+    /// nothing below it into "any caller". Its annotation keeps them for validation.
     fn spec_as_written(&self, kind: Kind, mut spec: Value) -> Value {
         let text = &self.annotations.last_applied;
         if kind != Kind::AccessPolicy || !text.contains("null") {
