@@ -315,7 +315,7 @@ check_rollout() {
 
 # kube-proxy empties the chain of a deleted Service at once, and removes it much later.
 is_as_before() {
-  state "$1" | grep -vE 'kube-proxy . chain (service|endpoint|external)-[^ ]+ .$' |
+  state "$1" | grep -vE 'kube-proxy . chain (service|endpoint|external|local)-[^ ]+ .$' |
     diff "$(state_file "$1")" - | cut -c -300 && echo "as before"
 }
 left_in_federation() {
@@ -388,6 +388,7 @@ check_change() {
   expect allowed may_call old
   expect 403 from_outside "$east" /health --output /dev/null --write-out '%{http_code}'
   step "west is unreachable, and holds back no change"
+  r drain west >/dev/null
   r delete cluster west --wait >/dev/null
   apply "$EAST" v2
   until_has settled settled "$EAST"
