@@ -41,6 +41,7 @@ pub(super) const GRPC: &[&str] = &[
 
 /// Files that read or write YAML, the user-facing format.
 pub(super) const YAML: &[&str] = &[
+    "agent/src/edge/files/document",
     "agent/src/provider/static_file",
     "agent/src/config",
     "api/wire/src/diff",
