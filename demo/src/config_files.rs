@@ -24,13 +24,13 @@ pub(crate) struct DemoFiles {
     pub(crate) collector: Option<String>,
     /// The Prometheus that control plane nodes query for history.
     pub(crate) prometheus: Option<SocketAddr>,
-    /// Whether agents serve edge gateways.
-    pub(crate) has_edge: bool,
+    /// The clusters whose agents serve edge gateways.
+    pub(crate) edge_sites: &'static [DemoSite],
 }
 
 impl DemoFiles {
     pub(crate) fn new(dir: &Path) -> Self {
-        Self { dir: dir.to_owned(), collector: None, prometheus: None, has_edge: false }
+        Self { dir: dir.to_owned(), collector: None, prometheus: None, edge_sites: &[] }
     }
 
     pub(crate) fn admin_token_path(&self) -> PathBuf {
@@ -101,7 +101,7 @@ impl DemoFiles {
             "tokenFile": self.join_token_path(token),
             "admin": admin,
         });
-        if self.has_edge {
+        if self.edge_sites.contains(&site) {
             let tls = self.dir.join("settings").join("tls");
             config["edge"] = json!({ "objects": self.edge_objects_dir(), "certificates": tls });
         }

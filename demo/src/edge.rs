@@ -42,7 +42,7 @@ pub(crate) async fn start(federation: &mut DemoFederation) -> Result<()> {
     Ok(())
 }
 
-/// Writes the Gateway and its route. All agents read the same directory.
+/// Writes the Gateway and its route. Both agents read the same directory.
 pub(crate) fn write_objects(files: &DemoFiles) -> Result<()> {
     let object = |kind: &str, name: &str, spec: Value| {
         json!({

@@ -54,7 +54,7 @@ pub(crate) async fn run(
     let mut federation = DemoFederation::new(exe, &dir, plan, namespaces, server)?;
     federation.files.collector = collector;
     federation.files.prometheus = has_prometheus.then(|| plan.prometheus());
-    federation.files.has_edge = bookstore_address.is_some();
+    federation.files.edge_sites = if bookstore_address.is_some() { &edge::SITES } else { &[] };
     let running = async {
         federation.start_link(seed).await?;
         match program {
@@ -99,7 +99,7 @@ fn adopt(listener: TcpListener) -> Result<tokio::net::TcpListener> {
 }
 
 async fn start_servers(federation: &mut DemoFederation) -> Result<()> {
-    if !federation.files.has_edge {
+    if federation.files.edge_sites.is_empty() {
         return federation.start().await;
     }
     edge::write_objects(&federation.files)?;

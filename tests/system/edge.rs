@@ -27,6 +27,8 @@ fn edges_serve_https_through_changes_and_outages() -> anyhow::Result<()> {
     // The first request after the demo's start succeeds.
     let page = open_bookstore(&running)?;
     ensure!(page.contains("Comedy of Errors"), "{page}");
+    let checked = output_of(&running, &["check"]);
+    ensure!(!checked.contains("no edge of Gateway"), "{checked}");
 
     write_gateway(&running)?;
     let explain = ["explain", "--gateway", "books/public", "https://shop.example:8443/"];

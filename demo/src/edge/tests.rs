@@ -6,7 +6,7 @@ fn the_edge_and_its_agent_accept_their_configuration() -> Result<()> {
     let plan = AddressPlan { network: Network::Namespaces };
     let dir = tempfile::tempdir()?;
     let mut files = DemoFiles::new(dir.path());
-    files.has_edge = true;
+    files.edge_sites = &SITES;
     write_objects(&files)?;
     files.write_agent(plan, DemoSite::East, "east")?;
     let text = std::fs::read_to_string(files.config_path("east.agent"))?;
