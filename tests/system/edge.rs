@@ -27,8 +27,9 @@ fn edges_serve_https_through_changes_and_outages() -> anyhow::Result<()> {
     // The first request after the demo's start succeeds.
     let page = open_bookstore(&running)?;
     ensure!(page.contains("Comedy of Errors"), "{page}");
-    let checked = output_of(&running, &["check"]);
-    ensure!(!checked.contains("no edge of Gateway"), "{checked}");
+    wait_until("check knows of an edge for every Gateway", || {
+        Ok(!output_of(&running, &["check"]).contains("no edge of Gateway"))
+    })?;
 
     write_gateway(&running)?;
     let explain = ["explain", "--gateway", "books/public", "https://shop.example:8443/"];
