@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::cache::{EdgeCache, EdgeKind, EdgeObject};
 use super::inputs::{copy_hint, is_own_class, own_gateways};
 use super::manifest::{Manifests, PodContext, mounted_secrets};
-use super::status::{Workload, class_status, gateway_status};
+use super::status::{Workload, class_status, gateway_status, is_programmed};
 use crate::edge::{UNUSABLE_NAME, gateway_name};
 
 /// For each Gateway, why one of its objects cannot be written.
@@ -71,7 +71,9 @@ pub(super) fn build(
         let service = cache.owned(EdgeKind::Service, &name);
         let planned = plan.objects.get(&name).and_then(|objects| objects.last());
         let is_outdated = deployment.zip(planned).is_some_and(|(actual, (_, planned))| {
-            actual.status["observedGeneration"].as_i64().unwrap_or(0) < actual.metadata.generation
+            // Scaling also changes the generation, so a stale status keeps the last verdict.
+            let observed = actual.status["observedGeneration"].as_i64().unwrap_or(0);
+            (observed < actual.metadata.generation && !is_programmed(object))
                 || mounted_secrets(&actual.spec) != mounted_secrets(&planned["spec"])
         });
         let workload = Workload { deployment, service, is_outdated, failure };

@@ -106,6 +106,15 @@ pub(super) fn gateway_status(
     changed(gateway, status)
 }
 
+/// Whether the Gateway's status says that its current generation is served.
+pub(super) fn is_programmed(gateway: &EdgeObject) -> bool {
+    items(&gateway.status["conditions"]).iter().any(|condition| {
+        condition["type"] == ConditionKind::Programmed.as_str()
+            && condition["status"] == "True"
+            && condition["observedGeneration"] == gateway.metadata.generation
+    })
+}
+
 /// Why a Gateway with a table does not serve it. The message has no count, which would change the
 /// status whenever a pod restarts.
 fn obstacle(workload: &Workload<'_>, addresses: &[Value]) -> Option<(Reason, String)> {

@@ -70,6 +70,14 @@ fn a_status_is_written_on_transitions_only_and_keeps_other_conditions() {
         put(&mut cache, EdgeKind::Deployment, deployment.clone());
         assert_eq!(reason(&status(&cache), "Programmed"), expected);
     }
+    let mut programmed = gateway(json!({"name": "shop"}));
+    programmed["status"] = status(&cache);
+    deployment["metadata"]["generation"] = json!(2);
+    put(&mut cache, EdgeKind::Deployment, deployment);
+    assert_eq!(reason(&status(&cache), "Programmed"), "Pending");
+    put(&mut cache, EdgeKind::Gateway, programmed);
+    assert!(!planned(&cache, 0).statuses.contains_key(GATEWAY), "scaling changes no status");
+
     put(&mut cache, EdgeKind::Gateway, gateway(json!({"name": "not-yet-mounted"})));
     assert_eq!(reason(&status(&cache), "Programmed"), "Pending");
 }
