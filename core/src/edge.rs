@@ -24,7 +24,9 @@ pub use explain::{ListenerFaults, explain};
 pub use inputs::EdgeInputs;
 pub use limiter::ClientLimiter;
 pub use proxy_protocol::{ProxyHeader, ProxyHeaderError, parse_proxy_header};
-pub use router::{Destination, EdgeAction, EdgeConnection, EdgeRouter, RequestDecision};
+pub use router::{
+    Destination, EdgeAction, EdgeConnection, EdgeRouter, RequestDecision, http_error_code,
+};
 pub use view::{is_drained, local_view, missing_imports, snapshot_view};
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! `rialto explain`: traces a hypothetical request through the real routing and authorization code.
 
+use std::convert::identity;
 use std::time::Instant;
 
 use rialto_types::api::{ExplainRequest, ExplainStep, Explanation};
@@ -35,8 +36,20 @@ pub fn explain(
     snapshot: &Snapshot,
     view: Option<LocalView<'_>>,
     request: &ExplainRequest,
+    now: (Instant, Timestamp),
+    draw: u64,
+) -> Explanation {
+    explain_with_codes(snapshot, view, request, now, draw, identity)
+}
+
+/// Like [`explain`], for a gateway that reports some errors under another code.
+pub(crate) fn explain_with_codes(
+    snapshot: &Snapshot,
+    view: Option<LocalView<'_>>,
+    request: &ExplainRequest,
     (now, time): (Instant, Timestamp),
     draw: u64,
+    reported_code: fn(Code) -> Code,
 ) -> Explanation {
     let mut steps: Vec<ExplainStep> = Vec::new();
     let result = trace_request(snapshot, view, request, (now, time), draw, &mut steps);
@@ -47,7 +60,8 @@ pub fn explain(
         }
         Err(refusal) => {
             let text = refusal.to_string().replace(SEE_EXPLAIN, "");
-            (format!("{}: {text}", refusal.code), refusal.code == Code::NoHealthyEndpoint)
+            let code = reported_code(refusal.code);
+            (format!("{code}: {text}"), code == Code::NoHealthyEndpoint)
         }
     };
     Explanation { steps, outcome, allowed, gateway: None, revision: snapshot.revision }

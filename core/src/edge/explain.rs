@@ -1,6 +1,7 @@
 //! `rialto explain` for an edge: the edge's own decision, then the call that it makes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::identity;
 use std::time::Instant;
 
 use rialto_types::api::{ExplainRequest, ExplainStep, Explanation};
@@ -11,10 +12,10 @@ use rialto_types::route::HeaderModifier;
 use rialto_types::service::Transport;
 use rialto_types::snapshot::Snapshot;
 
-use super::router::{Destination, EdgeAction, EdgeConnection, EdgeRouter};
+use super::router::{Destination, EdgeAction, EdgeConnection, EdgeRouter, http_error_code};
 use super::view::is_drained;
 use crate::choose::{CallError, DecisionTrace, HttpRequest, Stage};
-use crate::explain::LocalView;
+use crate::explain::{LocalView, explain_with_codes};
 
 /// What keeps a running edge from serving its table.
 #[derive(Debug, Default)]
@@ -50,7 +51,8 @@ pub fn explain(
     let (outcome, allowed) = match result {
         Ok(EdgeOutcome::Call(call)) => {
             namespaces.insert(call.service.namespace.clone());
-            let rest = crate::explain::explain(snapshot, Some(view), &call, (now, time), draw);
+            let code = if call.method.is_some() { http_error_code } else { identity };
+            let rest = explain_with_codes(snapshot, Some(view), &call, (now, time), draw, code);
             // An edge resolves no DNS name.
             steps.extend(rest.steps.into_iter().filter(|it| it.stage != Stage::Name.as_str()));
             (rest.outcome, rest.allowed)

@@ -297,3 +297,9 @@ fn destination(backend: Option<&PreparedBackend>) -> Result<Destination<'_>, Cal
     };
     Ok(Destination { service, port: *port })
 }
+
+/// The code with which an edge responds to a request whose call failed with `code`. A missing
+/// backend gets status 500, because caches would keep a 404.
+pub fn http_error_code(code: Code) -> Code {
+    if code == Code::NotExported { Code::RouteWithoutBackend } else { code }
+}

@@ -41,7 +41,10 @@ fn explain_path(snapshot: &Snapshot, port: u16, path: &str) -> Explanation {
         { "name": "taken", "port": TAKEN, "protocol": "HTTP" },
     ]));
     cluster.annotate("health-path", "/healthz");
-    let rules = json!([prefix("/v1", "v1"), prefix("/broken", "missing")]);
+    let mut import = prefix("/import", "unexported");
+    import["backendRefs"][0]["group"] = json!("multicluster.x-k8s.io");
+    import["backendRefs"][0]["kind"] = json!("ServiceImport");
+    let rules = json!([prefix("/v1", "v1"), prefix("/broken", "missing"), import]);
     cluster.route(RouteKind::Http, "infra/route", json!({ "rules": rules }));
     let router = cluster.router();
     let endpoint = LocalEndpoint {
@@ -99,6 +102,7 @@ fn explain_reports_the_responses_of_the_edge_itself() {
         (true, 80, "/healthz", "the edge's health check fails"),
         (false, 80, "/other", "RIA2014: no route matches"),
         (false, 80, "/broken", "RIA2007"),
+        (false, 80, "/import", "RIA2007"),
         (false, 81, "/v1", "RIA2014: Gateway infra/edge has no accepted listener on port 81"),
     ] {
         let outcome = explain_path(&snapshot(drained), port, path).outcome;

@@ -96,14 +96,15 @@ impl<'a> EdgeRequest<'a> {
     }
 
     /// Applies the rule's response headers, such as those of CORS, to a response that the outbound
-    /// path has generated. A missing backend gets status 500, because caches would keep a 404.
+    /// path has generated.
     pub(super) fn adapt_response(&self, abort: &mut RequestAbort) {
         if let RequestAbort::Local(response) = abort
-            && response.code == Code::NotExported
+            && let code = edge::http_error_code(response.code)
+            && code != response.code
             && response.fallback.is_none()
         {
             let text = std::mem::take(&mut response.text);
-            *response = error_response(CallError::new(Code::RouteWithoutBackend, text));
+            *response = error_response(CallError::new(code, text));
         }
         let Some(changes) = &self.response_headers else { return };
         if let RequestAbort::Local(LocalResponse { headers, .. })
