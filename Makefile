@@ -40,7 +40,8 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
   $(shell find ui/src ui/build -type f ! -name api.gen.ts)
 
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-kubernetes test-gitops conformance test-upgrade test-programs test-telemetry \
+.PHONY: help demo test test-kubernetes test-gitops conformance conformance-mcs \
+  test-upgrade test-programs test-telemetry \
   test-clients test-clients-fast test-soak simulate test-api test-sso test-sso-debug \
   test-throughput test-overload test-rust test-page bench bench-page bench-access \
   bench-kubernetes bench-routes screenshots check build ui \
@@ -78,6 +79,10 @@ test-gitops: $(BUILD_UNLESS_GIVEN) ## apply, change and delete the bookstore's d
 
 conformance: $(BUILD_UNLESS_GIVEN) ## run Gateway API's conformance suite against the edge gateway: KUBEBOX=PATH
 	RIALTO=$(RIALTO) tests/conformance/run.sh $(ARGS)
+
+conformance-mcs: $(BUILD_UNLESS_GIVEN) ## run the conformance suite of the Multi-Cluster Services API: KUBEBOX=PATH
+	@$(call install,socat netcat-openbsd bind9-dnsutils)
+	RIALTO=$(RIALTO) tests/conformance/mcs.sh $(ARGS)
 
 test-clients: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## compare real clients directly and through two gateways; test every policy on every path
 	@$(call install,redis-server)

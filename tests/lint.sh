@@ -13,8 +13,8 @@ exempt=(
 )
 # The Kubernetes checks are parts of one script and share its variables.
 exempt+=('tests/kubernetes/*.sh')
-# Vetting this one function would compile Kubernetes' client; `go test` vets it when it runs.
-exempt+=(tests/conformance/conformance_test.go)
+# Each of these is one call of an upstream suite, and vetting it would compile Kubernetes' client.
+exempt+=(tests/conformance/{,mcs/}conformance_test.go)
 
 files() { git ls-files --cached --others --exclude-standard "$@" "${exempt[@]/#/:!}"; }
 

@@ -109,6 +109,24 @@ in_store "$EAST" delete rap/misspelled >/dev/null
 until_has "version 1" fetch "$EAST" buyer
 step "a misspelled field opens no service, whichever client applies it"
 
+# A template that renders no callers leaves a bare `from:`, which client-side apply sends as absent.
+in_store "$EAST" apply -f - >/dev/null <<X
+apiVersion: rialto.dev/v1alpha1
+kind: AccessPolicy
+metadata: {name: no-callers}
+spec:
+  targetRefs: [{group: multicluster.x-k8s.io, kind: ServiceImport, name: web}]
+  action: ALLOW
+  rules:
+  - from:
+    to: [{methods: [GET]}]
+X
+until_has "Invalid" in_store "$EAST" get rap/no-callers
+expect "403" fetch "$EAST" guest
+in_store "$EAST" delete rap/no-callers >/dev/null
+until_has "version 1" fetch "$EAST" buyer
+step "a list without a value opens no service"
+
 edit_policy "$EAST" rfp/web '{"overprovisioningPercent": 300}' >/dev/null
 until_has "Served Conflicted Served Served" reasons "$EAST"
 expect "cluster west states a different \`spec.overprovisioningPercent\`" in_store "$EAST" get rfp -o wide
