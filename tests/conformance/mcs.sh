@@ -35,7 +35,10 @@ load_tools() {
   local suite applet image cluster
   suite=$(go -C tests/conformance list -m -f '{{.Dir}}' sigs.k8s.io/mcs-api/conformance)
   install -D -m 0755 /bin/busybox "$work/tools/bin/busybox"
-  for applet in sh env awk grep tail tr sleep; do ln -s busybox "$work/tools/bin/$applet"; done
+  for applet in env awk grep tail tr sleep; do ln -s busybox "$work/tools/bin/$applet"; done
+  # BusyBox's shell would run its own nc and nslookup.
+  add_program /bin/sh sh
+  ln -s ../usr/bin/sh "$work/tools/bin/sh"
   add_program "$(command -v socat)" socat
   add_program "$(command -v nc.openbsd)" nc
   add_program "$(command -v nslookup)" nslookup
