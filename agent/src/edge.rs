@@ -9,11 +9,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use rialto_core::edge::EdgeCompilation;
+use rialto_core::edge::{EdgeCompilation, PortsByService};
 use rialto_types::edge::{CertificateFiles, EdgeSettings, EdgeTable, ObjectName};
-use rialto_types::id::{GatewayName, ServiceName};
+use rialto_types::id::GatewayName;
 use rialto_types::report::ClusterReport;
-use rialto_types::service::ServicePort;
 use tokio::sync::watch;
 
 use crate::events::send_if_changed;
@@ -73,8 +72,8 @@ pub(crate) fn empty_table(gateway: &GatewayName) -> EdgeTable {
 }
 
 /// The cluster's services, exported or not. The local table has the endpoints of each.
-pub(crate) fn local_services(report: &ClusterReport) -> BTreeMap<ServiceName, Vec<ServicePort>> {
-    report.services.iter().map(|(name, service)| (name.clone(), service.ports.clone())).collect()
+pub(crate) fn local_services(report: &ClusterReport) -> PortsByService {
+    Arc::new(report.services.iter().map(|(name, it)| (name.clone(), it.ports.clone())).collect())
 }
 
 /// A Secret's files are `DIRECTORY/NAMESPACE/NAME/tls.crt` and `tls.key`.

@@ -357,9 +357,7 @@ impl TableSubscriber {
                     Err(_) => return "the agent is stopping",
                 },
                 // After the local table, so that the first routes have their endpoints.
-                document = self.edge.next(), if self.sent.table.is_some() => {
-                    Some(ToPart::Edge(document))
-                }
+                message = self.edge.next(), if self.sent.table.is_some() => Some(message),
                 due = beat.next() => match due {
                     HeartbeatTick::TimedOut => return "heartbeat timeout",
                     HeartbeatTick::Send => Some(ToPart::Heartbeat(self.heartbeat())),

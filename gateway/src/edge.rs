@@ -156,6 +156,12 @@ impl EdgeView {
         Self { router: EdgeRouter::new(table), state }
     }
 
+    /// Like [`Self::new`], and reuses the work for the rules that both tables have.
+    pub(crate) fn updated(&self, table: Arc<EdgeTable>) -> Self {
+        self.state.certificates.add(&table);
+        Self { router: self.router.updated(table), state: Arc::clone(&self.state) }
+    }
+
     pub(crate) fn settings(&self) -> &EdgeSettings {
         &self.router.table().settings
     }

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use rialto_types::edge::EdgeTable;
+use rialto_types::edge::{EdgeChange, EdgeTable};
 use rialto_types::id::GatewayName;
 use rialto_wire::grpc::EdgeDocument;
+use rialto_wire::grpc::local_reply::Message;
 use tokio::sync::watch;
 
 use crate::edge::{EdgeTables, empty_table};
@@ -25,9 +26,9 @@ impl EdgeSubscription {
         Self { gateway, tables, sent: None }
     }
 
-    /// Waits until the Gateway's table differs from the one last returned. A deleted Gateway has an
+    /// Waits until the Gateway's table differs from the one last sent. A deleted Gateway has an
     /// empty table, which closes the edge's listeners. Cancel-safe.
-    pub(super) async fn next(&mut self) -> EdgeDocument {
+    pub(super) async fn next(&mut self) -> Message {
         while let Some(gateway) = &self.gateway
             && self.tables.changed().await.is_ok()
         {
@@ -37,8 +38,13 @@ impl EdgeSubscription {
                 Some(None) => continue,
                 None => Arc::new(empty_table(gateway)),
             };
-            if self.sent.as_ref() != Some(&table) {
-                return EdgeDocument::from_table(self.sent.insert(table));
+            match self.sent.replace(Arc::clone(&table)) {
+                None => return Message::Edge(EdgeDocument::from_table(&table)),
+                Some(before) if before == table => {}
+                Some(before) => {
+                    let change = EdgeChange::between(&before, &table);
+                    return Message::EdgeChange(EdgeDocument::from_change(&change));
+                }
             }
         }
         std::future::pending().await

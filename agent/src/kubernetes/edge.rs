@@ -13,9 +13,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rialto_core::edge::{self, EdgeCompilation};
+use rialto_core::edge::{EdgeCompilation, EdgeCompiler, PortsByService};
 use rialto_types::finding::Finding;
-use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::id::ClusterName;
+use rialto_types::report::ClusterReport;
 use rialto_types::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::identity::{self, Fingerprint, Identity};
@@ -75,25 +76,25 @@ impl EdgeController {
         tasks.spawn(writer::write_statuses(self.api.clone(), planned.clone()));
         tasks.spawn(EdgeWriter::new(self.api.clone(), planned, failed).run());
         let mut renewals = self.identity.watch();
-        let mut snapshot: Option<Arc<Snapshot>> = None;
+        let mut previous = PreviousCompilation::default();
         loop {
             tokio::select! {
                 Some((source, update)) = updates.recv() => cache.handle(&source, update),
                 Ok(()) = self.routes.changed() => {}
                 Ok(()) = self.report.changed() => {}
-                Ok(()) = services_changed(&mut self.snapshot, snapshot.as_deref()) => {}
+                Ok(()) = services_changed(&mut self.snapshot, previous.snapshot.as_deref()) => {}
                 Ok(()) = failures.changed() => {}
                 Ok(()) = renewals.changed() => {}
                 // Only a panic ends one of them.
                 _ = tasks.join_next() => return,
             }
-            snapshot = self.snapshot.borrow().clone();
+            previous.set_snapshot(self.snapshot.borrow_and_update().clone());
             for _ in 0..updates.len() {
                 let Ok((source, update)) = updates.try_recv() else { break };
                 cache.handle(&source, update);
             }
             let failures = failures.borrow_and_update().clone();
-            if let Some(plan) = self.compile(&cache, &failures) {
+            if let Some(plan) = self.compile(&cache, &failures, &mut previous) {
                 send_if_changed(&plans, Arc::new(plan));
             }
             // A single change is compiled at once, and a burst in batches.
@@ -103,18 +104,22 @@ impl EdgeController {
 
     /// Publishes tables and route statuses. Does nothing until all inputs are known, because a
     /// partial set would take routes out of service.
-    fn compile(&mut self, cache: &EdgeCache, failures: &Failures) -> Option<Plan> {
+    fn compile(
+        &mut self,
+        cache: &EdgeCache,
+        failures: &Failures,
+        previous: &mut PreviousCompilation,
+    ) -> Option<Plan> {
         let routes = self.routes.borrow_and_update().clone();
         let report = self.report.borrow_and_update().clone();
-        let snapshot = self.snapshot.borrow_and_update().clone();
         let (routes, report) = routes.zip(report).filter(|_| cache.is_complete())?;
         let mut inputs = inputs::collect(cache);
         inputs.routes = routes.values().map(|it| it.route.clone()).collect();
-        inputs.services = local_services(&report.report);
-        inputs.imports = snapshot.as_deref().map(imported_ports);
+        inputs.services = previous.services(&report.report);
+        inputs.imports.clone_from(&previous.imports);
         inputs.served_settings = crate::edge::served_settings(&self.tables);
         inputs.admin_port = Some(self.config.admin_port());
-        let compilation = edge::compile(&inputs);
+        let compilation = previous.compiler.compile(&inputs);
         publish_tables(&compilation, &self.tables);
         let mut findings = inputs::unusable_names(cache);
         findings.extend(status_findings(&compilation));
@@ -135,7 +140,34 @@ impl EdgeController {
     }
 }
 
-fn imported_ports(snapshot: &Snapshot) -> BTreeMap<ServiceName, Vec<ServicePort>> {
+/// What the next compilation reuses, so that a changed route does not cost a pass over all services.
+#[derive(Default)]
+struct PreviousCompilation {
+    compiler: EdgeCompiler,
+    report: Option<Arc<ClusterReport>>,
+    services: PortsByService,
+    snapshot: Option<Arc<Snapshot>>,
+    imports: Option<PortsByService>,
+}
+
+impl PreviousCompilation {
+    fn services(&mut self, report: &Arc<ClusterReport>) -> PortsByService {
+        if self.report.replace(Arc::clone(report)).is_none_or(|old| !Arc::ptr_eq(&old, report)) {
+            self.services = local_services(report);
+        }
+        Arc::clone(&self.services)
+    }
+
+    fn set_snapshot(&mut self, snapshot: Option<Arc<Snapshot>>) {
+        let [old, new] = [&self.snapshot, &snapshot].map(|it| it.as_ref().map(|it| &it.services));
+        if old != new {
+            self.imports = snapshot.as_deref().map(imported_ports);
+        }
+        self.snapshot = snapshot;
+    }
+}
+
+fn imported_ports(snapshot: &Snapshot) -> PortsByService {
     let mut imports = BTreeMap::new();
     for (name, service) in &snapshot.services {
         let udp = service.udp_ports.iter().map(|udp| ServicePort {
@@ -145,7 +177,7 @@ fn imported_ports(snapshot: &Snapshot) -> BTreeMap<ServiceName, Vec<ServicePort>
         });
         imports.insert(name.clone(), service.ports.iter().cloned().chain(udp).collect());
     }
-    imports
+    Arc::new(imports)
 }
 
 fn route_statuses(routes: &GatewayRoutes, compilation: &EdgeCompilation) -> GatewayRouteStatuses {

@@ -31,8 +31,8 @@ pub use status::{
     Condition, ConditionKind, GatewayStatus, ListenerStatus, Reason, RouteParentStatus,
 };
 pub use table::{
-    BackendTarget, CertificateFiles, EdgeBackend, EdgeListener, EdgeMirror, EdgeRule, EdgeTable,
-    ListenerProtocol,
+    BackendTarget, CertificateFiles, EdgeBackend, EdgeChange, EdgeListener, EdgeMirror, EdgeRule,
+    EdgeTable, ListenerProtocol,
 };
 
 #[cfg(test)]

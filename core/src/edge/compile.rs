@@ -12,13 +12,14 @@ mod settings;
 mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use rialto_types::edge::{
     Condition, ConditionKind, EdgeRoute, EdgeSettings, EdgeTable, Gateway, GatewayStatus,
     ObjectName, Reason, ReferenceGrant, RouteKey, RouteParentStatus,
 };
 
-use super::inputs::EdgeInputs;
+use super::inputs::{EdgeInputs, PortsByService};
 use attach::{Attachments, Candidate};
 use backends::ResolvedRoute;
 use grants::Grants;
@@ -42,38 +43,69 @@ pub struct CompiledGateway {
 
 /// Compiles all Gateways of a cluster.
 pub fn compile(inputs: &EdgeInputs) -> EdgeCompilation {
-    let grants = Grants::new(&inputs.grants);
-    let mut drafts: BTreeMap<&ObjectName, Draft<'_>> = BTreeMap::new();
-    for gateway in &inputs.gateways {
-        let listeners = listeners::check(gateway, inputs, &grants);
-        let attachments = Attachments::new(listeners.len());
-        drafts.insert(&gateway.meta.name, Draft { gateway, listeners, attachments });
+    EdgeCompiler::default().compile(inputs)
+}
+
+/// Compiles like [`compile`], and reuses the rules of the routes that its previous input had too.
+#[derive(Debug, Default)]
+pub struct EdgeCompiler {
+    resolved: Vec<ResolvedRoute>,
+    /// What the routes were resolved against.
+    services: PortsByService,
+    imports: Option<PortsByService>,
+    grants: Vec<ReferenceGrant>,
+}
+
+impl EdgeCompiler {
+    pub fn compile(&mut self, inputs: &EdgeInputs) -> EdgeCompilation {
+        let mut reusable = self.take_reusable(inputs);
+        let grants = Grants::new(&inputs.grants);
+        let mut drafts: BTreeMap<&ObjectName, Draft<'_>> = BTreeMap::new();
+        for gateway in &inputs.gateways {
+            let listeners = listeners::check(gateway, inputs, &grants);
+            let attachments = Attachments::new(listeners.len());
+            drafts.insert(&gateway.meta.name, Draft { gateway, listeners, attachments });
+        }
+        let mut oldest_first: Vec<&Arc<EdgeRoute>> = inputs.routes.iter().collect();
+        oldest_first
+            .sort_by_cached_key(|it| (it.meta.created_at, it.meta.name.to_string(), it.kind));
+        let mut routes = BTreeMap::new();
+        for route in oldest_first {
+            let mut statuses = Vec::new();
+            for parent in &route.parents {
+                let name = parent.gateway(&route.meta.name.namespace);
+                let Some(draft) = drafts.get_mut(&name) else { continue };
+                let candidate = Candidate { index: self.resolved.len(), route, parent };
+                let conditions =
+                    vec![draft.attachments.attach(candidate, &draft.listeners, inputs)];
+                statuses.push(RouteParentStatus { parent: parent.clone(), conditions });
+            }
+            if statuses.is_empty() {
+                continue;
+            }
+            let references = reusable.remove(&Arc::as_ptr(route));
+            let references =
+                references.unwrap_or_else(|| backends::resolve(route, inputs, &grants));
+            for status in &mut statuses {
+                status.conditions.extend(references.condition.clone());
+            }
+            self.resolved.push(references);
+            routes.insert(route.key(), statuses);
+        }
+        let gateways =
+            drafts.iter().map(|(&name, it)| (name.clone(), it.finish(inputs, &self.resolved)));
+        EdgeCompilation { gateways: gateways.collect(), routes }
     }
-    let mut oldest_first: Vec<&EdgeRoute> = inputs.routes.iter().map(|route| &**route).collect();
-    oldest_first.sort_by_cached_key(|it| (it.meta.created_at, it.meta.name.to_string(), it.kind));
-    let mut resolved: Vec<ResolvedRoute<'_>> = Vec::new();
-    let mut routes = BTreeMap::new();
-    for route in oldest_first {
-        let mut statuses = Vec::new();
-        for parent in &route.parents {
-            let name = parent.gateway(&route.meta.name.namespace);
-            let Some(draft) = drafts.get_mut(&name) else { continue };
-            let candidate = Candidate { index: resolved.len(), route, parent };
-            let conditions = vec![draft.attachments.attach(candidate, &draft.listeners, inputs)];
-            statuses.push(RouteParentStatus { parent: parent.clone(), conditions });
-        }
-        if statuses.is_empty() {
-            continue;
-        }
-        let references = backends::resolve(route, inputs, &grants);
-        for status in &mut statuses {
-            status.conditions.extend(references.condition.clone());
-        }
-        resolved.push(references);
-        routes.insert(route.key(), statuses);
+
+    /// The resolved routes by their address; none if anything that they refer to has changed.
+    fn take_reusable(&mut self, inputs: &EdgeInputs) -> BTreeMap<*const EdgeRoute, ResolvedRoute> {
+        let EdgeInputs { services, imports, grants, .. } = inputs;
+        let is_valid = (services, imports, grants) == (&self.services, &self.imports, &self.grants);
+        (self.services, self.imports, self.grants) =
+            (services.clone(), imports.clone(), grants.clone());
+        let resolved = self.resolved.drain(..).filter(|_| is_valid);
+        resolved.map(|it| (Arc::as_ptr(&it.route), it)).collect()
     }
-    let gateways = drafts.iter().map(|(&name, it)| (name.clone(), it.finish(inputs, &resolved)));
-    EdgeCompilation { gateways: gateways.collect(), routes }
 }
 
 /// The Secrets that a Gateway's listeners name and may use. No other Secret needs to be read.
@@ -93,7 +125,7 @@ struct Draft<'a> {
 }
 
 impl Draft<'_> {
-    fn finish(&self, inputs: &EdgeInputs, routes: &[ResolvedRoute<'_>]) -> CompiledGateway {
+    fn finish(&self, inputs: &EdgeInputs, routes: &[ResolvedRoute]) -> CompiledGateway {
         let settings = settings::resolve(self.gateway, inputs);
         let listeners = self.listeners.iter().enumerate().map(|(at, listener)| {
             listener.status(self.attachments.count(at), settings.as_ref().err())
@@ -117,7 +149,7 @@ impl Draft<'_> {
         CompiledGateway { table, status: GatewayStatus { conditions, listeners } }
     }
 
-    fn table(&self, settings: EdgeSettings, routes: &[ResolvedRoute<'_>]) -> EdgeTable {
+    fn table(&self, settings: EdgeSettings, routes: &[ResolvedRoute]) -> EdgeTable {
         let name = self.gateway.meta.name.clone();
         table::build(name, settings, &self.listeners, &self.attachments, routes)
     }

@@ -9,6 +9,9 @@ use rialto_types::edge::{
 use rialto_types::id::{Namespace, ServiceName};
 use rialto_types::service::ServicePort;
 
+/// Shared between compilations for as long as no service changes.
+pub type PortsByService = Arc<BTreeMap<ServiceName, Vec<ServicePort>>>;
+
 /// The input of [`super::compile`]. The order of the lists does not matter.
 #[derive(Debug, Clone, Default)]
 pub struct EdgeInputs {
@@ -19,10 +22,10 @@ pub struct EdgeInputs {
     /// The labels of namespaces. `kubernetes.io/metadata.name` is implied.
     pub namespaces: BTreeMap<Namespace, BTreeMap<String, String>>,
     /// The cluster's Services, exported or not, with their TCP and UDP ports.
-    pub services: BTreeMap<ServiceName, Vec<ServicePort>>,
+    pub services: PortsByService,
     /// The services that the cluster imports, with their ports. `None` while they are unknown,
     /// which leaves references to them resolved. Only statuses depend on it.
-    pub imports: Option<BTreeMap<ServiceName, Vec<ServicePort>>>,
+    pub imports: Option<PortsByService>,
     /// For each Secret of [`super::permitted_secrets`] that exists: where the edge finds its files,
     /// or why it is no certificate.
     pub secrets: BTreeMap<ObjectName, Result<CertificateFiles, String>>,

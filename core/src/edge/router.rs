@@ -34,7 +34,7 @@ pub struct EdgeRouter {
     ports: BTreeMap<(Transport, u16), HostMap<usize>>,
     /// One for each listener.
     hosts: Vec<HostMap<VirtualHost>>,
-    rules: Vec<PreparedRule>,
+    rules: Vec<Arc<PreparedRule>>,
 }
 
 /// What is known about a client's connection or UDP flow.
@@ -82,7 +82,23 @@ pub enum EdgeAction<'a> {
 
 impl EdgeRouter {
     pub fn new(table: Arc<EdgeTable>) -> Self {
-        let rules: Vec<PreparedRule> = table.rules.iter().map(PreparedRule::new).collect();
+        let rules = table.rules.iter().map(|rule| Arc::new(PreparedRule::new(rule))).collect();
+        Self::with_rules(table, rules)
+    }
+
+    /// The router for the next table. It prepares only the rules that this one's table lacks.
+    #[must_use]
+    pub fn updated(&self, table: Arc<EdgeTable>) -> Self {
+        let rules = table.rules.iter().zip(table.shared_rules(&self.table));
+        let rules = rules.map(|(rule, shared)| match shared {
+            Some(index) => Arc::clone(&self.rules[index]),
+            None => Arc::new(PreparedRule::new(rule)),
+        });
+        let rules = rules.collect();
+        Self::with_rules(table, rules)
+    }
+
+    fn with_rules(table: Arc<EdgeTable>, rules: Vec<Arc<PreparedRule>>) -> Self {
         let mut ports: BTreeMap<(Transport, u16), HostMap<usize>> = BTreeMap::new();
         let mut hosts = Vec::new();
         for (at, listener) in table.listeners.iter().enumerate() {
@@ -190,7 +206,7 @@ impl EdgeRouter {
         let at = at.ok_or_else(unmatched)?;
         self.trace_listener(&self.table.listeners[at], trace);
         let first = self.hosts[at].matching(&name).find_map(|host| host.rules.first());
-        let prepared = &self.rules[*first.ok_or_else(unmatched)?];
+        let prepared = &*self.rules[*first.ok_or_else(unmatched)?];
         trace.step(Stage::Route, format_args!("{} matches", prepared.rule.source));
         destination(choose_backend(prepared, draw, trace))
     }
@@ -245,11 +261,11 @@ impl EdgeRouter {
         let flow = FlowKind::Http(http);
         // Other readings of such a path may match any rule, and `explain` lists every mismatch.
         if T::ENABLED || !normalize::is_canonical_path(http.path) {
-            let rules = hosts.flat_map(|host| &host.rules).map(|index| &self.rules[*index]);
+            let rules = hosts.flat_map(|host| &host.rules).map(|index| &*self.rules[*index]);
             return choose::first_match(rules, &flow, &host, trace);
         }
         let rules = hosts.flat_map(|host| host.candidates(http.path));
-        choose::first_match(rules.map(|index| &self.rules[index]), &flow, &host, trace)
+        choose::first_match(rules.map(|index| &*self.rules[index]), &flow, &host, trace)
     }
 
     fn trace_listener<T: DecisionTrace>(&self, listener: &EdgeListener, trace: &mut T) {

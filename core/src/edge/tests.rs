@@ -48,7 +48,7 @@ impl Cluster {
         };
         let inputs = EdgeInputs {
             gateways: vec![Gateway::parse(meta("infra/edge", 0), &spec)],
-            services: services.map(|name| (service(name), ports.clone())).into(),
+            services: Arc::new(services.map(|name| (service(name), ports.clone())).into()),
             secrets: ["infra/cert", "apps/cert"].map(secret).into(),
             ..EdgeInputs::default()
         };

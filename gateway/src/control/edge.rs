@@ -120,9 +120,12 @@ impl EdgeControl {
                 into.local_view = None;
             }
             EdgeUpdate::Routes(table) => {
-                let state = Arc::clone(&self.state);
-                let routes = spawn_blocking(move || EdgeView::new(table, state)).await;
-                let routes = routes.map_err(|_| Stopping)?;
+                let (state, before) = (Arc::clone(&self.state), into.routes.clone());
+                let routes = spawn_blocking(move || match before {
+                    Some(before) => before.updated(table),
+                    None => EdgeView::new(table, state),
+                });
+                let routes = routes.await.map_err(|_| Stopping)?;
                 let table = routes.router.table();
                 let before = into.routes.as_ref().map(|before| before.router.table());
                 // A new snapshot makes every open call check its permit again.

@@ -233,7 +233,14 @@ fn planned_with(cache: &EdgeCache, config: &EdgePodsConfig, unix_ms: u64) -> Pla
     let agent_address = "agent:9905";
     let context = PodContext { config, cluster: &cluster, agent_address, anchor: "00".into() };
     let now = Timestamp::from_unix_ms(unix_ms);
-    plan::build(cache, &inputs, &edge::compile(&inputs), &context, &Failures::new(), now)
+    plan::build(
+        cache,
+        &inputs,
+        &rialto_core::edge::compile(&inputs),
+        &context,
+        &Failures::new(),
+        now,
+    )
 }
 
 fn objects(plan: &Plan) -> Vec<Value> {

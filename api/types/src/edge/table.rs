@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -22,10 +23,51 @@ pub struct EdgeTable {
     /// all or none of them [`ListenerProtocol::is_tls`].
     pub listeners: Vec<EdgeListener>,
     /// The rules of all attached routes, in order of precedence. Listeners refer to them by index.
-    pub rules: Vec<EdgeRule>,
+    /// Unchanged rules are shared with the previous table.
+    pub rules: Vec<Arc<EdgeRule>>,
     /// The local Services that rules lead to, with the ports and protocols that they use. The
     /// local table must have their endpoints under the same names, exported or not.
     pub services: BTreeMap<ServiceName, Vec<ServicePort>>,
+}
+
+impl EdgeTable {
+    /// For each rule, its index in `before` if the two tables share it.
+    pub fn shared_rules(&self, before: &Self) -> Vec<Option<usize>> {
+        let indexes: BTreeMap<*const EdgeRule, usize> =
+            before.rules.iter().map(Arc::as_ptr).zip(0..).collect();
+        self.rules.iter().map(|rule| indexes.get(&Arc::as_ptr(rule)).copied()).collect()
+    }
+}
+
+/// The delta between two tables of a Gateway.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct EdgeChange {
+    /// The new table, with only those rules that the previous one lacks.
+    table: EdgeTable,
+    /// For each rule of the new table, its index in the previous one if it is kept.
+    kept: Vec<Option<usize>>,
+}
+
+impl EdgeChange {
+    pub fn between(before: &EdgeTable, after: &EdgeTable) -> Self {
+        let kept = after.shared_rules(before);
+        let added = after.rules.iter().zip(&kept).filter(|(_, index)| index.is_none());
+        let rules = added.map(|(rule, _)| Arc::clone(rule)).collect();
+        Self { table: EdgeTable { rules, ..after.clone() }, kept }
+    }
+
+    /// `None` if the delta refers to a rule that does not exist.
+    pub fn apply(self, before: &EdgeTable) -> Option<EdgeTable> {
+        let Self { mut table, kept } = self;
+        let mut added = std::mem::take(&mut table.rules).into_iter();
+        let rule = |index: Option<usize>| match index {
+            Some(index) => before.rules.get(index).cloned(),
+            None => added.next(),
+        };
+        table.rules = kept.into_iter().map(rule).collect::<Option<_>>()?;
+        Some(table)
+    }
 }
 
 /// One listener and its virtual hosts.

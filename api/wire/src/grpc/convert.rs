@@ -1,6 +1,6 @@
 //! The only conversions between protobuf messages and the types.
 
-use rialto_types::edge::EdgeTable;
+use rialto_types::edge::{EdgeChange, EdgeTable};
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::snapshot::SnapshotEntry;
 use rialto_types::{id, local};
@@ -83,12 +83,28 @@ impl super::Table {
 
 impl super::EdgeDocument {
     pub fn from_table(table: &EdgeTable) -> Self {
-        let bytes = serde_json::to_vec(table).expect("a table has text keys and paths only");
+        Self::from_json(table)
+    }
+
+    pub fn from_change(change: &EdgeChange) -> Self {
+        Self::from_json(change)
+    }
+
+    pub fn to_table(&self) -> Result<EdgeTable, MessageError> {
+        self.parse()
+    }
+
+    pub fn to_change(&self) -> Result<EdgeChange, MessageError> {
+        self.parse()
+    }
+
+    fn from_json(value: &impl serde::Serialize) -> Self {
+        let bytes = serde_json::to_vec(value).expect("a table has text keys and paths only");
         Self { hash: sha256(&bytes).to_vec().into(), bytes: bytes.into() }
     }
 
     /// Checks the hash, then decodes.
-    pub fn to_table(&self) -> Result<EdgeTable, MessageError> {
+    fn parse<T: serde::de::DeserializeOwned>(&self) -> Result<T, MessageError> {
         if sha256(&self.bytes)[..] != self.hash[..] {
             return Err(MessageError::Hash("edge table".into()));
         }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::limits;
 use prost::Message;
+use rialto_types::edge::EdgeTable;
 use rialto_types::error::Chain;
 use rialto_types::finding::Finding;
 use rialto_types::format::Format;
@@ -90,7 +91,7 @@ pub async fn watch_table<R: ConfigHandler>(
     let encode = |table: &LocalTable| Table::from_table(&table.without_usage()).encode_to_vec();
     let disk = DiskCache::new(&config.dir, "local");
     let local = persist("local table", disk, to_persist.local.subscribe(), encode, errors);
-    let encode = |document: &EdgeDocument| document.encode_to_vec();
+    let encode = |table: &EdgeTable| EdgeDocument::from_table(table).encode_to_vec();
     let disk = DiskCache::new(&config.dir, "edge");
     let edge = persist("edge table", disk, to_persist.edge.subscribe(), encode, errors);
     tokio::join!(subscribe(&config, receiver, connected, current, to_persist), local, edge);
@@ -100,7 +101,7 @@ pub async fn watch_table<R: ConfigHandler>(
 #[derive(Default)]
 struct Unpersisted {
     local: watch::Sender<CurrentTable>,
-    edge: watch::Sender<Option<Arc<EdgeDocument>>>,
+    edge: watch::Sender<Option<Arc<EdgeTable>>>,
 }
 
 async fn subscribe<R: ConfigHandler>(
@@ -118,6 +119,7 @@ async fn subscribe<R: ConfigHandler>(
             receiver: &receiver,
             connected: &connected,
             backoff: &mut backoff,
+            edge_table: None,
         };
         let Err(ended) = session.run(config.channel.clone(), &mut current).await;
         connected.send_replace(false);
@@ -196,6 +198,8 @@ struct TableSession<'a, R> {
     receiver: &'a Arc<R>,
     connected: &'a watch::Sender<bool>,
     backoff: &'a mut Backoff,
+    /// The table that the next delta applies to.
+    edge_table: Option<Arc<EdgeTable>>,
 }
 
 impl<R: ConfigHandler> TableSession<'_, R> {
@@ -262,7 +266,11 @@ impl<R: ConfigHandler> TableSession<'_, R> {
                     continue;
                 }
                 (Some(FromAgent::Edge(document)), _) => {
-                    self.handle_edge_table(document).await;
+                    self.handle_edge_table(&document).await;
+                    continue;
+                }
+                (Some(FromAgent::EdgeChange(document)), _) => {
+                    self.handle_edge_change(&document).await?;
                     continue;
                 }
                 (None, _) => continue,
@@ -273,16 +281,31 @@ impl<R: ConfigHandler> TableSession<'_, R> {
     }
 
     /// An unreadable table does not end the stream, so that endpoints stay current.
-    async fn handle_edge_table(&mut self, document: EdgeDocument) {
-        let table = match document.to_table() {
-            Ok(table) => Arc::new(table),
+    async fn handle_edge_table(&mut self, document: &EdgeDocument) {
+        match document.to_table() {
+            Ok(table) => self.serve_edge_table(table).await,
             Err(error) => {
-                tracing::error!(error = %Chain(&error), "keeping the last good edge table");
-                return;
+                tracing::error!(error = %Chain(&error), "keeping the last good edge table")
             }
-        };
-        self.receiver.apply_edge_table(table).await;
-        self.to_persist.edge.send_replace(Some(Arc::new(document)));
+        }
+    }
+
+    /// A delta that cannot be applied ends the stream, and the next one starts with a whole table.
+    async fn handle_edge_change(
+        &mut self,
+        document: &EdgeDocument,
+    ) -> Result<(), SubscriptionError> {
+        let change = document.to_change().map_err(SubscriptionError::InvalidTable)?;
+        let table = self.edge_table.as_ref().and_then(|before| change.apply(before));
+        self.serve_edge_table(table.ok_or(SubscriptionError::NoBaseTable)?).await;
+        Ok(())
+    }
+
+    async fn serve_edge_table(&mut self, table: EdgeTable) {
+        let table = Arc::new(table);
+        self.receiver.apply_edge_table(Arc::clone(&table)).await;
+        self.edge_table = Some(Arc::clone(&table));
+        self.to_persist.edge.send_replace(Some(table));
     }
 
     async fn handle_table(

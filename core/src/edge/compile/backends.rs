@@ -1,5 +1,7 @@
 //! Resolves a route's backends and mirrors, and compiles its rules.
 
+use std::sync::Arc;
+
 use rialto_types::edge::{
     BackendTarget, Condition, ConditionKind, EdgeBackend, EdgeMirror, EdgeRoute, EdgeRouteRule,
     EdgeRule, MULTICLUSTER_GROUP, ObjectRef, Reason, RouteKind,
@@ -14,25 +16,26 @@ use crate::compile::routes::rule_per_match;
 use crate::edge::inputs::EdgeInputs;
 
 /// A route as it is for every Gateway that it attaches to.
-pub(super) struct ResolvedRoute<'a> {
-    pub(super) route: &'a EdgeRoute,
+#[derive(Debug)]
+pub(super) struct ResolvedRoute {
+    pub(super) route: Arc<EdgeRoute>,
     /// One for each match, in the route's own order.
-    pub(super) rules: Vec<EdgeRule>,
+    pub(super) rules: Vec<Arc<EdgeRule>>,
     /// The ports of local Services that the rules use, with the protocol that they speak there.
     pub(super) local_ports: Vec<(ServiceName, ServicePort)>,
     /// `ResolvedRefs`; `None` if the rules could not be parsed.
     pub(super) condition: Option<Condition>,
 }
 
-pub(super) fn resolve<'a>(
-    route: &'a EdgeRoute,
+pub(super) fn resolve(
+    route: &Arc<EdgeRoute>,
     inputs: &EdgeInputs,
     grants: &Grants<'_>,
-) -> ResolvedRoute<'a> {
+) -> ResolvedRoute {
     let mut resolver = Resolver { route, inputs, grants, local_ports: Vec::new(), problem: None };
     let mut rules = Vec::new();
     for (at, rule) in route.rules.iter().flatten().enumerate() {
-        rules.extend(resolver.compile_rule(at, rule));
+        rules.extend(resolver.compile_rule(at, rule).into_iter().map(Arc::new));
     }
     let Resolver { local_ports, problem, .. } = resolver;
     let condition = problem.unwrap_or_else(|| {
@@ -42,7 +45,8 @@ pub(super) fn resolve<'a>(
             "all references are valid",
         )
     });
-    ResolvedRoute { route, rules, local_ports, condition: route.rules.is_ok().then_some(condition) }
+    let condition = route.rules.is_ok().then_some(condition);
+    ResolvedRoute { route: Arc::clone(route), rules, local_ports, condition }
 }
 
 struct Resolver<'a> {

@@ -1,6 +1,7 @@
 //! Builds a Gateway's table from its accepted listeners and the routes attached to them.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use rialto_types::edge::{EdgeListener, EdgeRule, EdgeSettings, EdgeTable, ObjectName};
 use rialto_types::id::ServiceName;
@@ -17,10 +18,10 @@ pub(super) fn build(
     settings: EdgeSettings,
     listeners: &[CheckedListener<'_>],
     attachments: &Attachments,
-    routes: &[ResolvedRoute<'_>],
+    routes: &[ResolvedRoute],
 ) -> EdgeTable {
     let mut services = BTreeMap::new();
-    let mut rules: Vec<(&EdgeRule, usize)> = Vec::new();
+    let mut rules: Vec<(&Arc<EdgeRule>, usize)> = Vec::new();
     for (&index, attached_to) in &attachments.routes {
         if attached_to.iter().any(|at| listeners[*at].is_accepted()) {
             rules.extend(routes[index].rules.iter().map(|rule| (rule, index)));
@@ -33,7 +34,7 @@ pub(super) fn build(
     for (position, (_, index)) in rules.iter().enumerate() {
         for &at in &attachments.routes[index] {
             let Some(listener) = &mut compiled[at] else { continue };
-            for name in served_hostnames(routes[*index].route, &listeners[at]) {
+            for name in served_hostnames(&routes[*index].route, &listeners[at]) {
                 let positions = listener.hosts.entry(name.into()).or_default();
                 // A route may list a hostname twice.
                 if positions.last() != Some(&position) {
@@ -46,7 +47,7 @@ pub(super) fn build(
         gateway,
         settings,
         listeners: compiled.into_iter().flatten().collect(),
-        rules: rules.into_iter().map(|(rule, _)| rule.clone()).collect(),
+        rules: rules.into_iter().map(|(rule, _)| Arc::clone(rule)).collect(),
         services,
     }
 }

@@ -3,6 +3,7 @@
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::iter;
+use std::sync::Arc;
 
 use rialto_types::edge::{BackendTarget, EdgeBackend, EdgeMirror, EdgeRule};
 use rialto_types::id::ServiceName;
@@ -94,7 +95,7 @@ pub(super) struct VirtualHost {
 
 impl VirtualHost {
     /// Ignores an index that names no rule.
-    pub(super) fn new(indexes: &[usize], rules: &[PreparedRule]) -> Self {
+    pub(super) fn new(indexes: &[usize], rules: &[Arc<PreparedRule>]) -> Self {
         let mut host = Self::default();
         for &index in indexes {
             let Some(prepared) = rules.get(index) else { continue };

@@ -1,9 +1,11 @@
-use rialto_types::edge::RouteKind;
+use std::sync::Arc;
+
+use rialto_types::edge::{EdgeChange, EdgeTable, RouteKind};
 use rialto_types::service::AppProtocol;
 use serde_json::{Value, json};
 
 use super::{Cluster, get, object, port, prefix, section, service, summary, terminate, to};
-use crate::edge::{compile, permitted_secrets};
+use crate::edge::{EdgeCompiler, compile, permitted_secrets};
 
 const VALID: &str = "Accepted Programmed ResolvedRefs";
 
@@ -263,7 +265,7 @@ fn an_invalid_backend_fails_only_its_own_rule() {
     ] {
         let mut cluster = Cluster::http();
         let ports = vec![port(80, AppProtocol::Http)];
-        cluster.inputs.imports = Some([(service("infra/reviews"), ports)].into());
+        cluster.inputs.imports = Some(Arc::new([(service("infra/reviews"), ports)].into()));
         let group = "gateway.networking.k8s.io";
         let from = json!({ "group": group, "kind": "HTTPRoute", "namespace": "infra" });
         let web = json!({ "kind": "Service", "name": "web" });
@@ -330,6 +332,37 @@ fn the_order_of_the_inputs_does_not_matter() {
     let before = compile(&cluster.inputs);
     cluster.inputs.routes.reverse();
     assert_eq!(compile(&cluster.inputs), before);
+}
+
+#[test]
+fn a_later_compilation_reuses_unchanged_rules_and_equals_a_first_one() {
+    let mut cluster = Cluster::http();
+    let add_route = |cluster: &mut Cluster, backend: &str| {
+        let matches = json!([{ "path": { "type": "PathPrefix", "value": format!("/{backend}") } }]);
+        let spec = json!({ "rules": [{ "matches": matches, "backendRefs": to(backend) }] });
+        cluster.route(RouteKind::Http, &format!("infra/{backend}"), spec);
+    };
+    let mut compiler = EdgeCompiler::default();
+    let mut next_table = |cluster: &Cluster| {
+        let mut compiled = compiler.compile(&cluster.inputs);
+        assert_eq!(compiled, compile(&cluster.inputs));
+        compiled.gateways.remove(&object("infra/edge")).and_then(|it| it.table).expect("a table")
+    };
+    add_route(&mut cluster, "v1");
+    add_route(&mut cluster, "v2");
+    let first = next_table(&cluster);
+
+    cluster.inputs.routes.remove(0);
+    add_route(&mut cluster, "v3");
+    let second = next_table(&cluster);
+    assert_eq!(second.shared_rules(&first), [Some(1), None]);
+    let sent = json!(EdgeChange::between(&first, &second));
+    let received: EdgeChange = serde_json::from_value(sent).expect("a delta");
+    assert_eq!(received.clone().apply(&first).as_ref(), Some(&second));
+    assert_eq!(received.apply(&EdgeTable { rules: Vec::new(), ..first }), None);
+
+    Arc::make_mut(&mut cluster.inputs.services).remove(&service("infra/v2"));
+    assert_eq!(next_table(&cluster).shared_rules(&second), [None, None]);
 }
 
 #[test]

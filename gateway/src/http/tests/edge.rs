@@ -33,7 +33,7 @@ async fn a_client_cannot_forge_or_remove_forwarding_headers() {
             assert_eq!((status, seen.as_str()), (200, expected));
         }
         let inside = json!({ "headers": [{ "name": "x-forwarded-for", "value": "192.0.2.66" }] });
-        edge.table.rules[0].rule.condition = serde_json::from_value(inside).expect("a match");
+        edge.first_rule().rule.condition = serde_json::from_value(inside).expect("a match");
         edge.apply(&world);
         assert_eq!(get(&edge, "/", FORGED).await.0, 404);
     })
@@ -151,7 +151,7 @@ async fn an_open_connection_follows_changes_of_filters_and_backends() {
         let port = PORT.try_into().expect("not 0");
         let port = ServicePort { name: None, port, app_protocol: AppProtocol::Http };
         edge.table.services.insert(service(), vec![port]);
-        let rule = &mut edge.table.rules[0];
+        let rule = edge.first_rule();
         rule.rule.filters = vec![rewrite];
         rule.backends[0].target = BackendTarget::Local { service: service(), port: PORT };
         let share = Fraction { numerator: 1, denominator: 1 };
@@ -163,14 +163,14 @@ async fn an_open_connection_follows_changes_of_filters_and_backends() {
 
         let to_https =
             json!({ "type": "RequestRedirect", "requestRedirect": { "scheme": "https" } });
-        edge.table.rules[0].rule.filters = vec![filter(to_https)];
+        edge.first_rule().rule.filters = vec![filter(to_https)];
         edge.apply(&world);
         client.send(&request("/old", "")).await;
         assert!(client.head().await.contains("location: https://shop.example/old\r\n"));
 
         let add = json!({ "add": [{ "name": "x-edge", "value": "1" }] });
         let add = json!({ "type": "ResponseHeaderModifier", "responseHeaderModifier": add });
-        edge.table.rules[0].rule.filters = vec![filter(add)];
+        edge.first_rule().rule.filters = vec![filter(add)];
         edge.apply(&world);
         client.send(&request("/", "")).await;
         assert!(client.head().await.contains("x-edge: 1\r\n"));
@@ -221,7 +221,7 @@ async fn policies_apply_to_the_gateway_and_errors_name_nothing() {
             assert_eq!(get(&edge, "/", &bearer).await.0, 200);
 
             let reason = "Service books/secret does not exist".into();
-            edge.table.rules[0].backends[0].target = BackendTarget::Invalid { reason };
+            edge.first_rule().backends[0].target = BackendTarget::Invalid { reason };
             edge.apply(&world);
             is_bare(get(&edge, "/", "").await, 500, "Internal Server Error");
             is_bare(get(&edge, "/", "Content-Length: x\r\n").await, 400, "Bad Request");

@@ -357,7 +357,7 @@ pub(crate) fn edge_table(protocol: ListenerProtocol, target: BackendTarget) -> E
         gateway: ObjectName { namespace: "books".parse().expect("valid"), name: "public".into() },
         settings: EdgeSettings::default(),
         listeners: vec![listener(protocol)],
-        rules: vec![EdgeRule { rule, backends, mirrors: Vec::new() }],
+        rules: vec![Arc::new(EdgeRule { rule, backends, mirrors: Vec::new() })],
         services: BTreeMap::new(),
     }
 }
@@ -370,6 +370,10 @@ pub(crate) struct Edge {
 }
 
 impl Edge {
+    pub(crate) fn first_rule(&mut self) -> &mut EdgeRule {
+        Arc::make_mut(&mut self.table.rules[0])
+    }
+
     /// Binds no listener. Clients use [`Self::connect`].
     pub(crate) async fn start(world: &World, table: EdgeTable) -> Self {
         Self::start_on(world, table, &[]).await
