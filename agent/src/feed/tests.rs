@@ -166,8 +166,14 @@ async fn an_edge_renews_only_while_its_gateway_exists() {
 async fn an_edge_gets_only_the_changes_of_its_own_gateway() {
     let (tables, receiver) = watch::channel(None);
     let mut edge = EdgeSubscription::new(Some("shop/public".parse().expect("a name")), receiver);
+    let mut served: Option<rialto_types::edge::EdgeTable> = None;
     let mut ports = || {
-        let table = edge.next().now_or_never()?.to_table().expect("as written");
+        let next = match (edge.next().now_or_never()?, &served) {
+            (ToPart::Edge(whole), None) => whole.to_table().ok(),
+            (ToPart::EdgeChange(delta), Some(before)) => delta.to_change().ok()?.apply(before),
+            (other, _) => panic!("{other:?}"),
+        };
+        let table = served.insert(next.expect("as written"));
         Some(table.listeners.iter().map(|listener| listener.port).collect::<Vec<u16>>())
     };
     assert_eq!(ports(), None, "the agent has not read its objects yet");
