@@ -140,7 +140,7 @@ impl EdgeController {
     }
 }
 
-/// What the next compilation reuses, so that a changed route does not cost a pass over all services.
+/// What the next compilation reuses, so that a changed route costs no pass over all services.
 #[derive(Default)]
 struct PreviousCompilation {
     compiler: EdgeCompiler,
