@@ -13,6 +13,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::limits;
+use rialto_types::cluster::GatewayAddress;
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
 use rialto_types::format::Format;
@@ -457,6 +458,9 @@ fn parse_advertised(hello: &LocalHello) -> Result<Advertised, Undialable> {
         Err(_) if text.is_empty() => Ok(None),
         Ok(_) | Err(_) => Err(Undialable { text: text.into(), setting }),
     };
+    if hello.advertise.parse() == Ok(GatewayAddress::OUTBOUND_ONLY) {
+        return Ok(Advertised { address: Some(GatewayAddress::OUTBOUND_ONLY), tcp: None });
+    }
     Ok(Advertised {
         address: address(&hello.advertise, "tunnel.advertise")?,
         tcp: address(&hello.advertise_tcp, "tunnel.advertiseTcp")?,

@@ -206,6 +206,7 @@ fn report(cluster: &Cluster, end_ms: u64, span_ms: u64, random: &mut StdRng) -> 
         round_trip_us: random.random_range(2_000..80_000),
         packets_sent: 1_000,
         packets_lost: random.random_range(0..20),
+        relay: None,
         carried: None,
     });
     let links = links.collect();

@@ -8,6 +8,7 @@ use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 use rialto_types::id::InstanceId;
 use rialto_wire::identity::crypto;
+use rialto_wire::proxy::HttpProxy;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
@@ -61,6 +62,10 @@ struct StartOptions {
         hide_env_values = true
     )]
     log: String,
+    /// An HTTP proxy for connections to the control plane and to other clusters' gateways:
+    /// `http://[USER:PASSWORD@]HOST:PORT`; not for control plane nodes
+    #[arg(long, value_name = "URL", env = "RIALTO_PROXY", hide_env_values = true)]
+    proxy: Option<String>,
 }
 
 /// A component that runs as several instances per cluster.
@@ -103,7 +108,10 @@ pub(crate) fn run(server: &ServerCommand) -> Result<(), CliError> {
                 let token = joining.token_file.clone();
                 config.join_token_file = token.or(config.join_token_file.take());
             };
-            serve(&joining.arguments, adjust, rialto_bridge::run)
+            // The nodes connect to each other directly, even if the machine's agent has a proxy.
+            let Arguments { config, start } = &joining.arguments;
+            let start = StartOptions { proxy: None, ..start.clone() };
+            serve(&Arguments { config: config.clone(), start }, adjust, rialto_bridge::run)
         }
         ServerCommand::Gateway(named) => {
             let adjust = |config: &mut rialto_gateway::Config| {
@@ -160,8 +168,14 @@ fn serve<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
     adjust(&mut config);
     config.check().with_context(|| config::invalid_message(path))?;
     let filter = parse_log_filter(&start.log)?;
+    let proxy = start.proxy.as_deref().filter(|url| !url.trim().is_empty());
+    let proxy = proxy.map(str::parse::<HttpProxy>).transpose();
+    let proxy = proxy.context("`--proxy` or RIALTO_PROXY is not valid")?;
     if start.check {
         return config::print_check(path, &config);
+    }
+    if let Some(proxy) = proxy {
+        proxy.install();
     }
     start_logs(filter);
     open_files::raise_limit();

@@ -39,6 +39,7 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use rialto_types::cluster::GatewayAddress;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId};
 use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
@@ -216,6 +217,9 @@ impl fmt::Display for RouteTarget<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             RouteTarget::Local { endpoint } => write!(f, "local endpoint {endpoint}"),
+            RouteTarget::Remote { cluster, gateway, address: GatewayAddress::OUTBOUND_ONLY } => {
+                write!(f, "cluster {cluster}, gateway {gateway} (outbound only)")
+            }
             RouteTarget::Remote { cluster, gateway, address } => {
                 write!(f, "cluster {cluster}, gateway {gateway} at {address}")
             }

@@ -49,6 +49,7 @@ fn cluster_entry(cluster: &ClusterView<'_>) -> ClusterEntry {
         anchors: cluster.cas().trusted().map(|ca| ca.certificate.clone()).collect(),
         gateways,
         drained: cluster.spec.drained,
+        relay: cluster.spec.relay,
         region: cluster.spec.region.clone(),
     }
 }

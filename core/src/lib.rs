@@ -39,6 +39,7 @@ mod capacity;
 pub mod check;
 pub mod choose;
 pub mod compile;
+mod connectivity;
 pub mod detect;
 pub mod edge;
 pub mod explain;

@@ -92,7 +92,18 @@ impl Question<'_> {
         }
         let mut gaps = observations.traffic.gaps().to_vec();
         gaps.retain(|gap| gap.cluster.as_ref().is_none_or(|it| self.visibility.sees_cluster(it)));
-        Impact { over_ms: millis(observations.over), gaps, ..report.finish() }
+        let mut impact = Impact { over_ms: millis(observations.over), gaps, ..report.finish() };
+        impact.caveats.extend(self.lost_relays().map(caveats::lost_relay));
+        impact
+    }
+
+    /// The clusters that relay now, and would not afterwards.
+    fn lost_relays(&self) -> impl Iterator<Item = &ClusterName> {
+        let relays = self.before.state().clusters().filter(|it| it.spec.relay).map(|it| it.name);
+        relays.filter(|name| {
+            let stays = self.after.state().cluster(name).is_some_and(|it| it.spec.relay);
+            (!stays || self.lost.contains(*name)) && self.visibility.sees_cluster(name)
+        })
     }
 
     /// Adds what changes for one group of services.

@@ -30,7 +30,7 @@ mod policies;
 mod service;
 mod services;
 pub(crate) mod stats;
-mod text;
+pub(crate) mod text;
 mod topology;
 
 use rialto_types::api::MemberStatus;

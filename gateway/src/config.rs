@@ -8,10 +8,12 @@ use std::time::Duration;
 use crate::limits;
 use rialto_core::memory::MEMORY_BUDGET_BYTES_MIN;
 use rialto_core::trace::SampleRate;
+use rialto_types::cluster::GatewayAddress;
 use rialto_types::duration;
 use rialto_types::id::InstanceId;
 use rialto_wire::enroll::{AgentService, BootstrapSource, NoAgent};
 use rialto_wire::otlp::OtlpCollector;
+use rialto_wire::proxy::HttpProxy;
 use serde::{Deserialize, Serialize};
 
 pub use crate::jwt::JwksConfig;
@@ -94,6 +96,10 @@ pub struct TunnelConfig {
     /// The address that other clusters dial. Defaults to `listen`.
     #[serde(default)]
     pub advertise: Option<SocketAddr>,
+    /// For a gateway that nobody can dial: it accepts no connections, and the ones that it opens
+    /// carry calls in both directions.
+    #[serde(default)]
+    pub outbound_only: bool,
     /// The tunnel transports to use. By default, the gateway picks the better one that works for
     /// each peer.
     #[serde(default)]
@@ -157,7 +163,7 @@ pub enum Error {
     NoCollector(&'static str),
     #[error(
         "tunnel.listen is `{0}`, which other clusters cannot dial; set tunnel.advertise to the \
-         address and port by which they reach this gateway"
+         address and port by which they reach this gateway, or set tunnel.outboundOnly"
     )]
     Advertise(SocketAddr),
     #[error(
@@ -166,6 +172,11 @@ pub enum Error {
          for UDP"
     )]
     AdvertiseTcp(SocketAddr),
+    #[error(
+        "tunnel.outboundOnly is set, so nobody dials this gateway; remove tunnel.advertise and \
+         tunnel.advertiseTcp"
+    )]
+    OutboundOnly,
     #[error(
         "jwks.allowedOrigins has `{0}`; write `https://HOST`, `https://HOST:PORT` or the same with \
          `http`, without a path, or `https://*`"
@@ -179,14 +190,17 @@ pub enum Error {
 
 impl Config {
     pub fn check(&self) -> Result<(), Error> {
-        let listen = self.tunnel.listen;
+        let TunnelConfig { listen, outbound_only, advertise, advertise_tcp, .. } = self.tunnel;
+        if outbound_only && advertise.or(advertise_tcp).is_some() {
+            return Err(Error::OutboundOnly);
+        }
         // In Kubernetes, the agent discovers the gateway's external address.
-        let advertised = self.tunnel.advertise.unwrap_or(listen);
-        if self.agent.is_none() && advertised.ip().is_unspecified() {
+        let advertised = advertise.unwrap_or(listen);
+        if self.agent.is_none() && !outbound_only && advertised.ip().is_unspecified() {
             return Err(Error::Advertise(listen));
         }
         let is_dialable = |tcp: &SocketAddr| !tcp.ip().is_unspecified() && tcp.port() > 0;
-        if let Some(tcp) = self.tunnel.advertise_tcp.filter(|tcp| !is_dialable(tcp)) {
+        if let Some(tcp) = advertise_tcp.filter(|tcp| !is_dialable(tcp)) {
             return Err(Error::AdvertiseTcp(tcp));
         }
         self.check_common()
@@ -242,6 +256,9 @@ impl Config {
 
     /// The tunnel address reported to the agent. With `None`, the agent determines it.
     pub(crate) fn advertise_address(&self) -> Option<SocketAddr> {
+        if self.tunnel.outbound_only {
+            return Some(GatewayAddress::OUTBOUND_ONLY);
+        }
         let address = self.tunnel.advertise.unwrap_or(self.tunnel.listen);
         (!address.ip().is_unspecified()).then_some(address)
     }
@@ -251,6 +268,9 @@ impl Config {
     }
 
     pub(crate) fn tunnel_options(&self, metrics: &Metrics) -> TunnelOptions {
+        if HttpProxy::installed().is_some() && self.tunnel.carriers == TransportMode::Quic {
+            tracing::warn!("QUIC does not go through the proxy; remove tunnel.carriers to use it");
+        }
         let quic = quic::QuicOptions {
             stray_datagrams: Arc::clone(&metrics.stray_datagrams),
             budget: metrics.memory.clone(),
@@ -258,7 +278,12 @@ impl Config {
             send_window_bytes: self.tunnel.send_window_bytes,
             ..quic::QuicOptions::new(self.tunnel.listen)
         };
-        TunnelOptions { transports: self.tunnel.carriers, quic }
+        TunnelOptions {
+            transports: self.tunnel.carriers,
+            is_outbound_only: self.tunnel.outbound_only,
+            proxy: HttpProxy::installed(),
+            quic,
+        }
     }
 }
 

@@ -231,6 +231,9 @@ pub(crate) const TUNNEL_HANDSHAKES_MAX: usize = 256;
 pub(crate) const TUNNEL_HANDSHAKES_UNVALIDATED: usize = 64;
 /// Time from the first packet to the peer's `Hello`. A lost packet costs up to a second.
 pub(crate) const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
+/// The same for QUIC to a peer that was last reached only over TCP. After a failed TCP dial, the
+/// next one waits for this.
+pub(crate) const BLOCKED_HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(1);
 /// Connections that a worker dials to each peer gateway.
 pub(crate) const PEER_CONNECTIONS: usize = 2;
 /// Connections that all workers together dial to one peer, although each dials at least one. A peer
@@ -249,6 +252,15 @@ pub(crate) const DIAL_WAIT_MAX: Duration = Duration::from_millis(1_200);
 /// Initial and maximum backoff before a peer gateway is dialled again.
 pub(crate) const DIAL_DELAY_MIN: Duration = Duration::from_millis(50);
 pub(crate) const DIAL_DELAY_MAX: Duration = Duration::from_secs(2);
+/// How long a direct connection may take before a relay is tried too. It leaves time for both
+/// transports, and for the relayed handshake within `DIAL_WAIT_MAX`.
+pub(crate) const RELAY_DELAY: Duration = Duration::from_millis(500);
+/// Connections that one worker relays for other clusters, leaving room for its own calls.
+pub(crate) const RELAYED_CONNECTIONS_MAX: usize = 4_096;
+/// How often a worker looks for a way to the peers that it has not dialled.
+pub(crate) const POOL_UPKEEP_INTERVAL: Duration = Duration::from_millis(100);
+/// A connection that has been idle for longer has missed a keep-alive, and is not borrowed.
+pub(crate) const BORROW_IDLE_MAX: Duration = Duration::from_millis(400);
 /// Bytes of a stream header's fields: the longest SPIFFE ID has 2,048, the rest needs 700.
 pub(crate) const TUNNEL_HEADER_BYTES_MAX: usize = 4_096;
 /// Bytes of the reason in a refusal; it ends up in a log line.
@@ -265,6 +277,8 @@ pub(crate) const TLS_V1_CONNECTION_WINDOW_BYTES: usize = 256 * 1024 * 1024;
 pub(crate) const TLS_V1_CONNECTION_RENEWAL_BYTES: usize = 4 * 1024 * 1024;
 /// Interval between timed pings, which measure the RTT past a TCP proxy.
 pub(crate) const TLS_PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// The retransmission timeout of a path through a proxy or relay, in round trips of those pings.
+pub(crate) const TLS_INDIRECT_RTO_ROUND_TRIPS: u32 = 2;
 /// Unread chunks of a stream are merged up to this size, so tiny ones do not waste memory.
 pub(crate) const TLS_MERGED_BYTES_MAX: usize = 4 * 1024;
 /// Bytes of one stream that wait to be sent: a few reads of its source.

@@ -190,8 +190,10 @@ impl TrafficCounters {
         let mut packets = BTreeMap::new();
         let mut before = self.packets.borrow_mut();
         // An edge reports its own links.
-        let connections = connections.iter().filter(|report| report.peer.edge.is_none());
-        for ConnectionReport { peer, connection, stats, preferred, .. } in connections {
+        let connections = connections.iter().filter(|it| it.peer.edge.is_none() && !it.borrowed);
+        for ConnectionReport { peer, connection, stats, preferred, relay, retired, .. } in
+            connections
+        {
             let link = links.entry(peer).or_insert_with(|| LinkReport {
                 cluster: peer.cluster.clone(),
                 gateway: peer.gateway.clone(),
@@ -200,10 +202,12 @@ impl TrafficCounters {
                 packets_sent: 0,
                 packets_lost: 0,
                 carried: Some(*preferred),
+                relay: relay.clone(),
             });
             let round_trip_us = u64::try_from(stats.round_trip.as_micros()).unwrap_or(u64::MAX);
             let (sent, lost) = before.get(connection).copied().unwrap_or_default();
-            link.connections += 1;
+            // A retired connection takes no new calls.
+            link.connections += u32::from(!retired);
             link.round_trip_us = link.round_trip_us.min(round_trip_us);
             link.packets_sent += stats.packets_sent.saturating_sub(sent);
             link.packets_lost += stats.packets_lost.saturating_sub(lost);

@@ -35,7 +35,7 @@ use crate::task_pool::TaskPool;
 use crate::traffic::TrafficCounters;
 use crate::tunnel::pool::{Authenticate, IdentityError, PeerId, PoolEvent, TunnelPool};
 use crate::tunnel::quic::{BindError, TunnelTls};
-use crate::tunnel::{ConnectionStats, TunnelEndpoint};
+use crate::tunnel::{ConnectionStats, TunnelEndpoint, TunnelOptions};
 use crate::udp_flows::UdpFlows;
 
 mod command;
@@ -79,11 +79,11 @@ impl Worker {
             client: Arc::new(identity.client_config(ExpectedPeer::Role(GATEWAY), &[])),
             server: Arc::new(identity.server_config(client_auth, &[])),
         };
-        let endpoint = TunnelEndpoint::bind(&tunnel, &tls)?;
         let is_edge = identity.id().as_edge().is_some();
-        if is_edge {
-            endpoint.stop_listening();
-        }
+        let tunnel =
+            TunnelOptions { is_outbound_only: tunnel.is_outbound_only || is_edge, ..tunnel };
+        let endpoint = TunnelEndpoint::bind(&tunnel, &tls)?;
+        let siblings = (!group.others.is_empty()).then(|| group.connections.clone());
         let no_socket = |source| BindError::Socket { address: tunnel.quic.listen, source };
         let batches = UdpBatcher::new().map_err(no_socket)?;
         let telemetry = FlowTelemetry {
@@ -103,7 +103,13 @@ impl Worker {
                 health: HealthTracker::new(Box::new(callback(worker, Self::handle_notice))),
                 flows: FlowTracker::new(&metrics),
                 udp_flows: UdpFlows::new(options.udp, metrics.udp_evictions.clone()),
-                pool: TunnelPool::start(endpoint, gateway.clone(), authenticate, on_event),
+                pool: TunnelPool::start(
+                    endpoint,
+                    gateway.clone(),
+                    siblings,
+                    authenticate,
+                    on_event,
+                ),
                 scratch: ScratchBuffer::new(metrics.memory.clone()),
                 metrics,
                 telemetry,
@@ -178,19 +184,18 @@ impl Worker {
             | PoolEvent::DeadPorts { peer, .. }
             | PoolEvent::Draining { peer }
                 if peer.edge.is_some() => {}
+            PoolEvent::Borrowed { peer } => self.handle_connected(&peer),
+            PoolEvent::BorrowedLost { peer } => self.handle_disconnected(&peer),
             PoolEvent::Up { peer, connection, dialled, format } => {
                 count("up", if dialled { "dialled" } else { "accepted" });
                 let reads = format.number();
                 tracing::debug!(%peer, %connection, dialled, reads, "a peer's connection is up");
-                let path = self.peer_path_stats(&peer);
-                shared.health.observe(HealthEvent::PeerConnected { peer: peer_ref(&peer), path });
+                self.handle_connected(&peer);
             }
             PoolEvent::Down { peer, connection, reason } => {
                 count("down", reason.label());
                 tracing::debug!(%peer, %connection, %reason, "connection to peer gateway ended");
-                if !shared.pool.is_connected(&peer) {
-                    shared.health.observe(HealthEvent::PeerLost { peer: peer_ref(&peer) });
-                }
+                self.handle_disconnected(&peer);
             }
             PoolEvent::DialFailed { peer, reason } => {
                 count("dial_failed", reason.label());
@@ -225,6 +230,17 @@ impl Worker {
         shared.health.dispatch_notices();
     }
 
+    fn handle_connected(&self, peer: &PeerId) {
+        let path = path_stats(&self.shared.pool.stats(peer).unwrap_or_default());
+        self.shared.health.observe(HealthEvent::PeerConnected { peer: peer_ref(peer), path });
+    }
+
+    fn handle_disconnected(&self, peer: &PeerId) {
+        if self.shared.pool.is_lost(peer) {
+            self.shared.health.observe(HealthEvent::PeerLost { peer: peer_ref(peer) });
+        }
+    }
+
     fn may_warn_of_refusal(&self) -> bool {
         let (began, count) = match self.refusal_warnings.get() {
             (began, _) if began.elapsed() >= limits::REFUSAL_WARNING_INTERVAL => {
@@ -234,13 +250,6 @@ impl Worker {
         };
         self.refusal_warnings.set((began, count.saturating_add(1)));
         count < limits::REFUSAL_WARNINGS_MAX
-    }
-
-    fn peer_path_stats(&self, peer: &PeerId) -> PathStats {
-        let connections = self.shared.pool.connections();
-        let of_peer = connections.iter().filter(|report| report.peer == *peer);
-        let stats = of_peer.min_by_key(|report| report.idle_time).map(|report| report.stats);
-        path_stats(&stats.unwrap_or_default())
     }
 
     /// Verifies the certificate chain and returns the remote gateway that it identifies.

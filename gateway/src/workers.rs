@@ -63,7 +63,8 @@ impl Workers {
         for (index, (socket, received)) in sockets.iter().zip(received).enumerate() {
             let others = commands.iter().enumerate().filter(|(other, _)| *other != index);
             let others = others.map(|(_, commands)| commands.downgrade()).collect();
-            let options = setup.for_worker(WorkerGroup { index, others }, socket.clone());
+            let group = WorkerGroup { index, others, connections: setup.group.connections.clone() };
+            let options = setup.for_worker(group, socket.clone());
             let (thread, bound) = worker::start(options, received).await?;
             threads.push(thread);
             address = bound;

@@ -95,7 +95,7 @@ fn third_party_types_stay_in_their_adapter_modules() {
         ("axum::", &["api/wire/src/rest", "api/wire/src/admin", "api/wire/src/openapi"]),
         ("tonic::", exceptions::GRPC),
         ("h2::", &["gateway/src/http/http2"]),
-        ("httparse::", &["gateway/src/http/head"]),
+        ("httparse::", &["gateway/src/http/head", "api/wire/src/proxy"]),
         ("rcgen::", &["api/wire/src/identity"]),
         ("x509_parser::", &["api/wire/src/identity"]),
         ("serde_saphyr::", exceptions::YAML),

@@ -1,7 +1,7 @@
 //! Clusters, their status, and join tokens.
 
 use std::fmt;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
@@ -38,6 +38,10 @@ pub struct ClusterSpec {
     /// A drained cluster gets traffic only for services that exist nowhere else. A write that omits
     /// this field does not change it.
     pub drained: bool,
+    /// Whether its gateways relay between clusters that cannot connect to each other. The relayed
+    /// connections are encrypted from end to end.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub relay: bool,
 }
 
 impl Default for ClusterSpec {
@@ -51,6 +55,7 @@ impl Default for ClusterSpec {
             vip_range6: v6,
             reserved_ranges: Vec::new(),
             drained: false,
+            relay: false,
         }
     }
 }
@@ -78,7 +83,7 @@ impl ResourceSpec for ClusterSpec {
     }
 
     fn format(&self) -> Format {
-        Format::FIRST
+        if self.relay { Format::EIGHTH } else { Format::FIRST }
     }
 
     fn references(&self, _: &mut References<'_>) {}
@@ -94,12 +99,13 @@ pub fn bridge_trust_domain() -> TrustDomain {
     "rialto".parse().expect("a valid trust domain")
 }
 
-/// A gateway that other clusters can dial.
+/// A gateway, and where other clusters dial it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct GatewayAddress {
     pub id: InstanceId,
-    /// UDP address of the gateway's QUIC endpoint, as other clusters see it.
+    /// UDP address of the gateway's QUIC endpoint, as other clusters see it. `0.0.0.0:0` if the
+    /// gateway is outbound only.
     #[schemars(with = "String")]
     pub address: SocketAddr,
     /// TCP address of the gateway's tunnel; absent if it has the same IP and port as `address`.
@@ -109,6 +115,28 @@ pub struct GatewayAddress {
 }
 
 impl GatewayAddress {
+    /// The address of a gateway that accepts no connections. It is not an absent field, because
+    /// clients of the REST API require one.
+    pub const OUTBOUND_ONLY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
+
+    /// Whether the gateway only dials. Its own connections then carry the calls to it too.
+    pub fn is_outbound_only(&self) -> bool {
+        self.address == Self::OUTBOUND_ONLY
+    }
+
+    /// The address as people read it.
+    pub fn address_text(&self) -> String {
+        if self.is_outbound_only() { "outbound only".into() } else { self.address.to_string() }
+    }
+
+    /// Names a gateway of `cluster` in an explanation.
+    pub fn label(&self, cluster: &ClusterName) -> String {
+        match self.is_outbound_only() {
+            true => format!("{} of {cluster} (outbound only)", self.id),
+            false => format!("{} at {}", self.id, self.address),
+        }
+    }
+
     /// The address of the gateway's tunnel over TCP.
     pub fn tcp_address(&self) -> SocketAddr {
         self.tcp.unwrap_or(self.address)
@@ -116,13 +144,18 @@ impl GatewayAddress {
 
     /// The oldest format that can represent this address.
     pub fn format(&self) -> Format {
-        if self.tcp.is_some() { Format::GATEWAY_TCP } else { Format::FIRST }
+        match self.tcp {
+            _ if self.is_outbound_only() => Format::EIGHTH,
+            Some(_) => Format::GATEWAY_TCP,
+            None => Format::FIRST,
+        }
     }
 
-    /// Drops the TCP address for readers that have no TCP transport.
-    #[must_use]
-    pub fn for_reader(self, reader: Format) -> Self {
-        Self { tcp: self.tcp.filter(|_| reader >= Format::GATEWAY_TCP), ..self }
+    /// Drops the TCP address for readers that have no TCP transport. `None` for an outbound-only
+    /// gateway, if the reader would dial it.
+    pub fn for_reader(self, reader: Format) -> Option<Self> {
+        let tcp = self.tcp.filter(|_| reader >= Format::GATEWAY_TCP);
+        Some(Self { tcp, ..self }).filter(|gateway| gateway.format() <= reader)
     }
 }
 

@@ -34,7 +34,8 @@ impl Format {
     /// Shifts that move every port and rule of a service; rollout steps with a deadline; rate
     /// limits that are divided for each caller; rotation of CAs and of the sealing key; join tokens
     /// that last longer than a day; virtual IPs that survive a restore; tenants, roles and API
-    /// tokens; namespace patterns, guardrails and deletion protection.
+    /// tokens; namespace patterns, guardrails and deletion protection; outbound-only gateways and
+    /// relays.
     pub const EIGHTH: Self = Self(8);
     /// What this release reads and writes.
     pub const CURRENT: Self = Self::EIGHTH;

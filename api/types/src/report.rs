@@ -144,7 +144,7 @@ impl ReportChange {
     #[must_use]
     pub fn for_reader(mut self, reader: Format) -> Self {
         let gateways = self.gateways.into_iter();
-        self.gateways = gateways.map(|gateway| gateway.for_reader(reader)).collect();
+        self.gateways = gateways.filter_map(|gateway| gateway.for_reader(reader)).collect();
         for service in self.services.values_mut() {
             let ports = std::mem::take(&mut service.ports).into_iter();
             service.ports = ports.filter_map(|port| port.for_reader(reader)).collect();

@@ -74,6 +74,9 @@ pub struct ClusterEntry {
     pub anchors: Vec<String>,
     pub gateways: Vec<GatewayAddress>,
     pub drained: bool,
+    /// Whether its gateways relay between other clusters.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub relay: bool,
     #[serde(default)]
     pub region: Option<String>,
 }
@@ -311,6 +314,7 @@ impl SnapshotEntry {
     /// The oldest format that can represent this entry.
     pub fn format(&self) -> Format {
         match self {
+            SnapshotEntry::Cluster(entry) if entry.relay => Format::EIGHTH,
             SnapshotEntry::Cluster(entry) => {
                 entry.gateways.iter().map(GatewayAddress::format).max().unwrap_or_default()
             }
@@ -335,8 +339,12 @@ impl SnapshotEntry {
         match self {
             SnapshotEntry::Cluster(entry) => {
                 let gateways = entry.gateways.iter().cloned();
-                let gateways = gateways.map(|gateway| gateway.for_reader(reader)).collect();
-                Some(SnapshotEntry::Cluster(ClusterEntry { gateways, ..entry.clone() }))
+                let gateways = gateways.filter_map(|gateway| gateway.for_reader(reader)).collect();
+                Some(SnapshotEntry::Cluster(ClusterEntry {
+                    gateways,
+                    relay: false,
+                    ..entry.clone()
+                }))
             }
             SnapshotEntry::Service(entry) => {
                 let ports = entry.ports.iter().cloned();

@@ -25,7 +25,7 @@ mod transport;
 
 pub use histogram::{BUCKETS, Histogram, quantile_ms};
 pub use history::{TrafficHistory, TrafficHistoryQuery};
-pub use transport::{TransportChoice, TransportReason, TunnelTransport};
+pub use transport::{TransportChoice, TransportReason, TunnelTransport, transport_text};
 
 /// What one source gateway counted in one interval.
 ///
@@ -145,6 +145,9 @@ pub struct LinkReport {
     /// Absent from gateways that have only QUIC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub carried: Option<TransportChoice>,
+    /// The cluster that relays new flows; absent if the gateways are connected directly.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relay: Option<ClusterName>,
 }
 
 /// Why a traffic report is rejected.
@@ -365,6 +368,9 @@ pub struct LinkRates {
     /// The transport of new flows, and why it was chosen; absent if the gateway does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub carried: Option<TransportChoice>,
+    /// The cluster that relays new flows; absent if the gateways are connected directly.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relay: Option<ClusterName>,
     /// How long ago it was measured.
     pub age_ms: u64,
 }

@@ -36,6 +36,7 @@ pub mod listener;
 pub mod log_file;
 mod openapi;
 pub mod otlp;
+pub mod proxy;
 mod requirement;
 pub mod rest;
 pub mod subscribe;

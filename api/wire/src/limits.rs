@@ -87,6 +87,11 @@ pub(crate) const AGENT_RECONNECT_MAX: Duration = Duration::from_millis(500);
 /// load balancer may still send some of them to a pod that is gone.
 pub(crate) const CONNECT_ATTEMPTS_MAX: u32 = 4;
 pub(crate) const CONNECT_ATTEMPT_DELAY: Duration = Duration::from_millis(300);
+/// Bytes and headers of a proxy's response to CONNECT, which usually has one line.
+pub(crate) const PROXY_RESPONSE_BYTES_MAX: usize = 16 * 1024;
+pub(crate) const PROXY_RESPONSE_HEADERS_MAX: usize = 64;
+/// Time between two warnings about the proxy, because gateways redial several times a second.
+pub(crate) const PROXY_WARNING_INTERVAL: Duration = Duration::from_secs(30);
 /// Connections without a client certificate, which only joining needs: how many a listener keeps,
 /// and for how long. The rest of its connections is left for components that have joined.
 pub(crate) const ANONYMOUS_CONNECTIONS_MAX: usize = 1024;

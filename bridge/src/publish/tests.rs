@@ -12,6 +12,7 @@ fn cluster(name: &str, region: &str) -> snapshot::SnapshotEntry {
         anchors: Vec::new(),
         gateways: Vec::new(),
         drained: false,
+        relay: false,
         region: Some(region.into()),
     })
 }

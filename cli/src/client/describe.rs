@@ -421,7 +421,7 @@ fn render_cluster(document: &Document, style: Style) -> String {
     line("services", format!("{}, {} exported", status.services, status.exports));
     text.push_str(&format!("\n{}\n", style.heading("gateways")));
     for gateway in &status.gateways {
-        text.push_str(&format!("  {}  {}\n", gateway.id, gateway.address));
+        text.push_str(&format!("  {}  {}\n", gateway.id, gateway.address_text()));
     }
     if status.gateways.is_empty() {
         text.push_str("  none: no other cluster reaches its services; start `rialto gateway`\n");

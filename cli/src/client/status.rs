@@ -7,6 +7,7 @@ use rialto_core::liveness::count_edges;
 use rialto_types::api::{FederationStatus, MemberRole, MemberStatus};
 use rialto_types::cluster::ContactState;
 use rialto_types::id::ClusterName;
+use rialto_types::traffic::transport_text;
 use rialto_types::traffic::{LinkRates, TrafficQuery};
 use serde::Serialize;
 
@@ -161,7 +162,10 @@ fn render_transports(links: &[LinkRates]) -> String {
     let mut pairs: BTreeMap<String, BTreeSet<(&ClusterName, &ClusterName)>> = BTreeMap::new();
     for link in links {
         if let Some(carried) = link.carried {
-            pairs.entry(carried.to_string()).or_default().insert((&link.from, &link.to));
+            pairs
+                .entry(transport_text(carried, link.relay.as_ref()))
+                .or_default()
+                .insert((&link.from, &link.to));
         }
     }
     let mut text = String::new();

@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::limits;
 use rialto_types::duration;
 use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::traffic::transport_text;
 use rialto_types::traffic::{FlowRates, LinkRates, Rates, TrafficQuery, TrafficSummary};
 
 use super::ApiOptions;
@@ -150,7 +151,7 @@ pub(super) fn render_links(links: &[LinkRates]) -> String {
             format_latency(link.round_trip_ms),
             link.loss_share.map_or_else(String::new, |share| format!("{:.2}%", 100.0 * share)),
             format!("{:.0}", link.packets_per_second),
-            link.carried.map_or_else(String::new, |carried| carried.to_string()),
+            link.carried.map_or_else(String::new, |it| transport_text(it, link.relay.as_ref())),
         ]);
     }
     table.render()

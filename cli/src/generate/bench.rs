@@ -167,6 +167,7 @@ fn snapshot_entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<Snapsho
             anchors,
             gateways,
             drained: false,
+            relay: false,
             region: None,
         })
     };

@@ -3,14 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::connectivity::{addresses, connection_fix, relays, relays_text};
+use crate::limits;
 use crate::liveness::{GatewayPresence, GatewaysByCluster};
 use crate::view::clock_skew;
-use rialto_types::cluster::{ClusterStatus, ContactState, GatewayAddress};
+use crate::view::text::abbreviate;
+use rialto_types::cluster::{ClusterStatus, ContactState};
 use rialto_types::error::Code;
 use rialto_types::finding::{self, AgentDiagnostics, FindingLevel};
 use rialto_types::id::{ClusterName, InstanceId, Role};
 use rialto_types::object::Document;
-use rialto_types::traffic::TrafficSummary;
+use rialto_types::traffic::{LinkRates, TrafficSummary};
 
 use super::text::{self, parse_status};
 use super::{CheckOutcome, Level};
@@ -115,6 +118,7 @@ pub(super) fn check_connectivity(
     };
     let mut findings = Vec::new();
     let mut connected_pairs = 0;
+    let mut relayed: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (left, right) in pairs(&clusters) {
         let left_live = live(left);
         let right_live = live(right);
@@ -126,14 +130,20 @@ pub(super) fn check_connectivity(
             findings.push(CheckOutcome::new(BETWEEN, Level::Skipped, text));
             continue;
         };
-        let connected = connected_gateways(traffic, left, right);
+        let links = connected_links(traffic, left, right);
+        let ends =
+            links.iter().flat_map(|it| [(&it.from, &it.from_gateway), (&it.to, &it.to_gateway)]);
+        let connected: BTreeSet<(&ClusterName, &InstanceId)> = ends.collect();
         if !connected.is_empty() {
             connected_pairs += 1;
+            if let Some(by) = relays_text(&relays(links.into_iter())) {
+                relayed.entry(by).or_default().push(format!("{left} and {right}"));
+            }
             for (own, live, other) in [(left, left_live, right), (right, right_live, left)] {
                 let alone = live.into_iter().filter(|id| !connected.contains(&(own, id)));
                 let warnings = alone.map(|id| {
                     let text = format!("{id} of {own} is connected to no gateway of {other}");
-                    let at = addresses(&clusters[own], |gateway| gateway.id == id);
+                    let at = addresses(clusters[own].gateways.iter().filter(|it| it.id == id));
                     let fix = format!("allow UDP or TCP between this gateway ({at}) and {other}");
                     let subject = format!("gateway {own}/{id}");
                     let finding = CheckOutcome::new(BETWEEN, Level::Warning, text);
@@ -143,16 +153,16 @@ pub(super) fn check_connectivity(
             }
             continue;
         }
-        let addresses = |name: &ClusterName| addresses(&clusters[name], |_| true);
         let text = format!("no gateway of {left} is connected to one of {right}");
-        let fix = format!(
-            "allow UDP or TCP in at least one direction: {left} is at {}, {right} at {}",
-            addresses(left),
-            addresses(right)
-        );
+        let fix =
+            connection_fix((left, &clusters[left].gateways), (right, &clusters[right].gateways));
         let subject = format!("link {left}/{right}");
         let finding = CheckOutcome::new(BETWEEN, Level::Failed, text);
         findings.push(finding.with_subject(subject).with_fix(fix));
+    }
+    for (by, pairs) in relayed {
+        let text = format!("{by}: {}", abbreviate(&pairs, limits::CHECK_RELAYED_PAIRS_MAX));
+        findings.push(CheckOutcome::new(BETWEEN, Level::Good, text));
     }
     if connected_pairs > 0 {
         let pairs =
@@ -162,23 +172,17 @@ pub(super) fn check_connectivity(
     findings
 }
 
-/// The gateways in either cluster that have a connection to the other cluster.
-fn connected_gateways<'a>(
+/// The links with a connection between two clusters, in both directions.
+fn connected_links<'a>(
     traffic: &'a TrafficSummary,
     left: &ClusterName,
     right: &ClusterName,
-) -> BTreeSet<(&'a ClusterName, &'a InstanceId)> {
+) -> Vec<&'a LinkRates> {
     let links = traffic.links.iter().filter(|link| {
         let ends = [&link.from, &link.to];
         link.connections > 0 && ends.contains(&left) && ends.contains(&right)
     });
-    links.flat_map(|it| [(&it.from, &it.from_gateway), (&it.to, &it.to_gateway)]).collect()
-}
-
-fn addresses(cluster: &ClusterStatus, include: impl Fn(&GatewayAddress) -> bool) -> String {
-    let gateways = cluster.gateways.iter().filter(|gateway| include(gateway));
-    let addresses: Vec<String> = gateways.map(|gateway| gateway.address.to_string()).collect();
-    if addresses.is_empty() { "no address".to_owned() } else { addresses.join(", ") }
+    links.collect()
 }
 
 fn pairs(clusters: &ClusterStatuses) -> impl Iterator<Item = (&ClusterName, &ClusterName)> {

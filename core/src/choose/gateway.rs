@@ -16,8 +16,7 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     if T::ENABLED {
         for gateway in ctx.gateways(cluster) {
             let state = ctx.gateway_state(cluster, gateway);
-            let id = &gateway.id;
-            trace.step(Stage::Gateway, format_args!("{id} at {}: {state}", gateway.address));
+            trace.step(Stage::Gateway, format_args!("{}: {state}", gateway.label(cluster)));
         }
     }
     for wanted in [GatewayAvailability::Up, GatewayAvailability::Untried] {

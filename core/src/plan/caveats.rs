@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rialto_types::id::ServiceName;
+use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::plan::{Caveat, CaveatKind};
 use rialto_types::policy::Algorithm;
 use rialto_types::snapshot::Snapshot;
@@ -130,6 +130,15 @@ impl Limitation {
 pub(super) fn reporting_gap() -> Caveat {
     let text = "Some traffic was not reported, so rates may be too low and callers may be missing.";
     Caveat { kind: CaveatKind::ReportingGap, services: Vec::new(), text: text.into() }
+}
+
+/// Which calls a relay carries depends on connections that the prediction does not model.
+pub(super) fn lost_relay(cluster: &ClusterName) -> Caveat {
+    let text = format!(
+        "Calls that {cluster} relays between other clusters are not predicted; they fail unless \
+         another relay takes over. `rialto check` lists the relayed pairs."
+    );
+    Caveat { kind: CaveatKind::Incomplete, services: Vec::new(), text }
 }
 
 /// Cuts a list at `max` entries, and says so.

@@ -275,12 +275,15 @@ fn check_gateways(cluster: &ClusterName, gateways: &[GatewayAddress]) -> Result<
             Err(invalid_report(cluster, &format!("gateway {}", gateway.id), field, reason))
         };
         let is_unreachable = |to: SocketAddr| to.ip().is_unspecified() || to.port() == 0;
+        if earlier.iter().any(|other| other.id == gateway.id) {
+            return refuse("id", "a gateway of this id is named twice".into());
+        }
+        if gateway.is_outbound_only() && gateway.tcp.is_none() {
+            continue;
+        }
         let udp = gateway.address;
         if is_unreachable(udp) {
             return refuse("address", format!("other clusters cannot dial {udp}"));
-        }
-        if earlier.iter().any(|other| other.id == gateway.id) {
-            return refuse("id", "a gateway of this id is named twice".into());
         }
         if let Some(other) = earlier.iter().find(|other| other.address == udp) {
             return refuse("address", format!("{udp} is also the address of {}", other.id));

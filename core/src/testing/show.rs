@@ -222,6 +222,7 @@ impl ViewFixture {
             round_trip_ms: Some(number(trip)),
             loss_share: Some(number(lost) / 100.0),
             packets_per_second: 100.0,
+            relay: None,
             carried: None,
             age_ms: age.parse::<u64>().expect("a count") * 1000,
         });

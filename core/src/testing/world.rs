@@ -136,6 +136,7 @@ impl World {
             anchors: Vec::new(),
             gateways: gateways.collect(),
             drained: words.flag("drained"),
+            relay: false,
             region: words.option("region").map(Into::into),
             name,
         }));

@@ -348,6 +348,7 @@ fn links_report_round_trip_time_and_loss() {
         round_trip_us: 42_000,
         packets_sent: sent,
         packets_lost: lost,
+        relay: None,
         carried: Some(TransportChoice {
             by: TunnelTransport::Tcp,
             because: TransportReason::UdpBlocked,

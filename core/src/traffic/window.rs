@@ -441,6 +441,7 @@ impl GatewayWindow {
                 loss_share: (sent > 0).then(|| round_ratio((lost as f64 / sent as f64).min(1.0))),
                 packets_per_second: to_thousandths(sent as f64 / covered.as_secs_f64().max(0.001)),
                 carried: link.carried,
+                relay: link.relay.clone(),
                 age_ms: millis(last.age),
             }
         };

@@ -1,7 +1,7 @@
 //! The overview's list of items that need attention: what is wrong, why, and how to fix it.
 
 use rialto_types::api::{MemberRole, MemberStatus};
-use rialto_types::cluster::{ContactState, GatewayAddress};
+use rialto_types::cluster::ContactState;
 use rialto_types::command;
 use rialto_types::finding::Finding;
 use rialto_types::id::{ClusterName, ServiceName, Timestamp};
@@ -15,6 +15,7 @@ use rialto_types::view::{Level, Ref};
 use super::level::{is_connected, urgency};
 use super::services::{descending, service_name};
 use super::{FederationView, LevelHistory, text};
+use crate::connectivity::connection_fix;
 use crate::saturate::millis;
 use crate::state::State;
 
@@ -117,20 +118,11 @@ impl FederationView {
     }
 
     fn disconnected_item(&self, left: &ClusterName, right: &ClusterName) -> Attention {
-        let gateways = |cluster: &ClusterName| {
-            let gateways = self.catalog.clusters.get(cluster).map(|cluster| &cluster.gateways);
-            let address = |gateway: &GatewayAddress| gateway.address.to_string();
-            gateways.into_iter().flatten().map(address).collect::<Vec<_>>().join(", ")
-        };
-        let at_left = gateways(left);
-        let at_right = gateways(right);
+        let gateways = |name| self.catalog.clusters.get(name).map_or(&[][..], |it| &it.gateways);
         let subject = Ref::component("Link", &format!("{left}/{right}"), None);
         let detail = "no gateway of one is connected to one of the other".into();
         Attention {
-            fix: Some(format!(
-                "allow UDP or TCP in at least one direction: {left} is at {at_left}, {right} at \
-                 {at_right}"
-            )),
+            fix: Some(connection_fix((left, gateways(left)), (right, gateways(right)))),
             command: Some(command::CHECK.into()),
             ..item(Level::Degraded, subject, format!("{left} and {right}"), detail)
         }

@@ -109,7 +109,7 @@ fn component_summary(input: &CardInput<'_>, subscriber: &SubscriberStatus) -> Co
         acked: *acked,
         behind: acked.is_some_and(|acked| acked < input.revision),
         refused: refused.clone(),
-        address: address.map(|gateway| gateway.address.to_string()),
+        address: address.map(|gateway| gateway.address_text()),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::limits;
+use crate::{connectivity, limits};
 use rialto_types::cluster::SubscriberStatus;
 use rialto_types::id::{ClusterName, Role, ServiceName};
 use rialto_types::traffic::{LinkRates, Rates};
@@ -99,6 +99,7 @@ fn cluster_link(
     let lost = fresh().filter_map(|link| Some(link.loss_share? * link.packets_per_second));
     let lost: f64 = lost.sum();
     let loss_share = (packets > 0.0).then(|| lost / packets);
+    let relays = connectivity::relays(fresh().copied());
     let is_known =
         gateways.iter().any(|link| is_fresh(link)) || (gateways.is_empty() && is_reported);
     let (level, text) = if !is_known {
@@ -106,7 +107,10 @@ fn cluster_link(
     } else if fresh().count() == 0 {
         (Level::Failing, "no connection".into())
     } else {
-        let trip = round_trip_ms.map(|trip| format!("{trip:.1} ms")).unwrap_or_default();
+        let trip = round_trip_ms.map(|trip| format!("{trip:.1} ms"));
+        let path: Vec<String> =
+            trip.into_iter().chain(connectivity::relays_text(&relays)).collect();
+        let trip = path.join(", ");
         let loss = loss_share.filter(|loss| *loss >= limits::VIEW_DEGRADED_LOSS_SHARE);
         match (loss, traffic.problem()) {
             (Some(loss), _) => {
@@ -132,6 +136,7 @@ fn cluster_link(
         round_trip_ms,
         loss_share,
         rates: traffic.rates,
+        relays,
         gateways: gateways.collect(),
     }
 }

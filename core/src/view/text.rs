@@ -46,7 +46,7 @@ pub(super) fn format_ports(ports: &[ServicePort]) -> String {
 }
 
 /// Joins the first `shown_max` items and counts the rest.
-pub(super) fn abbreviate(items: &[String], shown_max: usize) -> String {
+pub(crate) fn abbreviate(items: &[String], shown_max: usize) -> String {
     let shown = items.iter().take(shown_max).cloned().collect::<Vec<_>>().join(", ");
     match items.len().saturating_sub(shown_max) {
         0 => shown,

@@ -86,7 +86,7 @@ pub(crate) async fn refuse_flow(
 }
 
 /// Tells the peer that nothing was delivered.
-async fn refuse(send: &mut SendStream, recv: &mut RecvStream, refusal: StreamRefusal) {
+pub(crate) async fn refuse(send: &mut SendStream, recv: &mut RecvStream, refusal: StreamRefusal) {
     recv.stop(ResetCode::Cancelled);
     let reply = OpenResponse::Refused(refusal).encode();
     // A write error means that the peer no longer waits for the reply.

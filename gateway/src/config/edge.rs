@@ -107,6 +107,7 @@ impl EdgeConfig {
             tunnel: TunnelConfig {
                 listen: SocketAddr::new(source, 0),
                 advertise: None,
+                outbound_only: true,
                 carriers,
                 advertise_tcp: None,
                 mtu_max,

@@ -139,6 +139,7 @@ async fn start(dir: &Path) -> (Running, CancellationToken) {
         agent: None,
         udp: crate::config::UdpLimits::default(),
         tunnel: TunnelConfig {
+            outbound_only: false,
             listen: (Ipv4Addr::LOCALHOST, 0).into(),
             advertise: None,
             carriers: crate::tunnel::TransportMode::Auto,
@@ -215,6 +216,7 @@ fn cluster_entry(name: &ClusterName, anchors: Vec<String>) -> ClusterEntry {
         anchors,
         gateways: Vec::<GatewayAddress>::new(),
         drained: false,
+        relay: false,
         region: None,
     }
 }

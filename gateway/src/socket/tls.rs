@@ -216,8 +216,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for PlainReader<'_, S> {
     }
 }
 
-/// Runs the handshake, as client or server. On a TLS error, it sends the alert before returning.
-pub(crate) async fn handshake(tls: &mut rustls::Connection, socket: &TcpStream) -> io::Result<()> {
+/// On a TLS error, it sends the alert before returning.
+async fn handshake(tls: &mut rustls::Connection, socket: &TcpStream) -> io::Result<()> {
     while tls.is_handshaking() || tls.wants_write() {
         let done = if tls.wants_write() {
             socket.writable().await?;
@@ -285,9 +285,9 @@ impl io::Write for TryIo<'_> {
 }
 
 /// Adapts the socket to `Write`, and registers the task's waker if a write would block.
-pub(crate) struct PollWriter<'a, 'b, 'c> {
-    pub(crate) socket: &'a TcpStream,
-    pub(crate) context: &'b mut Context<'c>,
+struct PollWriter<'a, 'b, 'c> {
+    socket: &'a TcpStream,
+    context: &'b mut Context<'c>,
 }
 
 impl io::Write for PollWriter<'_, '_, '_> {

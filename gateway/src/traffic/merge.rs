@@ -45,7 +45,9 @@ fn merge_link(known: &mut LinkReport, more: &LinkReport) {
     known.round_trip_us = known.round_trip_us.min(more.round_trip_us);
     known.packets_sent = known.packets_sent.saturating_add(more.packets_sent);
     known.packets_lost = known.packets_lost.saturating_add(more.packets_lost);
-    known.carried = known.carried.or(more.carried);
+    if known.carried.is_none() || (known.relay.is_some() && more.relay.is_none()) {
+        (known.carried, known.relay) = (more.carried, more.relay.clone());
+    }
 }
 
 #[cfg(test)]

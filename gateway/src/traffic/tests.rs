@@ -130,7 +130,9 @@ fn links_report_packet_counts_per_interval() {
         transport: TransportKind::Quic,
         preferred: LONG,
         address: ([127, 0, 0, 1], 1).into(),
+        relay: None,
         dialled: true,
+        borrowed: false,
         retired: false,
         streams: 0,
         idle_time: Duration::ZERO,
@@ -152,6 +154,7 @@ fn links_report_packet_counts_per_interval() {
         round_trip_us,
         packets_sent,
         packets_lost,
+        relay: None,
         carried: Some(LONG),
     };
     let first = [connection(one, 40, 100, 1), connection(two, 42, 50, 0)];

@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use futures::future::OptionFuture;
+use rialto_wire::proxy::HttpProxy;
 
 use super::quic::{BindError, DialError, TunnelTls};
 use super::{ConnectionLost, TransportKind, TunnelConnection, quic, tls};
@@ -24,12 +25,21 @@ pub enum TransportMode {
 #[derive(Debug, Clone)]
 pub struct TunnelOptions {
     pub transports: TransportMode,
+    /// Whether the endpoint only dials.
+    pub is_outbound_only: bool,
+    /// The proxy through which the TCP transport dials.
+    pub proxy: Option<&'static HttpProxy>,
     pub quic: quic::QuicOptions,
 }
 
 impl TunnelOptions {
     pub fn new(listen: SocketAddr) -> Self {
-        Self { transports: TransportMode::default(), quic: quic::QuicOptions::new(listen) }
+        Self {
+            transports: TransportMode::default(),
+            is_outbound_only: false,
+            proxy: None,
+            quic: quic::QuicOptions::new(listen),
+        }
     }
 
     pub fn for_worker(&self, socket: quic::WorkerSocket) -> Self {
@@ -43,6 +53,9 @@ impl TunnelOptions {
 pub struct TunnelEndpoint {
     quic: Option<quic::QuicEndpoint>,
     tls: Option<tls::TlsEndpoint>,
+    /// For relayed connections, which use TLS whichever transports are enabled.
+    relayed: tls::TlsContext,
+    is_outbound_only: bool,
 }
 
 impl TunnelEndpoint {
@@ -55,22 +68,47 @@ impl TunnelEndpoint {
             None => bind_worker_sockets(options, 1).map_err(failed)?.remove(0),
         };
         let listen = socket.local_address().map_err(failed)?;
-        let by_tls = || tls::TlsEndpoint::bind(listen, &options.quic, tls);
-        if options.transports == TransportMode::Tcp {
-            return Ok(Self { quic: None, tls: Some(by_tls().map_err(failed)?) });
-        }
-        let quic = Some(quic::QuicEndpoint::bind(&options.for_worker(socket).quic, tls)?);
-        if options.transports == TransportMode::Quic {
-            return Ok(Self { quic, tls: None });
-        }
-        let tls = by_tls().inspect_err(|error| {
+        let context = || tls::TlsContext::new(&options.quic, tls);
+        let by_tls = || tls::TlsEndpoint::bind(listen, context(), options.proxy);
+        let by_quic = || quic::QuicEndpoint::bind(&options.for_worker(socket).quic, tls);
+        let warn = |error: &io::Error| {
             tracing::warn!(
                 address = %listen, %error,
                 "the tunnel's port is not free for TCP, so clusters that block UDP cannot be \
                  reached; free the port, or set tunnel.carriers to `quic`"
             );
-        });
-        Ok(Self { quic, tls: tls.ok() })
+        };
+        let (quic, tls) = match options.transports {
+            TransportMode::Tcp => (None, Some(by_tls().map_err(failed)?)),
+            TransportMode::Quic => (Some(by_quic()?), None),
+            TransportMode::Auto => (Some(by_quic()?), by_tls().inspect_err(warn).ok()),
+        };
+        let is_outbound_only = options.is_outbound_only;
+        let endpoint = Self { quic, tls, relayed: context(), is_outbound_only };
+        if is_outbound_only {
+            endpoint.stop_listening();
+        }
+        Ok(endpoint)
+    }
+
+    pub fn is_outbound_only(&self) -> bool {
+        self.is_outbound_only
+    }
+
+    /// Runs the client's handshake inside a stream that a relay has joined to the server.
+    pub(super) async fn dial_relayed(
+        &self,
+        stream: tls::RelayedStream,
+        server_name: &str,
+    ) -> Result<TunnelConnection, DialError> {
+        let address = stream.relay_address;
+        self.relayed.dial(tls::TlsSocket::Relayed(Box::new(stream)), address, server_name).await
+    }
+
+    pub(super) fn accept_relayed(&self, stream: tls::RelayedStream) -> TunnelIncoming {
+        let address = stream.relay_address;
+        let socket = tls::TlsSocket::Relayed(Box::new(stream));
+        TunnelIncoming::Tls(tls::TlsIncoming::new(socket, address, &self.relayed))
     }
 
     pub fn local_address(&self) -> io::Result<SocketAddr> {
@@ -129,13 +167,15 @@ impl TunnelEndpoint {
     }
 
     /// Like [`Self::stop_accepting`], and the kernel refuses TCP connections too.
-    pub fn stop_listening(&self) {
+    fn stop_listening(&self) {
         self.stop_accepting();
         self.tls.iter().for_each(tls::TlsEndpoint::shut_down_listener);
     }
 
     /// Closes all connections and waits until the peers have been notified.
     pub async fn close(&self, reason: &str) {
+        // First, because they need the others to notify their peers.
+        self.relayed.close(reason).await;
         let by_quic = OptionFuture::from(self.quic.as_ref().map(|quic| quic.close(reason)));
         let by_tls = OptionFuture::from(self.tls.as_ref().map(|tls| tls.close(reason)));
         tokio::join!(by_quic, by_tls);

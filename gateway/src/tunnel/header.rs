@@ -21,10 +21,12 @@ use super::{RecvStream, StreamError};
 mod migration;
 mod next;
 mod refusal;
+mod relay;
 
 pub use migration::MigrationHeader;
 pub use next::{NextRequestHeader, read_next};
 pub use refusal::StreamRefusal;
+pub use relay::{RELAYED_HEADER, RelayHeader};
 pub use rialto_core::refusal::RefusalCode;
 
 const KIND_OPEN: u8 = 1;
@@ -32,6 +34,8 @@ const KIND_ACCEPTED: u8 = 2;
 const KIND_REFUSED: u8 = 3;
 const KIND_NEXT: u8 = 4;
 const KIND_MIGRATION: u8 = 5;
+const KIND_RELAY: u8 = 6;
+const KIND_RELAYED: u8 = 7;
 
 /// Bytes before the fields.
 const PREFIX_BYTES: usize = 3;
@@ -357,11 +361,15 @@ pub enum HeaderReadError {
     Header(#[source] Error),
 }
 
-/// The first header of a stream: a new flow, or the migration of an existing one.
+/// The first header of a stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FirstHeader {
     Flow(OpenHeader),
     Migration(MigrationHeader),
+    /// The peer asks this gateway to relay a connection.
+    Relay(RelayHeader),
+    /// The peer relays a connection to this gateway.
+    Relayed,
 }
 
 /// Reads the first header and leaves the following bytes in the stream.
@@ -370,6 +378,8 @@ pub async fn read_first(stream: &mut RecvStream) -> Result<FirstHeader, HeaderRe
     let start = match kind {
         KIND_OPEN => OpenHeader::decode(&fields).map(FirstHeader::Flow),
         KIND_MIGRATION => MigrationHeader::decode(&fields).map(FirstHeader::Migration),
+        KIND_RELAY => RelayHeader::decode(&fields).map(FirstHeader::Relay),
+        KIND_RELAYED => relay::check_relayed(&fields).map(|()| FirstHeader::Relayed),
         other => Err(Error::Kind(other)),
     };
     start.map_err(HeaderReadError::Header)
@@ -409,6 +419,9 @@ pub(super) fn fuzz_decode(bytes: &[u8]) {
     let fields = &fields[..length.min(fields.len())];
     if let Ok(open) = OpenHeader::decode(fields) {
         assert_eq!(OpenHeader::decode(&open.encode()[PREFIX_BYTES..]), Ok(open));
+    }
+    if let Ok(relay) = RelayHeader::decode(fields) {
+        assert_eq!(RelayHeader::decode(&relay.encode()[PREFIX_BYTES..]), Ok(relay));
     }
     if let Ok(response) = OpenResponse::decode(kind, fields) {
         assert_eq!(OpenResponse::decode(kind, &response.encode()[PREFIX_BYTES..]), Ok(response));

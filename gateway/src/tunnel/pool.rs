@@ -7,11 +7,14 @@
 //!                                                 PoolEvent::{Up, Down, Stream, ...} ──> worker
 //! ```
 //!
+//! A worker that cannot dial a peer uses the connections that the peer has opened to any worker
+//! (`sharing`). If there is none, it connects through a third cluster (`relay`).
+//!
 //! Each worker has its own pool. A new flow uses the connection with the fewest bulk transfers,
 //! then the fewest blocked streams, then the fewest streams. It stays there unless it becomes bulk.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -21,17 +24,17 @@ use crate::limits;
 use rialto_types::api::ExplainStep;
 use rialto_types::cluster::GatewayAddress;
 use rialto_types::format::Format;
-use rialto_types::id::InstanceId;
+use rialto_types::id::{ClusterName, InstanceId};
 use rialto_types::report::{DeadPort, HealthSummary};
-use rialto_types::traffic::TransportChoice;
+use rialto_types::traffic::{TransportChoice, transport_text};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::futures::Notified;
-use tokio::sync::{Notify, Semaphore, mpsc};
+use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::header::OpenHeader;
-use super::message::{ConnectionOwner, PeerMessage};
+use super::message::PeerMessage;
 use super::migration::MigrationRequest;
 use super::{
     ConnectionId, ConnectionLost, ConnectionStats, RecvStream, SendStream, StreamError,
@@ -40,15 +43,20 @@ use super::{
 
 mod connection;
 mod event;
+mod peer;
 mod preference;
 mod rebalance;
+mod relay;
+mod sharing;
 mod slot;
 
-use preference::TransportPreference;
+use peer::{ConnectionOrigin, PeerConnection, PeerState};
+use relay::RelaySchedule;
 use slot::DialSlot;
 
 pub use event::{Error, IdentityError, OpenError, PoolEvent};
 pub use rialto_core::choose::PeerId;
+pub use sharing::SharedConnections;
 
 /// Identifies the peer from its certificate chain, or returns why it is rejected.
 pub type Authenticate = dyn Fn(&[CertificateDer<'static>]) -> Result<PeerId, IdentityError>;
@@ -69,8 +77,12 @@ pub struct ConnectionReport {
     pub transport: TransportKind,
     /// The transport that new flows to this peer use, and why.
     pub preferred: TransportChoice,
+    /// The cluster that relays new flows to this peer.
+    pub relay: Option<ClusterName>,
     pub address: SocketAddr,
     pub dialled: bool,
+    /// Whether another worker owns the connection, and reports it too.
+    pub borrowed: bool,
     pub retired: bool,
     pub streams: usize,
     pub idle_time: Duration,
@@ -95,6 +107,8 @@ struct TunnelPoolInner {
     summary: RefCell<Vec<HealthSummary>>,
     dead_ports: RefCell<Vec<DeadPort>>,
     draining: Cell<bool>,
+    /// Set once this worker opens no more streams.
+    is_closing: Cell<bool>,
     /// Set if any peer may be suspect. While it is clear, flows skip the check.
     has_suspects: Cell<bool>,
     /// Notified when a connection opens, closes or fails to dial, or a health summary arrives.
@@ -103,85 +117,16 @@ struct TunnelPoolInner {
     /// A random ID by which peers tell which connections end at this worker.
     worker_id: u64,
     migrations: mpsc::Sender<MigrationRequest>,
+    /// `None` if this is the gateway's only worker.
+    siblings: Option<SharedConnections>,
+    /// The other clusters that may relay.
+    relays: RefCell<BTreeSet<ClusterName>>,
+    is_relay: watch::Sender<bool>,
+    /// Limits the connections that this worker relays.
+    relayed: Semaphore,
+    /// Notified when connections may have to be borrowed or relayed, or no longer.
+    upkeep_due: Notify,
     tasks: RefCell<JoinSet<()>>,
-}
-
-struct PeerState {
-    /// The address to dial. `None` for a peer that only connects to this gateway.
-    address: Option<GatewayAddress>,
-    slots: Vec<DialSlot>,
-    connections: Vec<PeerConnection>,
-    draining: bool,
-    /// Until when flows wait for a connection. `None` once a dial has finished.
-    dial_deadline: Option<Instant>,
-    /// Whether the peer was connected before, as opposed to newly added.
-    was_connected: bool,
-    preference: TransportPreference,
-}
-
-impl PeerState {
-    fn new(transport: TransportKind) -> Self {
-        Self {
-            address: None,
-            slots: Vec::new(),
-            connections: Vec::new(),
-            draining: false,
-            dial_deadline: None,
-            was_connected: false,
-            preference: TransportPreference::new(transport),
-        }
-    }
-
-    /// Until when a flow should wait for a connection to this peer.
-    fn wait_deadline(&self, now: Instant) -> Option<Instant> {
-        if self.address.is_none() || self.connections.iter().any(PeerConnection::is_usable) {
-            return None;
-        }
-        if self.connections.iter().any(|entry| entry.connection.is_closed()) {
-            // The connection's task has not yet handled the close.
-            return Some(now + limits::DIAL_WAIT_MAX);
-        }
-        self.dial_deadline.filter(|until| now < *until)
-    }
-}
-
-struct PeerConnection {
-    connection: TunnelConnection,
-    dialled: bool,
-    /// The newest format that the peer can read.
-    format: Format,
-    /// The peer's IDs for this connection, if it supports migration.
-    remote: Option<ConnectionOwner>,
-    outbox: mpsc::Sender<PeerMessage>,
-    /// Bytes received when a flow timed out on this connection. Receiving more clears the
-    /// suspicion.
-    bytes_at_timeout: Option<u64>,
-    /// Packets sent and lost as of the last path sample.
-    sampled_packets: (u64, u64),
-}
-
-impl PeerConnection {
-    fn is_usable(&self) -> bool {
-        !self.connection.is_closed() && !self.connection.load().is_retired()
-    }
-
-    fn is_suspect(&self) -> bool {
-        self.bytes_at_timeout
-            .is_some_and(|received| self.connection.stats().bytes_received <= received)
-    }
-
-    fn retire(&self) {
-        self.connection.load().retire();
-        self.send(PeerMessage::Retiring);
-    }
-
-    fn send(&self, message: PeerMessage) {
-        if self.outbox.try_send(message).is_err() {
-            // The peer is not reading its messages. The liveness check will detect whether it is
-            // dead.
-            tracing::debug!(connection = %self.connection.id(), "peer message dropped");
-        }
-    }
 }
 
 impl fmt::Debug for TunnelPool {
@@ -212,6 +157,7 @@ impl TunnelPool {
     pub fn start(
         endpoint: TunnelEndpoint,
         gateway: InstanceId,
+        siblings: Option<SharedConnections>,
         authenticate: Box<Authenticate>,
         on_event: Box<dyn Fn(PoolEvent)>,
     ) -> Self {
@@ -226,20 +172,54 @@ impl TunnelPool {
                 summary: RefCell::default(),
                 dead_ports: RefCell::default(),
                 draining: Cell::new(false),
+                is_closing: Cell::new(false),
                 has_suspects: Cell::new(false),
                 changed: Notify::new(),
                 handshakes: Semaphore::new(limits::TUNNEL_HANDSHAKES_MAX),
                 worker_id: rand::random(),
                 migrations,
+                siblings,
+                relays: RefCell::default(),
+                is_relay: watch::Sender::default(),
+                relayed: Semaphore::new(limits::RELAYED_CONNECTIONS_MAX),
+                upkeep_due: Notify::new(),
                 tasks: RefCell::default(),
             }),
         };
         pool.spawn(pool.clone().accept_loop());
+        pool.spawn(pool.clone().run_upkeep());
         pool.spawn(pool.clone().run_migrations(requests));
         if TRANSPORTS.into_iter().all(|transport| pool.endpoint().supports(transport)) {
             pool.spawn(pool.clone().run_transport_checks());
         }
         pool
+    }
+
+    /// Finds a way to the peers that this worker has not dialled.
+    async fn run_upkeep(self) {
+        let TunnelPoolInner { siblings, upkeep_due, peers, relays, .. } = &*self.inner;
+        // Without siblings, nothing is ever offered.
+        let offered = siblings.clone().unwrap_or_default();
+        let mut offers = offered.subscribe();
+        loop {
+            siblings.iter().for_each(|siblings| self.update_borrowed(siblings));
+            let has_relays = !relays.borrow().is_empty();
+            if has_relays {
+                self.update_relayed();
+            }
+            let is_incomplete = (has_relays || siblings.is_some())
+                && peers.borrow().values().any(|it| it.address.is_some() && !it.has_dialled());
+            tokio::select! {
+                () = upkeep_due.notified() => {}
+                _ = offers.changed() => {}
+                () = sleep(limits::POOL_UPKEEP_INTERVAL), if is_incomplete => {}
+            }
+        }
+    }
+
+    /// Whether either side can dial the other.
+    fn may_connect_directly(&self, peer: &PeerState) -> bool {
+        !peer.slots.is_empty() || !self.endpoint().is_outbound_only()
     }
 
     pub fn endpoint(&self) -> &TunnelEndpoint {
@@ -258,7 +238,10 @@ impl TunnelPool {
             if peer.address.is_some() && peer.address.as_ref() != wanted.get(id) {
                 peer.address = None;
                 peer.slots.drain(..).for_each(|slot| slot.task.abort());
-                peer.connections.iter().filter(|m| m.dialled).for_each(PeerConnection::retire);
+                peer.connections
+                    .iter()
+                    .filter(|it| it.is_dialled())
+                    .for_each(PeerConnection::retire);
             }
         }
         for (id, address) in wanted {
@@ -266,12 +249,20 @@ impl TunnelPool {
             if peer.address.is_none() {
                 peer.address = Some(address.clone());
                 peer.dial_deadline = Some(Instant::now() + limits::DIAL_WAIT_MAX);
-                peer.slots = (0..self.inner.endpoint.connections_per_peer())
-                    .map(|number| self.start_slot(number, id.clone(), address.clone()))
-                    .collect();
+                let slots = if address.is_outbound_only() {
+                    0
+                } else {
+                    self.endpoint().connections_per_peer()
+                };
+                let start = |number| self.start_slot(number, id.clone(), address.clone());
+                peer.slots = (0..slots).map(start).collect();
+                if self.may_connect_directly(peer) {
+                    peer.relay.postpone();
+                }
             }
         }
         peers.retain(|_, peer| peer.address.is_some() || !peer.connections.is_empty());
+        self.inner.upkeep_due.notify_one();
     }
 
     /// Peers whose connections all timed out and have received nothing since, or that were lost and
@@ -325,14 +316,38 @@ impl TunnelPool {
 
     /// Whether a connection of the peer can take a flow.
     pub fn is_connected(&self, peer: &PeerId) -> bool {
-        self.inner.peers.borrow().get(peer).and_then(best_connection).is_some()
+        self.inner.peers.borrow().get(peer).and_then(PeerState::best_connection).is_some()
+    }
+
+    /// Whether the peer has no connection, and is not just replacing its last one.
+    pub fn is_lost(&self, peer: &PeerId) -> bool {
+        let deadline = self.inner.peers.borrow().get(peer).and_then(|it| it.replacement_deadline);
+        !self.is_connected(peer) && deadline.is_none_or(|until| until <= Instant::now())
+    }
+
+    /// The peers that a flow would neither reach nor wait for.
+    pub fn unreachable_peers(&self) -> Vec<PeerId> {
+        let now = Instant::now();
+        let peers = self.inner.peers.borrow();
+        let is_unreachable = |peer: &PeerState| {
+            peer.best_connection().is_none() && peer.wait_deadline(now).is_none()
+        };
+        let listed = peers.iter().filter(|(_, peer)| peer.address.is_some());
+        listed.filter(|(_, peer)| is_unreachable(peer)).map(|(id, _)| id.clone()).collect()
+    }
+
+    /// The statistics of the peer's connection that has received something most recently.
+    pub fn stats(&self, peer: &PeerId) -> Option<ConnectionStats> {
+        let peers = self.inner.peers.borrow();
+        let connections = peers.get(peer)?.connections.iter().map(|entry| &entry.connection);
+        connections.min_by_key(|it| it.idle_time()).map(TunnelConnection::stats)
     }
 
     /// Opens a stream to a gateway. Write its header immediately.
     pub async fn open(&self, peer: &PeerId) -> Result<OpenedStream, OpenError> {
         let connection = {
             let peers = self.inner.peers.borrow();
-            let best = peers.get(peer).and_then(best_connection);
+            let best = peers.get(peer).and_then(PeerState::best_connection);
             best.map(|entry| entry.connection.clone())
         };
         let connection = connection.ok_or_else(|| OpenError::NotConnected(peer.clone()))?;
@@ -387,11 +402,11 @@ impl TunnelPool {
     /// Replaces all connections after a certificate renewal. Both sides redial, and the old
     /// connections close when their flows have ended.
     pub fn renew_connections(&self) {
-        let peers = self.inner.peers.borrow();
-        for peer in peers.values() {
+        for peer in self.inner.peers.borrow_mut().values_mut() {
             peer.slots.iter().for_each(|slot| slot.signals.renew.notify_one());
-            peer.connections.iter().filter(|m| !m.dialled).for_each(PeerConnection::retire);
+            peer.retire_if(|entry| !entry.is_dialled() || entry.relay.is_some());
         }
+        self.inner.upkeep_due.notify_one();
     }
 
     /// Closes the connections whose peer certificates match `is_revoked`.
@@ -417,38 +432,38 @@ impl TunnelPool {
 
     pub fn connections(&self) -> Vec<ConnectionReport> {
         let peers = self.inner.peers.borrow();
-        let report = |id: &PeerId, peer: &PeerState, entry: &PeerConnection| ConnectionReport {
-            peer: id.clone(),
-            connection: entry.connection.id(),
-            transport: entry.connection.transport(),
-            preferred: peer.preference.report(),
-            address: entry.connection.remote_address(),
-            dialled: entry.dialled,
-            retired: entry.connection.load().is_retired(),
-            streams: entry.connection.load().halves().div_ceil(2),
-            idle_time: entry.connection.idle_time(),
-            stats: entry.connection.stats(),
-        };
-        peers
-            .iter()
-            .flat_map(|(id, peer)| {
-                peer.connections.iter().map(move |entry| report(id, peer, entry))
+        let of_peers = peers.iter().flat_map(|(id, peer)| {
+            let (preferred, relay) = peer.path();
+            peer.connections.iter().map(move |entry| ConnectionReport {
+                peer: id.clone(),
+                connection: entry.connection.id(),
+                transport: entry.connection.transport(),
+                preferred,
+                relay: relay.map(|relay| relay.cluster.clone()),
+                address: entry.connection.remote_address(),
+                dialled: entry.is_dialled(),
+                borrowed: entry.is_borrowed(),
+                retired: entry.connection.load().is_retired(),
+                streams: entry.connection.load().halves().div_ceil(2),
+                idle_time: entry.connection.idle_time(),
+                stats: entry.connection.stats(),
             })
-            .collect()
+        });
+        of_peers.collect()
     }
 
     /// Appends the transport, and the reason for it, to each explanation step that names a gateway.
     pub fn explain_transports(&self, steps: &mut [ExplainStep]) {
-        let transports: BTreeMap<String, TransportChoice> = self
-            .connections()
-            .into_iter()
-            .map(|entry| {
-                (format!("{} at {}: ", entry.peer.gateway, entry.address), entry.preferred)
-            })
-            .collect();
-        for (prefix, carried) in transports {
+        for (id, peer) in self.inner.peers.borrow().iter() {
+            let Some(address) = peer.address.as_ref().filter(|_| peer.best_connection().is_some())
+            else {
+                continue;
+            };
+            let prefix = format!("{}: ", address.label(&id.cluster));
+            let (choice, relay) = peer.path();
+            let transport = transport_text(choice, relay.map(|relay| &relay.cluster));
             let named = steps.iter_mut().filter(|step| step.text.starts_with(&prefix));
-            named.for_each(|step| step.text.push_str(&format!(", by {carried}")));
+            named.for_each(|step| step.text.push_str(&format!(", by {transport}")));
         }
     }
 
@@ -464,6 +479,7 @@ impl TunnelPool {
     pub async fn drain(&self) {
         self.announce_draining();
         self.inner.endpoint.stop_accepting();
+        self.end_sharing().await;
         let connections: Vec<TunnelConnection> = {
             let mut peers = self.inner.peers.borrow_mut();
             for peer in peers.values_mut() {
@@ -507,24 +523,6 @@ impl TunnelPool {
         }
         tasks.spawn_local(task)
     }
-}
-
-/// The peer's best connection for a new flow.
-fn best_connection(peer: &PeerState) -> Option<&PeerConnection> {
-    let usable = peer.connections.iter().filter(|entry| entry.is_usable());
-    usable.min_by_key(|entry| rank(entry, peer.preference.transport()))
-}
-
-/// Lower is better. Most new flows are small, so they avoid bulk transfers.
-fn rank(
-    entry: &PeerConnection,
-    preferred: TransportKind,
-) -> (bool, bool, bool, usize, usize, usize) {
-    let load = entry.connection.load();
-    let is_other = entry.connection.transport() != preferred;
-    // At the stream limit, a new flow would have to wait for another to end.
-    let is_full = load.halves() >= limits::TUNNEL_STREAMS_MAX as usize;
-    (entry.is_suspect(), is_full, is_other, load.bulk(), load.blocked(), load.halves())
 }
 
 #[cfg(test)]

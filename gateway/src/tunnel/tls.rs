@@ -14,7 +14,6 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 use rialto_core::memory::PathRtt;
 use rustls::pki_types::CertificateDer;
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio_util::task::TaskTracker;
 
@@ -22,6 +21,7 @@ use super::{
     ByTransport, ConnectionId, ConnectionLoad, ConnectionLost, ConnectionStats, RecvStream,
     SendStream,
 };
+use crate::limits;
 use crate::notify::{wait_for, wait_until};
 use crate::socket::TcpStats;
 
@@ -31,10 +31,13 @@ mod frame;
 mod mux;
 mod record;
 mod session;
+mod socket;
 mod stream;
 
+pub(super) use endpoint::TlsContext;
 pub use endpoint::{TlsEndpoint, TlsIncoming, is_port_free};
 pub(super) use frame::fuzz_decode;
+pub(super) use socket::{RelayedStream, TlsSocket};
 pub(super) use stream::{TlsRecvStream, TlsSendStream};
 
 use driver::TlsDriver;
@@ -68,14 +71,14 @@ struct TlsShared {
 
 impl TlsConnection {
     fn start(
-        socket: TcpStream,
+        socket: TlsSocket,
         session: TlsSession,
         mut mux: Mux,
         remote_address: SocketAddr,
         drivers: &TaskTracker,
         #[cfg(test)] frozen: &Arc<std::sync::atomic::AtomicBool>,
     ) -> Arc<Self> {
-        let stats = TcpStats::from_socket(&socket).unwrap_or_default();
+        let stats = socket.stats().unwrap_or_default();
         mux.handle_tick(path_rtt(&stats), Instant::now());
         let certificates = session.tls().peer_certificates().unwrap_or_default().to_vec();
         let shared = Arc::new(TlsShared {
@@ -217,14 +220,18 @@ impl TlsShared {
     }
 
     /// Stores the kernel's statistics and the idle time. Returns the retransmission timeout.
-    fn update_stats(&self, latest: Option<TcpStats>, idle_time: Duration) -> Duration {
+    fn update_stats(&self, socket: &TlsSocket, idle_time: Duration) -> Duration {
         let idle_us = u64::try_from(idle_time.as_micros()).unwrap_or(u64::MAX);
         self.idle_us.store(idle_us, Ordering::Relaxed);
         let mut stats = self.tcp_stats.lock();
-        if let Some(latest) = latest {
+        if let Some(latest) = socket.stats() {
             *stats = latest;
         }
-        self.mux().handle_tick(path_rtt(&stats), Instant::now());
+        let path = self.mux().handle_tick(path_rtt(&stats), Instant::now());
+        if !socket.is_direct() {
+            (stats.round_trip, stats.round_trip_min) = (path.round_trip, path.round_trip_min);
+            stats.rto = stats.rto.max(limits::TLS_INDIRECT_RTO_ROUND_TRIPS * path.round_trip);
+        }
         stats.rto
     }
 

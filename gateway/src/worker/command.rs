@@ -25,6 +25,7 @@ use crate::metrics::Metrics;
 use crate::shared::Tables;
 use crate::trace::Tracer;
 use crate::tunnel::TunnelOptions;
+use crate::tunnel::pool::SharedConnections;
 use crate::tunnel::quic::{BindError, WorkerSocket};
 
 /// A command to a worker.
@@ -89,6 +90,7 @@ pub(crate) struct WorkerGroup {
     pub(crate) index: usize,
     /// Weak, so that the control side alone keeps the workers running.
     pub(crate) others: Vec<mpsc::WeakSender<WorkerCommand>>,
+    pub(crate) connections: SharedConnections,
 }
 
 impl WorkerGroup {

@@ -13,7 +13,9 @@ use crate::ingress::{Downstream, UdpListener};
 use crate::metrics::Side;
 use crate::shared::WorkerState;
 use crate::socket::reset_on_drop;
-use crate::tunnel::header::{self, FirstHeader, RefusalCode, StreamMode, StreamRefusal};
+use crate::tunnel::header::{
+    self, FirstHeader, RefusalCode, RelayHeader, StreamMode, StreamRefusal,
+};
 use crate::tunnel::pool::PeerId;
 use crate::tunnel::{RecvStream, SendStream};
 use crate::{http, limits, tcp, udp};
@@ -87,6 +89,12 @@ impl Worker {
             Ok(Ok(FirstHeader::Migration(rest))) => {
                 return shared.pool.accept_migration(&peer, rest, send, recv).await;
             }
+            Ok(Ok(FirstHeader::Relay(target))) => {
+                return relay(shared, &peer, target, send, recv).await;
+            }
+            Ok(Ok(FirstHeader::Relayed)) => {
+                return Box::pin(shared.pool.accept_relayed(&peer, send, recv)).await;
+            }
             Ok(Err(header::HeaderReadError::Header(error))) => Err(error.refusal()),
             // The peer gave up before it had sent the header.
             Ok(Err(header::HeaderReadError::Stream(_))) => return,
@@ -108,6 +116,29 @@ impl Worker {
                 http::inbound::serve(&self.http, &peer, admitted, send, recv).await;
             }
         }
+    }
+}
+
+/// Relays a connection of `source` to the gateway that it names. It counts as one inbound flow.
+async fn relay(
+    shared: &WorkerState,
+    source: &PeerId,
+    target: RelayHeader,
+    mut send: SendStream,
+    mut recv: RecvStream,
+) {
+    let opened = match peer::acquire_flow(shared) {
+        Ok(guard) => shared.pool.open_relay_target(target).await.map(|stream| (guard, stream)),
+        Err(refusal) => Err(refusal),
+    };
+    let (_guard, to_target) = match opened {
+        Ok(opened) => opened,
+        // Gateways keep asking for a peer that is down, so this is not counted as a refused call.
+        Err(refusal) => return peer::refuse(&mut send, &mut recv, refusal).await,
+    };
+    let count = |bytes: usize| _ = shared.metrics.relayed_bytes.inc_by(bytes as u64);
+    if let Err(error) = shared.pool.relay((send, recv), to_target, count).await {
+        tracing::debug!(%source, %error, "a relayed connection broke");
     }
 }
 

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
 
-use rialto_core::health::{self, HealthEvent};
+use rialto_core::health::{self, Health, HealthEvent};
 use rialto_core::{explain, rate};
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation};
@@ -108,8 +108,11 @@ impl Worker {
             }
             return;
         }
-        let others = snapshot.clusters.values().filter(|entry| entry.name != local.cluster);
-        let peers: BTreeMap<PeerId, _> = others
+        let others = || snapshot.clusters.values().filter(|entry| entry.name != local.cluster);
+        let relays = others().filter(|entry| entry.relay).map(|entry| entry.name.clone());
+        let is_relay = snapshot.clusters.get(&local.cluster).is_some_and(|own| own.relay);
+        self.shared.pool.set_relays(relays.collect(), is_relay);
+        let peers: BTreeMap<PeerId, _> = others()
             .flat_map(|entry| {
                 entry.gateways.iter().map(|gateway| {
                     let cluster = entry.name.clone();
@@ -166,7 +169,7 @@ impl Worker {
 
     fn export_stats(&self, connections: &[ConnectionReport]) {
         let mut peers: BTreeMap<PeerLabel, PeerStats> = BTreeMap::new();
-        for ConnectionReport { peer, stats, .. } in connections {
+        for ConnectionReport { peer, stats, .. } in connections.iter().filter(|it| !it.borrowed) {
             let label =
                 PeerLabel { cluster: peer.cluster.to_string(), gateway: peer.gateway.to_string() };
             let gauges = PeerStats {
@@ -222,9 +225,20 @@ impl Worker {
         });
     }
 
+    /// A call tries a peer that was never connected, and moves on. An explanation has one attempt,
+    /// so it must know that such a peer is unreachable.
+    fn explained_health(&self) -> Health {
+        let mut health = self.shared.health.state.borrow().clone();
+        for peer in &self.shared.pool.unreachable_peers() {
+            let lost = HealthEvent::PeerLost { peer: super::peer_ref(peer) };
+            health.observe(lost, std::time::Instant::now());
+        }
+        health
+    }
+
     fn explain(&self, request: &ExplainRequest) -> Explanation {
         let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
-        let health = self.shared.health.state.borrow();
+        let health = self.explained_health();
         let view = explain::LocalView { table: &local, health: &health };
         let now = (std::time::Instant::now(), identity::now());
         let mut explanation = explain::explain(&snapshot, Some(view), request, now, rand::random());
@@ -235,7 +249,7 @@ impl Worker {
     fn explain_edge(&self, request: &EdgeExplainRequest) -> Option<EdgeExplanation> {
         let Tables { snapshot, local, edge, .. } = self.shared.tables.with(Tables::clone);
         let edge = edge?;
-        let health = self.shared.health.state.borrow();
+        let health = self.explained_health();
         let views = (&*snapshot, explain::LocalView { table: &local, health: &health });
         let now = (std::time::Instant::now(), identity::now());
         let faults = edge.faults(self.listeners.borrow().failed_ports());

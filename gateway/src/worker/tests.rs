@@ -694,12 +694,13 @@ impl World {
             (0..count).map(|_| mpsc::channel(limits::WORKER_COMMANDS_MAX)).unzip();
         let mut workers = Vec::new();
         let mut tasks = JoinSet::new();
+        let connections = crate::tunnel::pool::SharedConnections::default();
         let sockets = bind_worker_sockets(&TunnelOptions::new(any), count).expect("binds");
         for (number, (socket, received)) in sockets.into_iter().zip(received).enumerate() {
             let others = (0..count).filter(|other| *other != number);
             let others = others.map(|other| commands[other].downgrade()).collect();
             let worker = Worker::new(WorkerOptions {
-                group: WorkerGroup { index: number, others },
+                group: WorkerGroup { index: number, others, connections: connections.clone() },
                 gateway: component.id.clone(),
                 identity: identity.clone(),
                 tunnel: TunnelOptions { transports: self.transports, ..TunnelOptions::new(any) }
@@ -743,6 +744,7 @@ impl World {
                 anchors: Vec::new(),
                 gateways: vec![GatewayAddress { id, address: gateway.address, tcp: None }],
                 drained: false,
+                relay: false,
                 region: None,
             };
             snapshot.clusters.insert(name(cluster), entry);

@@ -127,6 +127,7 @@ impl ClusterFixture {
                 anchors: vec![STANDARD.encode(issuer.certificate())],
                 gateways: Vec::new(),
                 drained: false,
+                relay: false,
                 region: None,
             })
         };

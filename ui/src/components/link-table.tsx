@@ -19,9 +19,9 @@ function columns(at: number): Column<ClusterLinkView>[] {
     { name: 'To', cell: (link) => <ClusterLink name={link.to} /> },
     {
       name: 'State',
-      // The text of a healthy link is its round trip, which has a column.
-      cell: ({ level, text }) => (
-        <HealthBadge level={level} text={level === 'healthy' ? undefined : text} />
+      // The text of a healthy link is its round trip, which has a column, and its relays.
+      cell: ({ level, text, relays }) => (
+        <HealthBadge level={level} text={level === 'healthy' && !relays ? undefined : text} />
       ),
     },
     {

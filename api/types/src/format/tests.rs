@@ -20,6 +20,7 @@ fn cluster(gateway: GatewayAddress) -> SnapshotEntry {
         anchors: Vec::new(),
         gateways: vec![gateway],
         drained: false,
+        relay: false,
         region: None,
     })
 }
@@ -52,6 +53,19 @@ fn an_address_without_the_new_field_is_encoded_as_before() {
     assert_eq!(serde_json::to_string(&known).expect("JSON"), WITH_TCP);
     assert_eq!(known.format(), Format::GATEWAY_TCP);
     assert_eq!(known.tcp_address().port(), 443);
+}
+
+#[test]
+fn an_older_reader_gets_neither_relays_nor_outbound_only_gateways() {
+    let outbound_only = gateway(r#"{"id":"g2","address":"0.0.0.0:0"}"#);
+    let SnapshotEntry::Cluster(plain) = cluster(gateway(FIRST)) else { panic!("a cluster") };
+    for newest in [
+        ClusterEntry { gateways: vec![gateway(FIRST), outbound_only], ..plain.clone() },
+        ClusterEntry { relay: true, ..plain },
+    ] {
+        let older = SnapshotEntry::Cluster(newest).for_reader(Format::SEVENTH);
+        assert_eq!(older, Some(cluster(gateway(FIRST))));
+    }
 }
 
 #[test]

@@ -5,6 +5,8 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::id::ClusterName;
+
 /// The transport of new flows to a gateway of another cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -40,6 +42,8 @@ pub enum TransportReason {
     UdpBlocked,
     /// TCP got no response: an older gateway, or a firewall.
     TcpBlocked,
+    /// There is no direct connection, so TLS runs through a gateway of a third cluster.
+    Relayed,
     /// A reason that only newer gateways know.
     #[serde(other)]
     Other,
@@ -64,6 +68,7 @@ impl TransportReason {
             Self::ShortPath => "short path",
             Self::UdpBlocked => "udp blocked",
             Self::TcpBlocked => "tcp blocked",
+            Self::Relayed => "relayed",
             Self::Other => "other",
         }
     }
@@ -73,5 +78,13 @@ impl TransportReason {
 impl fmt::Display for TransportChoice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({})", self.by.as_str(), self.because.as_str())
+    }
+}
+
+/// As `tcp (short path)`, or `tcp (relayed by hub)`.
+pub fn transport_text(choice: TransportChoice, relay: Option<&ClusterName>) -> String {
+    match relay {
+        Some(relay) => format!("{} (relayed by {relay})", choice.by.as_str()),
+        None => choice.to_string(),
     }
 }

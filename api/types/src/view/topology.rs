@@ -139,6 +139,9 @@ pub struct ClusterLink {
     /// Traffic from workloads in `from` to services in `to`; absent when unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rates: Option<Rates>,
+    /// The clusters that relay it, if none of its gateways are connected directly.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub relays: Vec<ClusterName>,
     pub gateways: Vec<GatewayLink>,
 }
 

@@ -11,6 +11,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use hyper_util::rt::TokioIo;
 use rialto_types::error::Chain;
+use rialto_types::id::Role;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::net::{TcpStream, UnixStream};
@@ -24,6 +25,7 @@ use tracing::debug;
 use super::ALPN;
 use crate::identity::tls::{SERVER_NAME, pinned_client_config};
 use crate::identity::{ExpectedPeer, Fingerprint, Identity, peer};
+use crate::proxy::HttpProxy;
 
 /// Why connecting failed.
 #[derive(Debug, thiserror::Error)]
@@ -40,6 +42,8 @@ pub enum Error {
     Protocol { address: String },
     #[error("`{address}` did not respond in {within:?}")]
     Timeout { address: String, within: Duration },
+    #[error("`{address}` did not respond through the proxy `{proxy}` in {within:?}")]
+    ProxyTimeout { address: String, proxy: &'static HttpProxy, within: Duration },
 }
 
 impl Error {
@@ -59,7 +63,8 @@ impl Error {
 /// Returns a channel to the first of `addresses` (`HOST:PORT`) that responds and matches
 /// `expected`. It connects lazily, and reconnects to the next address after a failure.
 pub fn connect(addresses: Vec<String>, identity: &Identity, expected: ExpectedPeer) -> Channel {
-    channel(addresses, identity.client_config(expected, &[ALPN]))
+    let proxy = proxy_for(&expected);
+    channel(addresses, identity.client_config(expected, &[ALPN]), proxy)
 }
 
 /// As [`connect`], without a certificate of ours, to a server whose CA has one of the
@@ -69,7 +74,14 @@ pub fn connect_pinned(
     fingerprints: Vec<Fingerprint>,
     expected: ExpectedPeer,
 ) -> Channel {
-    channel(addresses, pinned_client_config(fingerprints, expected, &[ALPN]))
+    let proxy = proxy_for(&expected);
+    channel(addresses, pinned_client_config(fingerprints, expected, &[ALPN]), proxy)
+}
+
+/// Only the control plane is behind the proxy. An agent is in the same site as its clients.
+fn proxy_for(server: &ExpectedPeer) -> Option<&'static HttpProxy> {
+    let is_control_plane = matches!(server, ExpectedPeer::Component { role: Role::Member, .. });
+    HttpProxy::installed().filter(|_| is_control_plane)
 }
 
 /// A channel over a Unix socket.
@@ -84,9 +96,13 @@ pub fn connect_local(path: PathBuf) -> Channel {
     }))
 }
 
-fn channel(addresses: Vec<String>, config: ClientConfig) -> Channel {
+fn channel(
+    addresses: Vec<String>,
+    config: ClientConfig,
+    proxy: Option<&'static HttpProxy>,
+) -> Channel {
     let connector = TlsConnector::from(Arc::new(config));
-    let dialer = Arc::new(Dialer { addresses, next: AtomicUsize::new(0), connector });
+    let dialer = Arc::new(Dialer { addresses, next: AtomicUsize::new(0), connector, proxy });
     endpoint().connect_with_connector_lazy(service_fn(move |_| {
         let dialer = dialer.clone();
         async move { dialer.dial().await.map(TokioIo::new) }
@@ -106,6 +122,7 @@ struct Dialer {
     addresses: Vec<String>,
     next: AtomicUsize,
     connector: TlsConnector,
+    proxy: Option<&'static HttpProxy>,
 }
 
 impl Dialer {
@@ -118,9 +135,7 @@ impl Dialer {
         for at in (0..count).map(|step| (first + step) % count) {
             let address = &self.addresses[at];
             let attempt = timeout(within, self.attempt(address)).await;
-            match attempt
-                .unwrap_or_else(|_| Err(Error::Timeout { address: address.clone(), within }))
-            {
+            match attempt.unwrap_or_else(|_| Err(self.timeout_error(address.clone(), within))) {
                 Ok(stream) => {
                     // If this connection is lost, try its address last: it is probably down.
                     self.next.store((at + 1) % count, Ordering::Relaxed);
@@ -135,9 +150,20 @@ impl Dialer {
         Err(last)
     }
 
+    fn timeout_error(&self, address: String, within: Duration) -> Error {
+        match self.proxy {
+            Some(proxy) => Error::ProxyTimeout { address, proxy, within },
+            None => Error::Timeout { address, within },
+        }
+    }
+
     async fn attempt(&self, address: &str) -> Result<TlsStream<TcpStream>, Error> {
         let connect = |source| Error::Connect { address: address.to_owned(), source };
-        let stream = connect_tcp(address).await.map_err(connect)?;
+        let stream = match self.proxy {
+            Some(proxy) => proxy.connect(address).await,
+            None => connect_tcp(address).await,
+        };
+        let stream = stream.map_err(connect)?;
         stream.set_nodelay(true).map_err(connect)?;
         let name = ServerName::try_from(SERVER_NAME).expect("a DNS name");
         let handshake = self.connector.connect(name, stream).await;

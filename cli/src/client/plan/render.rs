@@ -61,7 +61,7 @@ fn impact(impact: &Impact, format: OutputFormat, style: Style) -> String {
     let services = pluralize(impact.services as usize, "service", "services");
     let has = |kind: CaveatKind| impact.caveats.iter().any(|caveat| caveat.kind == kind);
     let verdict = match impact.services {
-        0 => "No service that you may read is affected.".to_owned(),
+        0 if !has(CaveatKind::Incomplete) => "No service that you may read is affected.".to_owned(),
         _ if impact.disruptive => style.bad(&format!("Disruptive; {services} affected.")),
         _ if has(CaveatKind::Incomplete) => {
             style.warning(&format!("Incomplete; {services} affected."))

@@ -85,6 +85,7 @@ fn links_show_round_trip_time_and_loss() {
         round_trip_ms: Some(41.6),
         loss_share: Some(0.0123),
         packets_per_second: 250.4,
+        relay: None,
         carried: Some(TransportChoice {
             by: TunnelTransport::Quic,
             because: TransportReason::LongPath,

@@ -106,6 +106,29 @@ fn clusters_with_disconnected_gateways_are_reported_with_their_addresses() {
 }
 
 #[test]
+fn outbound_only_clusters_are_reported_with_their_relay_or_with_what_they_lack() {
+    let hidden = ["a", "b", "c"].map(|name| cluster(name, "0.0.0.0:0", Value::Null));
+    let documents = [&hidden[..], &[cluster("hub", "10.0.0.1:443", Value::Null)]].concat();
+    let mut relayed = link("a", "gw", "b", 1);
+    relayed["relay"] = json!("hub");
+    let links = json!([relayed, link("a", "gw", "hub", 2), link("b", "gw", "hub", 2)]);
+    expect![[r#"
+        between the clusters
+          ✕ no gateway of a is connected to one of c
+              fix: both are outbound only, so both must be connected to the same gateway of a cluster with `spec.relay: true`
+          ✕ no gateway of b is connected to one of c
+              fix: both are outbound only, so both must be connected to the same gateway of a cluster with `spec.relay: true`
+          ✕ no gateway of c is connected to one of hub
+              fix: c is outbound only, so its firewall or proxy must let it reach hub at 10.0.0.1:443
+          ✓ relayed by hub: a and b
+          ✓ 3 pairs of clusters are connected
+
+        3 failed, 0 warnings, 0 skipped, 2 good
+    "#]]
+    .assert_eq(&render(&check_connectivity(&documents, Some(&traffic(links)))));
+}
+
+#[test]
 fn an_unreachable_gateway_is_reported_with_its_address() {
     let mut east = cluster("east", "10.0.0.1:9443", Value::Null);
     let status = east.status.as_mut().expect("a status");

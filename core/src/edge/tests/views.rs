@@ -29,6 +29,7 @@ fn snapshot(drained: bool) -> Snapshot {
         anchors: Vec::new(),
         gateways: Vec::new(),
         drained,
+        relay: false,
         region: None,
     };
     Snapshot::from_entries(Default::default(), [SnapshotEntry::Cluster(cluster)])

@@ -22,6 +22,7 @@ fn link(gateway: &str, connections: u32, round_trip_us: u64) -> LinkReport {
         round_trip_us,
         packets_sent: 10,
         packets_lost: 1,
+        relay: None,
         carried: None,
     }
 }

@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use rialto_types::error::Chain;
 use rialto_types::format::Format;
-use tokio::sync::{Notify, mpsc};
+use rialto_types::report::{DeadPort, HealthSummary};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 
+use super::sharing::PeerStatus;
 use super::slot::with_timeout;
-use super::{Error, PeerConnection, PeerId, PeerState, PoolEvent, TunnelPool};
+use super::{ConnectionOrigin, Error, PeerConnection, PeerId, PeerState, PoolEvent, TunnelPool};
 use crate::limits;
 use crate::tunnel::message::{self, ConnectionOwner, ControlReader, PeerMessage};
 use crate::tunnel::{ConnectionLost, SendStream, TransportKind, TunnelConnection, TunnelIncoming};
@@ -33,25 +35,30 @@ impl TunnelPool {
             }
             let pool = self.clone();
             self.spawn(async move {
-                if let Err(reason) = pool.admit(incoming).await {
+                if let Err(reason) = pool.admit(incoming, None).await {
                     pool.emit(PoolEvent::Refused { address, reason });
                 }
             });
         }
     }
 
-    async fn admit(&self, incoming: TunnelIncoming) -> Result<(), Error> {
+    pub(super) async fn admit(
+        &self,
+        incoming: TunnelIncoming,
+        relay: Option<PeerId>,
+    ) -> Result<(), Error> {
         let _permit = self.inner.handshakes.try_acquire().map_err(|_| Error::TooManyHandshakes)?;
         with_timeout(limits::HANDSHAKE_TIME_MAX, async {
             let connection = incoming.handshake().await.map_err(Error::Handshake)?;
             let peer = self.identify(&connection)?;
-            let count =
-                self.inner.peers.borrow().get(&peer).map_or(0, |peer| peer.connections.len());
+            let own =
+                |peer: &PeerState| peer.connections.iter().filter(|it| !it.is_borrowed()).count();
+            let count = self.inner.peers.borrow().get(&peer).map_or(0, own);
             if count >= limits::PEER_CONNECTIONS_MAX {
                 connection.close("too many connections");
                 return Err(Error::TooMany(count));
             }
-            self.exchange_hello(peer, connection, None).await
+            self.exchange_hello(peer, connection, None, relay).await
         })
         .await?;
         Ok(())
@@ -73,6 +80,7 @@ impl TunnelPool {
         peer: PeerId,
         connection: TunnelConnection,
         renew: Option<Rc<Notify>>,
+        relay: Option<PeerId>,
     ) -> Result<TunnelConnection, Error> {
         let mut control = connection.open_control().await.map_err(Error::Handshake)?;
         let place =
@@ -93,25 +101,28 @@ impl TunnelPool {
         }
         let (outbox, messages) = mpsc::channel(limits::PEER_OUTBOX_MAX);
         let dialled = renew.is_some();
-        let pooled = PeerConnection {
-            connection: connection.clone(),
-            dialled,
-            format,
-            remote: place,
-            outbox,
-            bytes_at_timeout: None,
-            sampled_packets: (0, 0),
+        let origin = if dialled {
+            ConnectionOrigin::Dialled(outbox)
+        } else {
+            ConnectionOrigin::Accepted(outbox)
         };
+        let pooled = PeerConnection::new(connection.clone(), origin, format, relay);
+        let pooled = PeerConnection { remote: place, ..pooled };
+        // Nobody calls an edge.
+        let siblings = self.inner.siblings.as_ref().filter(|_| !dialled && peer.edge.is_none());
+        let status = siblings.map(|siblings| siblings.offer(&peer, &pooled));
         pooled.send(self.summary_message());
         pooled.send(self.dead_message());
         if self.inner.draining.get() {
             pooled.send(PeerMessage::Draining);
         }
+        // The relay or this gateway may have begun to stop during the handshake.
+        if pooled.relay.as_ref().is_some_and(|relay| !self.is_open_relay(relay)) {
+            pooled.retire();
+        }
         {
             let mut peers = self.inner.peers.borrow_mut();
-            let entry = peers.entry(peer.clone()).or_insert_with(|| self.new_peer());
-            entry.draining = false;
-            entry.connections.push(pooled);
+            peers.entry(peer.clone()).or_insert_with(|| self.new_peer()).add(pooled);
         }
         self.emit(PoolEvent::Up {
             peer: peer.clone(),
@@ -120,18 +131,21 @@ impl TunnelPool {
             format,
         });
         self.end_dial(&peer);
-        let channels = ControlChannels { control, messages, reader, renew };
+        self.inner.upkeep_due.notify_one();
+        let channels = ControlChannels { control, messages, reader, renew, status };
         self.spawn(self.clone().serve(peer, connection.clone(), channels));
         Ok(connection)
     }
 
     /// Serves the connection until it is lost, or retired and empty.
     async fn serve(self, peer: PeerId, connection: TunnelConnection, channels: ControlChannels) {
-        let ControlChannels { control, messages, reader, renew } = channels;
+        let ControlChannels { control, messages, reader, renew, status } = channels;
+        let reading =
+            self.read_messages(&peer, &connection, reader, renew.as_deref(), status.as_ref());
         let reason = tokio::select! {
             reason = connection.closed() => reason,
             () = self.accept_streams(&peer, &connection) => connection.closed().await,
-            () = self.read_messages(&peer, &connection, reader, renew.as_deref()) => {
+            () = reading => {
                 // The connection cannot work without control messages.
                 connection.close("control stream ended");
                 connection.closed().await
@@ -143,25 +157,45 @@ impl TunnelPool {
                 connection.closed().await
             }
         };
-        {
-            let mut peers = self.inner.peers.borrow_mut();
-            if let Some(entry) = peers.get_mut(&peer) {
-                entry.connections.retain(|pooled| pooled.connection.id() != connection.id());
-                if let ConnectionLost::IdleTimeout(idle_time) = reason {
-                    entry.close_idle_siblings(connection.transport(), idle_time);
-                }
-                if !entry.draining && !entry.connections.iter().any(PeerConnection::is_usable) {
-                    entry.dial_deadline = Some(Instant::now() + limits::DIAL_WAIT_MAX);
-                    entry.was_connected = true;
-                    self.inner.has_suspects.set(true);
-                }
-                if entry.connections.is_empty() && entry.address.is_none() {
-                    peers.remove(&peer);
-                }
+        if let Some(siblings) = &self.inner.siblings {
+            siblings.withdraw(&peer, connection.id());
+        }
+        self.remove_connection(&peer, &connection, Some(&reason));
+        self.emit(PoolEvent::Down { peer, connection: connection.id(), reason });
+    }
+
+    /// Without a `reason`, the connection is still open for the flows that it has.
+    pub(super) fn remove_connection(
+        &self,
+        peer: &PeerId,
+        connection: &TunnelConnection,
+        reason: Option<&ConnectionLost>,
+    ) {
+        let mut peers = self.inner.peers.borrow_mut();
+        if let Some(entry) = peers.get_mut(peer) {
+            let removed =
+                entry.connections.extract_if(.., |it| it.connection.id() == connection.id());
+            let was_direct = removed.filter(|it| it.relay.is_none()).count() > 0;
+            if let (Some(ConnectionLost::IdleTimeout(idle_time)), true) = (reason, was_direct) {
+                entry.close_idle_siblings(connection.transport(), *idle_time);
+            }
+            if !entry.draining && !entry.connections.iter().any(PeerConnection::is_usable) {
+                entry.dial_deadline = Some(Instant::now() + limits::DIAL_WAIT_MAX);
+                entry.was_connected = true;
+                self.inner.has_suspects.set(true);
+            }
+            if was_direct {
+                entry.relay.postpone();
+            }
+            if reason.is_none() {
+                entry.expect_replacement();
+            }
+            if entry.connections.is_empty() && entry.address.is_none() {
+                peers.remove(peer);
             }
         }
         self.inner.changed.notify_waiters();
-        self.emit(PoolEvent::Down { peer, connection: connection.id(), reason });
+        self.inner.upkeep_due.notify_one();
     }
 
     async fn accept_streams(&self, peer: &PeerId, connection: &TunnelConnection) {
@@ -176,6 +210,7 @@ impl TunnelPool {
         connection: &TunnelConnection,
         mut reader: ControlReader,
         renew: Option<&Notify>,
+        status: Option<&watch::Sender<PeerStatus>>,
     ) {
         loop {
             let message = match reader.next().await {
@@ -186,30 +221,64 @@ impl TunnelPool {
                     return;
                 }
             };
+            if let Some(status) = status {
+                self.share_status(peer, &message, status);
+            }
             match message {
-                PeerMessage::Dead { ports } => {
-                    self.emit(PoolEvent::DeadPorts { peer: peer.clone(), ports });
-                }
-                PeerMessage::Summary { services } => {
-                    self.emit(PoolEvent::Summary { peer: peer.clone(), services });
-                    self.inner.changed.notify_waiters();
-                }
+                PeerMessage::Dead { ports } => self.handle_dead_ports(peer, ports),
+                PeerMessage::Summary { services } => self.handle_summary(peer, services),
                 PeerMessage::Retiring => {
                     connection.load().retire();
                     if let Some(renew) = renew {
                         renew.notify_one();
                     }
-                }
-                PeerMessage::Draining => {
-                    // Keep the connection: the peer may still open streams for its own flows.
                     if let Some(entry) = self.inner.peers.borrow_mut().get_mut(peer) {
-                        entry.draining = true;
+                        entry.expect_replacement();
                     }
-                    self.emit(PoolEvent::Draining { peer: peer.clone() });
+                    self.inner.upkeep_due.notify_one();
                 }
+                PeerMessage::Draining => self.handle_draining(peer),
                 PeerMessage::Hello { .. } | PeerMessage::Unknown => {}
             }
         }
+    }
+
+    /// Passes a report on to the workers that borrow the connection. Summaries are large, so they
+    /// are copied only if a worker is likely to need them.
+    fn share_status(
+        &self,
+        peer: &PeerId,
+        message: &PeerMessage,
+        status: &watch::Sender<PeerStatus>,
+    ) {
+        let has_dialled = self.inner.peers.borrow().get(peer).is_some_and(PeerState::has_dialled);
+        status.send_modify(|shared| match message {
+            PeerMessage::Summary { .. } if has_dialled && status.is_closed() => {
+                shared.services = Vec::new()
+            }
+            PeerMessage::Summary { services } => shared.services.clone_from(services),
+            PeerMessage::Dead { ports } => shared.dead_ports.clone_from(ports),
+            PeerMessage::Draining => shared.is_draining = true,
+            PeerMessage::Hello { .. } | PeerMessage::Retiring | PeerMessage::Unknown => {}
+        });
+    }
+
+    pub(super) fn handle_dead_ports(&self, peer: &PeerId, ports: Vec<DeadPort>) {
+        self.emit(PoolEvent::DeadPorts { peer: peer.clone(), ports });
+    }
+
+    pub(super) fn handle_summary(&self, peer: &PeerId, services: Vec<HealthSummary>) {
+        self.emit(PoolEvent::Summary { peer: peer.clone(), services });
+        self.inner.changed.notify_waiters();
+    }
+
+    /// Keeps the connections: the peer may still open streams for its own flows.
+    pub(super) fn handle_draining(&self, peer: &PeerId) {
+        if let Some(entry) = self.inner.peers.borrow_mut().get_mut(peer) {
+            entry.draining = true;
+        }
+        self.inner.upkeep_due.notify_one();
+        self.emit(PoolEvent::Draining { peer: peer.clone() });
     }
 }
 
@@ -232,6 +301,8 @@ struct ControlChannels {
     messages: mpsc::Receiver<PeerMessage>,
     reader: ControlReader,
     renew: Option<Rc<Notify>>,
+    /// Set if other workers may borrow the connection.
+    status: Option<watch::Sender<PeerStatus>>,
 }
 
 async fn write_messages(mut control: SendStream, mut messages: mpsc::Receiver<PeerMessage>) {

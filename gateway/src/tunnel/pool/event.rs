@@ -27,6 +27,14 @@ pub enum PoolEvent {
         connection: ConnectionId,
         reason: ConnectionLost,
     },
+    /// The worker has begun to use a connection of another worker.
+    Borrowed {
+        peer: PeerId,
+    },
+    /// Such a connection has closed, or was retired.
+    BorrowedLost {
+        peer: PeerId,
+    },
     DialFailed {
         peer: PeerId,
         reason: Error,
@@ -76,6 +84,8 @@ pub enum Error {
     TooMany(usize),
     #[error("too many handshakes are in progress")]
     TooManyHandshakes,
+    #[error("gateway `{relay}` does not relay the connection: {reason}")]
+    Relay { relay: PeerId, reason: String },
 }
 
 impl Error {
@@ -90,6 +100,7 @@ impl Error {
             Self::Hello(_) | Self::NoHello => "greeting",
             Self::TooMany(_) => "too_many_connections",
             Self::TooManyHandshakes => "too_many_handshakes",
+            Self::Relay { .. } => "relay",
         }
     }
 }

@@ -61,6 +61,7 @@ fn better_connection(
     let remote = entry.remote?;
     let is_eligible = |other: &&PeerConnection| {
         other.is_usable()
+            && other.relay == entry.relay
             && other.connection.transport() == entry.connection.transport()
             && other.remote.is_some_and(|other| other.worker == remote.worker)
     };

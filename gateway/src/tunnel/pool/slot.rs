@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rialto_types::cluster::{GatewayAddress, trust_domain};
+use rialto_types::traffic::TransportReason;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
@@ -96,7 +97,7 @@ impl TunnelPool {
                 }
                 Err(reason) => {
                     self.emit(PoolEvent::DialFailed { peer: peer.clone(), reason });
-                    self.end_dial(peer);
+                    self.handle_dial_failed(peer);
                     if is_due {
                         // Jitter, so two gateways that lost each other do not redial in lockstep.
                         sleep(delay.mul_f64(rand::rng().random_range(0.5..1.0))).await;
@@ -212,16 +213,28 @@ impl TunnelPool {
     ) -> Result<TunnelConnection, Error> {
         let closed = || Error::Handshake(ConnectionLost::ClosedLocally);
         let (mut result, dialled) = oneshot::channel();
+        let reason = self.with_peer(target, |peer| peer.preference.report().because);
+        let time_max = match (transport, reason) {
+            (TransportKind::Quic, Some(TransportReason::UdpBlocked)) => {
+                limits::BLOCKED_HANDSHAKE_TIME_MAX
+            }
+            (TransportKind::Quic | TransportKind::Tcp, _) => limits::HANDSHAKE_TIME_MAX,
+        };
         let pool = self.clone();
         let target = target.clone();
         self.spawn(async move {
-            let established = with_timeout(limits::HANDSHAKE_TIME_MAX, async {
+            let established = with_timeout(time_max, async {
                 let connection = tokio::select! {
                     connection = pool.connect(transport, &target) => connection?,
                     () = result.closed() => return Err(closed()),
                 };
-                pool.exchange_hello(target.peer.clone(), connection, Some(Rc::clone(&target.renew)))
-                    .await
+                pool.exchange_hello(
+                    target.peer.clone(),
+                    connection,
+                    Some(Rc::clone(&target.renew)),
+                    None,
+                )
+                .await
             });
             let established = established.await.map(Some);
             let unclaimed = |connection| RetireOnDrop { pool, peer: target.peer, connection };
@@ -242,6 +255,15 @@ impl TunnelPool {
             TransportKind::Tcp => address.tcp_address(),
         };
         let dialled = self.inner.endpoint.dial(transport, address, name.as_str()).await;
+        self.verify_dialled(peer, dialled)
+    }
+
+    /// Checks that a dial has reached `peer`.
+    pub(super) fn verify_dialled(
+        &self,
+        peer: &PeerId,
+        dialled: Result<TunnelConnection, DialError>,
+    ) -> Result<TunnelConnection, Error> {
         let connection = dialled.map_err(|error| match error {
             DialError::Handshake { source, .. } => Error::Handshake(source),
             DialError::Start { .. } => Error::Dial(error),
@@ -287,7 +309,8 @@ impl PeerState {
     /// be long-lived. A long RTT is not trusted yet; the peer may only have been busy.
     fn evaluate_if_short(&mut self, now: std::time::Instant) {
         let is_short = |entry: &PeerConnection| {
-            entry.connection.stats().round_trip_min < limits::TRANSPORT_SHORT_PATH
+            entry.relay.is_none()
+                && entry.connection.stats().round_trip_min < limits::TRANSPORT_SHORT_PATH
         };
         if self.preference.is_undecided() && self.connections.iter().any(is_short) {
             self.evaluate_transport(now);
@@ -296,7 +319,7 @@ impl PeerState {
 
     fn evaluate_transport(&mut self, now: std::time::Instant) {
         let preferred = self.preference.transport();
-        let entries = self.connections.iter_mut().filter(|entry| entry.is_usable());
+        let entries = self.connections.iter_mut().filter(|entry| entry.is_direct());
         let on_preferred = entries.filter(|entry| entry.connection.transport() == preferred);
         let path = on_preferred.map(PeerConnection::sample_path).reduce(|one, other| PathSample {
             round_trip: one.round_trip.min(other.round_trip),

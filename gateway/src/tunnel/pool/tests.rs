@@ -9,6 +9,8 @@ use crate::tunnel::TransportMode;
 use crate::tunnel::header::{self, FirstHeader, OpenHeader, OpenResponse, StreamMode};
 use crate::tunnel::tests::{Authority, endpoint};
 
+mod outbound_only;
+
 /// A gateway with its pool and the pool's events.
 struct Gateway {
     id: PeerId,
@@ -34,11 +36,22 @@ impl Gateway {
         gateway: &str,
         admits: fn(&str) -> bool,
     ) -> Self {
+        Self::start_worker(transports, authority, (cluster, gateway), admits, None)
+    }
+
+    fn start_worker(
+        transports: impl Into<TransportMode>,
+        authority: &Authority,
+        (cluster, gateway): (&str, &str),
+        admits: fn(&str) -> bool,
+        siblings: Option<SharedConnections>,
+    ) -> Self {
         let id = peer(cluster, gateway);
         let (sender, events) = channel(1_024);
         let pool = TunnelPool::start(
             endpoint(transports, &authority.tls(&format!("{gateway}.{cluster}.rialto"))),
             id.gateway.clone(),
+            siblings,
             Box::new(move |certificates| {
                 let peer = peer_of(certificates);
                 if admits(peer.cluster.as_str()) {

@@ -49,7 +49,8 @@ impl TransmitQueue {
     }
 }
 
-/// Flows and the driver run on one thread, so these locks are never contended.
+/// Flows and the driver run on one thread, so these locks are contended only if another worker has
+/// borrowed the connection.
 pub(super) struct SharedConnection {
     state: Mutex<QuicState>,
     queue: Arc<TransmitQueue>,

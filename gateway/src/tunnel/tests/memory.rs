@@ -192,7 +192,11 @@ async fn connect_with_versions(
     let bind = |name, version_max, budget| {
         let any = (Ipv4Addr::LOCALHOST, 0).into();
         let quic = quic::QuicOptions { version_max, budget, ..quic::QuicOptions::new(any) };
-        let settings = TunnelOptions { transports: transport.into(), quic };
+        let settings = TunnelOptions {
+            transports: transport.into(),
+            quic: quic.clone(),
+            ..TunnelOptions::new(quic.listen)
+        };
         TunnelEndpoint::bind(&settings, &authority.tls(name)).expect("binds")
     };
     let outbound = bind("east.rialto", outbound, budget.clone());

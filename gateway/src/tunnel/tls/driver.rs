@@ -2,22 +2,21 @@
 //! wait for it, and sends their queued frames in one batch.
 
 use std::cell::RefCell;
+use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, Interval, MissedTickBehavior, timeout};
 
 use super::TlsShared;
 use super::frame::{ControlFrame, TlsFrameDecoder};
 use super::mux::MuxError;
 use super::record::RecordBuilder;
-use super::session::{TlsSession, poll_receive};
+use super::session::TlsSession;
+use super::socket::TlsSocket;
 use crate::limits;
-use crate::socket::TcpStats;
 use crate::tunnel::ConnectionLost;
 use crate::tunnel::liveness::IdleTracker;
 
@@ -49,7 +48,7 @@ impl DriverError {
 }
 
 pub(super) struct TlsDriver {
-    socket: TcpStream,
+    socket: TlsSocket,
     session: TlsSession,
     decoder: TlsFrameDecoder,
     record: RecordBuilder,
@@ -59,7 +58,7 @@ pub(super) struct TlsDriver {
 }
 
 impl TlsDriver {
-    pub(super) fn new(socket: TcpStream, session: TlsSession, shared: Arc<TlsShared>) -> Self {
+    pub(super) fn new(socket: TlsSocket, session: TlsSession, shared: Arc<TlsShared>) -> Self {
         let mut ticks = tokio::time::interval(limits::TUNNEL_TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let liveness = IdleTracker::new(Instant::now().into_std());
@@ -70,7 +69,7 @@ impl TlsDriver {
     pub(super) async fn run(mut self) {
         let received_early = self.handle_early_frames();
         let lost = match received_early {
-            Ok(()) => std::future::poll_fn(|context| self.poll_turn(context)).await,
+            Ok(()) => poll_fn(|context| self.poll_turn(context)).await,
             Err(error) => error.into_lost(),
         };
         self.shared.set_lost(lost.clone());
@@ -81,7 +80,7 @@ impl TlsDriver {
             }
             ConnectionLost::ClosedByPeer(_) => {}
             ConnectionLost::IdleTimeout(_) | ConnectionLost::Transport(_) => {
-                crate::socket::reset_on_drop(&self.socket);
+                self.socket.reset_on_drop();
             }
         }
     }
@@ -120,7 +119,7 @@ impl TlsDriver {
         let mut left = limits::TLS_TURN_BYTES_MAX;
         while !shared.mux().is_flooded() {
             let count = RECEIVED.with_borrow_mut(|buffer| {
-                let Poll::Ready(read) = poll_receive(socket, context, buffer) else {
+                let Poll::Ready(read) = socket.poll_read(context, buffer) else {
                     return Ok(None);
                 };
                 let count = read?;
@@ -170,7 +169,7 @@ impl TlsDriver {
         while let Poll::Ready(now) = self.ticks.poll_tick(context) {
             let received = self.shared.bytes_received.load(Ordering::Relaxed);
             let idle_time = self.liveness.update(received, now.into_std());
-            let timeout = self.shared.update_stats(TcpStats::from_socket(&self.socket), idle_time);
+            let timeout = self.shared.update_stats(&self.socket, idle_time);
             if idle_time >= limits::PEER_SILENCE_MIN.max(limits::PEER_SILENCE_PTOS * timeout) {
                 return Some(ConnectionLost::IdleTimeout(idle_time));
             }
@@ -194,12 +193,15 @@ impl TlsDriver {
         }
         self.session.close();
         let Self { socket, session, .. } = self;
-        let flushed = std::future::poll_fn(|context| session.poll_flush(socket, context)).await;
-        if flushed.is_err() || socket.shutdown().await.is_err() {
+        let flushed = poll_fn(|context| session.poll_flush(socket, context)).await;
+        if flushed.is_err() || socket.shut_down().is_err() {
             return;
         }
         let mut dropped = [0; 1024];
-        while socket.read(&mut dropped).await.is_ok_and(|count| count > 0) {}
+        while poll_fn(|context| socket.poll_read(context, &mut dropped))
+            .await
+            .is_ok_and(|count| count > 0)
+        {}
     }
 }
 

@@ -5,13 +5,14 @@ use std::net::{Shutdown, SocketAddr};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use rialto_wire::proxy::HttpProxy;
 use rustls::pki_types::ServerName;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
-use super::{Mux, TlsConnection, TlsSession};
+use super::{Mux, TlsConnection, TlsSession, TlsSocket};
 use crate::limits;
 use crate::memory::MemoryBudget;
 use crate::tunnel::credit::AlpnProtocols;
@@ -28,11 +29,12 @@ pub struct TlsEndpoint {
     listener: TcpListener,
     is_accepting: watch::Sender<bool>,
     common: TlsContext,
+    proxy: Option<&'static HttpProxy>,
 }
 
 /// What every connection of an endpoint needs.
 #[derive(Debug, Clone)]
-struct TlsContext {
+pub(in crate::tunnel) struct TlsContext {
     tls: TunnelTls,
     budget: MemoryBudget,
     drivers: TaskTracker,
@@ -43,17 +45,13 @@ struct TlsContext {
 
 impl TlsEndpoint {
     /// Must be called on the runtime that will drive the endpoint.
-    pub fn bind(address: SocketAddr, options: &QuicOptions, tls: &TunnelTls) -> io::Result<Self> {
-        let common = TlsContext {
-            tls: tls.with_protocols(PROTOCOLS.up_to(options.version_max)),
-            budget: options.budget.clone(),
-            drivers: TaskTracker::new(),
-            connections: Arc::default(),
-            #[cfg(test)]
-            frozen: Arc::default(),
-        };
+    pub(in crate::tunnel) fn bind(
+        address: SocketAddr,
+        common: TlsContext,
+        proxy: Option<&'static HttpProxy>,
+    ) -> io::Result<Self> {
         let listener = TcpListener::from_std(listen(address)?.into())?;
-        Ok(Self { listener, is_accepting: watch::Sender::new(true), common })
+        Ok(Self { listener, is_accepting: watch::Sender::new(true), common, proxy })
     }
 
     pub fn local_address(&self) -> io::Result<SocketAddr> {
@@ -65,15 +63,13 @@ impl TlsEndpoint {
         address: SocketAddr,
         server_name: &str,
     ) -> Result<TunnelConnection, DialError> {
-        let start = |reason: String| DialError::Start { address, reason };
-        let name = ServerName::try_from(server_name.to_owned());
-        let name = name.map_err(|error| start(error.to_string()))?;
-        let client = rustls::ClientConnection::new(Arc::clone(&self.common.tls.client), name);
-        let client = client.map_err(|error| start(error.to_string()))?;
-        let socket = TcpStream::connect(address).await;
-        let socket = socket.map_err(|error| start(error.to_string()))?;
-        let connection = self.common.start(socket, address, client.into()).await;
-        connection.map_err(|source| DialError::Handshake { address, source })
+        let socket = match self.proxy {
+            Some(proxy) => proxy.connect(&address.to_string()).await.map(TlsSocket::Proxied),
+            None => TcpStream::connect(address).await.map(TlsSocket::Direct),
+        };
+        let socket =
+            socket.map_err(|error| DialError::Start { address, reason: error.to_string() })?;
+        self.common.dial(socket, address, server_name).await
     }
 
     /// Waits for the next incoming connection. Never resolves after `stop_accepting`.
@@ -89,7 +85,7 @@ impl TlsEndpoint {
             };
             match accepted {
                 Ok((socket, address)) => {
-                    return TlsIncoming { socket, address, common: self.common.clone() };
+                    return TlsIncoming::new(TlsSocket::Direct(socket), address, &self.common);
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a peer; check the file descriptor limit");
@@ -114,12 +110,7 @@ impl TlsEndpoint {
 
     /// Closes all connections and waits until the peers have been notified.
     pub async fn close(&self, reason: &str) {
-        let connections = std::mem::take(&mut *self.common.connections.lock());
-        for connection in connections.iter().filter_map(Weak::upgrade) {
-            connection.close(reason);
-        }
-        self.common.drivers.close();
-        self.common.drivers.wait().await;
+        self.common.close(reason).await;
     }
 
     /// While frozen, nothing is sent or received, as if the host had lost power.
@@ -129,15 +120,23 @@ impl TlsEndpoint {
     }
 }
 
-/// An accepted TCP connection before its TLS handshake.
+/// An accepted connection before its TLS handshake.
 #[derive(Debug)]
 pub struct TlsIncoming {
-    socket: TcpStream,
+    socket: TlsSocket,
     address: SocketAddr,
     common: TlsContext,
 }
 
 impl TlsIncoming {
+    pub(in crate::tunnel) fn new(
+        socket: TlsSocket,
+        address: SocketAddr,
+        common: &TlsContext,
+    ) -> Self {
+        Self { socket, address, common: common.clone() }
+    }
+
     pub fn remote_address(&self) -> SocketAddr {
         self.address
     }
@@ -150,16 +149,53 @@ impl TlsIncoming {
 }
 
 impl TlsContext {
+    pub(in crate::tunnel) fn new(options: &QuicOptions, tls: &TunnelTls) -> Self {
+        Self {
+            tls: tls.with_protocols(PROTOCOLS.up_to(options.version_max)),
+            budget: options.budget.clone(),
+            drivers: TaskTracker::new(),
+            connections: Arc::default(),
+            #[cfg(test)]
+            frozen: Arc::default(),
+        }
+    }
+
+    /// Runs the client's handshake.
+    pub(in crate::tunnel) async fn dial(
+        &self,
+        socket: TlsSocket,
+        address: SocketAddr,
+        server_name: &str,
+    ) -> Result<TunnelConnection, DialError> {
+        let start = |reason: String| DialError::Start { address, reason };
+        let name = ServerName::try_from(server_name.to_owned());
+        let name = name.map_err(|error| start(error.to_string()))?;
+        let client = rustls::ClientConnection::new(Arc::clone(&self.tls.client), name);
+        let client = client.map_err(|error| start(error.to_string()))?;
+        let connection = self.start(socket, address, client.into()).await;
+        connection.map_err(|source| DialError::Handshake { address, source })
+    }
+
+    /// Closes all connections and waits until the peers have been notified.
+    pub(in crate::tunnel) async fn close(&self, reason: &str) {
+        let connections = std::mem::take(&mut *self.connections.lock());
+        for connection in connections.iter().filter_map(Weak::upgrade) {
+            connection.close(reason);
+        }
+        self.drivers.close();
+        self.drivers.wait().await;
+    }
+
     async fn start(
         &self,
-        socket: TcpStream,
+        mut socket: TlsSocket,
         address: SocketAddr,
         tls: rustls::Connection,
     ) -> Result<TunnelConnection, ConnectionLost> {
         let failed = |error: io::Error| ConnectionLost::Transport(error.to_string());
-        configure_socket(&socket).map_err(failed)?;
+        socket.configure().map_err(failed)?;
         let mut session = TlsSession::new(tls);
-        session.handshake(&socket).await.map_err(failed)?;
+        session.handshake(&mut socket).await.map_err(failed)?;
         let version = session.tls().alpn_protocol().and_then(|name| PROTOCOLS.version_of(name));
         let Some(version) = version else {
             return Err(ConnectionLost::Transport("peer speaks another protocol".into()));
@@ -195,10 +231,4 @@ fn listen(address: SocketAddr) -> io::Result<Socket> {
     socket.bind(&address.into())?;
     socket.listen(limits::LISTEN_BACKLOG)?;
     Ok(socket)
-}
-
-fn configure_socket(socket: &TcpStream) -> io::Result<()> {
-    socket.set_nodelay(true)?;
-    // New flows wait behind the kernel's unsent data, so keep it small.
-    SockRef::from(socket).set_tcp_notsent_lowat(limits::TLS_KERNEL_UNSENT_BYTES_MAX)
 }

@@ -331,8 +331,10 @@ impl Mux {
 
     /// Applies the kernel's latest path statistics and returns unused credit. Called at the start
     /// of a turn, so the driver need not be woken.
-    pub(super) fn handle_tick(&mut self, path: PathRtt, now: Instant) {
-        self.flow_control.set_path(self.probe.adjust_rtt(path));
+    /// Returns the round trips of the whole path, also past a proxy or relay.
+    pub(super) fn handle_tick(&mut self, path: PathRtt, now: Instant) -> PathRtt {
+        let path = self.probe.adjust_rtt(path);
+        self.flow_control.set_path(path);
         if self.probe.is_due(now) {
             self.ping();
             self.probe.handle_ping(self.pings, now);
@@ -344,6 +346,7 @@ impl Mux {
         if !has_flows {
             self.streams.shrink_to(limits::TUNNEL_STREAM_TABLE_ENTRIES);
         }
+        path
     }
 
     pub(super) fn ping(&mut self) {

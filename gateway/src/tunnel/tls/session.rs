@@ -1,13 +1,11 @@
 //! Runs a `rustls` connection over a non-blocking socket.
 
+use std::future::poll_fn;
 use std::io::{self, IoSlice, Write as _};
-use std::pin::Pin;
-use std::task::{Context, Poll, ready};
-
-use tokio::net::TcpStream;
+use std::task::{Context, Poll};
 
 use super::record::{RecordBuilder, SLICES};
-use crate::socket::tls::{PollWriter, handshake};
+use super::socket::{PollIo, TlsSocket};
 
 /// Bytes that TLS 1.3 adds to a record: header, content type and tag.
 const OVERHEAD_BYTES: usize = 22;
@@ -32,8 +30,21 @@ impl TlsSession {
 
     /// Runs the handshake, as client or server. On a TLS error, it sends the alert before
     /// returning.
-    pub(super) async fn handshake(&mut self, socket: &TcpStream) -> io::Result<()> {
-        handshake(&mut self.tls, socket).await
+    pub(super) async fn handshake(&mut self, socket: &mut TlsSocket) -> io::Result<()> {
+        poll_fn(|context| {
+            while self.tls.is_handshaking() || self.tls.wants_write() {
+                match self.tls.complete_io(&mut PollIo { socket, context }) {
+                    Ok((0, 0)) => return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into())),
+                    Ok(_) => {}
+                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                        return Poll::Pending;
+                    }
+                    Err(error) => return Poll::Ready(Err(error)),
+                }
+            }
+            Poll::Ready(Ok(()))
+        })
+        .await
     }
 
     /// Decrypts `bytes` and passes the plaintext to `handle`.
@@ -101,11 +112,11 @@ impl TlsSession {
     /// Ready when everything is written to the socket.
     pub(super) fn poll_flush(
         &mut self,
-        socket: &mut TcpStream,
+        socket: &mut TlsSocket,
         context: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
         while self.tls.wants_write() {
-            let mut writer = PollWriter { socket, context };
+            let mut writer = PollIo { socket, context };
             match self.tls.write_tls(&mut writer) {
                 Ok(count) => self.unsent = self.unsent.saturating_sub(count),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Poll::Pending,
@@ -115,16 +126,4 @@ impl TlsSession {
         self.unsent = 0;
         Poll::Ready(Ok(()))
     }
-}
-
-/// Reads into `buffer`. Zero bytes mean EOF.
-pub(super) fn poll_receive(
-    socket: &mut TcpStream,
-    context: &mut Context<'_>,
-    buffer: &mut [u8],
-) -> Poll<io::Result<usize>> {
-    use tokio::io::{AsyncRead as _, ReadBuf};
-    let mut read = ReadBuf::new(buffer);
-    ready!(Pin::new(socket).poll_read(context, &mut read))?;
-    Poll::Ready(Ok(read.filled().len()))
 }

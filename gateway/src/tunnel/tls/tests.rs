@@ -1,3 +1,5 @@
+use tokio::net::TcpStream;
+
 use std::net::Ipv4Addr;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -39,7 +41,7 @@ async fn a_client_of_another_protocol_is_refused() {
         let client = rustls::ClientConnection::new(client, name).expect("valid");
         let socket = TcpStream::connect(address).await.expect("connects");
         // Without an ALPN protocol, the TLS handshake itself has no reason to fail.
-        TlsSession::new(client.into()).handshake(&socket).await
+        TlsSession::new(client.into()).handshake(&mut TlsSocket::Direct(socket)).await
     };
     let (_, accepted) = tokio::join!(outsider, async {
         inbound.accept().await.expect("somebody knocks").handshake().await
