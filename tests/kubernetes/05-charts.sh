@@ -52,6 +52,9 @@ expect 'host: "rialto.example.net"' render_bridge --set advertise=a:1 --set api.
 expect "rialto@sha256:$anchor" render --set "image.digest=sha256:$anchor"
 expect 'nodePort: 30001' render --set gateway.service.nodePort=30000
 expect 'loadBalancerIP: "10.0.0.9"' render --set 'gateway.service.perGateway[0].loadBalancerIP=10.0.0.9'
+expect 'outboundOnly: true' render --set gateway.outboundOnly=true
+[ "$(render --set gateway.outboundOnly=true | grep -c 'type: LoadBalancer')" = 0 ]
+[ "$(render --set proxySecret=proxy | grep -c 'name: RIALTO_PROXY')" = 3 ]
 # As `helm upgrade --reuse-values` has it from a chart without the values.
 [ "$(render --set crds.policies=null | grep -c 'helm.sh/resource-policy: keep')" = 3 ]
 expect 'aggregate-to-admin' render --set rbac=null

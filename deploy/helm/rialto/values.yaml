@@ -11,6 +11,12 @@ joinToken: ""
 # Alternatively, a Secret in the release's namespace with the token under the key `token`.
 joinTokenSecret: ""
 
+# An HTTP proxy for connections to the control plane and other clusters: `http://HOST:PORT`.
+proxy: ""
+# Alternatively, a Secret in the release's namespace with the proxy's URL under the key `url`. Use
+# it for a URL with a password.
+proxySecret: ""
+
 # Observe: report everything, write nothing. Control: also create a Service for each service that
 # other clusters export, so that pods can reach it.
 mode: Control
@@ -63,6 +69,8 @@ agent:
 gateway:
   # With two replicas, traffic keeps flowing while one is replaced.
   replicas: 2
+  # For a cluster that nobody can dial: its gateways only dial out, and need no Service of their own.
+  outboundOnly: false
   # Each gateway has its own Service, through which gateways in other clusters reach it.
   service:
     type: LoadBalancer

@@ -16,6 +16,10 @@ agent:
   {{- include "rialto.introduction" . | nindent 2 }}
 tunnel:
   listen: {{ include "rialto.any" . }}:9443"
+  {{- if .Values.gateway.outboundOnly }}
+  {{- if .Values.gateway.advertise }}{{ fail "gateway.advertise: nobody dials a gateway with gateway.outboundOnly; remove one of the two" }}{{ end }}
+  outboundOnly: true
+  {{- end }}
 {{- with .Values.gateway.workers }}
 workers: {{ . }}
 {{- end }}

@@ -132,3 +132,14 @@ prometheus.io/path: /metrics
 prometheus.io/port: {{ .port | quote }}
 {{- end }}
 {{- end }}
+
+{{- /* The variable that names the HTTP proxy, if there is one. */ -}}
+{{- define "rialto.proxy" -}}
+{{- if and .Values.proxy .Values.proxySecret }}{{ fail "set either proxy or proxySecret" }}{{ end }}
+{{- with .Values.proxy -}}
+- {name: RIALTO_PROXY, value: {{ . | quote }}}
+{{- end }}
+{{- with .Values.proxySecret -}}
+- {name: RIALTO_PROXY, valueFrom: {secretKeyRef: {name: {{ . | quote }}, key: url}}}
+{{- end }}
+{{- end }}

@@ -205,6 +205,7 @@ spec:
       - {{ include "rialto.container" $selector | indent 8 | trim }}
         env:
         - {name: HOSTNAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+        {{- include "rialto.proxy" . | nindent 8 }}
         ports:
         - {name: local, containerPort: 9905}
         - {name: admin, containerPort: 9902}

@@ -63,6 +63,7 @@ spec:
       - {{ include "rialto.container" $selector | indent 8 | trim }}
         env:
         - {name: RIALTO_ID, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+        {{- include "rialto.proxy" . | nindent 8 }}
         ports:
         - {name: dns, containerPort: 5353, protocol: UDP}
         - {name: dns-tcp, containerPort: 5353, protocol: TCP}

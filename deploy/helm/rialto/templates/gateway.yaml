@@ -24,7 +24,7 @@ data:
 {{- /* Not every platform's load balancers support both protocols on one address. */}}
 {{- $tcp := .Values.gateway.service.tcp }}
 {{- if kindIs "invalid" $tcp }}{{ $tcp = ne .Values.gateway.service.type "LoadBalancer" }}{{ end }}
-{{- range $at := until (int .Values.gateway.replicas) }}
+{{- range $at := until (ternary 0 (int .Values.gateway.replicas) (not (empty .Values.gateway.outboundOnly))) }}
 {{- /* On an existing Service, Helm would confuse two ports that have the same number. */}}
 {{- $standing := lookup "v1" "Service" $.Release.Namespace (printf "%s-%d" $name $at) }}
 {{- $both := $tcp }}
@@ -128,6 +128,7 @@ spec:
       - {{ include "rialto.container" $selector | indent 8 | trim }}
         env:
         - {name: RIALTO_ID, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+        {{- include "rialto.proxy" . | nindent 8 }}
         ports:
         - {name: tunnel, containerPort: 9443, protocol: UDP}
         - {name: tunnel-tcp, containerPort: 9443}
