@@ -31,6 +31,7 @@ BUILD_UNLESS_GIVEN := $(if $(findstring command,$(origin RIALTO)),,build)
 # Debian packages for the commands that the demo prints, and for the programs that the tests start.
 DEMO_PACKAGES := curl bind9-dnsutils iproute2
 TEST_PACKAGES := $(DEMO_PACKAGES) nginx-light postgresql python3 dnsmasq-base iperf3 openssl \
+  nftables conntrack tinyproxy-bin \
   $(if $(shell command -v chromium google-chrome),,$(if $(shell command -v npm),chromium))
 
 # If Node.js is installed, the web UI is built first, because the binary embeds it.
@@ -42,7 +43,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
 .DEFAULT_GOAL := help
 .PHONY: help demo test test-kubernetes test-gitops conformance conformance-mcs \
   test-upgrade test-programs test-telemetry \
-  test-clients test-clients-fast test-soak simulate test-api test-sso test-sso-debug \
+  test-clients test-clients-fast test-networks test-soak simulate test-api test-sso test-sso-debug \
   test-throughput test-overload test-rust test-page bench bench-page bench-access \
   bench-kubernetes bench-routes screenshots check build ui \
   check-format check-rust check-page check-scripts page deb test-deb image-root \
@@ -87,6 +88,9 @@ conformance-mcs: $(BUILD_UNLESS_GIVEN) ## run the conformance suite of the Multi
 test-clients: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## compare real clients directly and through two gateways; test every policy on every path
 	@$(call install,redis-server)
 	RIALTO=$(RIALTO) $(RUN_SUITE) clients $(ARGS)
+
+test-networks: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## test sites behind NAT and an HTTP proxy, and time their recovery
+	RIALTO=$(RIALTO) $(RUN_SUITE) networks $(ARGS)
 
 test-soak: setup-demo setup-python $(BUILD_UNLESS_GIVEN) ## run mixed load on the demo, with changes and restarts: DURATION=1h; needs Go
 	RIALTO=$(RIALTO) $(RUN_SUITE) soak $(DURATION)

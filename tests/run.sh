@@ -3,7 +3,8 @@
 # The Makefile calls it with RIALTO set and with the packages of requirements.txt on PATH.
 #
 #   run.sh clients [PYTEST ARGUMENT...]   the differential suite
-#   run.sh fast [PYTEST ARGUMENT...]      the part of it that runs in the gate, and the manual's tests
+#   run.sh networks [PYTEST ARGUMENT...]  sites behind NAT and a proxy
+#   run.sh fast [PYTEST ARGUMENT...]      the gate's part of both, and the manual's tests
 #   run.sh soak [ARGUMENT...]             see soak.py
 set -euo pipefail
 suite=$1
@@ -27,7 +28,9 @@ if [ "$suite" = soak ]; then
 fi
 
 if [ "$suite" = fast ]; then
-  set -- -m 'not slow' -o 'testpaths=clients manual' "$@"
+  set -- -m 'not slow' -o 'testpaths=clients manual networks' "$@"
+elif [ "$suite" = networks ]; then
+  set -- -o testpaths=networks -rP "$@"
 elif command -v mvn >/dev/null && command -v javac >/dev/null; then
   libraries="$cache/java-$(cksum <programs/java/pom.xml | cut -d ' ' -f 1)"
   if [ ! -d "$libraries" ]; then

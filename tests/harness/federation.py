@@ -100,8 +100,10 @@ class Cluster:
 class Federation:
     """One control plane node and the clusters that join it. They end with `stack`."""
 
-    def __init__(self, stack: ExitStack, directory: Path, binary: str, block: int) -> None:
-        """Uses the addresses 127.BLOCK.0.0 to 127.BLOCK+9.255.255."""
+    def __init__(
+        self, stack: ExitStack, directory: Path, binary: str, block: int, listen: str = ""
+    ) -> None:
+        """Uses the addresses 127.BLOCK.0.0 to 127.BLOCK+9.255.255, and `listen` for clusters."""
         self.stack = stack
         self.directory = directory
         self.binary = binary
@@ -109,7 +111,7 @@ class Federation:
         self.clusters: list[Cluster] = []
         self.host = f"127.{block}.0.1"
         config = {
-            "listen": f"{self.host}:7600",
+            "listen": listen or f"{self.host}:7600",
             "rest": f"{self.host}:7601",
             "admin": f"{self.host}:7602",
             "data": str(directory / "bridge"),
@@ -138,6 +140,17 @@ class Federation:
 
     def join(self, name: str, transport: str, binary: str | None = None) -> Cluster:
         """Starts a cluster whose gateway uses `quic`, `tcp`, or either (`auto`)."""
+        cluster = self.declare(name, transport)
+        home = self.directory / name
+        config = write(home / "node.yaml", node_config(cluster, home))
+        command = [binary or self.binary, "node", "--config", str(config)]
+        cluster.pid = self.stack.enter_context(running(command, home / "node.log")).pid
+        for port in (9902, 9903, 9904):
+            wait_for(f"{name} (see {home}/node.log)", partial(cluster.page, port, "/readyz"))
+        return cluster
+
+    def declare(self, name: str, transport: str) -> Cluster:
+        """Creates a Cluster, and a directory with its registry file and join token."""
         number = len(self.clusters) + 1
         home = self.directory / name
         home.mkdir()
@@ -150,11 +163,6 @@ class Federation:
         declared = resource("Cluster", name, spec) | {"metadata": {"name": name}}
         self.rialto("apply", "-f", self.file_of([declared]))
         (home / "token").write_text(self.rialto("join", "token", "--cluster", name))
-        config = write(home / "node.yaml", node_config(cluster, home))
-        command = [binary or self.binary, "node", "--config", str(config)]
-        cluster.pid = self.stack.enter_context(running(command, home / "node.log")).pid
-        for port in (9902, 9903, 9904):
-            wait_for(f"{name} (see {home}/node.log)", partial(cluster.page, port, "/readyz"))
         self.clusters.append(cluster)
         return cluster
 
