@@ -115,7 +115,8 @@ fn kept(format: &str) -> PathBuf {
 /// rollouts on three kinds of ports, a deadline, and a stripped prefix. Format 8, teams: a tenant,
 /// roles, tokens, a Guardrail, a refused write and a team's revert. Format 8, statements: two
 /// clusters' statements that agree, wait, are rejected or orphaned, with JWTs, weights and a shift
-/// over a stated route. `history.json` is the history that the release reported.
+/// over a stated route. Format 8, relay: a relay and an outbound-only gateway. `history.json` is
+/// the history that the release reported.
 #[tokio::test]
 async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
     let dirs = [
@@ -130,6 +131,7 @@ async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
         ("format-8", 2, 25),
         ("format-8-teams", 1, 18),
         ("format-8-statements", 2, 33),
+        ("format-8-relay", 1, 17),
     ];
     for (format, member, applied) in dirs {
         let dir = stored(format);
