@@ -199,6 +199,12 @@ fn an_earlier_gateway_follows_statements_and_weights_and_denies_under_jwt() -> a
     // Without the weights, `west` would serve all its own calls.
     let log = || std::fs::read_to_string(setup.path("log"));
     let served_by_vms = || anyhow::Ok(log()?.matches("\n10.89.3.").count());
+    // The calls above also succeed while only `west` has a healthy endpoint of the shared page.
+    let at_start = served_by_vms()?;
+    wait_until("a call from west that vms serves", || {
+        setup.expect_page("west", SHARED)?;
+        Ok(served_by_vms()? > at_start)
+    })?;
     let (before, calls) = (served_by_vms()?, 30);
     for _ in 0..calls {
         setup.expect_page("west", SHARED)?;
