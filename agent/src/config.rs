@@ -9,6 +9,7 @@ use rialto_types::duration;
 use rialto_types::id::InstanceId;
 use serde::{Deserialize, Serialize};
 
+use crate::discovery::config::DiscoveryConfig;
 pub use crate::kubernetes::AgentMode;
 use crate::kubernetes::api::ApiServerConfig;
 pub use crate::kubernetes::edge::EdgePodsConfig;
@@ -24,6 +25,9 @@ pub struct Config {
     /// Holds the certificate, the trust anchors and the last known gateways.
     pub data_folder: PathBuf,
     pub registry: RegistrySource,
+    /// A fleet's sources of services besides the registry file.
+    #[serde(default)]
+    pub discovery: DiscoveryConfig,
     /// The Unix socket on which this machine's gateways and DNS proxies request their first
     /// certificate. Only the agent's user and root are allowed.
     pub socket: PathBuf,

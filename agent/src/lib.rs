@@ -2,6 +2,7 @@
 //! control plane, and serves the local table to gateways and DNS proxies.
 //!
 //! - [`provider`]: service discovery from a static file or Kubernetes
+//! - [`discovery`]: a fleet's further sources, such as Consul, and publishing into them
 //! - [`kubernetes`]: the API client and controllers for the agent's own cluster
 //! - [`check`]: active health checks
 //! - [`aggregate`]: builds the local table and the report from discovery and health checks
@@ -9,7 +10,7 @@
 //! - `documents`: the main loop; `control`: startup and shutdown
 //! - [`link`]: the control plane session
 //! - [`refused_exports`]: the exports that no grant of the cluster covers
-//! - [`dns_query`]: a minimal DNS client
+//! - [`dns_query`]: a minimal DNS client; [`resolver`]: resolves host names and SRV records
 //! - [`edge`]: the tables of edge gateways, and their source outside Kubernetes
 //! - [`feed`]: certificates and the local table for gateways and DNS proxies
 
@@ -17,6 +18,7 @@ pub mod aggregate;
 pub mod check;
 pub mod config;
 mod control;
+pub mod discovery;
 pub mod dns_query;
 mod documents;
 pub mod edge;
@@ -29,6 +31,7 @@ pub mod link;
 pub mod metrics;
 pub mod provider;
 pub mod refused_exports;
+pub mod resolver;
 
 pub use config::Config;
 pub use control::run;

@@ -52,6 +52,36 @@ pub(crate) const CHECK_THRESHOLD_MAX: u32 = 100;
 /// Bytes of the response headers of a health check.
 pub(crate) const CHECK_HEADER_BYTES_MAX: usize = 16 * 1024;
 
+// name resolution
+
+/// The timeout of one DNS query, and the attempts per name server; the C library's are 5 s and 2.
+pub(crate) const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const RESOLVE_ATTEMPTS: usize = 2;
+/// Name servers and search domains taken from `resolv.conf`, as in the C library.
+pub(crate) const NAME_SERVERS_MAX: usize = 3;
+pub(crate) const SEARCH_DOMAINS_MAX: usize = 6;
+/// The range of a record's TTL. Consul answers with 0, and a day-long TTL would outlast a move.
+pub(crate) const RESOLVE_TTL_MIN: Duration = Duration::from_secs(1);
+pub(crate) const RESOLVE_TTL_MAX: Duration = Duration::from_secs(300);
+/// How soon a name is resolved again that failed, does not exist, or is in `/etc/hosts`.
+pub(crate) const RESOLVE_RETRY: Duration = Duration::from_secs(5);
+/// Records taken from one response: more than a load balancer or a service's SRV set has.
+pub(crate) const RESOLVE_RECORDS_MAX: usize = 256;
+
+// existing registries
+
+/// Bytes of a registry's response: 50,000 instances of 2 KiB, with headroom.
+pub(crate) const REGISTRY_RESPONSE_BYTES_MAX: usize = 128 * 1024 * 1024;
+/// The timeout of a request to a registry, other than a long poll.
+pub(crate) const REGISTRY_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// Characters of a registry's own error text that are shown.
+pub(crate) const REGISTRY_ERROR_CHARS_MAX: usize = 200;
+/// How long instances are kept that a restarted registry does not list. Eureka's clients register
+/// again within one lease of 90 s, and Consul's agents within 60 s in a small datacenter.
+pub(crate) const REGISTRY_RESTART_GRACE: Duration = Duration::from_secs(90);
+/// How often published entries are compared with the registry when nothing changes.
+pub(crate) const PUBLISH_RESYNC: Duration = Duration::from_secs(30);
+
 // edge gateways
 
 /// YAML files in the directory of Gateways and routes; each costs one `stat` a second.

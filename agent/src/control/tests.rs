@@ -232,6 +232,7 @@ fn config(folder: &Path, token: Option<String>) -> Config {
         id: "agent".parse().expect("an id"),
         data_folder: folder.join("agent"),
         registry: RegistrySource::Static(folder.join("fleet.yaml")),
+        discovery: Default::default(),
         socket: folder.join("agent.sock"),
         listen: any,
         advertise: None,

@@ -32,7 +32,7 @@ fn an_address_is_resolved_through_a_cname() -> io::Result<()> {
 fn nxdomain_and_nodata_are_distinguished() -> io::Result<()> {
     for code in [0, NXDOMAIN, 5] {
         let read = decode(&answer(&asked(), code, &[]))?;
-        assert_eq!(read, QueryResponse { code, records: 0, addresses: Vec::new() });
+        assert_eq!(read, QueryResponse { code, ..QueryResponse::default() });
     }
     Ok(())
 }

@@ -205,15 +205,26 @@ impl ExternalServer {
             request.headers_mut().insert(*name, HeaderValue::from_static(value));
         }
         let authority = authority.parse().expect("read from a URL");
-        exchange(request, authority, *is_secure, self.ca_file.clone()).await
+        let bytes_max = limits::WEB_RESPONSE_BYTES_MAX;
+        exchange(request, authority, *is_secure, self.ca_file.clone(), bytes_max).await
     }
 }
 
 /// Sends a request to its absolute URL, and returns the response whatever its status.
 pub async fn fetch(
+    request: Request<Bytes>,
+    ca_file: Option<PathBuf>,
+    limit: Duration,
+) -> Result<Response<Bytes>, FetchError> {
+    fetch_up_to(request, ca_file, limit, limits::WEB_RESPONSE_BYTES_MAX).await
+}
+
+/// Like [`fetch`], for a response body of up to `bytes_max`.
+pub async fn fetch_up_to(
     mut request: Request<Bytes>,
     ca_file: Option<PathBuf>,
     limit: Duration,
+    bytes_max: usize,
 ) -> Result<Response<Bytes>, FetchError> {
     let url = std::mem::take(request.uri_mut());
     let invalid = || Error::Url(InvalidBaseUrl(url.to_string()));
@@ -221,7 +232,8 @@ pub async fn fetch(
     if let Some(target) = url.path_and_query() {
         *request.uri_mut() = target.clone().into();
     }
-    let response = exchange(request, authority, url.scheme_str() != Some("http"), ca_file);
+    let is_secure = url.scheme_str() != Some("http");
+    let response = exchange(request, authority, is_secure, ca_file, bytes_max);
     timeout(limit, response).await.unwrap_or(Err(FetchError::Timeout(limit)))
 }
 
@@ -230,6 +242,7 @@ async fn exchange(
     authority: Authority,
     is_secure: bool,
     ca_file: Option<PathBuf>,
+    bytes_max: usize,
 ) -> Result<Response<Bytes>, FetchError> {
     let host = HeaderValue::from_str(authority.as_str()).expect("part of a URL");
     request.headers_mut().entry("host").or_insert(host);
@@ -247,7 +260,7 @@ async fn exchange(
         http_client::Error::Exchange(error) => FetchError::Exchange(error),
     });
     let (head, body) = response?.into_parts();
-    let body = Limited::new(body, limits::WEB_RESPONSE_BYTES_MAX).collect();
+    let body = Limited::new(body, bytes_max).collect();
     Ok(Response::from_parts(head, body.await.map_err(FetchError::Body)?.to_bytes()))
 }
 

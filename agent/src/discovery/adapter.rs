@@ -1,0 +1,146 @@
+//! The interface between the agent and one kind of registry. An adapter only translates: names,
+//! exports, address checks, retries and what to publish are decided elsewhere.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use rialto_types::id::ServiceName;
+use rialto_types::service::AppProtocol;
+use serde::{Deserialize, Serialize};
+
+use crate::limits;
+
+/// The metadata key that marks a published entry. Its value names the publisher.
+pub const OWNER_KEY: &str = "rialto-owner";
+/// With the value `true`, an instance asks for its service to be exported.
+pub const EXPORT_KEY: &str = "rialto-export";
+/// The namespace of an instance's service, instead of the source's.
+pub const NAMESPACE_KEY: &str = "rialto-namespace";
+/// The port that callers dial, instead of the instance's own.
+pub const PORT_KEY: &str = "rialto-port";
+/// The protocol, as in the registry file.
+pub const PROTOCOL_KEY: &str = "rialto-protocol";
+
+/// One instance of a service, as a registry lists it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Instance {
+    /// The service's name in the registry, such as `ORDER_SERVICE`.
+    pub service: String,
+    /// An IP address or a host name.
+    pub host: String,
+    pub port: u16,
+    /// `None` if the registry does not know it.
+    pub protocol: Option<AppProtocol>,
+    /// Whether the registry says that it must get no calls.
+    pub is_down: bool,
+    /// Stays in this cluster. The keys above are read from it.
+    pub metadata: BTreeMap<String, String>,
+    /// Sent to other clusters with the export, and given to their publishers. A service has the
+    /// union over its instances. It is stored in Raft, so it must not change with each restart.
+    pub exported_metadata: BTreeMap<String, String>,
+}
+
+impl Instance {
+    /// Who published this entry, if an agent did. Such an entry is never read as a service.
+    pub fn owner(&self) -> Option<&str> {
+        self.metadata.get(OWNER_KEY).map(String::as_str)
+    }
+}
+
+/// Everything that a registry has.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Listing {
+    /// In any order, including published entries.
+    pub instances: Vec<Instance>,
+    /// Entries that cannot be read, each as a text that names the entry and the reason.
+    pub skipped: Vec<String>,
+    pub continuity: Continuity,
+}
+
+/// Whether the registry may have lost its contents since the previous listing.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Continuity {
+    /// A watch was open all the time, so a missing instance was deregistered.
+    Unbroken,
+    /// The registry is polled. The loss of most instances at once is taken for a restart.
+    #[default]
+    Unknown,
+    /// The registry restarted, or the session is new.
+    Broken,
+}
+
+/// Reads one registry. It runs in a task of its own, and calls are not cancelled.
+#[async_trait]
+pub trait RegistryReader: Send + 'static {
+    /// Returns a complete listing, never a part. The first call, and the first after an error,
+    /// reads at once; the others wait for a change or for the poll interval. The caller pauses
+    /// after an error, and ignores a listing that equals the previous one.
+    async fn next(&mut self) -> anyhow::Result<Listing>;
+}
+
+/// A federated service that this fleet's clients should find in the registry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PublishedService {
+    /// The name to register: the configured one, the name in the registry that it came from, or
+    /// else the service's own.
+    pub name: String,
+    pub service: ServiceName,
+    /// The virtual IP in this cluster.
+    pub address: IpAddr,
+    pub port: u16,
+    pub protocol: AppProtocol,
+    /// The exporter's [`Instance::exported_metadata`], or the `exportedLabels` and
+    /// `exportedAnnotations` of a ServiceExport. It comes from another cluster: escape it.
+    pub metadata: BTreeMap<String, String>,
+}
+
+/// One thing that is written into a registry, such as an instance or a ZooKeeper node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Record {
+    /// Unique among one owner's records.
+    pub id: String,
+    /// In a form of the adapter's choice. A record is written again if this differs.
+    pub content: serde_json::Value,
+}
+
+/// Writes one owner's records into a registry. Each record has the owner under [`OWNER_KEY`].
+#[async_trait]
+pub trait RegistryPublisher: Send + Sync + 'static {
+    /// The records for a service, or why this registry cannot have it. Pure.
+    fn render(&self, service: &PublishedService) -> Result<Vec<Record>, String>;
+
+    /// All records of this owner and no others. An unchanged one equals what `render` returned.
+    async fn list(&self) -> anyhow::Result<Vec<Record>>;
+
+    /// Creates or replaces a record.
+    async fn put(&self, record: &Record) -> anyhow::Result<()>;
+
+    /// Deletes a record that `list` returned. One that is already gone is no error.
+    async fn delete(&self, record: &Record) -> anyhow::Result<()>;
+
+    /// Extends a record's lease, and registers it again if the registry has forgotten it. Called
+    /// for each wanted record once in every [`Self::sync_interval`].
+    async fn renew(&self, _record: &Record) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    /// How often records are listed, repaired and renewed when nothing changes.
+    fn sync_interval(&self) -> Duration {
+        limits::PUBLISH_RESYNC
+    }
+}
+
+/// Both directions of one registry. Creating them does no I/O.
+pub struct Adapter {
+    pub reader: Box<dyn RegistryReader>,
+    pub publisher: Box<dyn RegistryPublisher>,
+}
+
+impl std::fmt::Debug for Adapter {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Adapter").finish_non_exhaustive()
+    }
+}

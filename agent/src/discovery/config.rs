@@ -1,0 +1,135 @@
+//! The agent's `discovery` configuration.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::num::NonZeroU16;
+use std::time::Duration;
+
+use rialto_types::duration;
+use rialto_types::id::{Namespace, ResourceName, ServiceName};
+use rialto_types::service::AppProtocol;
+use serde::{Deserialize, Serialize};
+
+use crate::discovery::adapter::Adapter;
+use crate::limits;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct DiscoveryConfig {
+    /// Existing registries. If two have a service of the same name, the earlier one defines it.
+    pub sources: Vec<SourceConfig>,
+    /// `ADDRESS:PORT` of the servers that resolve endpoints' names. Defaults to the system's.
+    pub name_servers: Vec<SocketAddr>,
+}
+
+/// One existing registry. Exactly one of the fields that name a kind of registry is set.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct SourceConfig {
+    /// Shown as the source of its services.
+    pub name: ResourceName,
+    /// The namespace of its services.
+    pub namespace: Namespace,
+    /// Further namespaces that an instance may choose with `rialto-namespace`.
+    #[serde(default)]
+    pub other_namespaces: Vec<Namespace>,
+    #[serde(default)]
+    pub export: ExportMode,
+    /// The keys of instances' metadata that other clusters get with an export.
+    #[serde(default)]
+    pub export_metadata: Vec<String>,
+    /// The protocol of instances that state none.
+    #[serde(default)]
+    pub protocol: AppProtocol,
+    #[serde(default)]
+    pub check: SourceCheck,
+    /// Settings for single services, by their name in the registry.
+    #[serde(default)]
+    pub services: BTreeMap<String, ServiceOverride>,
+    /// How long instances are kept that the registry does not list after a restart or an outage.
+    #[serde(default = "restart_grace_default", with = "duration")]
+    pub restart_grace: Duration,
+    /// Writes other clusters' services into the registry.
+    #[serde(default)]
+    pub publish: Option<PublishConfig>,
+    // The kinds of registry.
+}
+
+impl SourceConfig {
+    /// One adapter for each kind of registry that is set. `owner` marks what they publish.
+    pub fn adapters(&self, owner: &str) -> Vec<Result<Adapter, String>> {
+        let _ = owner;
+        let adapters: [Option<Result<Adapter, String>>; _] = [];
+        adapters.into_iter().flatten().collect()
+    }
+}
+
+/// Which of a source's services are exported.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ExportMode {
+    /// Those with an instance that has `rialto-export`, and those listed with `export: true`.
+    #[default]
+    Marked,
+    /// Only those listed with `export: true`.
+    Listed,
+    All,
+}
+
+/// The agent's own health check of a source's instances.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SourceCheck {
+    #[default]
+    Tcp,
+    None,
+}
+
+/// Takes precedence over the naming rule and over instances' metadata.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct ServiceOverride {
+    pub name: Option<ResourceName>,
+    pub namespace: Option<Namespace>,
+    /// The port that callers dial.
+    pub port: Option<NonZeroU16>,
+    pub protocol: Option<AppProtocol>,
+    pub export: Option<bool>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct PublishConfig {
+    /// The namespaces whose services are all published. Defaults to the source's namespace.
+    pub namespaces: Option<Vec<Namespace>>,
+    /// Further services, and settings for single ones, by `NAMESPACE/NAME`.
+    pub services: BTreeMap<ServiceName, PublishOverride>,
+    pub when: PublishWhen,
+    /// Appended to each name that `services` does not set, such as `-remote`.
+    pub suffix: String,
+    /// Marks this agent's entries. Defaults to the cluster's name.
+    pub owner: Option<ResourceName>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct PublishOverride {
+    /// The name in the registry.
+    pub name: Option<String>,
+    /// Which of the service's TCP ports. Defaults to the lowest.
+    pub port: Option<NonZeroU16>,
+    pub when: Option<PublishWhen>,
+    /// Added to the metadata that came with the export.
+    pub metadata: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PublishWhen {
+    /// While the registry has no other instance of that name that is up.
+    #[default]
+    NoLocalInstance,
+    Always,
+}
+
+fn restart_grace_default() -> Duration {
+    limits::REGISTRY_RESTART_GRACE
+}

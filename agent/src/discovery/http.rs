@@ -1,0 +1,139 @@
+//! The HTTP client of registry adapters: several servers, long polls, and credentials from files.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use base64::Engine;
+use bytes::Bytes;
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
+use http::{HeaderValue, Method, Request, Response};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use rialto_wire::text_file;
+use rialto_wire::web::{self, BaseUrl};
+
+use crate::limits;
+
+/// Files are read for each request, so a rotated secret applies at once.
+#[derive(Debug, Clone, Default)]
+pub enum Credentials {
+    #[default]
+    None,
+    /// A file with a token, sent as `Authorization: Bearer`.
+    Bearer(PathBuf),
+    /// A file with `USER:PASSWORD`.
+    Basic(PathBuf),
+}
+
+/// Clones share the choice of server.
+#[derive(Debug, Clone)]
+pub struct RegistryClient {
+    urls: Vec<BaseUrl>,
+    ca_file: Option<PathBuf>,
+    credentials: Credentials,
+    /// The index of the server that responded last.
+    preferred: Arc<AtomicUsize>,
+}
+
+impl RegistryClient {
+    pub fn new(urls: Vec<BaseUrl>, ca_file: Option<PathBuf>, credentials: Credentials) -> Self {
+        Self { urls, ca_file, credentials, preferred: Arc::default() }
+    }
+
+    /// Sends a request with an optional JSON body. `target` is an escaped path and query. Returns
+    /// the response whatever its status; see [`expect_success`].
+    pub async fn send(
+        &self,
+        method: Method,
+        target: &str,
+        body: Option<&serde_json::Value>,
+    ) -> anyhow::Result<Response<Bytes>> {
+        self.exchange(method, target, body, limits::REGISTRY_REQUEST_TIMEOUT).await
+    }
+
+    /// A `GET` that the server may hold for `wait`.
+    pub async fn long_poll(&self, target: &str, wait: Duration) -> anyhow::Result<Response<Bytes>> {
+        self.exchange(Method::GET, target, None, wait + limits::REGISTRY_REQUEST_TIMEOUT).await
+    }
+
+    /// Tries each server once, until one responds without a server error. Requests must therefore
+    /// be idempotent.
+    async fn exchange(
+        &self,
+        method: Method,
+        target: &str,
+        body: Option<&serde_json::Value>,
+        timeout: Duration,
+    ) -> anyhow::Result<Response<Bytes>> {
+        let authorization = self.credentials.header().await?;
+        let body = body.map(|json| Bytes::from(json.to_string()));
+        let first = self.preferred.load(Ordering::Relaxed);
+        let mut outcome = Err(anyhow::anyhow!("`urls` is empty"));
+        for (index, url) in self.urls.iter().enumerate().cycle().skip(first).take(self.urls.len()) {
+            let mut request = Request::builder().method(&method).uri(format!("{url}{target}"));
+            request = request.header(ACCEPT, "application/json");
+            if body.is_some() {
+                request = request.header(CONTENT_TYPE, "application/json");
+            }
+            if let Some(value) = &authorization {
+                request = request.header(AUTHORIZATION, value);
+            }
+            let request = request.body(body.clone().unwrap_or_default())?;
+            let bytes_max = limits::REGISTRY_RESPONSE_BYTES_MAX;
+            let response = web::fetch_up_to(request, self.ca_file.clone(), timeout, bytes_max);
+            outcome = response.await.with_context(|| url.to_string());
+            if outcome.as_ref().is_ok_and(|response| !response.status().is_server_error()) {
+                self.preferred.store(index, Ordering::Relaxed);
+                break;
+            }
+        }
+        outcome
+    }
+}
+
+impl Credentials {
+    async fn header(&self) -> anyhow::Result<Option<HeaderValue>> {
+        let (path, text) = match self {
+            Self::None => return Ok(None),
+            Self::Bearer(path) => (path, format!("Bearer {}", read_secret(path).await?)),
+            Self::Basic(path) => {
+                let pair = base64::prelude::BASE64_STANDARD.encode(read_secret(path).await?);
+                (path, format!("Basic {pair}"))
+            }
+        };
+        let invalid = || format!("`{}` must have one line of printable text", path.display());
+        let mut value = HeaderValue::from_str(&text).with_context(invalid)?;
+        value.set_sensitive(true);
+        Ok(Some(value))
+    }
+}
+
+/// Reads a file with one secret, without surrounding white space.
+pub async fn read_secret(path: &Path) -> anyhow::Result<String> {
+    let text = text_file::read_async(path).await;
+    let text = text.with_context(|| format!("`{}` cannot be read", path.display()))?;
+    if text.trim().is_empty() {
+        bail!("`{}` is empty", path.display());
+    }
+    Ok(text.trim().to_owned())
+}
+
+/// Turns a status other than 2xx into an error with the start of the server's text.
+pub fn expect_success(response: Response<Bytes>) -> anyhow::Result<Response<Bytes>> {
+    if response.status().is_success() {
+        return Ok(response);
+    }
+    let text = String::from_utf8_lossy(response.body());
+    let text = text.trim().chars().filter(|letter| !letter.is_control());
+    let text: String = text.take(limits::REGISTRY_ERROR_CHARS_MAX).collect();
+    let separator = if text.is_empty() { "" } else { ": " };
+    bail!("it returned {}{separator}{text}", response.status())
+}
+
+/// Escapes a path segment or a query value.
+pub fn escape(text: &str) -> String {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+    utf8_percent_encode(text, ESCAPED).to_string()
+}

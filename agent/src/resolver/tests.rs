@@ -1,0 +1,104 @@
+use hickory_proto::op::{Message, OpCode, ResponseCode};
+use hickory_proto::rr::rdata::SRV;
+use hickory_proto::rr::{Name, RData, Record, RecordType};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, UdpSocket};
+
+use super::*;
+
+fn respond(query: &[u8], is_udp: bool) -> Vec<u8> {
+    let query = Message::from_vec(query).expect("a query");
+    let question = query.queries[0].clone();
+    let mut response = Message::response(query.metadata.id, OpCode::Query);
+    let a = |last| RData::A(std::net::Ipv4Addr::new(10, 0, 0, last).into());
+    let srv = |priority, target| {
+        RData::SRV(SRV::new(priority, 1, 8080, Name::from_ascii(target).expect("a name")))
+    };
+    let mut fail = |code| {
+        response.metadata.response_code = code;
+        Vec::new()
+    };
+    let name = question.name().to_ascii();
+    let records = match (name.as_str(), question.query_type()) {
+        ("db.corp.test.", RecordType::A) => vec![a(2), a(1)],
+        ("db.corp.test.", _) | ("broken.test.", _) => fail(ResponseCode::ServFail),
+        ("large.test.", RecordType::A) if !is_udp => (1..=200).map(a).collect(),
+        ("large.test.", _) => Vec::new(),
+        ("_db._tcp.test.", _) => vec![srv(20, "spare.test."), srv(10, "DB.corp.test.")],
+        ("_none._tcp.test.", _) => vec![srv(0, ".")],
+        _ => fail(ResponseCode::NXDomain),
+    };
+    response.metadata.truncation = is_udp && name == "large.test.";
+    let records = records.into_iter();
+    response.add_answers(records.map(|data| Record::from_rdata(question.name().clone(), 30, data)));
+    response.add_query(question);
+    response.to_vec().expect("a response")
+}
+
+async fn resolver(dir: &tempfile::TempDir) -> Resolver {
+    let (udp, tcp) = loop {
+        let tcp = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        if let Ok(udp) = UdpSocket::bind(tcp.local_addr().expect("bound")).await {
+            break (udp, tcp);
+        }
+    };
+    let name_servers = vec![udp.local_addr().expect("bound")];
+    tokio::spawn(async move {
+        let mut buffer = [0; 512];
+        while let Ok((size, from)) = udp.recv_from(&mut buffer).await {
+            udp.send_to(&respond(&buffer[..size], true), from).await.expect("sent");
+        }
+    });
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = tcp.accept().await {
+            let mut query = vec![0; stream.read_u16().await.expect("a length").into()];
+            stream.read_exact(&mut query).await.expect("a query");
+            let response = respond(&query, false);
+            stream.write_u16(response.len().try_into().expect("short")).await.expect("sent");
+            stream.write_all(&response).await.expect("sent");
+        }
+    });
+    let (hosts_file, resolv_conf) = (dir.path().join("hosts"), dir.path().join("resolv.conf"));
+    std::fs::write(&hosts_file, "\u{feff}10.9.9.9 one Pinned.test # broken.test\r\n")
+        .expect("file");
+    std::fs::write(&resolv_conf, "search other.test corp.test\r\n").expect("a file");
+    Resolver { name_servers, hosts_file, resolv_conf }
+}
+
+#[tokio::test]
+async fn a_host_has_sorted_addresses_and_a_ttl() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let resolver = resolver(&dir).await;
+    let records = vec![IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2])];
+    let expected = Ok(Resolved { records, ttl: Duration::from_secs(30) });
+    assert_eq!(resolver.lookup_host("db.corp.test").await, expected);
+    assert_eq!(resolver.lookup_host("db").await, expected);
+    let pinned = resolver.lookup_host("pinned.test.").await.expect("in the hosts file");
+    assert_eq!(pinned.records, [IpAddr::from([10, 9, 9, 9])]);
+    assert_eq!(resolver.lookup_host("large.test").await.expect("over TCP").records.len(), 200);
+}
+
+#[tokio::test]
+async fn a_missing_name_differs_from_a_failure() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let resolver = resolver(&dir).await;
+    assert_eq!(resolver.lookup_host("missing.test").await, Err(ResolveError::NotFound));
+    let failed = resolver.lookup_host("broken.test").await;
+    assert!(matches!(failed, Err(ResolveError::Failed(why)) if why.contains("SERVFAIL")));
+}
+
+#[tokio::test]
+async fn srv_records_of_the_lowest_priority_are_returned() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let resolver = resolver(&dir).await;
+    let found = resolver.lookup_srv("_db._tcp.test").await.expect("records").records;
+    assert_eq!(found, [SrvRecord { priority: 10, target: "db.corp.test".into(), port: 8080 }]);
+    assert_eq!(resolver.lookup_srv("_none._tcp.test").await.expect("the root").records, []);
+}
+
+#[test]
+fn resolv_conf_is_read_with_comments_and_bad_lines() {
+    let text = "# a\r\nnameserver 10.0.0.53 ; b\r\nnameserver x\r\nnameserver ::1\r\nsearch .\r\n";
+    let servers = ["10.0.0.53:53", "[::1]:53"].map(|it| it.parse().expect("an address"));
+    assert_eq!(parse_resolv_conf(text), (servers.to_vec(), Vec::new()));
+}
