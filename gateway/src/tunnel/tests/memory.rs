@@ -98,7 +98,8 @@ async fn the_window_for_an_older_peer_grows_to_cover_its_stalled_readers() {
         connect_with_versions(TransportKind::Quic, [TunnelVersion::V2, TunnelVersion::V1], &budget)
             .await;
     let mut stalled = Vec::new();
-    for _ in 0..2 {
+    // These writes complete only when the window has grown from 4 MiB to 12 MiB.
+    for _ in 0..4 {
         let mut flow = Flow::open(&outbound, &inbound).await;
         flow.download(64 * KIB).await;
         flow.inbound.0.write_chunk(vec![0; 3 * MIB].into()).await.expect("writes");
