@@ -41,6 +41,7 @@ use crate::config::{Config, RegistrySource};
 use crate::documents::{EventLoop, Inputs, Outputs};
 use crate::edge::files::EdgeFiles;
 use crate::edge::{self, ConnectedEdges, EdgeTables};
+use crate::external::{ExternalRegistry, ExternalResolver, ExternalSpecs, SpecStore};
 use crate::feed::Feed;
 use crate::link;
 use crate::metrics::Metrics;
@@ -173,7 +174,8 @@ impl RunningAgent {
             metrics: metrics.clone(),
         };
         // Start the loop last, so that every subscriber sees its first update as a change.
-        let inputs = Inputs { check_results, gateway_events, usage };
+        let external = start_external(&mut tasks, config, *in_cluster, &control);
+        let inputs = Inputs { check_results, gateway_events, usage, external };
         let aggregator = Aggregator::new(cluster.clone(), *epoch);
         let main = EventLoop::new(config, aggregator, inputs, metrics, outputs);
         start_loop(&mut tasks, &config.registry, *in_cluster, main);
@@ -244,6 +246,24 @@ fn start_edges(
     EdgeChannels { tables, connected, findings }
 }
 
+fn start_external(
+    tasks: &mut JoinSet<&'static str>,
+    config: &Config,
+    in_cluster: Option<&InCluster>,
+    admin: &AgentAdmin,
+) -> watch::Receiver<Option<Arc<ExternalRegistry>>> {
+    let (resolved, receiver) = watch::channel(None);
+    let store = match in_cluster {
+        Some(kube) => SpecStore::Secret(kube.identity_secret.clone()),
+        None => SpecStore::Directory(config.data_folder.clone()),
+    };
+    let specs = admin.external_specs.subscribe();
+    let name_servers = config.discovery.name_servers.clone();
+    let resolver = ExternalResolver { specs, store, name_servers, resolved };
+    spawn(tasks, "the resolver of external services", resolver.run());
+    receiver
+}
+
 /// Starts the control plane session, rejoining and certificate renewal.
 fn start_link(
     tasks: &mut JoinSet<&'static str>,
@@ -264,6 +284,7 @@ fn start_link(
         findings,
         statements: admin.statements.subscribe(),
         statement_statuses: admin.statement_statuses.clone(),
+        external_specs: admin.external_specs.clone(),
     };
     let (state, refused_exports) = (admin.link.clone(), admin.refused_exports.clone());
     let session = link::run(bridges.clone(), sources, state, refused_exports);
@@ -303,8 +324,9 @@ fn start_loop(
     match (source, kube) {
         (RegistrySource::Static(path), _) => spawn(tasks, NAME, main.run(StaticFile::new(path))),
         (RegistrySource::Kubernetes(_), Some(kube)) => {
+            let (exports, aliased) = (kube.exports.clone(), kube.aliased.clone());
             let provider =
-                KubernetesProvider::new(&kube.api, kube.agent_context(), kube.exports.clone());
+                KubernetesProvider::new(&kube.api, kube.agent_context(), exports, aliased);
             spawn(tasks, NAME, main.run(provider));
         }
         (RegistrySource::Kubernetes(_), None) => unreachable!("made from the same setting"),
@@ -396,6 +418,7 @@ struct AgentAdmin {
     statements: watch::Sender<ClusterStatements>,
     /// What the control plane made of `statements`.
     statement_statuses: watch::Sender<Map<Key, StatementStatus>>,
+    external_specs: watch::Sender<ExternalSpecs>,
 }
 
 impl AgentAdmin {
@@ -414,6 +437,7 @@ impl AgentAdmin {
             refused_exports: watch::Sender::default(),
             statements: watch::Sender::default(),
             statement_statuses: watch::Sender::default(),
+            external_specs: watch::Sender::default(),
         }
     }
 }

@@ -27,6 +27,7 @@ use crate::aggregate::{Aggregator, CheckTarget, VersionedReport};
 use crate::check::{CheckResult, CheckTargets};
 use crate::config::Config;
 use crate::events::{send_if_changed, sleep_until};
+use crate::external::ExternalRegistry;
 use crate::feed;
 use crate::gateways::{Advertised, GatewayTracker};
 use crate::metrics::Metrics;
@@ -61,6 +62,7 @@ pub(crate) struct Inputs {
     pub(crate) gateway_events: mpsc::Receiver<feed::FeedEvent>,
     /// Endpoint load as the platform reports it.
     pub(crate) usage: watch::Receiver<BTreeMap<ServiceName, EndpointUsage>>,
+    pub(crate) external: watch::Receiver<Option<Arc<ExternalRegistry>>>,
 }
 
 pub(crate) struct EventLoop {
@@ -74,6 +76,9 @@ pub(crate) struct EventLoop {
     failing: BTreeMap<CheckTarget, String>,
     /// Registry objects that cannot be parsed.
     skipped: Vec<String>,
+    /// The provider's latest registry, without the external services.
+    discovered: Option<provider::Registry>,
+    external_findings: Vec<Finding>,
 }
 
 impl EventLoop {
@@ -87,17 +92,31 @@ impl EventLoop {
         let gateways_file = config.data_folder.join("gateways.json");
         let persisted = load_gateways(&gateways_file);
         let gateways = GatewayTracker::restore(persisted, Instant::now());
-        let failing = BTreeMap::new();
-        let skipped = Vec::new();
-        Self { inputs, aggregator, gateways, gateways_file, metrics, outputs, failing, skipped }
+        Self {
+            inputs,
+            aggregator,
+            gateways,
+            gateways_file,
+            metrics,
+            outputs,
+            failing: BTreeMap::new(),
+            skipped: Vec::new(),
+            discovered: None,
+            external_findings: Vec::new(),
+        }
     }
 
     /// Runs until an input channel closes.
     pub(crate) async fn run(mut self, mut provider: impl Provider) {
         self.aggregator.handle_gateways(self.gateways.advertised());
+        // Documents without the external services would withdraw them.
+        if self.inputs.external.wait_for(Option::is_some).await.is_err() {
+            return;
+        }
         loop {
             tokio::select! {
                 event = provider.next() => self.handle_registry(event),
+                Ok(()) = self.inputs.external.changed() => self.apply_registry(),
                 checked = self.inputs.check_results.recv() => match checked {
                     Some(checked) => self.handle_check(checked),
                     None => return,
@@ -138,10 +157,8 @@ impl EventLoop {
                 }
                 self.skipped.clone_from(&registry.skipped);
                 self.outputs.routing.send_replace(registry.routing.clone());
-                self.aggregator.handle_registry(registry);
-                let checks = self.aggregator.check_targets();
-                self.failing.retain(|target, _| checks.contains_key(target));
-                self.outputs.check_targets.send_replace(Arc::new(checks));
+                self.discovered = Some(registry);
+                self.apply_registry();
                 self.outputs.errors.send_replace(Vec::new());
             }
             provider::RegistryEvent::Failed(errors) => {
@@ -152,6 +169,17 @@ impl EventLoop {
                 self.outputs.errors.send_replace(errors.iter().map(ToString::to_string).collect());
             }
         }
+    }
+
+    /// Passes the discovered and the external services on to the aggregator and the health checks.
+    fn apply_registry(&mut self) {
+        let Some(mut registry) = self.discovered.clone() else { return };
+        let external = self.inputs.external.borrow_and_update().clone().unwrap_or_default();
+        self.external_findings = external.add_to(&mut registry);
+        self.aggregator.handle_registry(registry);
+        let checks = self.aggregator.check_targets();
+        self.failing.retain(|target, _| checks.contains_key(target));
+        self.outputs.check_targets.send_replace(Arc::new(checks));
     }
 
     fn handle_check(&mut self, checked: CheckResult) {
@@ -206,6 +234,7 @@ impl EventLoop {
     fn publish(&mut self) {
         let changed = self.aggregator.refresh();
         let mut findings = findings::collect(&self.outputs.errors.borrow(), &self.failing);
+        findings.extend(self.external_findings.iter().cloned());
         findings.extend(self.gateways.duplicate_ids().map(findings::duplicate_id));
         let unreported = self.aggregator.unreported_reasons().map(str::to_owned);
         let skipped: Vec<String> = self.skipped.iter().cloned().chain(unreported).collect();

@@ -5,6 +5,7 @@
 //! - [`object`]: the object types, trimmed to the fields in use
 //! - `reflector`: lists and watches one kind; `condition`: builds status conditions
 //! - [`import`]: the Services through which pods reach other clusters' exports
+//! - [`cluster_local`]: leads a Service's ordinary name to other clusters
 //! - [`identity`]: stores the agent's identity in a Secret
 //! - [`diagnose`]: finds cluster problems that an operator must fix
 //! - [`mcs`]: ServiceImports, their EndpointSlices, and ServiceExport conditions
@@ -18,6 +19,7 @@
 use serde::{Deserialize, Serialize};
 
 pub mod api;
+pub mod cluster_local;
 mod condition;
 pub mod diagnose;
 pub(crate) mod edge;

@@ -12,6 +12,7 @@
 //! - [`refused_exports`]: the exports that no grant of the cluster covers
 //! - [`dns_query`]: a minimal DNS client; [`resolver`]: resolves host names and SRV records
 //! - [`edge`]: the tables of edge gateways, and their source outside Kubernetes
+//! - [`external`]: resolves the external services that this cluster leads to
 //! - [`feed`]: certificates and the local table for gateways and DNS proxies
 
 pub mod aggregate;
@@ -23,6 +24,7 @@ pub mod dns_query;
 mod documents;
 pub mod edge;
 mod events;
+pub mod external;
 pub mod feed;
 pub mod gateways;
 pub mod kubernetes;

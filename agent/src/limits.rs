@@ -47,6 +47,15 @@ pub(crate) const CHECK_TIMEOUT_DEFAULT: Duration = Duration::from_secs(1);
 /// lost packet must not move traffic, while one success proves that the endpoint is up.
 pub(crate) const CHECK_UNHEALTHY_AFTER_DEFAULT: u32 = 2;
 pub(crate) const CHECK_HEALTHY_AFTER_DEFAULT: u32 = 1;
+/// The health check of an external server, which is farther away and belongs to somebody else.
+pub(crate) const EXTERNAL_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const EXTERNAL_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
+/// Concurrent lookups of external servers. Each holds two sockets.
+pub(crate) const EXTERNAL_LOOKUPS_MAX: usize = 64;
+/// How long one round of lookups may delay its results, and the agent's first table.
+pub(crate) const EXTERNAL_ROUND_TIME_MAX: Duration = Duration::from_secs(10);
+/// The pause after the list of external services could not be stored.
+pub(crate) const EXTERNAL_STORE_RETRY: Duration = Duration::from_secs(30);
 /// The maximum of both thresholds.
 pub(crate) const CHECK_THRESHOLD_MAX: u32 = 100;
 /// Bytes of the response headers of a health check.

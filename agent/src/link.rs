@@ -37,6 +37,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::aggregate::VersionedReport;
+use crate::external::ExternalSpecs;
 use crate::feed::ComponentFindings;
 use crate::refused_exports::RefusedExports;
 
@@ -61,6 +62,8 @@ pub struct LinkInputs {
     pub statements: watch::Receiver<ClusterStatements>,
     /// Receives what became of `statements`. A status may be about an earlier version.
     pub statement_statuses: watch::Sender<Map<Key, StatementStatus>>,
+    /// Receives the external services for which this cluster is an egress.
+    pub external_specs: watch::Sender<ExternalSpecs>,
 }
 
 #[derive(Debug, Clone)]
@@ -187,7 +190,7 @@ impl Link {
                 reply = incoming.message() => {
                     let reply = reply.map_err(failed)?.ok_or(SessionEnd::EndedByPeer)?;
                     beat.record_activity();
-                    self.handle_reply(reply.message, &sources.identity)?;
+                    self.handle_reply(reply.message, sources)?;
                 }
                 Ok(()) = sources.report.changed() => {}
                 Ok(()) = sources.statements.changed() => {}
@@ -252,7 +255,7 @@ impl Link {
     fn handle_reply(
         &mut self,
         reply: Option<FromBridge>,
-        identity: &Identity,
+        sources: &LinkInputs,
     ) -> Result<(), SessionEnd> {
         match reply {
             Some(FromBridge::Position(position)) => {
@@ -290,13 +293,17 @@ impl Link {
             }
             Some(FromBridge::Heartbeat(heartbeat)) => {
                 self.bridges.set_addresses(&heartbeat.bridges);
-                identity.set_expected_trust(&heartbeat.trust);
+                sources.identity.set_expected_trust(&heartbeat.trust);
                 self.set_refused_exports(RefusedExports::parse(&heartbeat.refused_namespaces));
             }
             Some(FromBridge::StatementsDone(_)) => self.statements.handle_done(),
             Some(FromBridge::StatementStatuses(bytes)) => match serde_json::from_slice(&bytes) {
                 Ok(batch) => self.statements.handle_statuses(batch),
                 Err(error) => tracing::warn!(%error, "cannot read the statuses of statements"),
+            },
+            Some(FromBridge::ExternalServices(bytes)) => match serde_json::from_slice(&bytes) {
+                Ok(specs) => drop(sources.external_specs.send_replace(Some(specs))),
+                Err(error) => tracing::warn!(%error, "cannot read the list of external services"),
             },
             // An unknown message from a newer control plane.
             None => {}

@@ -8,6 +8,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use nix::unistd::{User, geteuid};
+use rialto_wire::proxy::HttpProxy;
 
 use crate::confirm::RootConfirmOptions;
 use crate::print;
@@ -35,6 +36,13 @@ pub(crate) struct Join {
     /// A file with the token that `rialto join token --cluster NAME` prints
     #[arg(long, value_name = "FILE")]
     token_file: PathBuf,
+    /// For a machine that other clusters cannot dial: its gateway opens all connections itself
+    #[arg(long)]
+    outbound_only: bool,
+    /// An HTTP proxy for connections to the control plane and to other clusters' gateways:
+    /// `http://[USER:PASSWORD@]HOST:PORT`
+    #[arg(long, value_name = "URL", env = "RIALTO_PROXY", hide_env_values = true)]
+    proxy: Option<String>,
     #[command(flatten)]
     consent: RootConfirmOptions,
 }
@@ -58,10 +66,16 @@ pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
     let token = node_config::read_token(&arguments.token_file)?;
     // A non-root user previewing the plan cannot bind port 53, but the DNS proxy will be able to.
     let can_bind = node_config::can_bind_dns_port() || !geteuid().is_root();
-    let addresses = NodeAddresses::detect(&token, can_bind)?;
+    let addresses = match arguments.outbound_only {
+        true => NodeAddresses::outbound_only(&token, can_bind),
+        false => NodeAddresses::detect(&token, can_bind)?,
+    };
+    let proxy = arguments.proxy.as_deref().map(str::trim).filter(|url| !url.is_empty());
+    let parsed = proxy.map(str::parse::<HttpProxy>).transpose();
+    parsed.context("`--proxy` or RIALTO_PROXY is not valid")?;
     let machine = inspect()?;
     let text = rialto_wire::text_file::read(&arguments.token_file).context("it was read before")?;
-    let plan = plan::join(&machine, &addresses, &text);
+    let plan = plan::join(&machine, &addresses, &text, proxy);
     if !arguments.consent.ask(&format!("This machine joins its cluster:\n{}", plan::show(&plan)))? {
         return Ok(());
     }
@@ -87,7 +101,8 @@ pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
     let registry = PATHS.registry;
     print::note(&format!("Done. List this machine's services in {registry}."));
     if !machine.has_systemd {
-        print::note(&format!("Start it with `rialto node --config {NODE_CONFIG}`."));
+        let with = if proxy.is_some() { ", with RIALTO_PROXY set" } else { "" };
+        print::note(&format!("Start it with `rialto node --config {NODE_CONFIG}`{with}."));
     }
     Ok(())
 }
@@ -113,6 +128,7 @@ fn inspect() -> anyhow::Result<MachineState> {
         has_global_dns: has_global_dns(),
         has_package: units.iter().any(|dir| dir.join("rialto-node.service").exists()),
         has_user: User::from_name(USER)?.is_some(),
+        has_environment_file: Path::new(plan::ENVIRONMENT_FILE).exists(),
         resolv_conf,
         registry: fs::read_to_string(PATHS.registry).ok(),
     })

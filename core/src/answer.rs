@@ -6,12 +6,14 @@
 //! | `_PORT._tcp.SERVICE.NS.svc.clusterset.local` | SRV of a named port; likewise `_udp` |
 //! | `HOST.CLUSTER.SERVICE.NS.svc.clusterset.local` | A, AAAA, SRV of one headless endpoint |
 //! | `dns-version.clusterset.local` | TXT `1.0.0` |
+//! | a name of a ServiceAlias or an ExternalService | the same as for its service |
 //! | `….in-addr.arpa`, `….ip6.arpa` | PTR of a virtual IP or a headless endpoint |
 //!
 //! A name without records of the queried type and an empty non-terminal give `NoData`. Any other
 //! name in the zone gives `NxDomain` (RFC 2308, RFC 8020). Local headless endpoints come from the
 //! agent, so they stay correct while the control plane is down.
 
+mod alias;
 mod name;
 mod records;
 mod reverse;
@@ -131,6 +133,9 @@ pub fn resolve(zone: &ZoneData<'_>, question: &DnsQuestion<'_>) -> DnsAnswer {
     let owner: Arc<str> =
         format!("{}.", question.name.strip_suffix('.').unwrap_or(question.name)).into();
     if !is_in_zone(question.name) {
+        if let Some(answer) = alias::resolve(zone, &lower, question.kind, &owner) {
+            return answer;
+        }
         let address =
             reverse::parse_reverse_name(&lower).filter(|_| question.kind == DnsQueryType::Ptr);
         let names = address.map(|address| reverse::ptr_records(zone, address, &owner));

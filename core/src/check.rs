@@ -21,6 +21,7 @@ mod clusters;
 mod components;
 mod edges;
 mod exports;
+mod external;
 mod internal;
 mod rules;
 mod services;
@@ -49,7 +50,7 @@ pub struct CheckInput {
 pub struct StoredObjects {
     pub clusters: Vec<Document>,
     pub services: Vec<Document>,
-    /// Routes, policies and exports.
+    /// Routes, policies, exports, aliases and external services.
     pub rules: Vec<Document>,
     /// The outcomes about what clusters state, which no document shows.
     pub statements: Vec<CheckOutcome>,
@@ -104,6 +105,7 @@ impl CheckInput {
             &gateways,
         ));
         checks.extend(exports::check_exports(&stored.clusters, &stored.services));
+        checks.extend(external::check_external(&stored.rules, &stored.services));
         checks.extend(rules::check_rules(&stored.rules, now));
         checks.extend(stored.statements.iter().cloned());
         checks

@@ -219,12 +219,35 @@ fn explain_name(
     } else {
         steps.step(Stage::Name, format_args!("{dns} is {}", addresses.join(", ")));
     }
+    explain_hostnames(snapshot, request, steps);
     let protocol = match transport {
         Transport::Tcp => choose::port_protocol(snapshot, service, port).unwrap_or_default(),
         Transport::Udp => AppProtocol::Udp,
     };
     steps.step(Stage::Name, format_args!("port {port} speaks {}", protocol.as_str()));
     Ok((port, protocol))
+}
+
+/// Adds the service's names outside `clusterset.local`, and whether callers here can use them.
+fn explain_hostnames(snapshot: &Snapshot, request: &ExplainRequest, steps: &mut Vec<ExplainStep>) {
+    let cluster = &request.from_cluster;
+    for host in snapshot.hosts.values().filter(|host| host.service == request.service) {
+        let text = match (host.external, host.applies_in(cluster)) {
+            (true, true) => {
+                "is an external server; its name resolves to the same virtual IP".into()
+            }
+            (true, false) => format!(
+                "is an external server; callers in {cluster} that use this name connect directly, \
+                 and no policy applies to them"
+            ),
+            (false, true) if host.is_cluster_local() => {
+                "leads here too; in Kubernetes, only while the cluster has no ready pod".into()
+            }
+            (false, true) => "resolves to the same virtual IP".into(),
+            (false, false) => format!("does not lead here: its ServiceAlias omits {cluster}"),
+        };
+        steps.step(Stage::Name, format_args!("{} {text}", host.hostname));
+    }
 }
 
 fn headers(request: &ExplainRequest) -> Vec<(&str, &[u8])> {

@@ -21,6 +21,9 @@ pub(crate) const SILENCE_END_DELAY: Duration = Duration::from_secs(10);
 
 /// Objects of one kind, so that a list fits in memory and a scan in a millisecond.
 pub(crate) const OBJECTS_PER_KIND_MAX: usize = 10_000;
+/// ServiceAliases, and likewise ExternalServices. An agent gets all of its external services in one
+/// message, and a Kubernetes cluster's DNS configuration lists every host name.
+pub(crate) const NAMING_OBJECTS_MAX: usize = 2_000;
 /// Guardrails of one scope. Each adds its rules to every call of every service below it.
 pub(crate) const GUARDRAILS_PER_SCOPE_MAX: usize = 8;
 /// How long a released virtual IP is unused before another service gets it. The minimum is 2 x the

@@ -45,6 +45,7 @@ mod faults;
 mod history;
 mod kinds;
 pub(crate) mod merge;
+pub(crate) mod naming;
 mod object;
 mod objects;
 mod past;

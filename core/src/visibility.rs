@@ -19,6 +19,7 @@ use rialto_types::object::{Key, Kind, Permission, Resource, RoleKind};
 use rialto_types::rbac::{Location, Scope, UserInfo, Verb};
 
 use crate::rbac::{Grant, Permissions};
+use crate::state::naming::named_service;
 use crate::state::{Reference, State, StateFilter};
 use crate::traffic::MetricsWindow;
 
@@ -139,6 +140,8 @@ impl Visibility {
         let key = resource.key();
         let is_needed = if key.kind == Kind::Cluster {
             key.name.as_str().parse().is_ok_and(|cluster| self.sees_cluster(&cluster))
+        } else if let Some(service) = named_service(&resource.spec) {
+            self.sees_services_in(&service.namespace)
         } else {
             key.kind == Kind::ServiceExport
                 && key.namespace.as_ref().is_some_and(|it| self.sees_services_in(it))

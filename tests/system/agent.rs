@@ -101,7 +101,12 @@ impl Agent {
                 Some(ToAgent::StatementsDone(_) | ToAgent::StatementStatuses(_)) => {
                     panic!("a reply about statements to an agent that sent none")
                 }
-                Some(ToAgent::Position(_) | ToAgent::NeedFull(_) | ToAgent::Heartbeat(_))
+                Some(
+                    ToAgent::Position(_)
+                    | ToAgent::NeedFull(_)
+                    | ToAgent::Heartbeat(_)
+                    | ToAgent::ExternalServices(_),
+                )
                 | None => {}
             }
         }

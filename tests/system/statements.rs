@@ -77,6 +77,7 @@ impl East {
         let (statements, stated) = watch::channel(current);
         let (statement_statuses, statuses) = watch::channel(Statuses::default());
         let inputs = LinkInputs {
+            external_specs: Default::default(),
             identity: self.agent.identity.clone(),
             epoch: 1,
             dir: self.dir.clone(),

@@ -25,7 +25,8 @@ use crate::aggregate::VersionedReport;
 use crate::config::{AgentMode, Config, KubernetesConfig};
 use crate::edge::EdgeTables;
 use crate::kubernetes::api::KubeClient;
-use crate::kubernetes::diagnose::ClusterDiagnostics;
+use crate::kubernetes::cluster_local::{AliasedServices, ClusterLocalController};
+use crate::kubernetes::diagnose::{ClusterDiagnostics, hostnames};
 use crate::kubernetes::edge::EdgeController;
 use crate::kubernetes::identity::IdentitySecret;
 use crate::kubernetes::import::{ServiceController, SnapshotForwarder};
@@ -45,9 +46,12 @@ pub(super) struct InCluster {
     pub(super) api: KubeClient,
     config: KubernetesConfig,
     holder: String,
-    identity_secret: IdentitySecret,
+    pub(super) identity_secret: IdentitySecret,
     /// The cluster's ServiceExports, as the provider sees them.
     pub(super) exports: watch::Sender<Arc<Exports>>,
+    pub(super) aliased: AliasedServices,
+    cluster_local_findings: watch::Sender<Vec<Finding>>,
+    hostname_findings: watch::Sender<Vec<Finding>>,
     import_status: watch::Sender<mcs::ImportHealth>,
     route_findings: watch::Sender<Vec<Finding>>,
     gateway_routes: watch::Sender<Option<GatewayRoutes>>,
@@ -64,6 +68,9 @@ impl InCluster {
             config: config.clone(),
             holder: config.lease_holder()?,
             exports: watch::Sender::default(),
+            aliased: AliasedServices::default(),
+            cluster_local_findings: watch::Sender::default(),
+            hostname_findings: watch::Sender::default(),
             import_status: watch::Sender::default(),
             route_findings: watch::Sender::default(),
             gateway_routes: watch::Sender::default(),
@@ -138,7 +145,8 @@ impl InCluster {
             lease: self.config.lease.clone(),
             unaddressed,
             imports: self.import_status.subscribe(),
-            routes: self.route_findings.subscribe(),
+            others: [&self.route_findings, &self.cluster_local_findings, &self.hostname_findings]
+                .map(watch::Sender::subscribe),
             findings,
         };
         let ports = tunnel_ports::run(self.api.clone(), self.config.namespace.clone());
@@ -223,6 +231,7 @@ impl InCluster {
             virtual_ips: virtual_ips.clone(),
         };
         tasks.spawn(writer.run().map(|()| "the writer of derived Services"));
+        self.start_names(tasks);
         let meter =
             MetricsPoller { api: self.api.clone(), snapshot: updates.clone(), usage: measures };
         tasks.spawn(meter.run().map(|()| "the pod metrics poller"));
@@ -244,6 +253,20 @@ impl InCluster {
             subscribe::watch_snapshot(subscription, imports, watch::Sender::default()).await;
             "the snapshot's subscription"
         });
+    }
+
+    /// Serves the `cluster.local` names of ServiceAliases, and checks that their other names resolve.
+    fn start_names(&self, tasks: &mut JoinSet<&'static str>) {
+        let controller = ClusterLocalController {
+            api: self.api.clone(),
+            owner: self.config.cluster_role.clone(),
+            snapshot: self.snapshot.subscribe(),
+            aliased: self.aliased.clone(),
+            findings: self.cluster_local_findings.clone(),
+        };
+        tasks.spawn(controller.run().map(|()| "the controller of cluster.local names"));
+        let check = hostnames::run(self.snapshot.subscribe(), self.hostname_findings.clone());
+        tasks.spawn(check.map(|()| "the check of host names"));
     }
 }
 

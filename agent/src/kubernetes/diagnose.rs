@@ -11,6 +11,8 @@ use std::path::Path;
 
 use crate::events::send_if_changed;
 use crate::limits;
+use futures::FutureExt;
+use futures::future::select_all;
 use http::Method;
 use rialto_types::error::Chain;
 use rialto_types::finding::Finding;
@@ -28,6 +30,7 @@ use crate::kubernetes::AgentMode;
 
 mod evaluate;
 mod event;
+pub(crate) mod hostnames;
 pub mod names;
 mod source;
 
@@ -49,8 +52,8 @@ pub struct ClusterDiagnostics {
     pub unaddressed: watch::Receiver<Vec<InstanceId>>,
     /// The status of the ServiceImport controller.
     pub imports: watch::Receiver<ImportHealth>,
-    /// The findings about routes that the agent ignores.
-    pub routes: watch::Receiver<Vec<Finding>>,
+    /// The findings of other tasks, about routes and host names.
+    pub others: [watch::Receiver<Vec<Finding>>; 3],
     pub findings: watch::Sender<Vec<Finding>>,
 }
 
@@ -61,7 +64,7 @@ impl ClusterDiagnostics {
         loop {
             let facts = self.collect_facts().await;
             let mut found = evaluate::evaluate(&facts);
-            found.extend(self.routes.borrow_and_update().iter().cloned());
+            found.extend(self.others.iter_mut().flat_map(|it| it.borrow_and_update().clone()));
             match self.emit_events(event::changed_findings(&reported, &found)).await {
                 Ok(()) => reported = event::next_baseline(reported, &found),
                 Err(error) => {
@@ -73,13 +76,14 @@ impl ClusterDiagnostics {
             let names_fail = facts
                 .dns_forwarding
                 .is_some_and(|it| !matches!(it, Ok(ForwardingStatus::Forwarded)));
+            let others = self.others.iter_mut().map(|findings| findings.changed().boxed());
             tokio::select! {
                 () = tokio::time::sleep(limits::DIAGNOSE_INTERVAL) => {}
                 () = wait_for_dns(), if names_fail => {}
                 changed = self.unaddressed.changed() => if changed.is_err() { return },
                 // In mode `Observe` there is no import controller.
                 Ok(()) = self.imports.changed() => {}
-                Ok(()) = self.routes.changed() => {}
+                (Ok(()), ..) = select_all(others) => {}
             }
         }
     }

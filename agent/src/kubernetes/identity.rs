@@ -65,7 +65,24 @@ impl IdentitySecret {
 
     /// Like `store`, unless the Secret already holds an identity, which may be a successor's.
     pub async fn store_if_missing(&self, dir: &IdentityDir) -> anyhow::Result<()> {
-        if self.load().await?.is_empty() { self.store(dir).await } else { Ok(()) }
+        let stored = self.load().await?;
+        let own = dir.contents()?.unwrap_or_default();
+        if own.keys().any(|name| stored.contains_key(name)) {
+            Ok(())
+        } else {
+            self.store(dir).await
+        }
+    }
+
+    /// Reads other data that must outlive the pod.
+    pub(crate) async fn load_item(&self, name: &str) -> Result<Option<Vec<u8>>, Error> {
+        Ok(self.load().await?.remove(name))
+    }
+
+    pub(crate) async fn store_item(&self, name: &str, bytes: &[u8]) -> Result<(), Error> {
+        let patch = json!({"data": {name: STANDARD.encode(bytes)}});
+        self.api.send::<Secret>(Method::PATCH, &self.path, BodyKind::MergePatch, &patch).await?;
+        Ok(())
     }
 
     /// Rewrites the Secret whenever it differs from the directory: after a renewal, or after

@@ -189,6 +189,8 @@ pub struct ServiceSpec {
     pub cluster_ip: Box<str>,
     #[serde(rename = "clusterIPs")]
     pub cluster_ips: Vec<Box<str>>,
+    #[serde(rename = "selector", deserialize_with = "is_present")]
+    pub has_selector: bool,
     pub ports: Vec<ServicePort>,
     pub ip_families: Vec<IpFamily>,
     /// `ClientIP` or `None`.
@@ -253,6 +255,9 @@ pub struct SliceLabels {
     /// The Service that the slice belongs to; absent on slices of imports.
     #[serde(rename = "kubernetes.io/service-name")]
     pub service: Option<Box<str>>,
+    /// Whether the agent added the slice to lead to the gateways.
+    #[serde(rename = "rialto.dev/cluster-local", deserialize_with = "is_present")]
+    pub is_cluster_local: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]

@@ -16,11 +16,12 @@ use std::sync::Arc;
 use crate::events::send_if_changed;
 use crate::limits;
 use tokio::sync::mpsc;
-use tokio::sync::watch::{Sender, channel as watch_channel};
+use tokio::sync::watch::{Receiver, Sender, channel as watch_channel};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use crate::kubernetes::api::KubeClient;
+use crate::kubernetes::cluster_local::{AliasedNames, AliasedServices};
 use crate::kubernetes::mcs::Exports;
 use crate::provider::{Provider, RegistryEvent};
 
@@ -42,6 +43,8 @@ pub struct KubernetesProvider {
     store: ObjectCache,
     /// Publishes the cluster's exports to the controller that writes their status.
     exports: Sender<Arc<Exports>>,
+    aliased: AliasedServices,
+    aliased_names: Receiver<AliasedNames>,
     updates: mpsc::Receiver<CacheUpdate>,
     hosts: Sender<BTreeSet<Box<str>>>,
     /// When to publish the pending changes.
@@ -54,7 +57,12 @@ pub struct KubernetesProvider {
 
 impl KubernetesProvider {
     /// Starts the watches.
-    pub fn new(api: &KubeClient, home: AgentContext, exports: Sender<Arc<Exports>>) -> Self {
+    pub fn new(
+        api: &KubeClient,
+        home: AgentContext,
+        exports: Sender<Arc<Exports>>,
+        aliased: AliasedServices,
+    ) -> Self {
         let (sender, updates) = mpsc::channel(limits::KUBERNETES_UPDATES_MAX);
         let mut watchers = JoinSet::new();
         watchers.spawn(watch::run(api.clone(), sender.clone(), CacheUpdate::Namespaces));
@@ -69,6 +77,8 @@ impl KubernetesProvider {
             context: home,
             store,
             exports,
+            aliased_names: aliased.names(),
+            aliased,
             updates,
             hosts,
             publish_at: None,
@@ -98,10 +108,14 @@ impl Provider for KubernetesProvider {
                         }
                     }
                 }
+                Ok(()) = self.aliased_names.changed() => {
+                    self.store.publish_aliased(&self.aliased, &self.context.namespace);
+                }
                 () = sleep_until(self.publish_at.unwrap_or_else(Instant::now)),
                     if self.publish_at.is_some() =>
                 {
                     self.publish_at = None;
+                    self.store.publish_aliased(&self.aliased, &self.context.namespace);
                     if let Some(exports) = self.store.take_changed_exports() {
                         send_if_changed(&self.exports, Arc::new(exports));
                     }

@@ -13,9 +13,11 @@ use serde::{Deserialize, Serialize};
 use crate::limits;
 
 mod gateway;
+mod hostname;
 mod pattern;
 
 pub use gateway::GatewayName;
+pub use hostname::Hostname;
 pub use pattern::NamespaceOwners;
 
 /// A string is not a valid name or identifier.

@@ -6,6 +6,7 @@
 //! - [`validate`]: field errors, and the checks that several specs share
 //! - [`owner`]: who may change a resource
 //! - [`cluster`], [`service`], [`route`], [`policy`]: specs and status, by subject
+//! - [`naming`]: aliases of services, and external services
 //! - [`api`]: REST types other than resources
 //! - [`backup`]: control plane backups
 //! - [`upgrade`]: upgrade status, and whether a downgrade is still possible
@@ -54,6 +55,7 @@ pub mod import;
 pub mod limits;
 pub mod local;
 pub mod map;
+pub mod naming;
 pub mod object;
 pub mod owner;
 pub mod plan;

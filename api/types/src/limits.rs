@@ -21,6 +21,12 @@ pub const CLUSTERS_MAX: usize = 1_000;
 pub const SERVICES_PER_CLUSTER_MAX: usize = 10_000;
 /// Ports of one service, as a ServiceImport of Kubernetes.
 pub const PORTS_PER_SERVICE_MAX: usize = 64;
+/// Host names in one ServiceAlias. Each is an entry in every cluster's snapshot.
+pub const ALIAS_HOSTNAMES_MAX: usize = 16;
+/// Addresses of one external service. Each is an endpoint with a health check.
+pub const EXTERNAL_ADDRESSES_MAX: usize = 64;
+/// DNS servers of one external service, as many as `resolv.conf` allows.
+pub const EXTERNAL_NAME_SERVERS_MAX: usize = 3;
 /// Endpoints of one headless service and cluster that DNS answers by name.
 pub const HEADLESS_ENDPOINTS_MAX: usize = 1_000;
 /// Gateways of one cluster.

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::format::Format;
-use crate::id::{ClusterName, PortName, ResourceName, ServiceName};
+use crate::id::{ClusterName, Hostname, PortName, ResourceName, ServiceName};
 use crate::owner::Owner;
 use crate::spec::{Reference, References, ResourceSpec};
 use crate::validate::FieldError;
@@ -229,6 +229,12 @@ impl ResourceSpec for ServiceSpec {
 pub struct ServiceStatus {
     /// `NAME.NAMESPACE.svc.clusterset.local`.
     pub dns_name: String,
+    /// Its other names, from ServiceAliases.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<Hostname>,
+    /// The server outside the federation that it leads to, if an ExternalService creates it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_host: Option<Hostname>,
     pub ports: Vec<ServicePort>,
     /// Exported ports that other clusters cannot reach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -15,12 +15,13 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::GatewayAddress;
 use crate::format::Format;
 use crate::id::{
-    ClusterName, Namespace, NamespaceOwners, NamespacePattern, PortName, ResourceName, Revision,
-    ServiceName, TrustDomain,
+    ClusterName, Hostname, Namespace, NamespaceOwners, NamespacePattern, PortName, ResourceName,
+    Revision, ServiceName, TrustDomain,
 };
 use crate::import::{Conflict, ImportPort, ImportProperties, PortProtocol};
 use crate::local::LocalEndpoint;
 use crate::map::Map;
+use crate::naming::HostEntry;
 use crate::policy::{AccessAction, AccessOperation, ClaimMatch, IdentityPattern, JwtProvider};
 use crate::route::Patterns;
 use crate::service::{self, AppProtocol, ServicePort};
@@ -62,6 +63,8 @@ pub enum SnapshotEntry {
     Traffic(Box<TrafficEntry>),
     /// `owners`
     Owners(OwnersEntry),
+    /// `host/HOSTNAME`
+    Host(HostEntry),
 }
 
 /// A peer cluster or the local one: its gateways and trust anchors.
@@ -308,6 +311,7 @@ impl SnapshotEntry {
             SnapshotEntry::Import(entry) => format!("import/{}", entry.service),
             SnapshotEntry::Traffic(entry) => format!("traffic/{}", entry.service),
             SnapshotEntry::Owners(_) => "owners".into(),
+            SnapshotEntry::Host(entry) => format!("host/{}", entry.hostname),
         }
     }
 
@@ -326,7 +330,7 @@ impl SnapshotEntry {
             SnapshotEntry::Access(entry) => entry.format(),
             SnapshotEntry::Owners(entry) if entry.workspaces.has_patterns() => Format::EIGHTH,
             SnapshotEntry::Owners(_) => Format::SEVENTH,
-            SnapshotEntry::AccessAudit(_) => Format::EIGHTH,
+            SnapshotEntry::AccessAudit(_) | SnapshotEntry::Host(_) => Format::EIGHTH,
             SnapshotEntry::Names(_) | SnapshotEntry::Import(_) => Format::FIRST,
         }
     }
@@ -371,6 +375,7 @@ impl SnapshotEntry {
             SnapshotEntry::Names(_)
             | SnapshotEntry::AccessAudit(_)
             | SnapshotEntry::Import(_)
+            | SnapshotEntry::Host(_)
             | SnapshotEntry::Owners(_) => self.substitute(),
         }
     }
@@ -389,6 +394,7 @@ impl SnapshotEntry {
             | SnapshotEntry::AccessAudit(_)
             | SnapshotEntry::Import(_)
             | SnapshotEntry::Traffic(_)
+            | SnapshotEntry::Host(_)
             | SnapshotEntry::Owners(_) => None,
         }
     }
@@ -412,6 +418,7 @@ pub struct Snapshot {
     pub imports: Map<ServiceName, ImportEntry>,
     pub traffic: Map<ServiceName, TrafficEntry>,
     pub owners: Option<OwnersEntry>,
+    pub hosts: Map<Hostname, HostEntry>,
 }
 
 /// A service's access policies, or the fact that they could not be parsed.
@@ -464,6 +471,9 @@ impl Snapshot {
                 self.traffic.insert(entry.service.clone(), *entry);
             }
             SnapshotEntry::Owners(entry) => self.owners = Some(entry),
+            SnapshotEntry::Host(entry) => {
+                self.hosts.insert(entry.hostname.clone(), entry);
+            }
         }
     }
 
@@ -481,6 +491,7 @@ impl Snapshot {
             imports,
             traffic,
             owners,
+            hosts,
         } = self;
         let (kind, of) = name.split_once('/').unwrap_or((name, ""));
         match (kind, of.parse::<ServiceName>()) {
@@ -493,6 +504,7 @@ impl Snapshot {
             ("import", Ok(service)) => drop(imports.remove(&service)),
             ("traffic", Ok(service)) => drop(traffic.remove(&service)),
             ("owners", _) => *owners = None,
+            ("host", _) => drop(hosts.remove(of)),
             _ => {}
         }
     }
@@ -510,6 +522,7 @@ impl Snapshot {
             imports,
             traffic,
             owners,
+            hosts,
         } = self;
         let clusters = clusters.values().cloned().map(SnapshotEntry::Cluster);
         let names = names.iter().cloned().map(SnapshotEntry::Names);
@@ -524,6 +537,14 @@ impl Snapshot {
         let traffic = traffic.values().cloned().map(Box::new).map(SnapshotEntry::Traffic);
         let entries = clusters.chain(names).chain(services).chain(routes).chain(access);
         let owners = owners.iter().cloned().map(SnapshotEntry::Owners);
-        entries.chain(imports).chain(traffic).chain(owners).collect()
+        let hosts = hosts.values().cloned().map(SnapshotEntry::Host);
+        entries.chain(imports).chain(traffic).chain(owners).chain(hosts).collect()
+    }
+
+    /// The host names that apply in the snapshot's cluster, each with its exported service.
+    pub fn local_hosts(&self) -> impl Iterator<Item = (&HostEntry, &ServiceEntry)> {
+        let cluster = self.names.as_ref().map(|names| &names.cluster);
+        let hosts = self.hosts.values().filter(move |it| cluster.is_some_and(|c| it.applies_in(c)));
+        hosts.filter_map(|host| Some((host, self.services.get(&host.service)?)))
     }
 }

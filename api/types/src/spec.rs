@@ -1,7 +1,9 @@
 //! The trait that the spec type of every resource kind implements.
 
 use crate::format::Format;
-use crate::id::{ClusterName, Namespace, NamespacePattern, ResourceName, ServiceName, Timestamp};
+use crate::id::{
+    ClusterName, Hostname, Namespace, NamespacePattern, ResourceName, ServiceName, Timestamp,
+};
 use crate::rbac::{Scope, Subject};
 use crate::validate::FieldError;
 
@@ -35,6 +37,10 @@ pub enum Reference {
     Subject(Subject),
     /// Where a Guardrail applies.
     Guarded(Scope),
+    /// A name that a ServiceAlias or an ExternalService claims.
+    Hostname(Hostname),
+    /// The service that an ExternalService creates.
+    External(ServiceName),
 }
 
 /// Collects the references of one object, each with its field path.

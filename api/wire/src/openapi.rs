@@ -125,7 +125,7 @@ impl OpenApiBuilder {
         let status = match kind.category() {
             Category::Cluster => Some(self.schema::<ClusterStatus>()),
             Category::Service => Some(self.schema::<ServiceStatus>()),
-            Category::Export | Category::Route | Category::Policy => {
+            Category::Export | Category::Route | Category::Policy | Category::Naming => {
                 Some(self.schema::<ObjectStatus>())
             }
             Category::Plain => None,

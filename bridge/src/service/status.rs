@@ -16,7 +16,11 @@ use crate::trust;
 pub(super) fn has_live_status(kind: Kind) -> bool {
     match kind.category() {
         Category::Cluster | Category::Service => true,
-        Category::Export | Category::Route | Category::Policy | Category::Plain => false,
+        Category::Export
+        | Category::Route
+        | Category::Policy
+        | Category::Naming
+        | Category::Plain => false,
     }
 }
 
@@ -44,7 +48,11 @@ impl StatusBuilder {
                 document.status = status.and_then(|status| serde_json::to_value(status).ok());
             }
             Category::Service => status::add_health(document, &self.liveness),
-            Category::Export | Category::Route | Category::Policy | Category::Plain => {}
+            Category::Export
+            | Category::Route
+            | Category::Policy
+            | Category::Naming
+            | Category::Plain => {}
         }
     }
 

@@ -3,7 +3,7 @@
 use rialto_core::check::{CheckInput, StoredObjects, text};
 use rialto_types::check::{CheckLevel, CheckOutcome};
 use rialto_types::error::Code;
-use rialto_types::object::Kind;
+use rialto_types::object::{Category, Kind};
 use rialto_types::traffic;
 use rialto_wire::client::{Error, RestClient};
 use rialto_wire::identity::now;
@@ -80,7 +80,8 @@ async fn fetch_objects(client: &RestClient) -> Result<StoredObjects, Error> {
         services: client.list(Kind::Service, None).await?.items,
         ..StoredObjects::default()
     };
-    for kind in Kind::with_problem_status() {
+    // The releases that need this path have no kinds for names.
+    for kind in Kind::with_problem_status().filter(|kind| kind.category() != Category::Naming) {
         stored.rules.extend(client.list(kind, None).await?.items);
     }
     Ok(stored)

@@ -194,7 +194,7 @@ fn render(key: &Key, described: &ObjectDetails, style: Style) -> Result<String, 
                 text.push_str(&format!("\n{heading}\n{}", top::render_links(links)));
             }
         }
-        Category::Export | Category::Route | Category::Policy => {
+        Category::Export | Category::Route | Category::Policy | Category::Naming => {
             text.push_str(&render_problems(object, style));
             text.push_str(&stated_by::render(object, style));
         }
@@ -236,6 +236,8 @@ fn render_service(document: &Document, style: Style) -> String {
         return String::new();
     };
     let mut text = format!("  {:<10} {}\n", "name", status.dns_name);
+    text.extend(status.aliases.iter().map(|name| format!("  {:<10} {name}\n", "alias")));
+    text.extend(status.external_host.iter().map(|host| format!("  {:<10} {host}\n", "external")));
     text.push_str(&format!("  {:<10} {}\n", "ports", columns::ports(&status.ports)));
     text.extend(status.ports.iter().map(in_force::render_protocol));
     if status.client_affinity {

@@ -132,7 +132,7 @@ pub(super) fn empty_message(kind: Kind, namespace: Option<&Namespace>) -> String
         }
         Category::Plain if kind == Kind::ApiToken => "`rialto token create` issues one",
         Category::Plain if kind == Kind::Role => "`rialto auth roles` lists the built-in ones",
-        Category::Policy | Category::Plain => "`rialto apply -f FILE` makes one",
+        Category::Policy | Category::Naming | Category::Plain => "`rialto apply -f FILE` makes one",
     };
     format!("no {}{place}; {next}", kind.plural())
 }

@@ -51,6 +51,8 @@ pub(crate) struct NodeAddresses {
     pub(crate) name: InstanceId,
     pub(crate) address: IpAddr,
     pub(crate) dns_port: u16,
+    /// Whether the gateway advertises no address. `address` then only selects the IP family.
+    pub(crate) outbound_only: bool,
 }
 
 impl NodeAddresses {
@@ -61,7 +63,21 @@ impl NodeAddresses {
             let bridges = token.bridges.join(", ");
             format!("this machine has no route to the control plane ({bridges})")
         })?;
-        Ok(Self { name: host_instance_id(), address, dns_port: if takes_port { 53 } else { 5353 } })
+        Ok(Self::new(address, takes_port))
+    }
+
+    /// Needs no route to the control plane, which a machine behind a proxy does not have.
+    pub(crate) fn outbound_only(token: &JoinToken, takes_port: bool) -> Self {
+        let without_route = |_| Self::new(Ipv4Addr::UNSPECIFIED.into(), takes_port);
+        Self {
+            outbound_only: true,
+            ..Self::detect(token, takes_port).unwrap_or_else(without_route)
+        }
+    }
+
+    fn new(address: IpAddr, takes_port: bool) -> Self {
+        let dns_port = if takes_port { 53 } else { 5353 };
+        Self { name: host_instance_id(), address, dns_port, outbound_only: false }
     }
 }
 
@@ -72,7 +88,7 @@ pub(crate) fn read_token(file: &Path) -> anyhow::Result<JoinToken> {
 }
 
 pub(crate) fn render(addresses: &NodeAddresses, paths: &NodePaths) -> String {
-    let NodeAddresses { name, address, dns_port } = addresses;
+    let NodeAddresses { name, address, dns_port, outbound_only } = addresses;
     let NodePaths { registry, data, run, token } = paths;
     let token = token.map(|file| format!("  tokenFile: {file}\n")).unwrap_or_default();
     let any: SocketAddr = if address.is_ipv4() {
@@ -80,7 +96,13 @@ pub(crate) fn render(addresses: &NodeAddresses, paths: &NodePaths) -> String {
     } else {
         (Ipv6Addr::UNSPECIFIED, TUNNEL_PORT).into()
     };
-    let advertised = SocketAddr::new(*address, TUNNEL_PORT);
+    let reached = match outbound_only {
+        true => "outboundOnly: true".to_owned(),
+        false => format!(
+            "# Where the gateways of other clusters reach this one.\n    advertise: \"{}\"",
+            SocketAddr::new(*address, TUNNEL_PORT)
+        ),
+    };
     format!(
         "# This machine's agent, gateway and DNS proxy; see docs/reference/configuration.md.
 agent:
@@ -94,8 +116,7 @@ agent:
   agentSocket: {run}/agent.sock
   tunnel:
     listen: \"{any}\"
-    # Where the gateways of other clusters reach this one.
-    advertise: \"{advertised}\"
+    {reached}
 dns:
   id: {name}
   dataFolder: {data}/dns

@@ -14,6 +14,8 @@ pub(super) const PATHS: NodePaths = NodePaths {
 };
 pub(super) const NODE_CONFIG: &str = "/etc/rialto/node.yaml";
 const TOKEN_FILE: &str = "/etc/rialto/join.token";
+/// The unit reads its environment from this file.
+pub(super) const ENVIRONMENT_FILE: &str = "/etc/rialto/node.env";
 /// Where the unit is installed if no package provides it.
 const UNIT: &str = "/etc/systemd/system/rialto-node.service";
 /// Where the binary is installed for that unit.
@@ -37,6 +39,7 @@ pub(super) struct MachineState {
     /// A package provides `rialto-node.service`.
     pub(super) has_package: bool,
     pub(super) has_user: bool,
+    pub(super) has_environment_file: bool,
     pub(super) resolv_conf: String,
     /// The registry file, if there is one.
     pub(super) registry: Option<String>,
@@ -59,7 +62,12 @@ pub(super) enum PlanStep {
 /// Each step with its reason.
 pub(super) type MachinePlan = Vec<(PlanStep, String)>;
 
-pub(super) fn join(machine: &MachineState, addresses: &NodeAddresses, token: &str) -> MachinePlan {
+pub(super) fn join(
+    machine: &MachineState,
+    addresses: &NodeAddresses,
+    token: &str,
+    proxy: Option<&str>,
+) -> MachinePlan {
     let mut plan = Vec::new();
     let mut add = |step, reason: &str| plan.push((step, reason.to_owned()));
     let write = |path, text: String| PlanStep::Write { path, text, is_secret: false };
@@ -69,7 +77,15 @@ pub(super) fn join(machine: &MachineState, addresses: &NodeAddresses, token: &st
     }
     let token = PlanStep::Write { path: TOKEN_FILE, text: token.to_owned(), is_secret: true };
     add(token, "valid once");
-    let reason = format!("other clusters reach it at {}, port {TUNNEL_PORT}", addresses.address);
+    if let Some(proxy) = proxy {
+        let escaped = proxy.replace('\\', "\\\\").replace('"', "\\\"");
+        let text = format!("RIALTO_PROXY=\"{escaped}\"\n");
+        add(PlanStep::Write { path: ENVIRONMENT_FILE, text, is_secret: true }, "the HTTP proxy");
+    }
+    let reason = match addresses.outbound_only {
+        true => "its gateway needs no inbound port".into(),
+        false => format!("other clusters reach it at {}, port {TUNNEL_PORT}", addresses.address),
+    };
     add(write(NODE_CONFIG, render(addresses, &PATHS)), &reason);
     if machine.registry.is_none() {
         add(write(PATHS.registry, EMPTY_REGISTRY.into()), "this machine's services: none yet");
@@ -132,6 +148,9 @@ pub(super) fn leave(machine: &MachineState) -> MachinePlan {
     }
     add(PlanStep::Remove(TOKEN_FILE), "");
     add(PlanStep::Remove(NODE_CONFIG), "");
+    if machine.has_environment_file {
+        add(PlanStep::Remove(ENVIRONMENT_FILE), "");
+    }
     if machine.registry.as_deref() == Some(EMPTY_REGISTRY) {
         add(PlanStep::Remove(PATHS.registry), "");
     }

@@ -47,7 +47,10 @@ pub(super) fn check_rules(objects: &[Document], now: Timestamp) -> Vec<CheckOutc
 }
 
 /// The objects of a kind, each with its parsed spec. Skips specs that this release cannot parse.
-fn of_kind<T: DeserializeOwned>(objects: &[Document], kind: Kind) -> Vec<(&Document, T)> {
+pub(super) fn of_kind<T: DeserializeOwned>(
+    objects: &[Document],
+    kind: Kind,
+) -> Vec<(&Document, T)> {
     let of_kind = objects.iter().filter(|object| object.kind == kind.as_str());
     of_kind.filter_map(|it| Some((it, serde_json::from_value(it.spec.clone()).ok()?))).collect()
 }

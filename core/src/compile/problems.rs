@@ -59,6 +59,7 @@ pub fn find(state: &State, resource: &Resource) -> Vec<Problem> {
         | Affects::Owners
         | Affects::Grants
         | Affects::Guardrails
+        | Affects::Hosts
         | Affects::Access => {}
     }
     // Drop the problems of other objects that refer to the same services.

@@ -15,7 +15,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use rialto_types::error::{Code, Problem};
-use rialto_types::id::{ClusterName, Revision, ServiceName};
+use rialto_types::id::{ClusterName, Hostname, Revision, ServiceName};
 use rialto_types::map::Map;
 use rialto_types::snapshot::{
     FailoverEntry, ImportEntry, NamesEntry, OwnersEntry, ServiceEntry, Snapshot, SnapshotEntry,
@@ -41,6 +41,7 @@ pub struct Compilation {
     access_audit: Map<ServiceName, NamedEntry>,
     traffic: Map<ServiceName, NamedEntry>,
     owners: Option<NamedEntry>,
+    hosts: Map<Hostname, NamedEntry>,
 }
 
 /// An entry that is the same in all clusters, with its name.
@@ -84,8 +85,9 @@ impl Compilation {
 
     /// Like `new`, and collects the problems of the entries that it recompiles.
     pub(super) fn with_problems(state: &State, before: &Self, problems: &mut Vec<Problem>) -> Self {
-        let StateDiff { clusters, services, mut routes, mut failover, access, traffic, .. } =
-            state.diff(&before.state);
+        let StateDiff {
+            clusters, services, mut routes, mut failover, access, traffic, hosts, ..
+        } = state.diff(&before.state);
         let mut compiled = Self { state: state.clone(), ..before.clone() };
         for cluster in clusters {
             let entry =
@@ -117,6 +119,10 @@ impl Compilation {
             let entry = traffic::compile(state, &service, problems);
             let entry = guardrail::add_traffic(state, &service, entry).map(Box::new);
             set_entry(&mut compiled.traffic, service, entry.map(SnapshotEntry::Traffic));
+        }
+        for hostname in hosts {
+            let entry = state.host_entry(&hostname).map(SnapshotEntry::Host);
+            set_entry(&mut compiled.hosts, hostname, entry);
         }
         let owners = Some(traffic::namespace_owners(state)).filter(|owners| !owners.is_empty());
         let owners = owners.map(|workspaces| SnapshotEntry::Owners(OwnersEntry { workspaces }));
@@ -185,6 +191,8 @@ impl Compilation {
             let sources =
                 sources.filter(|(_, source)| !matches!(source, Some(EntrySource::Import(_))));
             entries.extend(sources.filter_map(|(_, source)| Some(source?.to_entry())));
+            let is_own = |it: &&SnapshotEntry| matches!(it, SnapshotEntry::Host(host) if host.service == *service);
+            entries.extend(self.hosts.values().map(|named| &*named.entry).filter(is_own).cloned());
         }
         entries
     }
@@ -201,7 +209,7 @@ impl Compilation {
         let visible = self.services.keys().filter(|name| own.has_namespace(&name.namespace));
         let of_services = visible.flat_map(|service| self.service_sources(cluster, service));
         sources.extend(of_services.filter_map(|(name, source)| Some((name, source?))));
-        sources.extend(self.owners.iter().map(entry));
+        sources.extend(self.owners.iter().chain(self.hosts.values()).map(entry));
         sources.sort_by_key(|(_, source)| source.rank());
         sources
     }
@@ -230,17 +238,15 @@ impl Compilation {
             .extend(self.traffic.diff_since(&before.traffic).into_iter().map(|it| it.key.clone()));
         let audits = self.access_audit.diff_since(&before.access_audit);
         services.extend(audits.into_iter().map(|it| it.key.clone()));
-        let clusters = self.clusters.diff_since(&before.clusters).into_iter().filter_map(|it| {
-            let named = it.after.or(it.before)?;
-            Some((named.name.clone(), it.after.map(|it| EntrySource::Entry(it.entry.clone()))))
-        });
+        let clusters = changed_entries(&self.clusters, &before.clusters);
+        let hosts = changed_entries(&self.hosts, &before.hosts);
         let visible = services.iter().filter(|name| own.has_namespace(&name.namespace));
         let of_services = visible.flat_map(|service| self.service_sources(cluster, service));
         let owners = (self.owners != before.owners).then(|| {
             let source = self.owners.as_ref().map(|named| EntrySource::Entry(named.entry.clone()));
             ("owners".into(), source)
         });
-        Some(clusters.chain(of_services).chain(owners).collect())
+        Some(clusters.chain(of_services).chain(owners).chain(hosts).collect())
     }
 
     /// The six entries that a service visible to the cluster can have; `None` for absent ones.
@@ -298,6 +304,17 @@ impl Compilation {
     }
 }
 
+/// The entries that differ, by name; `None` for a removed one.
+fn changed_entries<'a, K: Ord>(
+    now: &'a Map<K, NamedEntry>,
+    before: &'a Map<K, NamedEntry>,
+) -> impl Iterator<Item = (Arc<str>, Option<EntrySource>)> {
+    now.diff_since(before).into_iter().filter_map(|it| {
+        let named = it.after.or(it.before)?;
+        Some((named.name.clone(), it.after.map(|it| EntrySource::Entry(it.entry.clone()))))
+    })
+}
+
 /// Inserts or removes an entry. An equal entry is left in place so that it stays shared.
 fn set_entry<K: Ord>(entries: &mut Map<K, NamedEntry>, key: K, entry: Option<SnapshotEntry>) {
     let Some(entry) = entry else {
@@ -352,6 +369,7 @@ impl EntrySource {
                 SnapshotEntry::Traffic(_) => 6,
                 SnapshotEntry::Owners(_) => 7,
                 SnapshotEntry::AccessAudit(_) => 8,
+                SnapshotEntry::Host(_) => 9,
             },
         }
     }

@@ -37,6 +37,7 @@ fn compiled(state: &State) -> Vec<(Vec<SnapshotEntry>, Vec<Problem>)> {
         | SnapshotEntry::AccessAudit(_)
         | SnapshotEntry::Import(_)
         | SnapshotEntry::Traffic(_)
+        | SnapshotEntry::Host(_)
         | SnapshotEntry::Owners(_)) => entry,
     };
     let of_cluster = |cluster: crate::state::ClusterView<'_>| {

@@ -202,6 +202,8 @@ fn an_agent_that_never_connected_is_unknown_and_reports_no_health() {
             endpoints: Vec::new(),
         };
         let mut status = ServiceStatus {
+            aliases: Vec::new(),
+            external_host: None,
             dns_name: String::new(),
             ports: Vec::new(),
             not_carried: Vec::new(),

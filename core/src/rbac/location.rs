@@ -15,7 +15,7 @@ pub fn location_of(key: &Key, spec: Option<&Spec>) -> Option<Location> {
         (Kind::Cluster, _) => Scope::Cluster(key.name.as_str().parse().ok()?),
         (Kind::Workspace, _) => Scope::Workspace(key.name.clone()),
         (Kind::Tenant, _) => Scope::Tenant(key.name.clone()),
-        (Kind::Role, _) => Scope::Federation,
+        (Kind::Role | Kind::ServiceAlias | Kind::ExternalService, _) => Scope::Federation,
         (_, Some(Spec::Guardrail(spec))) => spec.scope.clone(),
         (_, Some(Spec::JoinToken(spec))) => {
             spec.cluster.clone().map_or(Scope::Federation, Scope::Cluster)

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::id::{ClusterName, Hostname, ServiceName};
 use rialto_types::map::{Difference, Map};
 use rialto_types::object::{Kind, Metadata, Resource, Spec};
 use rialto_types::policy::LimitBy;
@@ -14,6 +14,7 @@ use rialto_types::spec::Reference;
 
 use super::cluster::ClusterRecord;
 use super::kinds::{Affects, KindRules};
+use super::naming::host_entries;
 use super::{State, cluster_name, covers};
 
 /// The names of what may have changed, including what was deleted.
@@ -27,6 +28,7 @@ pub(crate) struct StateDiff {
     pub(crate) failover: BTreeSet<ServiceName>,
     pub(crate) access: BTreeSet<ServiceName>,
     pub(crate) traffic: BTreeSet<ServiceName>,
+    pub(crate) hosts: BTreeSet<Hostname>,
     /// Whether the namespaces of any workspace may have changed.
     pub(crate) owners: bool,
     /// Whether any role or binding may have changed.
@@ -98,6 +100,9 @@ impl State {
                         diff.traffic.insert(service.clone());
                     }
                 }
+            }
+            Affects::Hosts => {
+                diff.hosts.extend(host_entries(&resource.spec).into_iter().map(|it| it.hostname));
             }
             Affects::Routes => diff.routes.extend(resource.services()),
             Affects::Failover => diff.failover.extend(resource.services()),

@@ -34,6 +34,8 @@ pub(crate) enum Affects {
     Grants,
     /// The access and traffic entries of the services in the object's scope.
     Guardrails,
+    /// The entries of the host names that the object claims.
+    Hosts,
     /// The routes of the services that the object refers to; the next three do so for policies.
     Routes,
     Failover,
@@ -55,6 +57,11 @@ impl KindRules {
             Kind::Guardrail => Self {
                 check_put: |state, guardrail, _| state.check_guardrail_count(guardrail),
                 ..Self::new(Affects::Guardrails)
+            },
+            Kind::ServiceAlias | Kind::ExternalService => Self {
+                count_max: limits::NAMING_OBJECTS_MAX,
+                check_put: |state, resource, _| state.check_claims(resource),
+                ..Self::new(Affects::Hosts)
             },
             Kind::Tenant => Self {
                 check_delete: |state, key| {

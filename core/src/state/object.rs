@@ -138,6 +138,11 @@ impl State {
             if before.is_some() { api::WriteOutcome::Changed } else { api::WriteOutcome::Created };
         let ungranted = self.ungranted_before(&key);
         let guardrails = self.guardrails_before(&key);
+        let named = current
+            .into_iter()
+            .chain([&resource])
+            .filter_map(|it| self.named_service_key(&it.spec));
+        let named: Vec<Key> = named.collect();
         self.objects.insert(resource);
         let verb = if before.is_some() { "changed" } else { "created" };
         let done = write_success(outcome, before.clone(), after.clone());
@@ -145,6 +150,7 @@ impl State {
         self.mark_export_changed(&key, &mut effect);
         self.mark_grants_changed(ungranted, &mut effect);
         self.mark_guardrails_changed(guardrails, &mut effect);
+        effect.touched.extend(named);
         effect.changes.push(ObjectChange { key: key.clone(), before, after });
         effect.touched.insert(key);
         effect
@@ -160,6 +166,7 @@ impl State {
         self.mark_export_changed(key, &mut effect);
         self.mark_grants_changed(ungranted, &mut effect);
         self.mark_guardrails_changed(guardrails, &mut effect);
+        effect.touched.extend(self.named_service_key(&current.1.spec));
         if key.kind == Kind::Cluster {
             self.remove_cluster(&super::cluster_name(&key.name), &mut effect);
         }

@@ -69,6 +69,8 @@ impl State {
             Reference::Expiry(_)
             | Reference::Namespace(_)
             | Reference::Subject(_)
+            | Reference::Hostname(_)
+            | Reference::External(_)
             | Reference::Guarded(_) => None,
         }
     }

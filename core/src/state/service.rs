@@ -41,6 +41,8 @@ impl State {
         }
         Some(ServiceStatus {
             dns_name: dns_name(service),
+            aliases: self.aliases(service),
+            external_host: self.external_host(service),
             not_carried: definition.unsupported_ports(),
             headless: definition.headless,
             client_affinity: definition.client_affinity(),

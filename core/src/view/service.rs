@@ -63,6 +63,8 @@ impl FederationView {
             since_ms: since.service_since(service).map(|since| self.age_ms(since)),
             reasons: self.health_reasons(since, service),
             dns_name: status.dns_name.clone(),
+            aliases: status.aliases.clone(),
+            external_host: status.external_host.clone(),
             virtual_ips: virtual_ips.collect(),
             endpoints: self.endpoint_lines(service, &status),
             headless: status.headless.then(|| headless_view(state, service, &status.dns_name)),

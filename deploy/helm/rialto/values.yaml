@@ -53,6 +53,9 @@ rbac:
   # Adds the policy kinds to Kubernetes' roles: `view` reads them, `edit` writes FailoverPolicies
   # and TrafficPolicies, and only `admin` writes AccessPolicies.
   aggregate: true
+  # Lets the agent create, change and delete Services in all namespaces. A ServiceAlias with
+  # `clusterLocal: true` needs it only where the cluster has no Service of that name.
+  createServices: false
 
 # Each component also takes `nodeSelector`, `tolerations`, `affinity`, `priorityClassName`,
 # `topologySpreadConstraints`, `podLabels`, `podAnnotations`, `podSecurityContext` and

@@ -26,6 +26,14 @@ test('a headless service lists its endpoints, and how to find those that are lef
   screen.getByText('kubectl get endpointslices -n books -l kubernetes.io/service-name=db');
 });
 
+test('aliases and the external server are listed beside the name', () => {
+  const names = { aliases: ['db.example.com'], externalHost: 'db.partner.example' };
+  render(<Addresses page={{ row, dnsName: 'db', virtualIps: [], ...names }} />);
+  const termOf = (text: string) => screen.getByText(text).closest('dd')?.previousSibling;
+  expect(termOf('db.example.com')?.textContent).toBe('Alias');
+  expect(termOf('db.partner.example')?.textContent).toBe('External server');
+});
+
 test('clusters with the same virtual IPs share a line', () => {
   const virtualIps = [
     { cluster: 'east', addresses: ['246.0.0.4'] },

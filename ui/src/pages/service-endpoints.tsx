@@ -113,7 +113,9 @@ export function Endpoints({
   );
 }
 
-export function Addresses({ page }: { page: Pick<ServicePage, 'dnsName' | 'virtualIps' | 'row'> }) {
+type AddressFields = 'dnsName' | 'aliases' | 'externalHost' | 'virtualIps' | 'row';
+
+export function Addresses({ page }: { page: Pick<ServicePage, AddressFields> }) {
   // Clusters usually have the same addresses, and then share a line.
   const byAddresses = new Map<string, string[]>();
   for (const { cluster, addresses } of page.virtualIps) {
@@ -127,6 +129,22 @@ export function Addresses({ page }: { page: Pick<ServicePage, 'dnsName' | 'virtu
         <dd>
           <Copyable text={page.dnsName} what="the DNS name" />
         </dd>
+        {page.aliases?.map((alias) => (
+          <Fragment key={alias}>
+            <dt>Alias</dt>
+            <dd>
+              <Copyable text={alias} what={alias} />
+            </dd>
+          </Fragment>
+        ))}
+        {page.externalHost && (
+          <>
+            <dt>External server</dt>
+            <dd>
+              <Copyable text={page.externalHost} what={page.externalHost} />
+            </dd>
+          </>
+        )}
         <dt>Ports</dt>
         <dd>{page.row.ports}</dd>
         {[...byAddresses].map(([addresses, clusters]) => (

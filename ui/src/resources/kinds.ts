@@ -74,7 +74,7 @@ export const GROUPS = ['Services', 'Routes', 'Policies', 'Teams', 'Federation'] 
 const TEAM_KINDS = ['Tenant', 'Workspace', 'Role', 'RoleBinding', 'ApiToken'];
 
 export function groupOf({ name }: ResourceKind): (typeof GROUPS)[number] {
-  if (name.startsWith('Service')) return 'Services';
+  if (name.includes('Service')) return 'Services';
   if (name.endsWith('Route')) return 'Routes';
   if (name.endsWith('Policy') || name === 'Guardrail') return 'Policies';
   return TEAM_KINDS.includes(name) ? 'Teams' : 'Federation';

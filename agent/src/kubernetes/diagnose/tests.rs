@@ -23,7 +23,7 @@ async fn an_observe_only_agent_keeps_running_diagnostics() {
     let (_, imports) = watch::channel(ImportHealth::default());
     let (findings, reported) = watch::channel(Vec::new());
     let examiner = ClusterDiagnostics {
-        routes: watch::channel(Vec::new()).1,
+        others: std::array::from_fn(|_| watch::channel(Vec::new()).1),
         api: api.expect("an API server"),
         namespace: "rialto".into(),
         mode: AgentMode::Observe,

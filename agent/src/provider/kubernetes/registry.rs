@@ -13,6 +13,7 @@ use rialto_types::report::{ReportedExport, VirtualIps};
 use rialto_types::service::AppProtocol;
 
 use crate::config::AgentMode;
+use crate::kubernetes::cluster_local::is_placeholder;
 use crate::kubernetes::import::IMPORT_LABEL;
 use crate::kubernetes::mcs::{ExportState, ExportValidity, Exports};
 use crate::kubernetes::object::{
@@ -150,7 +151,8 @@ fn service_name((namespace, name): &ObjectKey) -> Option<ServiceName> {
     Some(ServiceName::new(namespace.parse().ok()?, name.parse().ok()?))
 }
 
-/// Groups slices by their service name label. Slices of imports lack that label and are skipped.
+/// Groups slices by their service name label. Slices of imports lack that label and are skipped, as
+/// are those that lead to the gateways.
 fn slices_by_service<'a>(
     sources: &RegistryInputs<'a>,
     dirty: &'a Dirty,
@@ -159,7 +161,7 @@ fn slices_by_service<'a>(
     if let Dirty::Services(keys) = dirty {
         slices.extend(keys.iter().map(|(namespace, name)| ((&**namespace, &**name), Vec::new())));
     }
-    for slice in sources.slices.values() {
+    for slice in sources.slices.values().filter(|it| !it.metadata.labels.is_cluster_local) {
         let Some(name) = &slice.metadata.labels.service else { continue };
         let key = (&*slice.metadata.namespace, &**name);
         if *dirty == Dirty::All || slices.contains_key(&key) {
@@ -179,7 +181,7 @@ pub(super) fn export_states(
     exports: &HashMap<ObjectKey, ServiceExport>,
 ) -> Exports {
     let state = |(key, export): (&ObjectKey, &ServiceExport)| {
-        let validity = match services.get(key) {
+        let validity = match services.get(key).filter(|service| !is_placeholder(service)) {
             None => ExportValidity::NoService,
             Some(service) if is_external_name(service) => ExportValidity::InvalidServiceType,
             Some(_) => ExportValidity::Valid,
@@ -371,7 +373,7 @@ fn target_ports(ports: &[&ServicePort], slice: &EndpointSlice, of: &str) -> BTre
 fn targets_gateways(sources: &RegistryInputs<'_>, object: &Service) -> bool {
     let is_gateway = *object.metadata.namespace == *sources.context.namespace
         && object.metadata.labels.contains_key(GATEWAY_LABEL);
-    is_gateway || is_import(sources, object)
+    is_gateway || is_import(sources, object) || is_placeholder(object)
 }
 
 /// Whether the agent created the Service for an import.

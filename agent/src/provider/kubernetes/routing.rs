@@ -47,8 +47,11 @@ fn is_routed(sources: &RegistryInputs<'_>, pod: &Pod) -> bool {
     let mut slices = sources.slices.values();
     slices.any(|slice| {
         let service = || sources.services.get(&registry::service_of(slice)?);
-        slice.metadata.namespace == pod.metadata.namespace
+        let is_of_import = || {
+            slice.metadata.namespace == pod.metadata.namespace
+                && service().is_some_and(|service| registry::is_import(sources, service))
+        };
+        (slice.metadata.labels.is_cluster_local || is_of_import())
             && slice.endpoints.iter().flatten().any(is_pod)
-            && service().is_some_and(|service| registry::is_import(sources, service))
     })
 }

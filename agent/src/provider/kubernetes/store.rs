@@ -9,6 +9,7 @@ use super::callers::CallerIndex;
 use super::node_grace::NodeGrace;
 use super::registry::{self, AgentContext, Dirty, RegistryInputs, ResolvedHosts, ServiceCache};
 use super::routing;
+use crate::kubernetes::cluster_local::AliasedServices;
 use crate::kubernetes::mcs::Exports;
 use crate::kubernetes::object::{EndpointSlice, Namespace, ObjectKey, Pod, Service, ServiceExport};
 use crate::kubernetes::reflector::Delta;
@@ -182,6 +183,13 @@ impl ObjectCache {
         let services = self.services.as_ref()?;
         let is_due = std::mem::take(&mut self.unpublished.hosts);
         is_due.then(|| registry::gateway_hostnames(namespace, services))
+    }
+
+    /// Passes the objects behind `cluster.local` names on, once they are listed.
+    pub(super) fn publish_aliased(&self, aliased: &AliasedServices, own_namespace: &str) {
+        if let (Some(services), Some(slices)) = (&self.services, &self.slices) {
+            aliased.publish(services, slices, own_namespace);
+        }
     }
 
     /// When the registry may change without any update.

@@ -14,6 +14,7 @@ use serde_json::Value;
 use super::{Error, parse};
 use crate::cluster::{ClusterSpec, JoinTokenSpec};
 use crate::format::Format;
+use crate::naming::{ExternalServiceSpec, ServiceAliasSpec};
 use crate::policy::{
     AccessPolicySpec, FailoverPolicySpec, GuardrailSpec, TrafficPolicySpec, WorkspaceSpec,
 };
@@ -199,6 +200,11 @@ kinds! {
         global, read_only, Plain, EIGHTH;
     Guardrail(GuardrailSpec): "Guardrail", "guardrails", RIALTO,
         global, writable, Plain, EIGHTH;
+    // Global, because a host name redirects the callers of all teams.
+    ServiceAlias(ServiceAliasSpec): "ServiceAlias", "servicealiases", RIALTO,
+        global, writable, Naming, EIGHTH;
+    ExternalService(ExternalServiceSpec): "ExternalService", "externalservices", RIALTO,
+        global, writable, Naming, EIGHTH;
 }
 
 const RIALTO: &[&str] = &["rialto.dev/v1alpha1"];
@@ -214,12 +220,14 @@ pub enum Category {
     Cluster,
     /// The status is a `ServiceStatus`.
     Service,
-    /// Concerns the service of its own name. The status lists problems, as with the next two.
+    /// Concerns the service of its own name. The status lists problems, as with the next three.
     Export,
     /// The spec has `parent_refs`, and `rules` with `backend_refs`.
     Route,
     /// Applies to the services in its `targetRefs`.
     Policy,
+    /// Gives host names to the service in its `spec.service`.
+    Naming,
     /// Has no status.
     Plain,
 }
@@ -234,9 +242,9 @@ impl Kind {
         Kind::ALL.into_iter().filter(move |kind| kind.category() == category)
     }
 
-    /// The kinds whose status lists problems: routes, exports and policies.
+    /// The kinds whose status lists problems: routes, exports, policies and names.
     pub fn with_problem_status() -> impl Iterator<Item = Kind> {
-        let categories = [Category::Route, Category::Export, Category::Policy];
+        let categories = [Category::Route, Category::Export, Category::Policy, Category::Naming];
         categories.into_iter().flat_map(Kind::in_category)
     }
 }

@@ -42,6 +42,12 @@ pub struct ServicePage {
     #[serde(default)]
     pub reasons: Vec<HealthReason>,
     pub dns_name: String,
+    /// Its other names, from ServiceAliases.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<crate::id::Hostname>,
+    /// The server outside the federation that it leads to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_host: Option<crate::id::Hostname>,
     pub virtual_ips: Vec<ClusterVirtualIps>,
     pub endpoints: Vec<EndpointsLine>,
     /// Absent unless the service is headless. Endpoints of other services stay in their cluster.

@@ -11,6 +11,7 @@ use rialto_core::state::command::Action;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, Revision, Role};
+use rialto_types::naming::ExternalServiceSpec;
 use rialto_types::report::{HealthSummary, ReportChange};
 use rialto_wire::grpc::agent_message::Message as FromAgent;
 use rialto_wire::grpc::agent_reply::Message as ToAgent;
@@ -47,6 +48,7 @@ pub(super) async fn serve(
         replies,
         agent_format: Format::FIRST,
         sent_format: Format::FIRST,
+        sent_external: None,
     };
     session.run(incoming, queued).await;
 }
@@ -59,6 +61,7 @@ struct AgentSession {
     agent_format: Format,
     /// The storage format that the agent was last sent.
     sent_format: Format,
+    sent_external: Option<Vec<ExternalServiceSpec>>,
     /// The highest epoch that the agent was sent or has reported.
     epoch: Arc<AtomicU64>,
     joined_by: String,
@@ -108,7 +111,7 @@ impl AgentSession {
             let _ = self.replies.send(Err(problem_to_status(&problem))).await;
             return;
         }
-        if self.send_position().await.is_err() {
+        if self.send_position().await.is_err() || self.send_external_services().await.is_err() {
             return;
         }
         let stream = self.node.liveness.lock().agent_opened(&self.cluster, Instant::now());
@@ -160,9 +163,21 @@ impl AgentSession {
         if self.sent_format < self.agent_format.min(self.node.store.format()) {
             self.send_position().await?;
         }
+        self.send_external_services().await?;
         let mut heartbeat = build_heartbeat(&self.node, &self.cluster);
         heartbeat.refused_namespaces = refused_namespaces(&self.node, &self.cluster);
         self.reply(ToAgent::Heartbeat(heartbeat)).await
+    }
+
+    /// Sends the cluster's external services, unless the agent has them already.
+    async fn send_external_services(&mut self) -> Result<(), StreamEnded> {
+        let services = self.node.store.read().external_services(&self.cluster);
+        if self.agent_format < Format::EIGHTH || self.sent_external.as_ref() == Some(&services) {
+            return Ok(());
+        }
+        let bytes = serde_json::to_vec(&services).expect("text keys only").into();
+        self.sent_external = Some(services);
+        self.reply(ToAgent::ExternalServices(bytes)).await
     }
 
     async fn send_position(&mut self) -> Result<(), StreamEnded> {

@@ -82,6 +82,8 @@ fn kind_columns(kind: Kind) -> Vec<Column> {
             vec![column("DESCRIPTION", |item, _| text(&item.spec["description"]))]
         }
         Kind::Guardrail => guardrail_columns(),
+        Kind::ServiceAlias => alias_columns(),
+        Kind::ExternalService => external_service_columns(),
         Kind::RoleBinding => {
             grant_columns(column("SUBJECTS", |item, _| join_strings(&item.spec["subjects"])))
         }
@@ -135,6 +137,32 @@ fn kind_columns(kind: Kind) -> Vec<Column> {
 fn grant_columns(last: Column) -> Vec<Column> {
     let role = column("ROLE", |item, _| text(&item.spec["role"]));
     vec![role, column("SCOPE", |item, _| text(&item.spec["scope"])), last]
+}
+
+fn alias_columns() -> Vec<Column> {
+    vec![
+        column("SERVICE", |item, _| text(&item.spec["service"])),
+        column("HOSTNAMES", |item, _| join_strings(&item.spec["hostnames"])),
+        column("CLUSTER.LOCAL", |item, _| {
+            if item.spec["clusterLocal"] == true { "yes" } else { "no" }.to_string()
+        }),
+        column("CLUSTERS", |item, _| match join_strings(&item.spec["clusters"]) {
+            text if text.is_empty() => "all".to_string(),
+            text => text,
+        }),
+    ]
+}
+
+fn external_service_columns() -> Vec<Column> {
+    vec![
+        column("SERVICE", |item, _| text(&item.spec["service"])),
+        column("HOST", |item, _| text(&item.spec["host"])),
+        column("PORTS", |item, _| {
+            let listed = serde_json::from_value::<Vec<_>>(item.spec["ports"].clone());
+            ports(&listed.unwrap_or_default())
+        }),
+        column("THROUGH", |item, _| join_strings(&item.spec["clusters"])),
+    ]
 }
 
 fn guardrail_columns() -> Vec<Column> {

@@ -2,7 +2,10 @@
 //!
 //! The block goes first, between markers, so that removing it leaves every other byte unchanged.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
+
+use rialto_types::id::Hostname;
 
 const ZONE: &str = "clusterset.local";
 const BEGIN: &str = "# BEGIN rialto: `rialto uninstall dns` takes this block out";
@@ -20,28 +23,55 @@ pub(crate) enum Error {
     NoEnd,
 }
 
-/// The server block without markers. It has no cache, because names change within seconds. `other`
-/// is the Corefile that it goes into or next to.
-pub(crate) fn server_block(other: &str, proxies: IpAddr) -> String {
+/// What the cluster's DNS forwards, and where to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Forwarding {
+    pub(crate) proxies: IpAddr,
+    /// The names of ServiceAliases and ExternalServices.
+    pub(crate) hostnames: BTreeSet<Hostname>,
+}
+
+impl Forwarding {
+    pub(crate) fn zones(&self) -> impl Iterator<Item = &str> {
+        [ZONE].into_iter().chain(self.hostnames.iter().map(Hostname::as_str))
+    }
+}
+
+/// The server blocks without markers. They have no cache, because names change within seconds.
+/// `other` is the Corefile that they go into or next to.
+pub(crate) fn server_block(other: &str, forwarding: &Forwarding) -> String {
+    let Forwarding { proxies, hostnames } = forwarding;
     let port = port(other);
     // A node-local cache shares the host's addresses, so keep its `bind` line.
     let bind = other.lines().map(str::trim).find(|line| line.starts_with("bind "));
     let bind = bind.map(|line| format!("    {line}\n")).unwrap_or_default();
-    format!("{ZONE}:{port} {{\n    errors\n{bind}    forward . {proxies}\n}}\n")
+    let body = format!("    errors\n{bind}    forward . {proxies}\n");
+    // The view leaves the names below a host name to the other blocks.
+    let of_hosts = hostnames.iter().map(|name| {
+        let view = format!("    view rialto {{\n        expr name() == '{name}.'\n    }}\n");
+        format!("{name}:{port} {{\n{view}{body}}}\n")
+    });
+    [format!("{ZONE}:{port} {{\n{body}}}\n")].into_iter().chain(of_hosts).collect()
 }
 
 /// The block between the markers that identify it later.
-pub(crate) fn marked_block(other: &str, proxies: IpAddr) -> String {
-    format!("{BEGIN}\n{}{END}\n", server_block(other, proxies))
+pub(crate) fn marked_block(other: &str, forwarding: &Forwarding) -> String {
+    format!("{BEGIN}\n{}{END}\n", server_block(other, forwarding))
 }
 
-/// Adds the block that forwards to `proxies`. Idempotent.
-pub(crate) fn with_block(corefile: &str, proxies: IpAddr) -> Result<String, Error> {
+/// The host names that Rialto's server blocks forward.
+pub(crate) fn forwarded_hostnames(corefile: &str) -> BTreeSet<Hostname> {
+    let views = corefile.split("view rialto {").skip(1);
+    views.filter_map(|view| view.split('\'').nth(1)?.parse().ok()).collect()
+}
+
+/// Adds or replaces the block. Idempotent.
+pub(crate) fn with_block(corefile: &str, forwarding: &Forwarding) -> Result<String, Error> {
     let rest = without_block(corefile)?;
     if let Some(block) = block_keys(&rest).find(|line| zones(line).any(|name| name == ZONE)) {
         return Err(Error::Taken(block.to_owned()));
     }
-    Ok(marked_block(&rest, proxies) + &rest)
+    Ok(marked_block(&rest, forwarding) + &rest)
 }
 
 /// Removes the block. Idempotent.

@@ -9,10 +9,11 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Service};
 use kube::api::{Patch, PatchParams};
 use rialto_types::duration;
+use rialto_types::id::Hostname;
 use serde_json::json;
 
 use super::cluster::{KubeCluster, KubeOptions};
-use super::corefile;
+use super::corefile::{self, Forwarding};
 use super::platform::{self, COREFILE, DnsSetup, ManualSteps};
 use crate::failure::{CliError, Exit};
 use crate::print;
@@ -23,6 +24,12 @@ use crate::print;
 /// the platform manages DNS, prints what to do instead.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
+    /// Also forward these names of ServiceAliases and ExternalServices; earlier ones stay
+    #[arg(long = "hostname", value_name = "NAME,…", value_delimiter = ',')]
+    hostnames: Vec<Hostname>,
+    /// Stop forwarding these names
+    #[arg(long = "remove-hostname", value_name = "NAME,…", value_delimiter = ',')]
+    removed_hostnames: Vec<Hostname>,
     /// Show the change without making it
     #[arg(long)]
     dry_run: bool,
@@ -39,12 +46,16 @@ pub(crate) struct Arguments {
 const KUBE_SYSTEM: &str = "kube-system";
 
 pub(crate) async fn install(arguments: &Arguments) -> Result<Exit, CliError> {
-    let Arguments { cluster, dry_run, force, wait } = arguments;
+    let Arguments { cluster, hostnames, removed_hostnames, dry_run, force, wait } = arguments;
     let cluster = &cluster.clone().connect().await?;
     let proxies = dns_proxy_ip(cluster).await?;
     let found = inspect(cluster).await?;
+    let mut forwarded = found.forwarded_hostnames();
+    forwarded.extend(hostnames.iter().cloned());
+    forwarded.retain(|name| !removed_hostnames.contains(name));
+    let forwarding = &Forwarding { proxies, hostnames: forwarded };
     if let Some(ManualSteps { why, instructions: what }) =
-        platform::manual_steps(&found, proxies).filter(|_| !force)
+        platform::manual_steps(&found, forwarding).filter(|_| !force)
     {
         print::note(&format!("Nothing was changed: {why}. This does the same:\n"));
         print::text(&what)?;
@@ -53,7 +64,7 @@ pub(crate) async fn install(arguments: &Arguments) -> Result<Exit, CliError> {
     let (Some(map), Some(before)) = (found.maps.get("coredns"), found.corefile()) else {
         return Err(CliError::failed("there is no Corefile in ConfigMap `kube-system/coredns`"));
     };
-    let after = corefile::with_block(before, proxies).map_err(CliError::caused_by)?;
+    let after = corefile::with_block(before, forwarding).map_err(CliError::caused_by)?;
     if before == after {
         print::note("The block is there already.");
     } else {
@@ -65,6 +76,9 @@ pub(crate) async fn install(arguments: &Arguments) -> Result<Exit, CliError> {
     }
     if *dry_run || wait.is_zero() {
         return Ok(Exit::Done);
+    }
+    if !hostnames.is_empty() {
+        print::note("`rialto check` reports each host name until pods get its virtual IP.");
     }
     wait_for_dns(cluster, *wait, corefile::has_reload(&after)).await
 }

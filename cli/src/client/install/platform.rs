@@ -1,13 +1,13 @@
 //! Detects who manages a cluster's DNS, and gives manual steps where Rialto must not change it. No
 //! I/O.
 
-use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::ConfigMap;
+use rialto_types::id::Hostname;
 use serde_json::{Value, json};
 
-use super::corefile;
+use super::corefile::{self, Forwarding};
 
 /// The DNS setup found in a cluster.
 #[derive(Debug, Clone, Default)]
@@ -35,6 +35,12 @@ impl DnsSetup {
         self.text("coredns", COREFILE)
     }
 
+    /// The host names that an earlier `install dns` added, itself or by its printed steps.
+    pub(super) fn forwarded_hostnames(&self) -> BTreeSet<Hostname> {
+        let texts = self.maps.values().flat_map(|map| map.data.iter().flatten());
+        texts.flat_map(|(_, text)| corefile::forwarded_hostnames(text)).collect()
+    }
+
     fn has_label(&self, name: &str, value: &str) -> bool {
         let labels = self.maps.get("coredns").and_then(|map| map.metadata.labels.as_ref());
         labels.and_then(|labels| labels.get(name)).is_some_and(|it| it == value)
@@ -52,11 +58,11 @@ pub(super) struct ManualSteps {
 
 /// The commands that add a server to OpenShift's DNS operator. A JSON patch can only append to an
 /// existing list, so a second one creates the list if there is none.
-fn openshift_commands(proxies: IpAddr) -> String {
+fn openshift_commands(forwarding: &Forwarding) -> String {
     let server = json!({
         "name": "rialto",
-        "zones": ["clusterset.local"],
-        "forwardPlugin": {"upstreams": [proxies]},
+        "zones": forwarding.zones().collect::<Vec<_>>(),
+        "forwardPlugin": {"upstreams": [forwarding.proxies]},
     });
     let add = json!([{"op": "add", "path": "/spec/servers/-", "value": server}]);
     let begin = json!([
@@ -80,30 +86,30 @@ fn apply_command(map: &str, key: &str, text: &str) -> String {
 }
 
 /// The command that adds a kube-dns stub domain and keeps the existing ones.
-fn stub_domain_command(found: &DnsSetup, proxies: IpAddr) -> String {
+fn stub_domain_command(found: &DnsSetup, forwarding: &Forwarding) -> String {
     let current = found.text("kube-dns", "stubDomains");
     let mut domains: BTreeMap<String, Value> =
         current.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
-    domains.insert("clusterset.local".into(), json!([proxies]));
+    domains.extend(forwarding.zones().map(|zone| (zone.to_owned(), json!([forwarding.proxies]))));
     apply_command("kube-dns", "stubDomains", &json!(domains).to_string())
 }
 
 /// The manual steps for this cluster; `None` if Rialto can write the Corefile itself.
-pub(super) fn manual_steps(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSteps> {
+pub(super) fn manual_steps(found: &DnsSetup, forwarding: &Forwarding) -> Option<ManualSteps> {
     let manual = |why, what| Some(ManualSteps { why, instructions: what });
     if found.openshift {
         let why = "OpenShift's DNS operator writes the configuration";
-        return manual(why, openshift_commands(proxies));
+        return manual(why, openshift_commands(forwarding));
     }
     // Its node-local caches read their stub domains from the same ConfigMap.
     if found.kube_dns && found.corefile().is_none() {
         let why = "the cluster's DNS is kube-dns, not CoreDNS";
-        return manual(why, stub_domain_command(found, proxies));
+        return manual(why, stub_domain_command(found, forwarding));
     }
     let caches = ["node-local-dns", "nodelocaldns"];
     if let Some(cache) = caches.into_iter().find(|name| found.maps.contains_key(*name)) {
         let block =
-            corefile::server_block(found.text(cache, COREFILE).unwrap_or_default(), proxies);
+            corefile::server_block(found.text(cache, COREFILE).unwrap_or_default(), forwarding);
         let what = format!(
             "Add this block to the Corefile of the ConfigMap `{cache}` in kube-system, and restart \
              the DaemonSet of that name:\n\n{block}"
@@ -111,14 +117,14 @@ pub(super) fn manual_steps(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSt
         let why = "pods ask a cache on their node, which forwards other names past CoreDNS";
         return manual(why, what);
     }
-    coredns_steps(found, proxies)
+    coredns_steps(found, forwarding)
 }
 
 /// The manual steps for a cluster whose pods query CoreDNS directly.
-fn coredns_steps(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSteps> {
+fn coredns_steps(found: &DnsSetup, forwarding: &Forwarding) -> Option<ManualSteps> {
     let manual = |why, what| Some(ManualSteps { why, instructions: what });
     let corefile = found.corefile().or_else(|| found.text("coredns-base", COREFILE));
-    let block = corefile::server_block(corefile.unwrap_or_default(), proxies);
+    let block = corefile::server_block(corefile.unwrap_or_default(), forwarding);
     let takes_custom = match corefile {
         Some(corefile) => corefile::imports_custom_blocks(corefile),
         None => found.maps.contains_key("coredns-custom"),
@@ -130,9 +136,10 @@ fn coredns_steps(found: &DnsSetup, proxies: IpAddr) -> Option<ManualSteps> {
         return manual(why, what);
     }
     if found.corefile().is_none() {
-        let what = format!(
-            "Forward `clusterset.local` to {proxies}, without a cache; in CoreDNS:\n\n{block}"
-        );
+        let (zones, proxies) = (forwarding.zones().collect::<Vec<_>>(), forwarding.proxies);
+        let zones = zones.join("`, `");
+        let what =
+            format!("Forward `{zones}` to {proxies}, without a cache; in CoreDNS:\n\n{block}");
         return manual("there is no ConfigMap `coredns` in kube-system", what);
     }
     if found.has_label("addonmanager.kubernetes.io/mode", "Reconcile") {

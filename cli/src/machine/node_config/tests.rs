@@ -5,8 +5,12 @@ use crate::serve::config::NodeConfig;
 fn the_generated_configuration_is_valid() {
     for address in ["203.0.113.20", "2001:db8::20"] {
         let address: IpAddr = address.parse().expect("an address");
-        let reached =
-            NodeAddresses { name: "vm-1".parse().expect("a name"), address, dns_port: 5353 };
+        let reached = NodeAddresses {
+            name: "vm-1".parse().expect("a name"),
+            address,
+            dns_port: 5353,
+            outbound_only: false,
+        };
         let text = render(&reached, &PLACES);
         let node: NodeConfig = serde_saphyr::from_str(&text).expect("settings");
         assert_eq!(node.gateway.tunnel.advertise, Some(SocketAddr::new(address, 9443)));

@@ -10,6 +10,7 @@ fn machine() -> MachineState {
         has_global_dns: false,
         has_package: true,
         has_user: true,
+        has_environment_file: false,
         resolv_conf: "nameserver 10.0.0.2\n".into(),
         registry: None,
     }
@@ -29,8 +30,30 @@ fn written(plan: &MachinePlan, file: &str) -> Option<String> {
 
 fn joined(machine: &MachineState, dns_port: u16) -> MachinePlan {
     let address = "203.0.113.20".parse().expect("an address");
-    let reached = NodeAddresses { name: "vm-1".parse().expect("a name"), address, dns_port };
-    join(machine, &reached, "rialto1.token")
+    let reached = NodeAddresses {
+        name: "vm-1".parse().expect("a name"),
+        address,
+        dns_port,
+        outbound_only: false,
+    };
+    join(machine, &reached, "rialto1.token", None)
+}
+
+#[test]
+fn a_machine_behind_a_proxy_advertises_nothing_and_keeps_the_password_private() {
+    let (name, address) = ("vm-1".parse().expect("a name"), [0, 0, 0, 0].into());
+    let hidden = NodeAddresses { name, address, dns_port: 53, outbound_only: true };
+    let plan = join(&machine(), &hidden, "rialto1.token", Some("http://me:a\"b@proxy:3128"));
+    let config = written(&plan, NODE_CONFIG).expect("a configuration");
+    assert!(
+        config.contains("    outboundOnly: true\n") && !config.contains("advertise"),
+        "{config}"
+    );
+    let text = "RIALTO_PROXY=\"http://me:a\\\"b@proxy:3128\"\n".to_owned();
+    let step = PlanStep::Write { path: ENVIRONMENT_FILE, text, is_secret: true };
+    assert!(plan.iter().any(|(planned, _)| *planned == step) && !show(&plan).contains("me:a"));
+    let left = leave(&MachineState { has_environment_file: true, ..machine() });
+    assert!(left.iter().any(|(step, _)| *step == PlanStep::Remove(ENVIRONMENT_FILE)));
 }
 
 #[test]

@@ -7,6 +7,15 @@
 {{- range $name := list "resources" "securityContext" }}
 {{- with index $edge $name }}{{ $_ := set $container $name . }}{{ end }}
 {{- end }}
+{{- if or .Values.proxy .Values.proxySecret }}
+{{- $id := dict "name" "RIALTO_ID" "valueFrom" (dict "fieldRef" (dict "fieldPath" "metadata.name")) }}
+{{- $proxy := dict "name" "RIALTO_PROXY" "value" .Values.proxy }}
+{{- /* A pod reads only Secrets of its own namespace, which is the Gateway's. */}}
+{{- with .Values.proxySecret }}
+{{- $proxy = dict "name" "RIALTO_PROXY" "valueFrom" (dict "secretKeyRef" (dict "name" . "key" "url" "optional" true)) }}
+{{- end }}
+{{- $_ := set $container "env" (list $id $proxy) }}
+{{- end }}
 {{- $pod := dict }}
 {{- range $name := list "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
 {{- with index $edge $name }}{{ $_ := set $pod $name . }}{{ end }}

@@ -67,6 +67,12 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [create, patch, delete]
+{{- if dig "createServices" false (.Values.rbac | default dict) }}
+# A Service for each `cluster.local` alias whose service this cluster lacks.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [create, patch, delete]
+{{- end }}
 # This role owns them, so that they are deleted with the release. The owner reference needs its UID.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles]

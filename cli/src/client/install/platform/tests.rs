@@ -10,7 +10,7 @@ fn found(maps: &str) -> DnsSetup {
 }
 
 fn tell(found: &DnsSetup) -> String {
-    match manual_steps(found, "10.0.0.9".parse().expect("an address")) {
+    match manual_steps(found, &forwarding()) {
         None => "ours to write\n".into(),
         Some(ManualSteps { why, instructions: what }) => format!("{why}\n\n{what}"),
     }
@@ -173,8 +173,7 @@ fn other_platforms_get_manual_instructions() {
 #[test]
 fn no_patch_replaces_a_list_of_servers() {
     let found = DnsSetup { openshift: true, ..DnsSetup::default() };
-    let reported =
-        manual_steps(&found, "10.0.0.9".parse().expect("an address")).expect("OpenShift writes");
+    let reported = manual_steps(&found, &forwarding()).expect("OpenShift writes");
     let patches: Vec<Value> = reported
         .instructions
         .split('\'')
@@ -186,4 +185,8 @@ fn no_patch_replaces_a_list_of_servers() {
     assert_eq!(added[0]["path"], "/spec/servers/-");
     assert_eq!(begun[0], json!({"op": "test", "path": "/spec/servers", "value": null}));
     assert_eq!(begun[1]["value"][0], added[0]["value"]);
+}
+
+fn forwarding() -> Forwarding {
+    Forwarding { proxies: [10, 0, 0, 9].into(), hostnames: BTreeSet::new() }
 }

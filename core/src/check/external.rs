@@ -1,0 +1,51 @@
+//! Checks that the egress clusters of each ExternalService have taken it up.
+
+use std::collections::BTreeMap;
+
+use rialto_types::naming::ExternalServiceSpec;
+use rialto_types::object::{Document, Kind};
+use rialto_types::service::ServiceStatus;
+
+use super::rules::of_kind;
+use super::text::{self, parse_status};
+use super::{CheckOutcome, Level};
+
+const EXTERNAL: &str = "external services";
+
+pub(super) fn check_external(objects: &[Document], services: &[Document]) -> Vec<CheckOutcome> {
+    let externals = of_kind::<ExternalServiceSpec>(objects, Kind::ExternalService);
+    if externals.is_empty() {
+        return Vec::new();
+    }
+    let by_name: BTreeMap<String, &Document> =
+        services.iter().map(|service| (text::object_name(service), service)).collect();
+    let mut findings = Vec::new();
+    for (document, spec) in &externals {
+        let service = by_name.get(&spec.service.to_string());
+        let status = service.and_then(|service| parse_status::<ServiceStatus>(service));
+        let reporting = status.map(|status| status.clusters).unwrap_or_default();
+        let missing = spec.clusters.iter().filter(|cluster| !reporting.contains_key(*cluster));
+        let missing: Vec<&str> = missing.map(|cluster| cluster.as_str()).collect();
+        let Some(first) = missing.first() else { continue };
+        let level =
+            if missing.len() == spec.clusters.len() { Level::Failed } else { Level::Warning };
+        let text = format!(
+            "{}: {} is not reached through {}",
+            document.subject(),
+            spec.host,
+            missing.join(", ")
+        );
+        let fix = format!(
+            "`rialto describe cluster {first}` says why; its agent must be connected, and of the \
+             control plane's release"
+        );
+        let finding = CheckOutcome::new(EXTERNAL, level, text).with_subject(document.subject());
+        findings.push(finding.with_fix(fix));
+    }
+    if findings.is_empty() {
+        let count = text::pluralize(externals.len(), "external service", "external services");
+        let text = format!("{count}, known to every egress cluster");
+        findings.push(CheckOutcome::new(EXTERNAL, Level::Good, text));
+    }
+    findings
+}
