@@ -131,7 +131,7 @@ def test_psql_verifies_an_external_database_by_its_real_name(estate: Estate) -> 
     wait_for("a good check", lambda: "1 external service, known" in estate.check())
 
     rules = [{"from": [{"clusters": ["hub"]}]}]
-    spec = {"targetRefs": [reference("db")], "action": "Deny", "rules": rules}
+    spec = {"targetRefs": [reference("db")], "action": "DENY", "rules": rules}
     deny = resource("AccessPolicy", "no-hub", spec)
     estate.federation.apply([deny])
     with pytest.raises(RuntimeError, match="connection to server"):
@@ -156,10 +156,16 @@ def test_an_external_service_fails_over_and_survives_a_restart(estate: Estate) -
     estate.left.node.close()
     wait_for("calls through right", lambda: estate.get(PARTNER) == "right")
 
+    def withdrawals() -> int:
+        history = estate.federation.rialto("history", "--all", "--limit", "500")
+        return history.count(f"left gave up {NAMESPACE}/partner")
+
     # The agent starts from its stored list, so its first report withdraws nothing.
     estate.left.start(1, OUTBOUND_ONLY)
     wait_for("calls through left again", lambda: estate.get(PARTNER) == "left")
-    assert "removed" not in estate.federation.rialto("history")
+    assert withdrawals() == 0
+    estate.federation.delete([partner])
+    assert wait_for("the withdrawal", withdrawals) == 1
 
 
 def test_check_names_a_host_that_does_not_resolve(estate: Estate) -> None:
