@@ -43,7 +43,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
 .DEFAULT_GOAL := help
 .PHONY: help demo test test-kubernetes test-gitops conformance conformance-mcs \
   test-upgrade test-programs test-telemetry \
-  test-clients test-clients-fast test-networks test-soak simulate test-api test-sso test-sso-debug \
+  test-clients test-clients-fast test-networks test-registries test-soak simulate test-api test-sso test-sso-debug \
   test-throughput test-overload test-rust test-page bench bench-page bench-access \
   bench-kubernetes bench-routes screenshots check build ui \
   check-format check-rust check-page check-scripts page deb test-deb image-root \
@@ -91,6 +91,12 @@ test-clients: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## compare real clie
 
 test-networks: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## test sites behind NAT and an HTTP proxy, and time their recovery
 	RIALTO=$(RIALTO) $(RUN_SUITE) networks $(ARGS)
+
+test-registries: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## test fleets with Consul, Eureka and ZooKeeper; needs micromamba
+	@$(call install,zookeeper maven default-jdk-headless)
+	[ -x $(TARGET)/tests/consul/bin/consul ] || micromamba create -y -q -p $(TARGET)/tests/consul -c conda-forge consul=1.7.3
+	tests/registries/install-java.sh
+	RIALTO=$(RIALTO) $(RUN_SUITE) networks -k 'test_consul or test_java_registries' $(ARGS)
 
 test-soak: setup-demo setup-python $(BUILD_UNLESS_GIVEN) ## run mixed load on the demo, with changes and restarts: DURATION=1h; needs Go
 	RIALTO=$(RIALTO) $(RUN_SUITE) soak $(DURATION)

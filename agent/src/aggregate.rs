@@ -212,6 +212,7 @@ impl Aggregator {
         };
         let endpoints: Arc<[LocalEndpoint]> = service.endpoints.iter().map(endpoint).collect();
         let reported = ReportedService {
+            origin: service.origin.clone(),
             ports: service.ports.iter().map(provider::RegistryPort::as_service_port).collect(),
             labels: service.labels.clone(),
             exported: service.exported,
@@ -248,6 +249,9 @@ impl Aggregator {
         service: &RegistryService,
         endpoint: &provider::RegistryEndpoint,
     ) -> EndpointHealth {
+        if endpoint.is_down {
+            return EndpointHealth::Unhealthy;
+        }
         let target = service.check.as_ref().and_then(|check| check_target(name, check, endpoint));
         let checked = target.and_then(|target| self.check_results.get(&target));
         checked.map(|(health, _)| *health).unwrap_or_default()

@@ -149,10 +149,14 @@ pub enum Error {
          all three"
     )]
     EdgePods,
+    #[error("{0}")]
+    Discovery(String),
 }
 
 impl Config {
     pub fn check(&self) -> Result<(), Error> {
+        let is_fleet = matches!(self.registry, RegistrySource::Static(_));
+        self.discovery.check(is_fleet).map_err(Error::Discovery)?;
         if self.advertise.is_none() && self.listen.ip().is_unspecified() {
             return Err(Error::Advertise(self.listen));
         }

@@ -38,6 +38,7 @@ use tonic::transport::Channel;
 use crate::aggregate::Aggregator;
 use crate::check;
 use crate::config::{Config, RegistrySource};
+use crate::discovery::provider::FleetProvider;
 use crate::documents::{EventLoop, Inputs, Outputs};
 use crate::edge::files::EdgeFiles;
 use crate::edge::{self, ConnectedEdges, EdgeTables};
@@ -46,9 +47,9 @@ use crate::feed::Feed;
 use crate::link;
 use crate::metrics::Metrics;
 use crate::provider::kubernetes::KubernetesProvider;
-use crate::provider::static_file::StaticFile;
 use crate::refused_exports::RefusedExports;
 
+mod fleet;
 mod in_cluster;
 mod join;
 
@@ -58,6 +59,9 @@ use join::Rejoin;
 /// Runs an agent until `stop`.
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     config.check()?;
+    if let Some(registration) = &config.discovery.registration {
+        crate::discovery::registration::server::check_files(registration).await?;
+    }
     let listeners = AgentListeners::bind(&config)?;
     let admin_listener = TcpListener::bind(config.admin)
         .await
@@ -143,6 +147,7 @@ impl RunningAgent {
             components: component_findings.subscribe(),
         };
         start_link(&mut tasks, config, &joined, &outputs, findings, &control);
+        let fleet = fleet::start(&mut tasks, config, &joined, &metrics, &cluster_findings)?;
         if let Some(kube) = in_cluster {
             kube.start_diagnostics(&mut tasks, outputs.unaddressed.subscribe(), cluster_findings);
             let statuses = control.statement_statuses.subscribe();
@@ -178,7 +183,7 @@ impl RunningAgent {
         let inputs = Inputs { check_results, gateway_events, usage, external };
         let aggregator = Aggregator::new(cluster.clone(), *epoch);
         let main = EventLoop::new(config, aggregator, inputs, metrics, outputs);
-        start_loop(&mut tasks, &config.registry, *in_cluster, main);
+        start_loop(&mut tasks, fleet, *in_cluster, main);
 
         let serving = listeners.serve(&feed, joined.identity, stop)?;
         Ok(Self { tasks, serving, streams: feed.streams, admin: control })
@@ -316,20 +321,20 @@ fn control_plane_contacts(
 
 fn start_loop(
     tasks: &mut JoinSet<&'static str>,
-    source: &RegistrySource,
+    fleet: Option<FleetProvider>,
     kube: Option<&InCluster>,
     main: EventLoop,
 ) {
     const NAME: &str = "the agent's loop";
-    match (source, kube) {
-        (RegistrySource::Static(path), _) => spawn(tasks, NAME, main.run(StaticFile::new(path))),
-        (RegistrySource::Kubernetes(_), Some(kube)) => {
+    match (fleet, kube) {
+        (Some(fleet), _) => spawn(tasks, NAME, main.run(fleet)),
+        (None, Some(kube)) => {
             let (exports, aliased) = (kube.exports.clone(), kube.aliased.clone());
             let provider =
                 KubernetesProvider::new(&kube.api, kube.agent_context(), exports, aliased);
             spawn(tasks, NAME, main.run(provider));
         }
-        (RegistrySource::Kubernetes(_), None) => unreachable!("made from the same setting"),
+        (None, None) => unreachable!("made from the same setting"),
     }
 }
 

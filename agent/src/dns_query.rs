@@ -31,7 +31,7 @@ pub struct QueryResponse {
     pub ttl_s: u32,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct SrvRecord {
     pub priority: u16,
     /// In lower case, without the final dot; empty for the target `.`.

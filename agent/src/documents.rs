@@ -147,7 +147,8 @@ impl EventLoop {
             provider::RegistryEvent::Replaced(registry) => {
                 let services = registry.services.len();
                 tracing::info!(services, callers = registry.callers.len(), "registry read");
-                self.metrics.count_registry_read("good");
+                let errors: Vec<String> = registry.errors.iter().map(ToString::to_string).collect();
+                self.metrics.count_registry_read(if errors.is_empty() { "good" } else { "bad" });
                 let virtual_ips = Some(registry.virtual_ips.clone().unwrap_or_default());
                 send_if_changed(&self.outputs.virtual_ips, virtual_ips);
                 if self.aggregator.report().is_none() {
@@ -159,7 +160,7 @@ impl EventLoop {
                 self.outputs.routing.send_replace(registry.routing.clone());
                 self.discovered = Some(registry);
                 self.apply_registry();
-                self.outputs.errors.send_replace(Vec::new());
+                self.outputs.errors.send_replace(errors);
             }
             provider::RegistryEvent::Failed(errors) => {
                 for fault in &errors {

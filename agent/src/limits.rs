@@ -90,6 +90,57 @@ pub(crate) const REGISTRY_ERROR_CHARS_MAX: usize = 200;
 pub(crate) const REGISTRY_RESTART_GRACE: Duration = Duration::from_secs(90);
 /// How often published entries are compared with the registry when nothing changes.
 pub(crate) const PUBLISH_RESYNC: Duration = Duration::from_secs(30);
+/// Existing registries of one agent; each has its own tasks and its own file.
+pub(crate) const SOURCES_MAX: usize = 16;
+/// The longest `restartGrace`; a longer one would only keep dead instances.
+pub(crate) const REGISTRY_RESTART_GRACE_MAX: Duration = Duration::from_secs(3_600);
+/// Bytes of a service's name in a registry: room for a Java package and class.
+pub(crate) const REGISTRY_NAME_BYTES_MAX: usize = 255;
+/// How long the first local table waits for sources and names that have no stored result.
+pub(crate) const DISCOVERY_START_WAIT: Duration = Duration::from_secs(15);
+/// How long a later change waits for a new name, so that its endpoint does not vanish meanwhile.
+pub(crate) const DISCOVERY_NAME_WAIT: Duration = Duration::from_millis(500);
+/// Names that are kept resolved, and lookups in flight.
+pub(crate) const NAMES_MAX: usize = 10_000;
+pub(crate) const LOOKUPS_CONCURRENT_MAX: usize = 128;
+/// How long Consul may hold a blocking query: less than the idle timeout of common proxies.
+pub(crate) const CONSUL_WAIT: Duration = Duration::from_secs(50);
+/// The least time between the starts of two queries, so that a busy catalog is read in batches.
+pub(crate) const CONSUL_QUERY_INTERVAL_MIN: Duration = Duration::from_millis(200);
+/// Consul's limits for a service's metadata: pairs, and bytes of a key and of a value.
+pub(crate) const CONSUL_META_PAIRS_MAX: usize = 64;
+pub(crate) const CONSUL_META_KEY_BYTES_MAX: usize = 128;
+pub(crate) const CONSUL_META_VALUE_BYTES_MAX: usize = 512;
+/// Concurrent writes to a registry; Consul accepts 200 connections from one address.
+pub(crate) const PUBLISH_CONCURRENCY: usize = 8;
+/// How long to batch changes before publishing them.
+pub(crate) const PUBLISH_DEBOUNCE: Duration = Duration::from_millis(50);
+
+// self-registration
+
+/// Registered instances. Each change rewrites one file with all of them.
+pub(crate) const REGISTRATIONS_MAX: usize = 10_000;
+/// The same for one token by default, so that one team cannot use up the whole limit.
+pub(crate) const REGISTRATIONS_PER_TOKEN_DEFAULT: usize = 1_000;
+/// Tokens of one agent. Their files are read for each request.
+pub(crate) const REGISTRATION_TOKENS_MAX: usize = 64;
+/// Characters that a token has at least, so that it cannot be guessed.
+pub(crate) const REGISTRATION_TOKEN_CHARS_MIN: usize = 16;
+/// The time without a heartbeat after which an instance is removed.
+pub(crate) const REGISTRATION_TTL_DEFAULT: Duration = Duration::from_secs(30);
+pub(crate) const REGISTRATION_TTL_MIN: Duration = Duration::from_secs(1);
+pub(crate) const REGISTRATION_TTL_MAX: Duration = Duration::from_secs(24 * 3_600);
+/// Bytes of a request's body, which has a few short fields.
+pub(crate) const REGISTRATION_BODY_BYTES_MAX: usize = 4 * 1024;
+/// Bytes of a request's headers: the least that hyper accepts.
+pub(crate) const REGISTRATION_HEADER_BYTES_MAX: usize = 8 * 1024;
+/// Open connections, and those of one address. Each carries one request.
+pub(crate) const REGISTRATION_CONNECTIONS_MAX: usize = 512;
+pub(crate) const REGISTRATION_CONNECTIONS_PER_ADDRESS_MAX: usize = 64;
+/// The lifetime of such a connection.
+pub(crate) const REGISTRATION_CONNECTION_TIME_MAX: Duration = Duration::from_secs(10);
+/// The pause after `accept` has failed, as it does without free file descriptors.
+pub(crate) const REGISTRATION_ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 // edge gateways
 

@@ -10,6 +10,8 @@ use rialto_types::local::{EndpointHealth, LocalTable};
 use rialto_wire::admin::IdentityMetrics;
 use rialto_wire::identity::Identity;
 
+use crate::discovery::metrics::DiscoveryMetrics;
+
 /// One label's name and value.
 type Label = [(&'static str, &'static str); 1];
 
@@ -26,6 +28,7 @@ pub struct Metrics {
     pub committed_revision: Gauge<u64, AtomicU64>,
     certificates: Family<Label, Counter>,
     refused: Family<Label, Counter>,
+    pub discovery: DiscoveryMetrics,
 }
 
 impl Metrics {
@@ -50,6 +53,7 @@ impl Metrics {
         registry.register("certificates", text, self.certificates.clone());
         let text = "Refused requests of local components, by reason";
         registry.register("refused", text, self.refused.clone());
+        self.discovery.register(registry);
     }
 
     pub fn count_registry_read(&self, result: &'static str) {

@@ -10,7 +10,7 @@ use crate::limits;
 use rialto_types::id::{InstanceId, Namespace, ResourceName, ServiceName};
 use rialto_types::local::LocalCaller;
 use rialto_types::report::{ReportedExport, VirtualIps};
-use rialto_types::service::{AppProtocol, ServicePort};
+use rialto_types::service::{AppProtocol, ServiceOrigin, ServicePort};
 use rialto_wire::grpc::Routing;
 
 pub mod address;
@@ -47,10 +47,17 @@ pub struct Registry {
     pub skipped: Vec<String>,
     /// For each terminating gateway, whether the platform still routes connections to it.
     pub routing: BTreeMap<InstanceId, Routing>,
+    /// Whether a fleet's endpoints may have loopback addresses.
+    pub allows_loopback: bool,
+    /// The registry file's endpoints that are given by name; `discovery` resolves them.
+    pub named_endpoints: BTreeMap<ServiceName, Vec<NamedEndpoint>>,
+    /// Why the registry file is invalid. Its part of this registry is then the last valid one.
+    pub errors: Vec<RegistryError>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegistryService {
+    pub origin: Option<Box<ServiceOrigin>>,
     pub ports: Vec<RegistryPort>,
     pub labels: BTreeMap<String, String>,
     pub exported: bool,
@@ -90,6 +97,33 @@ pub struct RegistryEndpoint {
     pub ports: BTreeMap<u16, u16>,
     /// UDP target ports by service port.
     pub udp_ports: BTreeMap<u16, u16>,
+    /// Whether its source says that it must get no calls, whatever its health check finds.
+    pub is_down: bool,
+}
+
+/// Stands for one endpoint at each address that a name resolves to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NamedEndpoint {
+    pub lookup: Lookup,
+    /// Its address is replaced. An SRV record also replaces the target of the service's first port.
+    pub template: RegistryEndpoint,
+}
+
+/// A DNS name to resolve.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Lookup {
+    Host(String),
+    Srv(String),
+}
+
+impl fmt::Display for Lookup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Host(name) => write!(f, "host `{name}`"),
+            Self::Srv(name) => write!(f, "SRV name `{name}`"),
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

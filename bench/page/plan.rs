@@ -101,6 +101,7 @@ impl Cluster {
         let port: rialto_types::service::ServicePort = port.expect("a port");
         let service = |(name, _): &(ServiceName, u32)| {
             let reported = ReportedService {
+                origin: None,
                 ports: vec![port.clone()],
                 labels: BTreeMap::new(),
                 exported: true,

@@ -69,3 +69,7 @@ pub(crate) const SUPPORT_FILE_BYTES_MAX: usize = 8 * 1024 * 1024;
 pub(crate) const SUPPORT_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// History entries in the bundle: those of the last few days.
 pub(crate) const SUPPORT_HISTORY_MAX: usize = 200;
+/// Heartbeats of `rialto register` within one TTL, so that two may be lost.
+pub(crate) const HEARTBEATS_PER_TTL: u32 = 3;
+/// How soon it tries again after a failure.
+pub(crate) const REGISTER_RETRY: Duration = Duration::from_secs(1);

@@ -13,6 +13,7 @@ mod generate;
 mod limits;
 mod machine;
 mod print;
+mod register;
 mod replay;
 mod restore;
 mod serve;
@@ -39,6 +40,8 @@ enum RootCommand {
     Serve(serve::ServerCommand),
     #[command(flatten)]
     Restore(restore::RestoreCommand),
+    #[command(flatten)]
+    Register(register::RegisterCommand),
     Demo(rialto_demo::Arguments),
     #[command(flatten)]
     Tool(generate::Tool),
@@ -50,6 +53,7 @@ fn main() -> ExitCode {
         RootCommand::Client(command) => client::run(command),
         RootCommand::Serve(server) => print::finish(serve::run(&server)),
         RootCommand::Restore(command) => print::finish(restore::run(&command)),
+        RootCommand::Register(command) => print::finish(register::run(command)),
         RootCommand::Demo(arguments) => demo::run(arguments),
         RootCommand::Tool(tool) => print::finish(generate::run(&tool)),
     }

@@ -18,8 +18,11 @@ use crate::choose::{
 use crate::health::Health;
 use crate::jwt::BearerToken;
 
+mod origins;
 mod policies;
 mod retries;
+
+pub use origins::add_origins;
 
 /// The state that a gateway has besides the snapshot. The control plane does not have it.
 #[derive(Debug, Clone, Copy)]

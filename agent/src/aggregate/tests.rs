@@ -174,6 +174,7 @@ fn service() -> impl Strategy<Value = RegistryService> {
     let flags = (any::<bool>(), any::<bool>(), any::<bool>());
     (vec(0..4_u8, 0..4), flags).prop_map(|(endpoints, (exported, headless, is_checked))| {
         let listed = |last| Listed {
+            is_down: false,
             address: address(last),
             hostname: None,
             ports: BTreeMap::from([(80, 8_080)]),
@@ -181,6 +182,7 @@ fn service() -> impl Strategy<Value = RegistryService> {
         };
         let protocol = rialto_types::service::AppProtocol::Tcp;
         RegistryService {
+            origin: None,
             ports: vec![RegistryPort { name: None, number: 80, target: 80, protocol }],
             labels: BTreeMap::new(),
             exported,

@@ -24,7 +24,7 @@ pub const PORT_KEY: &str = "rialto-port";
 pub const PROTOCOL_KEY: &str = "rialto-protocol";
 
 /// One instance of a service, as a registry lists it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Instance {
     /// The service's name in the registry, such as `ORDER_SERVICE`.
@@ -92,8 +92,8 @@ pub struct PublishedService {
     pub address: IpAddr,
     pub port: u16,
     pub protocol: AppProtocol,
-    /// The exporter's [`Instance::exported_metadata`], or the `exportedLabels` and
-    /// `exportedAnnotations` of a ServiceExport. It comes from another cluster: escape it.
+    /// The exporter's [`Instance::exported_metadata`], and what the configuration adds. It comes
+    /// from another cluster: escape it.
     pub metadata: BTreeMap<String, String>,
 }
 

@@ -11,6 +11,8 @@ use rialto_types::service::AppProtocol;
 use serde::{Deserialize, Serialize};
 
 use crate::discovery::adapter::Adapter;
+use crate::discovery::consul::ConsulConfig;
+use crate::discovery::registration::config::{REGISTRATION_SOURCE, RegistrationConfig};
 use crate::limits;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +22,35 @@ pub struct DiscoveryConfig {
     pub sources: Vec<SourceConfig>,
     /// `ADDRESS:PORT` of the servers that resolve endpoints' names. Defaults to the system's.
     pub name_servers: Vec<SocketAddr>,
+    /// Lets workloads register themselves.
+    pub registration: Option<RegistrationConfig>,
+}
+
+impl DiscoveryConfig {
+    /// Returns the first error, with the path of its field.
+    pub fn check(&self, is_fleet: bool) -> Result<(), String> {
+        if !is_fleet && (!self.sources.is_empty() || self.registration.is_some()) {
+            return Err(
+                "`discovery.sources` and `discovery.registration` need `registry.static`; \
+                        in Kubernetes remove them"
+                    .into(),
+            );
+        }
+        if self.sources.len() > limits::SOURCES_MAX {
+            return Err(format!("`discovery.sources` has more than {}", limits::SOURCES_MAX));
+        }
+        for (at, source) in self.sources.iter().enumerate() {
+            let is_taken = source.name.as_str() == REGISTRATION_SOURCE
+                || self.sources[..at].iter().any(|earlier| earlier.name == source.name);
+            let checked = match is_taken {
+                true => Err(format!("the name `{}` is taken; choose another", source.name)),
+                false => source.check(),
+            };
+            checked.map_err(|error| format!("`discovery.sources[{at}]`: {error}"))?;
+        }
+        let registration = self.registration.as_ref().map_or(Ok(()), RegistrationConfig::check);
+        registration.map_err(|error| format!("`discovery.registration`: {error}"))
+    }
 }
 
 /// One existing registry. Exactly one of the fields that name a kind of registry is set.
@@ -53,13 +84,30 @@ pub struct SourceConfig {
     #[serde(default)]
     pub publish: Option<PublishConfig>,
     // The kinds of registry.
+    #[serde(default)]
+    pub consul: Option<ConsulConfig>,
 }
 
 impl SourceConfig {
+    fn check(&self) -> Result<(), String> {
+        if self.restart_grace > limits::REGISTRY_RESTART_GRACE_MAX {
+            let most = duration::format(limits::REGISTRY_RESTART_GRACE_MAX);
+            return Err(format!("`restartGrace` is at most {most}"));
+        }
+        self.adapter("check").map(drop)
+    }
+
+    /// The adapter of the one kind of registry that is set.
+    pub fn adapter(&self, owner: &str) -> Result<Adapter, String> {
+        match <[_; 1]>::try_from(self.adapters(owner)) {
+            Ok([adapter]) => adapter,
+            Err(_) => Err("set exactly one of `consul`, `eureka` and `zookeeper`".into()),
+        }
+    }
+
     /// One adapter for each kind of registry that is set. `owner` marks what they publish.
     pub fn adapters(&self, owner: &str) -> Vec<Result<Adapter, String>> {
-        let _ = owner;
-        let adapters: [Option<Result<Adapter, String>>; _] = [];
+        let adapters = [self.consul.as_ref().map(|it| it.adapter(owner))];
         adapters.into_iter().flatten().collect()
     }
 }

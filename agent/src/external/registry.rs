@@ -112,6 +112,7 @@ impl ExternalServer {
             protocol: it.app_protocol,
         });
         let endpoints = self.addresses.iter().map(|address| RegistryEndpoint {
+            is_down: false,
             address: *address,
             hostname: None,
             ports: tcp.clone(),
@@ -121,6 +122,7 @@ impl ExternalServer {
             self.spec.ports.iter().find(|it| it.app_protocol.transport() == Transport::Tcp);
         let checked = first_tcp.filter(|_| self.spec.check == ExternalCheck::Tcp);
         RegistryService {
+            origin: None,
             ports: ports.collect(),
             labels: BTreeMap::new(),
             exported: true,

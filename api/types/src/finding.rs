@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::Timestamp;
 use crate::limits;
+use crate::service::ServiceOrigin;
 
 /// The result of one diagnostic check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -76,4 +77,13 @@ pub struct AgentDiagnostics {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<String>,
     pub findings: Vec<Finding>,
+}
+
+impl AgentDiagnostics {
+    /// Why the agent cannot read the source that a service came from.
+    pub fn source_failure(&self, origin: &ServiceOrigin) -> Option<&str> {
+        let about = ServiceOrigin::finding_subject(&origin.source);
+        let finding = self.findings.iter().find(|finding| finding.about == about)?;
+        (finding.level == FindingLevel::Failed).then_some(finding.text.as_str())
+    }
 }

@@ -11,7 +11,7 @@ use crate::cluster::GatewayAddress;
 use crate::format::Format;
 use crate::id::{ClusterName, Namespace, ServiceName, Timestamp};
 use crate::import::ImportProperties;
-use crate::service::{self, ServicePort};
+use crate::service::{self, ServiceOrigin, ServicePort};
 use crate::snapshot::HeadlessEndpoint;
 
 /// The part of a cluster's registry that other clusters may know.
@@ -63,6 +63,9 @@ fn required_format<'a>(
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReportedService {
     pub ports: Vec<ServicePort>,
+    /// Set for a service that a fleet's agent found outside its registry file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Box<ServiceOrigin>>,
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
     /// Whether the cluster's own registry exports it.
@@ -81,6 +84,9 @@ pub struct ReportedService {
 impl ReportedService {
     /// The oldest format that can represent this service.
     pub fn format(&self) -> Format {
+        if self.origin.is_some() {
+            return Format::EIGHTH;
+        }
         service::format_of(&self.ports)
     }
 }
@@ -146,6 +152,7 @@ impl ReportChange {
         let gateways = self.gateways.into_iter();
         self.gateways = gateways.filter_map(|gateway| gateway.for_reader(reader)).collect();
         for service in self.services.values_mut() {
+            service.origin.take_if(|_| reader < Format::EIGHTH);
             let ports = std::mem::take(&mut service.ports).into_iter();
             service.ports = ports.filter_map(|port| port.for_reader(reader)).collect();
         }

@@ -305,6 +305,40 @@ pub struct ServiceInCluster {
     /// The endpoint counts that the agent last reported, per port; absent when Unknown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<EndpointCount>,
+    /// Absent for a service of Kubernetes or of a registry file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<ServiceOrigin>,
+}
+
+/// Where a fleet's agent found a service that is not in its registry file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ServiceOrigin {
+    /// The name of the source in the agent's configuration, or `registration`.
+    pub source: ResourceName,
+    /// The service's name in that source.
+    pub name: String,
+    /// What clients of a registry need besides an address, such as Dubbo's interfaces.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub metadata: BTreeMap<String, String>,
+}
+
+impl ServiceOrigin {
+    /// The subject of the agent's finding about this source.
+    pub fn finding_subject(source: &ResourceName) -> String {
+        format!("source {source}")
+    }
+
+    /// Whether an agent needs it to publish `service` into a registry.
+    pub fn affects_publishing(&self, service: &ServiceName) -> bool {
+        !self.metadata.is_empty() || self.name != service.name.as_str()
+    }
+}
+
+impl fmt::Display for ServiceOrigin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "`{}` in source {}", self.name.escape_debug(), self.source)
+    }
 }
 
 /// How many endpoints of a service port are healthy in one cluster.

@@ -24,7 +24,7 @@ use crate::map::Map;
 use crate::naming::HostEntry;
 use crate::policy::{AccessAction, AccessOperation, ClaimMatch, IdentityPattern, JwtProvider};
 use crate::route::Patterns;
-use crate::service::{self, AppProtocol, ServicePort};
+use crate::service::{self, AppProtocol, ServiceOrigin, ServicePort};
 
 mod access;
 mod addresses;
@@ -139,7 +139,7 @@ impl ServiceEntry {
     }
 }
 
-/// What a Kubernetes agent writes into its cluster for an exported service.
+/// What an agent writes into its Kubernetes cluster or its registries for an exported service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ImportEntry {
@@ -151,6 +151,9 @@ pub struct ImportEntry {
     pub clusters: BTreeMap<ClusterName, Vec<ImportPort>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<Conflict>,
+    /// That of the oldest export that has one, if it affects publishing into registries.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Box<ServiceOrigin>>,
 }
 
 /// A UDP port of a service.
@@ -331,6 +334,7 @@ impl SnapshotEntry {
             SnapshotEntry::Owners(entry) if entry.workspaces.has_patterns() => Format::EIGHTH,
             SnapshotEntry::Owners(_) => Format::SEVENTH,
             SnapshotEntry::AccessAudit(_) | SnapshotEntry::Host(_) => Format::EIGHTH,
+            SnapshotEntry::Import(entry) if entry.origin.is_some() => Format::EIGHTH,
             SnapshotEntry::Names(_) | SnapshotEntry::Import(_) => Format::FIRST,
         }
     }
@@ -372,9 +376,11 @@ impl SnapshotEntry {
                 entry.workspaces.drop_patterns();
                 Some(SnapshotEntry::Owners(entry))
             }
+            SnapshotEntry::Import(entry) => {
+                Some(SnapshotEntry::Import(ImportEntry { origin: None, ..entry.clone() }))
+            }
             SnapshotEntry::Names(_)
             | SnapshotEntry::AccessAudit(_)
-            | SnapshotEntry::Import(_)
             | SnapshotEntry::Host(_)
             | SnapshotEntry::Owners(_) => self.substitute(),
         }

@@ -7,7 +7,7 @@ use std::time::Instant;
 use async_trait::async_trait;
 use rialto_core::check::{CaStatus, CheckInput, InternalStatus, StoredObjects};
 use rialto_core::compile::compile;
-use rialto_core::explain::explain;
+use rialto_core::explain::{add_origins, explain};
 use rialto_core::rbac::Permissions;
 use rialto_core::state::State;
 use rialto_core::status;
@@ -110,7 +110,13 @@ impl StatusApi for DiagnosticsService {
         }
         let gateway = request.gateway.as_ref();
         if let Some(response) = self.ask_gateway(&request.from_cluster, gateway, &request).await {
-            return parse_answer(&response);
+            let mut explanation = parse_answer(&response)?;
+            let origins = state.export_origins(&request.service);
+            if !origins.is_empty() {
+                let (_, gathered) = self.gather_liveness(user).await;
+                add_origins(&mut explanation, &origins, &gathered.merged.agents);
+            }
+            return Ok(explanation);
         }
         if let Some(gateway) = &request.gateway {
             let text = format!("gateway `{gateway}` of {} does not respond", request.from_cluster);

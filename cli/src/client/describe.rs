@@ -100,8 +100,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     };
     let changes = last_changes(&client, &key).await?;
     let links = if key.kind == Kind::Cluster { fetch_links(&client, &key).await } else { vec![] };
-    let failing =
-        if key.kind == Kind::Service { health_findings(&client, &key).await? } else { [].into() };
+    let failing = if key.kind == Kind::Service {
+        health_findings(&client, &key, &object).await?
+    } else {
+        [].into()
+    };
     let rollout =
         if key.kind == Kind::Service { rollout::fetch(&client, &key).await } else { None };
     let requests = requests::fetch(&client, &key).await;
@@ -271,6 +274,9 @@ fn render_service(document: &Document, style: Style) -> String {
         ]);
     }
     text.push_str(&table.render());
+    for (name, in_cluster) in &status.clusters {
+        text.extend(in_cluster.origin.iter().map(|it| format!("  {name} has it as {it}\n")));
+    }
     for conflict in status.refusals().chain(status.conflicts.iter().cloned()) {
         text.push_str(&format!("  {} {conflict}\n", style.warning("!")));
     }
@@ -283,17 +289,30 @@ fn render_service(document: &Document, style: Style) -> String {
     text
 }
 
-/// The agents' findings about endpoints of the service that fail their health checks.
+/// The agents' findings about endpoints of the service that fail their health checks, and about its
+/// source if that cannot be read.
 async fn health_findings(
     client: &RestClient,
     key: &Key,
+    service: &Document,
 ) -> Result<BTreeMap<ResourceName, String>, CliError> {
     let about = key.to_string().to_ascii_lowercase();
+    let holders = columns::parse_status::<ServiceStatus>(service).map(|status| status.clusters);
+    let holders = holders.unwrap_or_default();
     let clusters = list_if_allowed(client, Kind::Cluster, None).await?.into_iter().flatten();
     let findings = clusters.filter_map(|cluster| {
         let examined = columns::parse_status::<ClusterStatus>(&cluster)?.examined?;
-        let found = examined.findings.into_iter().find(|found| found.about == about)?;
-        Some((cluster.metadata.name, found.text))
+        let origin = holders.get(cluster.metadata.name.as_str()).and_then(|it| it.origin.as_ref());
+        let of_source = origin.and_then(|origin| {
+            Some(format!(
+                "source {} is failing: {}",
+                origin.source,
+                examined.source_failure(origin)?
+            ))
+        });
+        let of_checks = examined.findings.into_iter().find(|found| found.about == about);
+        let texts: Vec<String> = of_source.into_iter().chain(of_checks.map(|it| it.text)).collect();
+        (!texts.is_empty()).then(|| (cluster.metadata.name, texts.join("; ")))
     });
     Ok(findings.collect())
 }

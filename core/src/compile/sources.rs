@@ -265,10 +265,13 @@ impl Compilation {
             let source = named.map(|named| EntrySource::Entry(named.entry.clone()));
             (named.map_or_else(|| format!("{kind}/{name}").into(), |it| it.name.clone()), source)
         };
-        // Only clusters whose agents write ServiceImports get import entries.
+        // A fleet's agent writes no ServiceImports, and needs only origins, for publishing.
         let writes_imports = self.state.has_own_virtual_ips(cluster);
-        let import =
-            current.filter(|_| writes_imports).map(|service| EntrySource::Import(service.clone()));
+        let import = current.filter(|service| {
+            let origin = service.definition.origin.as_ref();
+            writes_imports || origin.is_some_and(|origin| origin.affects_publishing(name))
+        });
+        let import = import.map(|service| EntrySource::Import(service.clone()));
         let new_name = || SnapshotEntry::service_entry_name(name).into();
         [
             (current.map_or_else(new_name, |it| it.entry_name.clone()), service),
@@ -397,5 +400,6 @@ fn import_entry(name: &ServiceName, definition: &Definition) -> ImportEntry {
         traits: definition.properties.clone(),
         clusters: definition.exporters.clone(),
         conflicts: [&definition.conflicts[..], &definition.partial_ports].concat(),
+        origin: definition.origin.clone().filter(|origin| origin.affects_publishing(name)),
     }
 }

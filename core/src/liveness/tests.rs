@@ -199,6 +199,7 @@ fn an_agent_that_never_connected_is_unknown_and_reports_no_health() {
         let inside = rialto_types::service::ServiceInCluster {
             exported: true,
             exported_by: None,
+            origin: None,
             endpoints: Vec::new(),
         };
         let mut status = ServiceStatus {

@@ -15,7 +15,7 @@ use rialto_types::id::{ClusterName, Timestamp};
 use rialto_types::import::{Conflict, ConflictReason, ImportPort, ImportProperties, PortProtocol};
 use rialto_types::owner::Owner;
 use rialto_types::report::ReportedService;
-use rialto_types::service::{AppProtocol, ServicePort, UnsupportedPort};
+use rialto_types::service::{AppProtocol, ServiceOrigin, ServicePort, UnsupportedPort};
 use rialto_types::snapshot::{HeadlessEndpoint, UdpServicePort};
 
 mod traits;
@@ -44,6 +44,8 @@ pub(crate) struct Definition {
     pub(crate) properties: ImportProperties,
     /// The clusters that export it, each with all ports that it serves.
     pub(crate) exporters: BTreeMap<ClusterName, Vec<ImportPort>>,
+    /// That of the oldest export that has one.
+    pub(crate) origin: Option<Box<ServiceOrigin>>,
     pub(crate) conflicts: Vec<Conflict>,
     /// Ports that only some clusters have. This is harmless, but the MCS API calls it a conflict.
     pub(crate) partial_ports: Vec<Conflict>,
@@ -114,6 +116,7 @@ pub(crate) fn merge(mut exports: Vec<ClusterExport<'_>>) -> Definition {
     let Some(oldest) = exports.first().cloned() else { return merged };
     merged.headless = oldest.service.headless.is_some();
     merged.properties = traits::merge(&exports, merged.headless, &mut merged.conflicts);
+    merged.origin = exports.iter().find_map(|export| export.service.origin.clone());
     let mut accepted: Vec<(ImportPort, &ClusterName)> = Vec::new();
     for export in &exports {
         let cluster = export.cluster;

@@ -113,6 +113,7 @@ impl State {
 
 fn is_same_definition(current: &ReportedService, reported: &ReportedService) -> bool {
     current.ports == reported.ports
+        && current.origin == reported.origin
         && current.labels == reported.labels
         && current.exported == reported.exported
         && current.export == reported.export
@@ -219,6 +220,11 @@ pub fn check_reported_service(
     quota(&format!("ports of service {name}"), ports, limits::PORTS_PER_SERVICE_MAX)?;
     let labels = service.labels.iter().map(|(key, value)| key.len() + value.len()).sum();
     quota(&format!("bytes of labels of service {name}"), labels, limits::METADATA_BYTES_MAX)?;
+    if let Some(origin) = &service.origin {
+        let metadata: usize = origin.metadata.iter().map(|(key, it)| key.len() + it.len()).sum();
+        let what = format!("bytes of registry metadata of service {name}");
+        quota(&what, origin.name.len() + metadata, limits::METADATA_BYTES_MAX)?;
+    }
     if let Some(export) = &service.export {
         let traits = &export.traits;
         let ports = traits.ports.len();

@@ -9,7 +9,7 @@ use rialto_types::map::Map;
 use rialto_types::object::{Document, Key, Kind, Metadata, Resource, Spec};
 use rialto_types::owner::Owner;
 use rialto_types::service::{
-    ServiceExportSpec, ServiceInCluster, ServiceSpec, ServiceStatus, dns_name,
+    ServiceExportSpec, ServiceInCluster, ServiceOrigin, ServiceSpec, ServiceStatus, dns_name,
 };
 
 use super::merge::{ClusterExport, Definition, merge};
@@ -25,7 +25,9 @@ impl State {
         let exported = holders.values().any(Option::is_some);
         let clusters = holders.into_iter().map(|(cluster, exported_by)| {
             let exported = exported_by.is_some();
-            (cluster.clone(), ServiceInCluster { exported, exported_by, endpoints: Vec::new() })
+            let origin = self.service_origin(service, cluster).cloned();
+            let endpoints = Vec::new();
+            (cluster.clone(), ServiceInCluster { exported, exported_by, endpoints, origin })
         });
         let clusters = clusters.collect();
         let mut conflicts = definition.conflict_texts();
@@ -89,6 +91,16 @@ impl State {
         cluster: &ClusterName,
     ) -> Option<&Map<ServiceName, Vec<IpAddr>>> {
         self.clusters.get(cluster)?.virtual_ips.as_ref()
+    }
+
+    fn service_origin(&self, name: &ServiceName, cluster: &ClusterName) -> Option<&ServiceOrigin> {
+        self.clusters.get(cluster)?.services.get(name)?.service.origin.as_deref()
+    }
+
+    /// The origin of each export that comes from another source than a registry file.
+    pub fn export_origins(&self, service: &ServiceName) -> Vec<(&ClusterName, &ServiceOrigin)> {
+        let exports = self.exports(service).into_iter();
+        exports.filter_map(|it| Some((it.cluster, it.service.origin.as_deref()?))).collect()
     }
 
     pub fn is_exported(&self, service: &ServiceName) -> bool {

@@ -85,6 +85,7 @@ fn reported() -> impl Strategy<Value = BTreeMap<ServiceName, ReportedService>> {
             let headless = (headless == 0).then(Vec::new);
             let ports = vec![session::port(PORTS[port])];
             let reported = ReportedService {
+                origin: None,
                 ports,
                 labels: BTreeMap::new(),
                 exported,

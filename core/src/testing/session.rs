@@ -497,6 +497,7 @@ fn reported(cluster: &ClusterName, words: &[&str]) -> ReportedService {
     let ports = ports.iter().filter(|word| !["exported", "sticky"].contains(word));
     let ports: Vec<ServicePort> = ports.map(|word| port(word)).collect();
     ReportedService {
+        origin: None,
         export: object.map(|traits| object_of(&ports, traits)),
         ports,
         labels: BTreeMap::new(),

@@ -151,6 +151,9 @@ impl FederationView {
         let mut lines = Vec::new();
         for (cluster, in_cluster) in &status.clusters {
             let cluster_of = self.catalog.clusters.get(cluster);
+            let source_problem = in_cluster.origin.as_ref().and_then(|origin| {
+                self.diagnosis(cluster)?.source_failure(origin).map(str::to_owned)
+            });
             for &port in &ports {
                 let reported = self.endpoint_counts(service, cluster, port);
                 let cell = ClusterCell {
@@ -172,6 +175,8 @@ impl FederationView {
                     age_ms: reported.map(|(.., age)| age),
                     exported: in_cluster.exported,
                     exported_by: in_cluster.exported_by.clone(),
+                    origin: in_cluster.origin.clone(),
+                    source_problem: source_problem.clone(),
                 });
             }
         }

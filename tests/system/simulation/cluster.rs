@@ -126,6 +126,7 @@ impl Cluster {
     pub(super) fn read_registry(&mut self) {
         let Some(agent) = &mut self.agent else { return };
         let service = |address| RegistryService {
+            origin: None,
             ports: vec![RegistryPort {
                 name: None,
                 number: 80,
@@ -138,6 +139,7 @@ impl Cluster {
             headless: false,
             client_affinity_s: None,
             endpoints: vec![RegistryEndpoint {
+                is_down: false,
                 address,
                 hostname: None,
                 ports: BTreeMap::from([(80, 80)]),

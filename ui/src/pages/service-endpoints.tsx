@@ -50,6 +50,23 @@ function endpointColumns(at: number): Column<EndpointsLine>[] {
   ];
 }
 
+const SOURCE_COLUMN: Column<EndpointsLine> = {
+  name: 'Source',
+  cell: ({ origin, sourceProblem }) =>
+    origin == null ? (
+      <NoValue why="from Kubernetes or the registry file" />
+    ) : (
+      <>
+        {origin.source} <span className="dim">as</span> <span className="mono">{origin.name}</span>
+        {sourceProblem != null && (
+          <div title={sourceProblem}>
+            <HealthBadge level="Degraded" text="source cannot be read" />
+          </div>
+        )}
+      </>
+    ),
+};
+
 type Headless = NonNullable<ServicePage['headless']>;
 
 const HEADLESS_COLUMNS: Column<Headless['endpoints'][number]>[] = [
@@ -64,6 +81,7 @@ export function Endpoints({
   page: Pick<ServicePage, 'endpoints' | 'headless' | 'row'>;
   at: number;
 }) {
+  const hasSources = endpoints.some(({ origin }) => origin != null);
   return (
     <Panel title="Endpoints" note={headless ? 'headless service' : undefined} isFlush>
       {endpoints.length === 0 ? (
@@ -73,7 +91,7 @@ export function Endpoints({
       ) : (
         <DataTable
           label="Endpoints"
-          columns={endpointColumns(at)}
+          columns={[...endpointColumns(at), ...(hasSources ? [SOURCE_COLUMN] : [])]}
           rows={endpoints}
           keyOf={({ cluster, port }) => `${cluster}/${port}`}
         />
@@ -106,7 +124,7 @@ export function Endpoints({
             label="kubectl command"
             text={`kubectl get endpointslices -n ${row.namespace} -l kubernetes.io/service-name=${row.name}`}
           />
-          <p>In other clusters, the agent’s registry file lists them.</p>
+          <p>In other clusters, the agent’s registry file or its source lists them.</p>
         </div>
       </details>
     </Panel>

@@ -224,6 +224,7 @@ fn convert_service(
         endpoints.truncate(limits::HEADLESS_ENDPOINTS_MAX);
     }
     Some(RegistryService {
+        origin: None,
         ports,
         labels: object.metadata.labels.clone(),
         exported: export.is_some(),
@@ -343,6 +344,7 @@ fn collect_endpoints(
             let (Some(address), true) = (usable, is_reached) else { continue };
             let hostname = endpoint.hostname.as_deref();
             let endpoint = found.entry((address, hostname)).or_insert_with(|| RegistryEndpoint {
+                is_down: false,
                 address,
                 hostname: hostname.and_then(|hostname| hostname.parse().ok()),
                 ports: BTreeMap::new(),

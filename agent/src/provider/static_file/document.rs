@@ -16,6 +16,8 @@
 //!   endpoints:
 //!   - {address: 10.0.0.5}
 //!   - {address: 10.0.0.6, hostname: details-1, ports: {9080: 8081}}
+//!   - {host: details.example.com}            # each of its addresses
+//!   - {srv: _details._tcp.example.com}       # each target, with its port
 //! callers:
 //! - {address: 10.0.0.7, namespace: books, account: productpage}
 //! ```
@@ -28,7 +30,7 @@
 //! Loopback is rejected unless `allowLoopback` is set.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,9 +46,10 @@ use serde_saphyr::Spanned;
 
 use crate::provider::address::{self, Loopback};
 use crate::provider::{
-    HealthCheckSpec, ProbeKind, Registry, RegistryEndpoint, RegistryError, RegistryPort,
-    RegistryService,
+    HealthCheckSpec, Lookup, NamedEndpoint, ProbeKind, Registry, RegistryEndpoint, RegistryError,
+    RegistryPort, RegistryService,
 };
+use crate::resolver::is_dns_name;
 
 pub fn parse(place: &str, text: &str) -> Result<Registry, Vec<RegistryError>> {
     let document =
@@ -58,7 +61,8 @@ pub fn parse(place: &str, text: &str) -> Result<Registry, Vec<RegistryError>> {
             None => vec![error],
         })?;
     let loopback = if document.allow_loopback { Loopback::Allowed } else { Loopback::Refused };
-    let mut validator = RegistryValidator { place, loopback, errors: Vec::new() };
+    let mut validator =
+        RegistryValidator { place, loopback, errors: Vec::new(), named: Vec::new() };
     let registry = validator.convert_registry(document);
     if validator.errors.is_empty() {
         return Ok(registry);
@@ -95,7 +99,7 @@ struct ServiceItem {
     ports: Spanned<Vec<PortItem>>,
     check: Option<Spanned<CheckItem>>,
     #[serde(default)]
-    endpoints: Vec<EndpointItem>,
+    endpoints: Vec<Spanned<EndpointItem>>,
 }
 
 /// As in a Kubernetes Service.
@@ -120,7 +124,9 @@ struct PortItem {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct EndpointItem {
-    address: Spanned<IpAddr>,
+    address: Option<Spanned<IpAddr>>,
+    host: Option<Spanned<String>>,
+    srv: Option<Spanned<String>>,
     hostname: Option<Spanned<ResourceName>>,
     /// Target port overrides by service port.
     ports: Option<Spanned<BTreeMap<NonZeroU16, NonZeroU16>>>,
@@ -245,11 +251,14 @@ struct RegistryValidator<'a> {
     place: &'a str,
     loopback: Loopback,
     errors: Vec<RegistryError>,
+    /// The current service's endpoints that are given by name.
+    named: Vec<NamedEndpoint>,
 }
 
 impl RegistryValidator<'_> {
     fn convert_registry(&mut self, document: RegistryFile) -> Registry {
         let mut registry = Registry { namespaces: document.namespaces, ..Registry::default() };
+        registry.allows_loopback = document.allow_loopback;
         let mut endpoints = 0;
         for (at, item) in document.services.into_iter().enumerate() {
             let place = item.name.referenced;
@@ -265,6 +274,9 @@ impl RegistryValidator<'_> {
                 self.error_at(item.namespace.referenced, field, message);
             }
             let service = self.convert_service(at, item);
+            if !self.named.is_empty() {
+                registry.named_endpoints.insert(name.clone(), std::mem::take(&mut self.named));
+            }
             if registry.services.contains_key(&name) {
                 let message = format!(
                     "service `{name}` is there already; merge the two, a service has one definition"
@@ -297,15 +309,18 @@ impl RegistryValidator<'_> {
         let mut listeners = BTreeSet::new();
         for (number, item) in item.endpoints.into_iter().enumerate() {
             let field = format!("services[{at}].endpoints[{number}]");
+            let Some((address, place)) = self.address_or_name(&field, &item, &ports) else {
+                continue;
+            };
+            let item = item.value;
             if let Some(hostname) = &item.hostname
-                && !hostnames.insert((hostname.value.clone(), item.address.value.is_ipv4()))
+                && !hostnames.insert((hostname.value.clone(), address.is_ipv4()))
             {
                 let message =
                     format!("hostname `{}` is there already with this IP family", hostname.value);
                 self.error_at(hostname.referenced, format!("{field}.hostname"), message);
             }
-            let place = item.address.referenced;
-            let endpoint = self.convert_endpoint(&field, item, &ports);
+            let endpoint = self.convert_endpoint(&field, address, &item, &ports);
             let tcp = endpoint.ports.values().map(|target| (Transport::Tcp, *target));
             let udp = endpoint.udp_ports.values().map(|target| (Transport::Udp, *target));
             let unique: BTreeSet<(Transport, u16)> = tcp.chain(udp).collect();
@@ -330,6 +345,7 @@ impl RegistryValidator<'_> {
             SessionAffinity::ClientIp => Some(limits::KUBERNETES_AFFINITY_S_DEFAULT),
         };
         RegistryService {
+            origin: None,
             ports,
             labels: item.labels,
             exported: item.export,
@@ -387,24 +403,60 @@ impl RegistryValidator<'_> {
         ports
     }
 
+    /// Returns an endpoint's address and its position, or adds the endpoint to `named`.
+    fn address_or_name(
+        &mut self,
+        field: &str,
+        item: &Spanned<EndpointItem>,
+        ports: &[RegistryPort],
+    ) -> Option<(IpAddr, serde_saphyr::Location)> {
+        let EndpointItem { address, host, srv, hostname, .. } = &item.value;
+        let (key, name, lookup): (_, _, fn(String) -> Lookup) = match (address, host, srv) {
+            (Some(item), None, None) => {
+                let address = item.value.to_canonical();
+                if let Err(error) = address::check(address, self.loopback) {
+                    self.error_at(item.referenced, format!("{field}.address"), error.to_string());
+                }
+                return Some((address, item.referenced));
+            }
+            (None, Some(name), None) => ("host", name, Lookup::Host),
+            (None, None, Some(name)) => ("srv", name, Lookup::Srv),
+            _ => {
+                let message = "expected exactly one of `address`, `host` and `srv`".into();
+                self.error_at(item.referenced, field.into(), message);
+                return None;
+            }
+        };
+        if !is_dns_name(&name.value) {
+            let message = format!("{:?} is not a DNS name; write no scheme or port", name.value);
+            self.error_at(name.referenced, format!("{field}.{key}"), message);
+        }
+        if let (Some(hostname), Some(_)) = (hostname, srv) {
+            let message = "`srv` stands for several endpoints; remove `hostname`".into();
+            self.error_at(hostname.referenced, format!("{field}.hostname"), message);
+        }
+        let template =
+            self.convert_endpoint(field, Ipv4Addr::UNSPECIFIED.into(), &item.value, ports);
+        let lookup = lookup(name.value.to_ascii_lowercase());
+        self.named.push(NamedEndpoint { lookup, template });
+        None
+    }
+
     fn convert_endpoint(
         &mut self,
         field: &str,
-        item: EndpointItem,
+        address: IpAddr,
+        item: &EndpointItem,
         ports: &[RegistryPort],
     ) -> RegistryEndpoint {
-        let address = item.address.value.to_canonical();
-        if let Err(error) = address::check(address, self.loopback) {
-            self.error_at(item.address.referenced, format!("{field}.address"), error.to_string());
-        }
         let targets = |transport| -> BTreeMap<u16, u16> {
             let of_transport = ports.iter().filter(|it| it.protocol.transport() == transport);
             of_transport.map(|port| (port.number, port.target)).collect()
         };
         let mut tcp = targets(Transport::Tcp);
         let mut udp = targets(Transport::Udp);
-        if let Some(overrides) = item.ports {
-            for (number, target) in overrides.value {
+        if let Some(overrides) = &item.ports {
+            for (number, target) in &overrides.value {
                 let of_number = [&mut tcp, &mut udp].into_iter().filter_map(|targets| {
                     let current = targets.get_mut(&number.get())?;
                     *current = target.get();
@@ -418,8 +470,8 @@ impl RegistryValidator<'_> {
                 }
             }
         }
-        let hostname = item.hostname.map(|hostname| hostname.value);
-        RegistryEndpoint { address, hostname, ports: tcp, udp_ports: udp }
+        let hostname = item.hostname.as_ref().map(|hostname| hostname.value.clone());
+        RegistryEndpoint { address, hostname, ports: tcp, udp_ports: udp, is_down: false }
     }
 
     fn convert_check(

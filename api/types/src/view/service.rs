@@ -148,6 +148,11 @@ pub struct EndpointsLine {
     pub exported: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exported_by: Option<Owner>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<crate::service::ServiceOrigin>,
+    /// Why the agent cannot read that source. The endpoints are then the last known ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_problem: Option<String>,
 }
 
 /// The ready endpoints of a headless service, in the clusters that export it.

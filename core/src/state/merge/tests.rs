@@ -22,6 +22,7 @@ fn services() -> impl Strategy<Value = Vec<Stated>> {
     });
     let service =
         (ports, prop::bool::weighted(0.2)).prop_map(|(ports, headless)| ReportedService {
+            origin: None,
             ports,
             labels: BTreeMap::new(),
             exported: true,

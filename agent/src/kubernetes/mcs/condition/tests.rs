@@ -24,6 +24,7 @@ fn entry(ports: Vec<ImportPort>, conflicts: &[(ConflictReason, &str)]) -> Import
         message: (*message).into(),
     };
     ImportEntry {
+        origin: None,
         service: "shop/web".parse().expect("a service"),
         headless: false,
         traits: ImportProperties { ports: ports.clone(), ..ImportProperties::default() },

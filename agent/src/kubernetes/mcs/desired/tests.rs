@@ -56,6 +56,7 @@ fn snapshot(headless: Option<Vec<HeadlessEndpoint>>, traits: ImportProperties) -
         failover: FailoverEntry { policy: None, order: Vec::new(), overprovisioning_percent: 140 },
     };
     let import = ImportEntry {
+        origin: None,
         service: parse("shop/web"),
         headless: headless.is_some(),
         traits,

@@ -1,0 +1,96 @@
+//! The extra tasks of a VM fleet's agent: its sources, its publishers and self-registration.
+
+use std::sync::Arc;
+
+use anyhow::Context;
+use rialto_types::finding::Finding;
+use rialto_types::snapshot::Snapshot;
+use rialto_wire::{subscribe, transport};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::{Joined, spawn};
+use crate::config::{Config, RegistrySource};
+use crate::discovery::names::NameWatcher;
+use crate::discovery::provider::FleetProvider;
+use crate::discovery::publish::{PublishRules, Publisher};
+use crate::discovery::registration::registrar::Registrar;
+use crate::discovery::registration::server;
+use crate::discovery::source::SourceWatcher;
+use crate::discovery::state::DiscoveryState;
+use crate::discovery::store::StateFile;
+use crate::kubernetes::import::SnapshotForwarder;
+use crate::limits;
+use crate::metrics::Metrics;
+use crate::provider::static_file::StaticFile;
+use crate::resolver::Resolver;
+
+/// Returns `None` in Kubernetes.
+pub(super) fn start(
+    tasks: &mut JoinSet<&'static str>,
+    config: &Config,
+    joined: &Joined<'_>,
+    metrics: &Metrics,
+    findings: &watch::Sender<Vec<Finding>>,
+) -> anyhow::Result<Option<FleetProvider>> {
+    let RegistrySource::Static(path) = &config.registry else { return Ok(None) };
+    let state = watch::Sender::new(DiscoveryState::default());
+    let file = |name: &str| StateFile::new(&config.data_folder, name);
+    let metrics = || metrics.discovery.clone();
+    let mut snapshot = None;
+    for source in &config.discovery.sources {
+        let owner = source.publish.as_ref().and_then(|publish| publish.owner.as_ref());
+        let owner = owner.map_or(joined.cluster.as_str(), |owner| owner.as_str());
+        let adapter = source.adapter(owner).map_err(anyhow::Error::msg)?;
+        let stored = file(&format!("source-{}", source.name));
+        let watcher = SourceWatcher::new(source.clone(), state.clone(), stored, metrics());
+        if let Some(publish) = source.publish.clone() {
+            let (cluster, namespace) = (joined.cluster.clone(), source.namespace.clone());
+            let publisher = Publisher {
+                source: source.name.clone(),
+                index: watcher.index(),
+                rules: PublishRules { cluster, namespace, config: publish },
+                registry: adapter.publisher,
+                snapshot: snapshot.get_or_insert_with(|| follow(tasks, config, joined)).clone(),
+                local: watcher.local_instances(),
+                state: state.clone(),
+                metrics: metrics(),
+            };
+            spawn(tasks, "a publisher", publisher.run());
+        }
+        spawn(tasks, "the reader of a source", watcher.run(adapter.reader));
+    }
+    if let Some(registration) = config.discovery.registration.clone() {
+        let address = registration.listen;
+        let listener = transport::bind(address).and_then(|it| it.listen(limits::LISTEN_BACKLOG));
+        let listener =
+            listener.with_context(|| format!("cannot listen for registrations on `{address}`"))?;
+        let stored = file("registrations");
+        let registrar = Registrar::new(registration.tokens, state.clone(), stored, metrics());
+        let registrar = Arc::new(registrar);
+        let serving = server::serve(listener, registration.tls, registrar.clone());
+        spawn(tasks, "the registration listener", serving);
+        spawn(tasks, "the expiry of registrations", async move { registrar.expire().await });
+    }
+    let (lookups, wanted) = watch::channel(Default::default());
+    let resolver = Resolver::new(config.discovery.name_servers.clone());
+    let names = NameWatcher::new(resolver, wanted, state.clone(), file("names"), metrics());
+    spawn(tasks, "the resolver of endpoints", names.run());
+    Ok(Some(FleetProvider::new(StaticFile::new(path), state, lookups, findings.clone())))
+}
+
+/// Subscribes to the cluster's snapshot.
+fn follow(
+    tasks: &mut JoinSet<&'static str>,
+    config: &Config,
+    joined: &Joined<'_>,
+) -> watch::Receiver<Option<Arc<Snapshot>>> {
+    let (snapshot, updates) = watch::channel(None);
+    let (bridges, dir) = (joined.bridges.clone(), config.data_folder.join("snapshot"));
+    let subscription = subscribe::Config { bridges, dir, agent: Default::default() };
+    let forwarder = Arc::new(SnapshotForwarder { snapshot });
+    spawn(tasks, "the snapshot's subscription", async move {
+        subscribe::watch_snapshot(subscription, forwarder, watch::Sender::default()).await;
+    });
+    updates
+}

@@ -1,0 +1,142 @@
+//! Decides which instances of a source count, so that a restarted registry removes nothing. Pure.
+//!
+//! After a break, each known instance is *retained* until the registry lists it again or the grace
+//! period ends. The agent's health check still keeps calls away from those that are really gone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+
+use crate::discovery::adapter::{Continuity, Instance};
+
+/// What is stored on disk.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct KnownInstances {
+    /// Sorted, and so grouped by service.
+    pub(super) instances: Vec<Instance>,
+    /// By the service's name in the registry.
+    pub(super) services: BTreeMap<String, FirstSeen>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct FirstSeen {
+    /// Lower for a service that appeared earlier. It keeps its name in a collision.
+    pub(super) order: u64,
+    /// The lowest port of its first instances. Callers keep this port when instances move.
+    pub(super) port: u16,
+}
+
+type InstanceKey = (String, String, u16);
+
+#[derive(Debug)]
+pub(super) struct SourceMemory {
+    grace: Duration,
+    known: KnownInstances,
+    listed: Vec<Instance>,
+    retained: BTreeMap<InstanceKey, Instance>,
+    retained_until: Option<Instant>,
+    /// A restarted Consul lists an instance as down until its first check has run.
+    ignores_down: bool,
+    has_listing: bool,
+    has_failed: bool,
+}
+
+impl SourceMemory {
+    pub(super) fn new(stored: KnownInstances, grace: Duration) -> Self {
+        Self {
+            grace,
+            known: stored,
+            listed: Vec::new(),
+            retained: BTreeMap::new(),
+            retained_until: None,
+            ignores_down: false,
+            has_listing: false,
+            has_failed: false,
+        }
+    }
+
+    pub(super) fn known(&self) -> &KnownInstances {
+        &self.known
+    }
+
+    pub(super) fn retained_count(&self) -> usize {
+        self.retained.len()
+    }
+
+    pub(super) fn handle_failure(&mut self) {
+        self.has_failed = true;
+    }
+
+    /// `listed` has no published entries.
+    pub(super) fn handle_listing(
+        &mut self,
+        listed: Vec<Instance>,
+        continuity: Continuity,
+        now: Instant,
+    ) {
+        let has_restarted = match continuity {
+            _ if self.has_failed => true,
+            _ if !self.has_listing => false,
+            Continuity::Unbroken => false,
+            Continuity::Unknown => self.loses_most(&listed),
+            Continuity::Broken => true,
+        };
+        // At the agent's start, nothing says what happened to the registry meanwhile.
+        if has_restarted || !self.has_listing {
+            self.retained = self.known.instances.iter().map(|it| (key(it), it.clone())).collect();
+            self.retained_until = Some(now + self.grace);
+            self.ignores_down = has_restarted;
+        }
+        (self.has_listing, self.has_failed) = (true, false);
+        self.listed = listed;
+        if !self.retained.is_empty() {
+            for instance in &self.listed {
+                let key = key(instance);
+                let was_down = self.retained.get(&key).is_some_and(|known| known.is_down);
+                if !instance.is_down || was_down || !self.ignores_down {
+                    self.retained.remove(&key);
+                }
+            }
+        }
+        self.handle_timeout(now);
+    }
+
+    /// Nothing expires while the registry cannot be read.
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.retained_until.filter(|_| !self.has_failed && !self.retained.is_empty())
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Instant) {
+        if self.poll_timeout().is_some_and(|until| until <= now) {
+            self.retained.clear();
+        }
+        let is_replaced =
+            |it: &Instance| !self.retained.is_empty() && self.retained.contains_key(&key(it));
+        let listed = self.listed.iter().filter(|instance| !is_replaced(instance));
+        let mut instances: Vec<Instance> = listed.chain(self.retained.values()).cloned().collect();
+        instances.sort();
+        let order = self.known.services.values().map(|seen| seen.order + 1).max().unwrap_or(0);
+        let services = instances.chunk_by(|a, b| a.service == b.service).map(|all| {
+            let port = all.iter().map(|it| it.port).filter(|port| *port > 0).min().unwrap_or(0);
+            let seen = self.known.services.get(&all[0].service).filter(|seen| seen.port > 0);
+            (all[0].service.clone(), seen.copied().unwrap_or(FirstSeen { order, port }))
+        });
+        let services = services.collect();
+        self.known = KnownInstances { instances, services };
+    }
+
+    fn loses_most(&self, next: &[Instance]) -> bool {
+        let next: BTreeSet<InstanceKey> = next.iter().map(key).collect();
+        let lost = self.listed.iter().filter(|instance| !next.contains(&key(instance))).count();
+        lost * 2 > self.listed.len()
+    }
+}
+
+fn key(instance: &Instance) -> InstanceKey {
+    (instance.service.clone(), instance.host.clone(), instance.port)
+}
+
+#[cfg(test)]
+mod tests;

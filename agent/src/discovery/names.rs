@@ -1,0 +1,124 @@
+//! Keeps endpoints' names resolved: again when their TTL ends, and as they were if DNS fails.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use crate::discovery::metrics::DiscoveryMetrics;
+use crate::discovery::state::{DiscoveryState, NameRecords, Names};
+use crate::discovery::store::StateFile;
+use crate::events::sleep_until;
+use crate::limits;
+use crate::provider::Lookup;
+use crate::resolver::{ResolveError, Resolver};
+
+type LookupResult = Result<(NameRecords, Duration), ResolveError>;
+
+pub(crate) struct NameWatcher {
+    resolver: Resolver,
+    wanted: watch::Receiver<BTreeSet<Lookup>>,
+    state: watch::Sender<DiscoveryState>,
+    file: StateFile,
+    metrics: DiscoveryMetrics,
+    names: Names,
+    /// When to resolve each wanted name; `None` while its lookup runs.
+    due: BTreeMap<Lookup, Option<Instant>>,
+    running: JoinSet<(Lookup, LookupResult)>,
+}
+
+impl NameWatcher {
+    /// Puts the stored records into `state`.
+    pub(crate) fn new(
+        resolver: Resolver,
+        wanted: watch::Receiver<BTreeSet<Lookup>>,
+        state: watch::Sender<DiscoveryState>,
+        file: StateFile,
+        metrics: DiscoveryMetrics,
+    ) -> Self {
+        let names: Names = file.load::<Vec<_>>().into_iter().flatten().collect();
+        state.send_modify(|state| state.names = Arc::new(names.clone()));
+        let (due, running) = Default::default();
+        Self { resolver, wanted, state, file, metrics, names, due, running }
+    }
+
+    /// Runs until the sender of `wanted` is dropped.
+    pub(crate) async fn run(mut self) {
+        loop {
+            let next = self.start_due(Instant::now());
+            let mut is_changed = tokio::select! {
+                changed = self.wanted.changed() => match changed {
+                    Ok(()) => self.handle_wanted(),
+                    Err(_) => return,
+                },
+                Some(Ok((lookup, result))) = self.running.join_next() => self.handle(lookup, result),
+                () = sleep_until(next) => false,
+            };
+            while let Some(Ok((lookup, result))) = self.running.try_join_next() {
+                is_changed |= self.handle(lookup, result);
+            }
+            if is_changed {
+                self.state.send_modify(|state| state.names = Arc::new(self.names.clone()));
+                let unresolved = self.names.values().filter(|it| it.problem.is_some()).count();
+                self.metrics.unresolved_names.set(i64::try_from(unresolved).unwrap_or(i64::MAX));
+                // A failure is logged, and matters only if DNS fails at the next start.
+                let _ = self.file.save(Vec::from_iter(self.names.clone())).await;
+            }
+        }
+    }
+
+    /// Starts the lookups that are due, longest overdue first, and returns when the next one is.
+    fn start_due(&mut self, now: Instant) -> Option<Instant> {
+        let due = self.due.iter_mut().filter(|(_, due)| due.is_some_and(|at| at <= now));
+        let mut due: Vec<_> = due.collect();
+        due.sort_by_key(|(_, due)| **due);
+        let free = limits::LOOKUPS_CONCURRENT_MAX.saturating_sub(self.running.len());
+        for (lookup, due) in due.into_iter().take(free) {
+            *due = None;
+            let (resolver, lookup) = (self.resolver.clone(), lookup.clone());
+            self.running.spawn(async move { (lookup.clone(), resolve(&resolver, &lookup).await) });
+        }
+        let has_room = self.running.len() < limits::LOOKUPS_CONCURRENT_MAX;
+        self.due.values().flatten().min().copied().filter(|_| has_room)
+    }
+
+    fn handle_wanted(&mut self) -> bool {
+        let wanted = self.wanted.borrow_and_update();
+        self.due.retain(|lookup, _| wanted.contains(lookup));
+        for lookup in wanted.iter() {
+            self.due.entry(lookup.clone()).or_insert_with(|| Some(Instant::now()));
+        }
+        let count = self.names.len();
+        self.names.retain(|lookup, _| wanted.contains(lookup));
+        self.names.len() != count
+    }
+
+    /// Returns whether the name's records or problem changed.
+    fn handle(&mut self, lookup: Lookup, result: LookupResult) -> bool {
+        let Some(due) = self.due.get_mut(&lookup) else { return false };
+        let (records, ttl) = result.unwrap_or_else(|error| {
+            let known = self.names.get(&lookup).filter(|_| error != ResolveError::NotFound);
+            let known = known.cloned().unwrap_or_default();
+            let is_kept = !known.addresses.is_empty() || !known.targets.is_empty();
+            let note = if is_kept { "; its last records stay in service" } else { "" };
+            (NameRecords { problem: Some(format!("{error}{note}")), ..known }, error.retry_after())
+        });
+        *due = Some(Instant::now() + ttl);
+        self.names.insert(lookup, records.clone()) != Some(records)
+    }
+}
+
+async fn resolve(resolver: &Resolver, lookup: &Lookup) -> LookupResult {
+    Ok(match lookup {
+        Lookup::Host(name) => {
+            let found = resolver.lookup_host(name).await?;
+            (NameRecords { addresses: found.records, ..NameRecords::default() }, found.ttl)
+        }
+        Lookup::Srv(name) => {
+            let found = resolver.lookup_srv(name).await?;
+            (NameRecords { targets: found.records, ..NameRecords::default() }, found.ttl)
+        }
+    })
+}

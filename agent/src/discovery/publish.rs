@@ -1,0 +1,159 @@
+//! The task that writes other clusters' services into one registry.
+//!
+//! It changes nothing until it has both a snapshot and a listing, and leaves its entries in place
+//! when the agent stops, because gateways keep serving them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Instant;
+
+use futures::StreamExt;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::id::ResourceName;
+use rialto_types::snapshot::Snapshot;
+use rialto_wire::subscribe::Backoff;
+use tokio::sync::watch;
+
+use crate::discovery::adapter::{Record, RegistryPublisher};
+use crate::discovery::metrics::DiscoveryMetrics;
+use crate::discovery::state::{DiscoveryState, LocalInstances, summarize};
+use crate::events::{services_changed, sleep_until};
+use crate::limits;
+
+mod plan;
+
+pub(crate) use plan::PublishRules;
+
+pub(crate) struct Publisher {
+    pub(crate) source: ResourceName,
+    /// The source's position in `state`.
+    pub(crate) index: usize,
+    pub(crate) rules: PublishRules,
+    pub(crate) registry: Box<dyn RegistryPublisher>,
+    pub(crate) snapshot: watch::Receiver<Option<Arc<Snapshot>>>,
+    pub(crate) local: watch::Receiver<Option<LocalInstances>>,
+    pub(crate) state: watch::Sender<DiscoveryState>,
+    pub(crate) metrics: DiscoveryMetrics,
+}
+
+impl Publisher {
+    /// Runs until an input's sender is dropped.
+    pub(crate) async fn run(mut self) {
+        let mut backoff = Backoff::default();
+        let mut renew_at = Instant::now();
+        loop {
+            let snapshot = self.snapshot.borrow_and_update().clone();
+            let local = self.local.borrow_and_update().clone();
+            let mut next = None;
+            if let Some((snapshot, local)) = snapshot.as_deref().zip(local) {
+                let started = Instant::now();
+                let renews = renew_at <= started;
+                let (wanted, problems) = self.render(snapshot, &local);
+                let outcome = self.sync(&wanted, renews).await;
+                if outcome.is_ok() {
+                    backoff.reset();
+                    if renews {
+                        renew_at = started + self.registry.sync_interval();
+                    }
+                    self.metrics.published.set(&self.source, wanted.len());
+                    next = Some(renew_at);
+                } else {
+                    self.metrics.count_publish_failure(&self.source);
+                    next = Some(Instant::now() + backoff.next(rand::random()));
+                }
+                self.report(outcome, wanted.len(), &problems);
+            }
+            let is_open = tokio::select! {
+                changed = services_changed(&mut self.snapshot, snapshot.as_deref()) => changed.is_ok(),
+                changed = self.local.changed() => changed.is_ok(),
+                () = sleep_until(next) => true,
+            };
+            if !is_open {
+                return;
+            }
+            tokio::time::sleep(limits::PUBLISH_DEBOUNCE).await;
+        }
+    }
+
+    /// The wanted records by id, and why services are left out.
+    fn render(
+        &self,
+        snapshot: &Snapshot,
+        local: &LocalInstances,
+    ) -> (BTreeMap<String, Record>, Vec<String>) {
+        let (services, mut problems) = self.rules.wanted(snapshot, &local.up);
+        let mut wanted = BTreeMap::new();
+        for service in &services {
+            match self.registry.render(service) {
+                Ok(records) => wanted.extend(records.into_iter().map(|it| (it.id.clone(), it))),
+                Err(why) => problems.push(format!("{}: {why}", service.service)),
+            }
+        }
+        (wanted, problems)
+    }
+
+    /// Writes before it deletes, so that a service whose record is replaced is never missing.
+    async fn sync(&self, wanted: &BTreeMap<String, Record>, renews: bool) -> Result<(), String> {
+        let registry = &*self.registry;
+        let held = registry.list().await.map_err(|error| format!("{error:#}"))?;
+        let plan::Plan { put, delete, keep } = plan::plan(wanted, &held);
+        if !put.is_empty() || !delete.is_empty() {
+            let (source, put, delete) = (&self.source, put.len(), delete.len());
+            tracing::info!(%source, put, delete, "updating published entries");
+        }
+        let renewed = if renews { keep } else { Vec::new() };
+        let mut errors = write_all(&renewed, |record| registry.renew(record)).await;
+        errors.extend(write_all(&put, |record| registry.put(record)).await);
+        errors.extend(write_all(&delete, |record| registry.delete(record)).await);
+        errors.sort();
+        if errors.is_empty() { Ok(()) } else { Err(summarize(&errors)) }
+    }
+
+    fn report(&self, outcome: Result<(), String>, entries: usize, problems: &[String]) {
+        let about = format!("publishing to {}", self.source);
+        let finding = match outcome {
+            Err(error) => Finding::new(&about, FindingLevel::Failed, error)
+                .with_fix("check that the source's credentials may write"),
+            Ok(()) if problems.is_empty() => {
+                Finding::new(&about, FindingLevel::Good, format!("entries: {entries}"))
+            }
+            Ok(()) => {
+                let text = format!("left out: {}", summarize(problems));
+                Finding::new(&about, FindingLevel::Warning, text)
+                    .with_fix("set a name or a port under the source's `publish.services`")
+            }
+        };
+        self.state.send_if_modified(|state| {
+            let previous = state.sources[self.index].publishing.replace(finding.clone());
+            let differs = previous.as_ref() != Some(&finding);
+            if differs && finding.level == FindingLevel::Failed {
+                tracing::error!(source = %self.source, error = finding.text, "cannot publish");
+            }
+            differs
+        });
+    }
+}
+
+/// Writes a few records at a time. One that fails does not stop the others.
+async fn write_all<'a>(
+    records: &[&'a Record],
+    write: impl Fn(&'a Record) -> BoxFuture<'a, anyhow::Result<()>>,
+) -> Vec<String> {
+    let mut errors = Vec::new();
+    for batch in records.chunks(limits::PUBLISH_CONCURRENCY) {
+        let mut running = FuturesUnordered::new();
+        for record in batch {
+            let (id, writing) = (record.id.clone(), write(record));
+            running.push(async move { writing.await.map_err(|error| format!("{id}: {error:#}")) });
+        }
+        while let Some(outcome) = running.next().await {
+            errors.extend(outcome.err());
+        }
+    }
+    errors
+}
+
+#[cfg(test)]
+mod tests;

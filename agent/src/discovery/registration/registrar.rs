@@ -1,0 +1,173 @@
+//! Authenticates and applies registration requests, and keeps the registrations on disk.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use rialto_types::error::{Code, Problem};
+use rialto_types::id::ResourceName;
+use rialto_wire::digest::sha256;
+use tokio::sync::{Mutex, Notify, watch};
+
+use crate::discovery::http::read_secret;
+use crate::discovery::metrics::DiscoveryMetrics;
+use crate::discovery::registration::config::{REGISTRATION_SOURCE, RegistrationToken};
+use crate::discovery::registration::leases::{Leases, authorize};
+use crate::discovery::registration::request::{InstancePath, Registration, RegistrationOptions};
+use crate::discovery::state::{DiscoveryState, SourceState};
+use crate::discovery::store::StateFile;
+use crate::events::sleep_until;
+use crate::limits;
+use crate::provider::address::{self, Loopback};
+
+pub(crate) struct Registrar {
+    tokens: Vec<RegistrationToken>,
+    /// The leases, and whether the file lacks a change.
+    leases: Mutex<(Leases, bool)>,
+    /// Wakes the task that expires leases.
+    changed: Notify,
+    source: ResourceName,
+    /// This source's position in `state`.
+    index: usize,
+    state: watch::Sender<DiscoveryState>,
+    file: StateFile,
+    pub(super) metrics: DiscoveryMetrics,
+}
+
+impl Registrar {
+    /// Adds the stored registrations to `state`.
+    pub(crate) fn new(
+        tokens: Vec<RegistrationToken>,
+        state: watch::Sender<DiscoveryState>,
+        file: StateFile,
+        metrics: DiscoveryMetrics,
+    ) -> Self {
+        let source: ResourceName = REGISTRATION_SOURCE.parse().expect("a label");
+        let mut stored: Vec<Registration> = file.load().unwrap_or_default();
+        stored.retain(|it| {
+            tokens.iter().any(|token| token.namespaces.contains(&it.service.namespace))
+        });
+        metrics.instances.set(&source, stored.len());
+        let leases = Leases::restore(stored, Instant::now());
+        let services = Some(Arc::new(leases.to_services(&source)));
+        let index = state.borrow().sources.len();
+        state.send_modify(|state| {
+            state.sources.push(SourceState { services, ..Default::default() })
+        });
+        let (leases, changed) = (Mutex::new((leases, false)), Notify::new());
+        Self { tokens, leases, changed, source, index, state, file, metrics }
+    }
+
+    pub(super) async fn authenticate(
+        &self,
+        presented: Option<&str>,
+    ) -> Result<&RegistrationToken, Problem> {
+        let refusal = || {
+            Problem::new(Code::Unauthenticated, "the agent knows no such registration token")
+                .with_hint("send one of the tokens in the agent's `discovery.registration.tokens`")
+        };
+        // Digests are compared, so that the time taken says nothing about a token.
+        let presented = sha256(presented.ok_or_else(refusal)?.as_bytes());
+        for token in &self.tokens {
+            match read_token(token).await {
+                Ok(secret) if sha256(secret.as_bytes()) == presented => return Ok(token),
+                Ok(_) => {}
+                Err(error) => tracing::debug!(error = format!("{error:#}"), "an unusable token"),
+            }
+        }
+        Err(refusal())
+    }
+
+    pub(super) async fn register(
+        &self,
+        token: &RegistrationToken,
+        path: &InstancePath,
+        peer: IpAddr,
+        options: &RegistrationOptions,
+    ) -> Result<Registration, Problem> {
+        let address = authorize(token, path, peer)?;
+        let allows_loopback = self.state.borrow().allows_loopback;
+        // While the registry file is unread, the merge decides later.
+        let loopback =
+            if allows_loopback == Some(false) { Loopback::Refused } else { Loopback::Allowed };
+        address::check(address.ip(), loopback).map_err(|error| {
+            let problem = Problem::new(Code::Invalid, error.to_string()).with_field("address");
+            problem.with_hint("name the address at which gateways reach the instance")
+        })?;
+        let mut guard = self.leases.lock().await;
+        let registration = guard.0.admit(token, path, address, options)?;
+        let is_changed = guard.0.insert(registration.clone(), Instant::now());
+        if is_changed {
+            tracing::info!(service = %path.service, %address, %peer, "registered");
+        }
+        self.commit(&mut guard, is_changed).await.map(|()| registration)
+    }
+
+    /// An instance that is not registered is no error, so that the request can be repeated.
+    pub(super) async fn deregister(
+        &self,
+        token: &RegistrationToken,
+        path: &InstancePath,
+        peer: IpAddr,
+    ) -> Result<bool, Problem> {
+        let address = authorize(token, path, peer)?;
+        let mut guard = self.leases.lock().await;
+        let was_registered = guard.0.remove(&path.service, address);
+        if was_registered {
+            tracing::info!(service = %path.service, %address, %peer, "deregistered");
+        }
+        self.commit(&mut guard, was_registered).await.map(|()| was_registered)
+    }
+
+    /// Removes instances whose heartbeats have stopped. Runs until dropped.
+    pub(crate) async fn expire(&self) {
+        loop {
+            let next = self.leases.lock().await.0.poll_timeout();
+            tokio::select! {
+                () = self.changed.notified() => continue,
+                () = sleep_until(next) => {}
+            }
+            let mut guard = self.leases.lock().await;
+            let expired = guard.0.expire(Instant::now());
+            for Registration { service, address, .. } in &expired {
+                tracing::warn!(%service, %address, "a registration expired without a heartbeat");
+            }
+            // A failure is logged, and the next request writes the file again.
+            let _ = self.commit(&mut guard, !expired.is_empty()).await;
+        }
+    }
+
+    /// Puts a change into service and on disk. A heartbeat writes nothing.
+    async fn commit(
+        &self,
+        (leases, is_unsaved): &mut (Leases, bool),
+        is_changed: bool,
+    ) -> Result<(), Problem> {
+        if is_changed {
+            let services = Some(Arc::new(leases.to_services(&self.source)));
+            self.state.send_modify(|state| state.sources[self.index].services = services);
+            self.metrics.instances.set(&self.source, leases.registrations().count());
+            self.changed.notify_one();
+            *is_unsaved = true;
+        }
+        if *is_unsaved {
+            let all: Vec<Registration> = leases.registrations().cloned().collect();
+            self.file.save(all).await.map_err(|_| {
+                let text = "the change is in effect, but the agent cannot store it";
+                Problem::new(Code::CommitTimeout, text).with_hint("check the agent's log and disk")
+            })?;
+            *is_unsaved = false;
+        }
+        Ok(())
+    }
+}
+
+pub(super) async fn read_token(token: &RegistrationToken) -> anyhow::Result<String> {
+    let secret = read_secret(&token.token_file).await?;
+    let (least, path) = (limits::REGISTRATION_TOKEN_CHARS_MIN, token.token_file.display());
+    anyhow::ensure!(
+        secret.len() >= least,
+        "the token in `{path}` has fewer than {least} characters"
+    );
+    Ok(secret)
+}

@@ -1,0 +1,176 @@
+//! The task that reads one existing registry, and keeps its last listing on disk.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rialto_types::duration;
+use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::service::ServiceOrigin;
+use rialto_wire::subscribe::Backoff;
+use tokio::sync::watch;
+
+use crate::discovery::adapter::{Listing, RegistryReader};
+use crate::discovery::config::SourceConfig;
+use crate::discovery::memory::{KnownInstances, SourceMemory};
+use crate::discovery::metrics::DiscoveryMetrics;
+use crate::discovery::state::{DiscoveryState, LocalInstances, summarize};
+use crate::discovery::store::StateFile;
+use crate::discovery::translate::{to_label, translate};
+use crate::events::{send_if_changed, sleep_until};
+use crate::limits;
+
+pub(crate) struct SourceWatcher {
+    config: SourceConfig,
+    /// This source's position in `state`.
+    index: usize,
+    state: watch::Sender<DiscoveryState>,
+    /// `None` while the registry cannot be read.
+    local: watch::Sender<Option<LocalInstances>>,
+    file: StateFile,
+    metrics: DiscoveryMetrics,
+    memory: SourceMemory,
+    saved: Option<Arc<KnownInstances>>,
+    /// Why the registry cannot be read.
+    error: Option<String>,
+    /// The entries that the adapter cannot read.
+    skipped: Vec<String>,
+}
+
+impl SourceWatcher {
+    /// Adds the source to `state`, with its stored services.
+    pub(crate) fn new(
+        config: SourceConfig,
+        state: watch::Sender<DiscoveryState>,
+        file: StateFile,
+        metrics: DiscoveryMetrics,
+    ) -> Self {
+        let stored: Option<KnownInstances> = file.load();
+        let index = state.borrow().sources.len();
+        state.send_modify(|state| {
+            state.sources.push(Default::default());
+            state.sources[index].services =
+                stored.as_ref().map(|known| Arc::new(translate(&config, known).0));
+        });
+        let memory = SourceMemory::new(stored.clone().unwrap_or_default(), config.restart_grace);
+        let (local, error, skipped) = Default::default();
+        let saved = stored.map(Arc::new);
+        Self { config, index, state, local, file, metrics, memory, saved, error, skipped }
+    }
+
+    pub(crate) fn index(&self) -> usize {
+        self.index
+    }
+
+    pub(crate) fn local_instances(&self) -> watch::Receiver<Option<LocalInstances>> {
+        self.local.subscribe()
+    }
+
+    /// Runs until dropped.
+    pub(crate) async fn run(mut self, mut reader: Box<dyn RegistryReader>) {
+        let mut backoff = Backoff::default();
+        let mut pause = Duration::ZERO;
+        loop {
+            tokio::time::sleep(pause).await;
+            let mut reading = reader.next();
+            let read = loop {
+                tokio::select! {
+                    read = &mut reading => break read,
+                    () = sleep_until(self.memory.poll_timeout()) => {
+                        self.memory.handle_timeout(Instant::now());
+                        self.announce().await;
+                    }
+                }
+            };
+            match read.map_err(|error| format!("{error:#}")).and_then(check_size) {
+                Ok(listing) => {
+                    self.handle_listing(listing);
+                    backoff.reset();
+                    pause = Duration::ZERO;
+                }
+                Err(error) => {
+                    self.handle_failure(error);
+                    pause = backoff.next(rand::random());
+                }
+            }
+            self.announce().await;
+        }
+    }
+
+    fn handle_listing(&mut self, listing: Listing) {
+        if self.error.take().is_some() {
+            tracing::info!(source = %self.config.name, "the source can be read again");
+        }
+        let (published, instances): (Vec<_>, Vec<_>) =
+            listing.instances.into_iter().partition(|instance| instance.owner().is_some());
+        if self.config.publish.is_some() {
+            let up = instances.iter().filter(|it| !it.is_down).map(|it| to_label(&it.service));
+            let local = LocalInstances { up: up.collect(), published: published.len() };
+            send_if_changed(&self.local, Some(local));
+        }
+        self.skipped = listing.skipped;
+        self.memory.handle_listing(instances, listing.continuity, Instant::now());
+    }
+
+    fn handle_failure(&mut self, error: String) {
+        if self.error.as_ref() != Some(&error) {
+            let source = &self.config.name;
+            tracing::error!(%source, error, "cannot read the source; keeping its last listing");
+        }
+        self.error = Some(error);
+        self.memory.handle_failure();
+        send_if_changed(&self.local, None);
+    }
+
+    async fn announce(&mut self) {
+        let known = self.memory.known();
+        let (services, mut problems) = translate(&self.config, known);
+        problems.extend_from_slice(&self.skipped);
+        let source = &self.config.name;
+        self.metrics.readable.set(source, self.error.is_none().into());
+        self.metrics.instances.set(source, known.instances.len());
+        self.metrics.retained.set(source, self.memory.retained_count());
+        let findings = self.findings(services.len(), &problems);
+        self.state.send_if_modified(|state| {
+            let own = &mut state.sources[self.index];
+            let differs = own.services.as_deref() != Some(&services) || own.findings != findings;
+            (own.services, own.findings) = (Some(Arc::new(services)), findings);
+            differs
+        });
+        if self.error.is_none() && self.saved.as_deref() != Some(known) {
+            let known = Arc::new(known.clone());
+            self.saved = self.file.save(known.clone()).await.ok().map(|()| known);
+        }
+    }
+
+    fn findings(&self, services: usize, problems: &[String]) -> Vec<Finding> {
+        let about = ServiceOrigin::finding_subject(&self.config.name);
+        let retained = self.memory.retained_count();
+        let status = if let Some(error) = &self.error {
+            let text = format!("{error}; its last listing stays in service");
+            Finding::new(&about, FindingLevel::Failed, text)
+                .with_fix("check the registry, and the source's address and credentials")
+        } else if retained > 0 {
+            let grace = duration::format(self.config.restart_grace);
+            let text = format!(
+                "instances that it has not listed as up since a restart stay for {grace}: {retained}"
+            );
+            Finding::new(&about, FindingLevel::Warning, text)
+        } else {
+            Finding::new(&about, FindingLevel::Good, format!("services: {services}"))
+        };
+        let entries = (!problems.is_empty()).then(|| {
+            Finding::new(&format!("entries of {about}"), FindingLevel::Warning, summarize(problems))
+                .with_fix("correct them in the registry; all other entries are in service")
+        });
+        [status].into_iter().chain(entries).collect()
+    }
+}
+
+fn check_size(listing: Listing) -> Result<Listing, String> {
+    // Published entries do not become endpoints, and there is about one for each service.
+    let limit = limits::ENDPOINTS_PER_CLUSTER_MAX + limits::SERVICES_PER_CLUSTER_MAX;
+    match listing.instances.len() {
+        count if count > limit => Err(format!("it has {count} instances, more than {limit}")),
+        _ => Ok(listing),
+    }
+}

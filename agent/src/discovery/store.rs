@@ -1,0 +1,44 @@
+//! The JSON files in which discovery keeps its state across restarts.
+
+use std::path::{Path, PathBuf};
+
+use rialto_types::error::Chain;
+use rialto_wire::identity::file;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::limits;
+
+#[derive(Debug, Clone)]
+pub(crate) struct StateFile(PathBuf);
+
+impl StateFile {
+    pub(crate) fn new(data_folder: &Path, name: &str) -> Self {
+        Self(data_folder.join(format!("{name}.json")))
+    }
+
+    /// `None` if the file is missing or unusable.
+    pub(crate) fn load<T: DeserializeOwned>(&self) -> Option<T> {
+        let error = match file::read_private(&self.0, limits::REGISTRY_RESPONSE_BYTES_MAX as u64) {
+            Err(error) if error.is_not_found() => return None,
+            Err(error) => Chain(&error).to_string(),
+            Ok(bytes) => match serde_json::from_slice(&bytes) {
+                Ok(value) => return Some(value),
+                Err(error) => error.to_string(),
+            },
+        };
+        tracing::warn!(file = %self.0.display(), error, "ignoring a damaged file");
+        None
+    }
+
+    /// Logs and returns the reason of a failure.
+    pub(crate) async fn save<T: Serialize + Send + 'static>(&self, value: T) -> Result<(), String> {
+        let path = self.0.clone();
+        let write = move || {
+            let bytes = serde_json::to_vec(&value).expect("it has text keys only");
+            file::write_private(&path, &bytes).map_err(|error| Chain(&error).to_string())
+        };
+        let written = tokio::task::spawn_blocking(write).await.map_err(|it| it.to_string())?;
+        written.inspect_err(|error| tracing::warn!(error, "cannot save state for the next start"))
+    }
+}

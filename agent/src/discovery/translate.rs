@@ -1,0 +1,167 @@
+//! Turns a source's instances into services: their names, ports and exports. Pure.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU16;
+
+use rialto_types::id::{Namespace, ResourceName, ServiceName};
+use rialto_types::service::{AppProtocol, ServiceOrigin};
+use serde::Deserialize;
+use serde::de::value::{Error, StrDeserializer};
+
+use crate::discovery::adapter::{EXPORT_KEY, Instance, NAMESPACE_KEY, PORT_KEY, PROTOCOL_KEY};
+use crate::discovery::config::{ExportMode, ServiceOverride, SourceCheck, SourceConfig};
+use crate::discovery::memory::KnownInstances;
+use crate::discovery::state::{SourceEndpoint, SourceService};
+use crate::limits;
+
+/// The naming rule: lower case, with one `-` for each run of other characters than ASCII letters
+/// and digits, and none at the ends. The result may be too long or empty.
+pub(super) fn to_label(name: &str) -> String {
+    let words = name.split(|letter: char| !letter.is_ascii_alphanumeric());
+    words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-").to_ascii_lowercase()
+}
+
+/// Returns the services in the order of their right to a name, and what was left out or ignored.
+pub(super) fn translate(
+    config: &SourceConfig,
+    known: &KnownInstances,
+) -> (Vec<SourceService>, Vec<String>) {
+    let (mut services, mut problems) = (Vec::new(), Vec::new());
+    let default = ServiceOverride::default();
+    for instances in known.instances.chunk_by(|a, b| a.service == b.service) {
+        let original = &instances[0].service;
+        let Some(seen) = known.services.get(original) else { continue };
+        let settings = config.services.get(original).unwrap_or(&default);
+        let mut translator = Translator { config, settings, instances, problems: Vec::new() };
+        let service = translator.service(seen.port);
+        services.extend(service.map(|service| ((settings.name.is_none(), seen.order), service)));
+        problems.extend(translator.problems.iter().map(|it| format!("{}: {it}", quote(original))));
+    }
+    services.sort_by_key(|(rank, _)| *rank);
+    (services.into_iter().map(|(_, service)| service).collect(), problems)
+}
+
+/// A registry's text for a message: shortened, and with control characters escaped.
+pub(super) fn quote(text: &str) -> String {
+    let start: String = text.chars().take(limits::ERROR_TEXT_CHARS_MAX).collect();
+    format!("`{}`", start.escape_debug())
+}
+
+struct Translator<'a> {
+    config: &'a SourceConfig,
+    settings: &'a ServiceOverride,
+    /// At least one, all of one service.
+    instances: &'a [Instance],
+    problems: Vec<String>,
+}
+
+impl Translator<'_> {
+    fn service(&mut self, first_port: u16) -> Option<SourceService> {
+        let Self { config, settings, instances, .. } = *self;
+        let name = self.name()?;
+        let (usable, portless): (Vec<_>, Vec<_>) = instances.iter().partition(|it| it.port > 0);
+        let portless = portless.iter().map(|it| format!("{} has no port", quote(&it.host)));
+        self.problems.extend(portless);
+        if usable.is_empty() {
+            return None;
+        }
+        let port = settings.port.or_else(|| {
+            self.stated(PORT_KEY, "a port, 1 to 65535", |text| text.parse::<NonZeroU16>().ok())
+        });
+        let protocol = settings.protocol.or_else(|| {
+            let parse = |text: &str| AppProtocol::deserialize(StrDeserializer::<Error>::new(text));
+            self.stated(PROTOCOL_KEY, "tcp, http, http2, auto or udp", |text| parse(text).ok())
+        });
+        let protocol = protocol.or_else(|| usable.iter().find_map(|instance| instance.protocol));
+        let protocol = protocol.unwrap_or(config.protocol);
+        let is_marked = |it: &&Instance| it.metadata.get(EXPORT_KEY).is_some_and(|it| it == "true");
+        let is_exported = settings.export.unwrap_or_else(|| match config.export {
+            ExportMode::Marked => usable.iter().any(is_marked),
+            ExportMode::Listed => false,
+            ExportMode::All => true,
+        });
+        let endpoints = usable.iter().map(|instance| SourceEndpoint {
+            host: instance.host.clone(),
+            port: instance.port,
+            is_down: instance.is_down,
+        });
+        Some(SourceService {
+            name,
+            origin: self.origin(),
+            port: port.map_or(first_port, NonZeroU16::get),
+            protocol,
+            is_exported,
+            is_checked: config.check == SourceCheck::Tcp && protocol != AppProtocol::Udp,
+            endpoints: endpoints.collect(),
+        })
+    }
+
+    fn name(&mut self) -> Option<ServiceName> {
+        let Self { config, settings, instances, .. } = *self;
+        let original = &instances[0].service;
+        if original.len() > limits::REGISTRY_NAME_BYTES_MAX {
+            let limit = limits::REGISTRY_NAME_BYTES_MAX;
+            self.problems.push(format!("its name is longer than {limit} bytes"));
+            return None;
+        }
+        let name = settings.name.clone();
+        let Some(name) = name.or_else(|| to_label(original).parse::<ResourceName>().ok()) else {
+            let text = "its name gives no label of 1 to 63 characters; name it under `services`";
+            self.problems.push(text.into());
+            return None;
+        };
+        if let Some(namespace) = &settings.namespace {
+            return Some(ServiceName::new(namespace.clone(), name));
+        }
+        let is_allowed =
+            |it: &Namespace| *it == config.namespace || config.other_namespaces.contains(it);
+        let expected = "the source's `namespace` or one of its `otherNamespaces`";
+        let stated =
+            self.stated(NAMESPACE_KEY, expected, |text| text.parse().ok().filter(is_allowed));
+        // The source's namespace has other policies than the one that all instances ask for.
+        if stated.is_none() && instances.iter().all(|it| it.metadata.contains_key(NAMESPACE_KEY)) {
+            return None;
+        }
+        Some(ServiceName::new(stated.unwrap_or_else(|| config.namespace.clone()), name))
+    }
+
+    /// The valid value that most instances have for a metadata key.
+    fn stated<T>(
+        &mut self,
+        key: &str,
+        expected: &str,
+        parse: impl Fn(&str) -> Option<T>,
+    ) -> Option<T> {
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        for text in self.instances.iter().filter_map(|instance| instance.metadata.get(key)) {
+            *counts.entry(text.trim()).or_default() += 1;
+        }
+        counts.retain(|text, _| {
+            let is_valid = parse(text).is_some();
+            let problem = || format!("`{key}` is {}, expected {expected}", quote(text));
+            self.problems.extend((!is_valid).then(problem));
+            is_valid
+        });
+        let (chosen, _) = counts.iter().rev().max_by_key(|(_, count)| **count)?;
+        if counts.len() > 1 {
+            self.problems.push(format!("instances differ in `{key}`; {} is used", quote(chosen)));
+        }
+        parse(chosen)
+    }
+
+    fn origin(&self) -> ServiceOrigin {
+        let mut metadata = BTreeMap::new();
+        // Reversed, so that the first instance's value stays.
+        for instance in self.instances.iter().rev() {
+            let chosen = self.config.export_metadata.iter();
+            let chosen = chosen.filter_map(|key| instance.metadata.get_key_value(key));
+            let pairs = chosen.chain(&instance.exported_metadata);
+            metadata.extend(pairs.map(|(key, value)| (key.clone(), value.clone())));
+        }
+        let name = self.instances[0].service.clone();
+        ServiceOrigin { source: self.config.name.clone(), name, metadata }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,72 @@
+use std::time::{Duration, Instant};
+
+use expect_test::expect;
+
+use super::*;
+use crate::discovery::adapter::Continuity;
+use crate::discovery::memory::SourceMemory;
+
+/// Each line is `SERVICE PORT KEY=VALUE...`, and is registered after the lines above it.
+fn translated(config: &str, lines: &str) -> String {
+    let config = format!("{{name: consul, namespace: shop, {config}}}");
+    let config: SourceConfig = serde_saphyr::from_str(&config).expect("a source");
+    let mut memory = SourceMemory::new(KnownInstances::default(), Duration::ZERO);
+    let mut instances = Vec::new();
+    for line in lines.lines() {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let pairs = words.iter().filter_map(|word| word.split_once('='));
+        instances.push(Instance {
+            service: words[0].into(),
+            host: "10.0.0.1".into(),
+            port: words[1].parse().expect("a port"),
+            metadata: pairs.map(|(key, value)| (key.into(), value.into())).collect(),
+            ..Instance::default()
+        });
+        memory.handle_listing(instances.clone(), Continuity::Unbroken, Instant::now());
+    }
+    let (services, problems) = translate(&config, memory.known());
+    let services = services.iter().map(|it| {
+        let SourceService { name, origin, port, is_exported, .. } = it;
+        let protocol = it.protocol.as_str();
+        format!("{name}:{port} {protocol} export={is_exported} {origin} {:?}", origin.metadata)
+    });
+    services.chain(problems).map(|line| line + "\n").collect()
+}
+
+#[test]
+fn names_become_labels() {
+    let names = ["ORDER_SERVICE", "com.acme.Greeter", "-a__b-", "заказ"].map(to_label);
+    assert_eq!(names, ["order-service", "com-acme-greeter", "a-b", ""]);
+}
+
+#[test]
+fn the_configuration_wins_over_metadata_and_the_older_service_is_first() {
+    let config = "protocol: http, otherNamespaces: [books], exportMetadata: [version], services: \
+                  {Z: {name: z2, port: 80, export: false}}";
+    let lines = "order_service 8080 rialto-export=true version=2 password=x
+                 ORDER-SERVICE 8080 rialto-protocol=grpc rialto-port=90
+                 reviews 9080 rialto-namespace=books
+                 Z 7000 rialto-export=true rialto-port=81";
+    expect![[r#"
+        shop/z2:80 http export=false `Z` in source consul {}
+        shop/order-service:8080 http export=true `order_service` in source consul {"version": "2"}
+        shop/order-service:90 http2 export=false `ORDER-SERVICE` in source consul {}
+        books/reviews:9080 http export=false `reviews` in source consul {}
+    "#]]
+    .assert_eq(&translated(config, lines));
+}
+
+#[test]
+fn a_bad_instance_spoils_no_other() {
+    let lines =
+        "a 0\na 80 rialto-port=x\n___ 80\nb 80 rialto-namespace=bank\nc 80 rialto-export=true";
+    expect![[r#"
+        shop/a:80 tcp export=false `a` in source consul {}
+        shop/c:80 tcp export=false `c` in source consul {}
+        `___`: its name gives no label of 1 to 63 characters; name it under `services`
+        `a`: `10.0.0.1` has no port
+        `a`: `rialto-port` is `x`, expected a port, 1 to 65535
+        `b`: `rialto-namespace` is `bank`, expected the source's `namespace` or one of its `otherNamespaces`
+    "#]]
+    .assert_eq(&translated("export: Listed", lines));
+}
