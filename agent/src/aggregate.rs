@@ -196,7 +196,7 @@ impl Aggregator {
         self.registry.as_ref().map(check_targets).unwrap_or_default()
     }
 
-    /// Reuses the cached result for an unchanged service without health checks, so a registry
+    /// Reuses the cached result for a service that is unchanged, as is its health, so a registry
     /// change costs only as much as the services that it touches.
     fn compile(&self, name: &ServiceName, service: &Arc<RegistryService>) -> CompiledLocalService {
         let cached = self.compiled.get(name).filter(|cached| Arc::ptr_eq(&cached.source, service));
@@ -211,6 +211,9 @@ impl Aggregator {
             hostname: endpoint.hostname.clone(),
         };
         let endpoints: Arc<[LocalEndpoint]> = service.endpoints.iter().map(endpoint).collect();
+        if let Some(cached) = cached.filter(|cached| cached.endpoints == endpoints) {
+            return cached.clone();
+        }
         let reported = ReportedService {
             origin: service.origin.clone(),
             ports: service.ports.iter().map(provider::RegistryPort::as_service_port).collect(),

@@ -2,12 +2,13 @@
 
 import json
 import os
-import re
 import statistics
+import threading
 import time
 import urllib.request
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -156,11 +157,36 @@ def test_the_entries_of_another_fleet_are_neither_read_nor_deleted(estate: Estat
     assert "theirs" not in services(estate.fleet)
 
 
+@contextmanager
+def watching_services(site: Site) -> Iterator[list[set[str]]]:
+    """Collects the names that the control plane has from a site, as often as it can."""
+    seen: list[set[str]] = []
+    stop = threading.Event()
+
+    def watch() -> None:
+        while not stop.is_set():
+            seen.append(set(services(site)))
+
+    with ThreadPoolExecutor() as pool:
+        watcher = pool.submit(watch)
+        try:
+            yield seen
+        finally:
+            stop.set()
+        watcher.result()
+
+
 def test_restarts_of_consul_and_the_agent_remove_nothing(estate: Estate) -> None:
+    estate.consul.register("stays", estate.blue, EXPORTED)
+    wait_for_response(estate.remote, "stays", "blue")
+    with watching_services(estate.fleet) as seen:
+        restart_both(estate)
+    assert seen and all("stays" in names for names in seen)
+
+
+def restart_both(estate: Estate) -> None:
     consul, fleet, remote = estate.consul, estate.fleet, estate.remote
     rialto = fleet.federation.rialto
-    consul.register("stays", estate.blue, EXPORTED)
-    wait_for_response(remote, "stays", "blue")
     [entry] = wait_for("the entry", lambda: consul.published("remote"))
 
     fleet.start(1, PUBLIC)
@@ -185,9 +211,6 @@ def test_restarts_of_consul_and_the_agent_remove_nothing(estate: Estate) -> None
     consul.register("marker", estate.green, EXPORTED)
     wait_for_response(remote, "marker", "green")
     assert call(remote, "stays") == "blue"
-    history = rialto("history", "--limit", "100")
-    assert f"{NAMESPACE}/stays" in history
-    assert not re.search(r"gave up.*(stays|order-service)", history)
 
 
 def seconds_until(change: Callable[[], None], is_done: Callable[[], bool]) -> float:

@@ -53,6 +53,8 @@ fn help() {
         &["agent"],
         &["dns"],
         &["node"],
+        &["register"],
+        &["deregister"],
         &["explain-code"],
         &["completion"],
         &["generate"],

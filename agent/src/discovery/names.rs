@@ -53,11 +53,11 @@ impl NameWatcher {
                     Ok(()) => self.handle_wanted(),
                     Err(_) => return,
                 },
-                Some(Ok((lookup, result))) = self.running.join_next() => self.handle(lookup, result),
+                Some(Ok(done)) = self.running.join_next() => self.handle(done),
                 () = sleep_until(next) => false,
             };
-            while let Some(Ok((lookup, result))) = self.running.try_join_next() {
-                is_changed |= self.handle(lookup, result);
+            while let Some(Ok(done)) = self.running.try_join_next() {
+                is_changed |= self.handle(done);
             }
             if is_changed {
                 self.state.send_modify(|state| state.names = Arc::new(self.names.clone()));
@@ -96,7 +96,7 @@ impl NameWatcher {
     }
 
     /// Returns whether the name's records or problem changed.
-    fn handle(&mut self, lookup: Lookup, result: LookupResult) -> bool {
+    fn handle(&mut self, (lookup, result): (Lookup, LookupResult)) -> bool {
         let Some(due) = self.due.get_mut(&lookup) else { return false };
         let (records, ttl) = result.unwrap_or_else(|error| {
             let known = self.names.get(&lookup).filter(|_| error != ResolveError::NotFound);

@@ -57,7 +57,15 @@ impl FleetProvider {
             }
         }
         (self.wait_until, self.is_overdue) = (None, !is_complete);
-        let registry = Some(merged.registry);
+        let mut registry = merged.registry;
+        // Later steps skip a service that they know by its pointer.
+        for (name, service) in &mut registry.services {
+            let previous = self.last.as_ref().and_then(|last| last.services.get(name));
+            if let Some(previous) = previous.filter(|previous| *previous == service) {
+                *service = previous.clone();
+            }
+        }
+        let registry = Some(registry);
         (self.last != registry).then(|| {
             self.last.clone_from(&registry);
             registry

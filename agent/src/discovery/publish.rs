@@ -64,9 +64,13 @@ impl Publisher {
                     next = Some(Instant::now() + backoff.next(rand::random()));
                 }
                 self.report(outcome, wanted.len(), &problems);
+            } else {
+                let index = self.index;
+                self.state.send_if_modified(|it| it.sources[index].publishing.take().is_some());
             }
+            let used = snapshot.as_deref();
             let is_open = tokio::select! {
-                changed = services_changed(&mut self.snapshot, snapshot.as_deref()) => changed.is_ok(),
+                changed = services_changed(&mut self.snapshot, used) => changed.is_ok(),
                 changed = self.local.changed() => changed.is_ok(),
                 () = sleep_until(next) => true,
             };

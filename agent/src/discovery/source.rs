@@ -152,7 +152,8 @@ impl SourceWatcher {
         } else if retained > 0 {
             let grace = duration::format(self.config.restart_grace);
             let text = format!(
-                "instances that it has not listed as up since a restart stay for {grace}: {retained}"
+                "instances kept for up to {grace}, because a restart may have hidden them: \
+                 {retained}"
             );
             Finding::new(&about, FindingLevel::Warning, text)
         } else {

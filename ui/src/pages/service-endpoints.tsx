@@ -60,7 +60,7 @@ const SOURCE_COLUMN: Column<EndpointsLine> = {
         {origin.source} <span className="dim">as</span> <span className="mono">{origin.name}</span>
         {sourceProblem != null && (
           <div title={sourceProblem}>
-            <HealthBadge level="Degraded" text="source cannot be read" />
+            <HealthBadge level="degraded" text="source cannot be read" />
           </div>
         )}
       </>
