@@ -43,7 +43,8 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
 .DEFAULT_GOAL := help
 .PHONY: help demo test test-kubernetes test-gitops conformance conformance-mcs \
   test-upgrade test-programs test-telemetry \
-  test-clients test-clients-fast test-networks test-registries test-soak simulate test-api test-sso test-sso-debug \
+  test-clients test-clients-fast test-networks test-registries test-stateful \
+  test-soak simulate test-api test-sso test-sso-debug \
   test-throughput test-overload test-rust test-page bench bench-page bench-access \
   bench-kubernetes bench-routes screenshots check build ui \
   check-format check-rust check-page check-scripts page deb test-deb image-root \
@@ -97,6 +98,10 @@ test-registries: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## test fleets wi
 	[ -x $(TARGET)/tests/consul/bin/consul ] || micromamba create -y -q -p $(TARGET)/tests/consul -c conda-forge consul=1.7.3
 	tests/registries/install-java.sh
 	RIALTO=$(RIALTO) $(RUN_SUITE) networks -k 'test_consul or test_java_registries' $(ARGS)
+
+test-stateful: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## test Kafka and Redis Cluster from a cluster that has no route to them; needs a JDK and Maven
+	@$(call install,redis-server)
+	RIALTO=$(RIALTO) $(RUN_SUITE) stateful $(ARGS)
 
 test-soak: setup-demo setup-python $(BUILD_UNLESS_GIVEN) ## run mixed load on the demo, with changes and restarts: DURATION=1h; needs Go
 	RIALTO=$(RIALTO) $(RUN_SUITE) soak $(DURATION)

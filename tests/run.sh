@@ -4,6 +4,7 @@
 #
 #   run.sh clients [PYTEST ARGUMENT...]   the differential suite
 #   run.sh networks [PYTEST ARGUMENT...]  sites behind NAT and a proxy
+#   run.sh stateful [PYTEST ARGUMENT...]  Kafka and Redis Cluster in such a site
 #   run.sh fast [PYTEST ARGUMENT...]      the gate's part of both, and the manual's tests
 #   run.sh soak [ARGUMENT...]             see soak.py
 set -euo pipefail
@@ -19,6 +20,16 @@ trap 'rm -rf "$PROGRAMS"' EXIT
 export RIALTO PROGRAMS PYTHONDONTWRITEBYTECODE=1 PATH="$PATH:/usr/sbin:/sbin"
 cd tests
 
+# Sets `libraries` to a directory with the dependencies of programs/$1/pom.xml.
+download_libraries() {
+  libraries="$cache/$1-$(cksum <"programs/$1/pom.xml" | cut -d ' ' -f 1)"
+  if [ ! -d "$libraries" ]; then
+    mvn --quiet --batch-mode --file "programs/$1/pom.xml" dependency:copy-dependencies \
+      -DoutputDirectory="$libraries.new"
+    mv "$libraries.new" "$libraries"
+  fi
+}
+
 if command -v go >/dev/null; then
   go build -C programs/go -buildvcs=false -o "$PROGRAMS/go" .
 fi
@@ -31,13 +42,12 @@ if [ "$suite" = fast ]; then
   set -- -m 'not slow' -o 'testpaths=clients manual networks' "$@"
 elif [ "$suite" = networks ]; then
   set -- -o testpaths=networks -rP "$@"
+elif [ "$suite" = stateful ]; then
+  download_libraries kafka
+  export KAFKA_LIBRARIES="$libraries"
+  set -- networks/test_stateful.py -rP "$@"
 elif command -v mvn >/dev/null && command -v javac >/dev/null; then
-  libraries="$cache/java-$(cksum <programs/java/pom.xml | cut -d ' ' -f 1)"
-  if [ ! -d "$libraries" ]; then
-    mvn --quiet --batch-mode --file programs/java/pom.xml dependency:copy-dependencies \
-      -DoutputDirectory="$libraries.new"
-    mv "$libraries.new" "$libraries"
-  fi
+  download_libraries java
   cp -r "$libraries" "$PROGRAMS/java"
   javac -cp "$PROGRAMS/java/*" -d "$PROGRAMS/java" programs/java/*.java
 fi

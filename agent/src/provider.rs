@@ -11,6 +11,7 @@ use rialto_types::id::{InstanceId, Namespace, ResourceName, ServiceName};
 use rialto_types::local::LocalCaller;
 use rialto_types::report::{ReportedExport, VirtualIps};
 use rialto_types::service::{AppProtocol, ServiceOrigin, ServicePort};
+use rialto_types::stateful::ExportOptions;
 use rialto_wire::grpc::Routing;
 
 pub mod address;
@@ -63,6 +64,7 @@ pub struct RegistryService {
     pub exported: bool,
     /// The contents of its export object, if the registry has such objects.
     pub export: Option<ReportedExport>,
+    pub options: ExportOptions,
     pub headless: bool,
     /// The session affinity timeout in seconds; `None` without affinity.
     pub client_affinity_s: Option<u32>,

@@ -108,6 +108,7 @@ impl Cluster {
                 headless: None,
                 client_affinity_s: None,
                 export: None,
+                options: Default::default(),
             };
             (name.clone(), reported)
         };

@@ -22,7 +22,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use crate::limits;
-use rialto_types::id::ClusterName;
+use rialto_types::id::{ClusterName, EndpointName};
 use rialto_types::local::LocalTable;
 use rialto_types::service::CLUSTERSET_DOMAIN;
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
@@ -165,14 +165,20 @@ pub fn resolve(zone: &ZoneData<'_>, question: &DnsQuestion<'_>) -> DnsAnswer {
     DnsAnswer::Records(groups)
 }
 
-/// The addresses that clients of a headless service connect to, each with its cluster. `port`
-/// defaults to the service's first port.
+/// The addresses to which the name of a headless service or of one endpoint leads, each with its
+/// cluster. `port` defaults to the service's first port.
 pub(crate) fn headless_targets(
     zone: &ZoneData<'_>,
     service: &ServiceEntry,
+    endpoint: Option<&EndpointName>,
     port: Option<u16>,
 ) -> Vec<(ClusterName, SocketAddr)> {
-    name::ZoneService::new(service, zone).headless_targets(port)
+    let service = name::ZoneService::new(service, zone);
+    let resolved = match endpoint {
+        Some(name) => service.only_host(name.cluster.as_str(), name.hostname.as_str()),
+        None => service.pinned(),
+    };
+    resolved.headless_targets(port)
 }
 
 /// Selects the groups for one response: starts at a random group and wraps around, up to the record

@@ -25,6 +25,7 @@ mod external;
 mod internal;
 mod rules;
 mod services;
+mod stateful;
 mod statements;
 pub mod text;
 
@@ -104,6 +105,7 @@ impl CheckInput {
             &self.failing_services,
             &gateways,
         ));
+        checks.extend(stateful::check_stateful(&stored.services));
         checks.extend(exports::check_exports(&stored.clusters, &stored.services));
         checks.extend(external::check_external(&stored.rules, &stored.services));
         checks.extend(rules::check_rules(&stored.rules, now));
@@ -121,6 +123,7 @@ pub fn check_workloads(state: &State, view: &FederationView, now: Timestamp) -> 
         &view.failing_services(),
         view.gateways_by_cluster(),
     );
+    checks.extend(stateful::check_stateful(&stored.services));
     checks.extend(exports::check_exports(&[], &stored.services));
     checks.extend(rules::check_rules(&stored.rules, now));
     checks.extend(stored.statements);

@@ -30,6 +30,7 @@ mod failback;
 mod filters;
 mod gateway;
 mod mirror;
+pub mod named;
 mod route;
 mod session;
 pub(crate) mod shares;
@@ -505,7 +506,9 @@ pub fn should_accept(
         let mut endpoints = local_endpoints(table, service).iter();
         !table.is_from_agent() || endpoints.any(|it| it.health != EndpointHealth::Unhealthy)
     };
-    entry.clusters.iter().any(|(cluster, ports)| ports.contains(&port) && may_serve(cluster))
+    let mut allowed =
+        entry.clusters.iter().filter(|it| entry.stateful.allows(&table.cluster, it.0));
+    allowed.any(|(cluster, ports)| ports.contains(&port) && may_serve(cluster))
 }
 
 pub(crate) fn find_service<'a>(

@@ -8,9 +8,8 @@ use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::local::LocalTable;
 use rialto_types::service::{AppProtocol, Transport, dns_name};
-use rialto_types::snapshot::Snapshot;
+use rialto_types::snapshot::{ServiceEntry, Snapshot};
 
-use crate::answer::{self, ReverseIndex, RoutedFamilies, ZoneData};
 use crate::authorize::{CallerInfo, Operation, audit, authorize, verify_peer_caller};
 use crate::choose::{
     self, CallError, DecisionTrace, FlowKind, HttpRequest, RouteRequest, SEE_EXPLAIN, Stage,
@@ -18,6 +17,7 @@ use crate::choose::{
 use crate::health::Health;
 use crate::jwt::BearerToken;
 
+mod headless;
 mod origins;
 mod policies;
 mod retries;
@@ -79,16 +79,13 @@ fn trace_request(
     draw: u64,
     steps: &mut Vec<ExplainStep>,
 ) -> Result<(String, Option<CallError>), CallError> {
-    if let Some(outcome) = explain_headless(snapshot, view, request, steps)? {
-        return Ok((outcome, None));
+    if headless::applies(snapshot, request) {
+        return headless::trace(snapshot, view, request, (now, time), draw, steps);
     }
     let (port, protocol) = explain_name(snapshot, request, steps)?;
     let headers = headers(request);
-    let path = request.path.as_deref().unwrap_or("/");
-    let (path, query) =
-        path.split_once('?').map_or((path, None), |(path, query)| (path, Some(query)));
-    let method = request.method.as_deref().unwrap_or("GET");
-    let head = HttpRequest::new(method, path, query, &headers);
+    let head = http_request(request, &headers);
+    let path = head.path;
     let http = protocol.is_http().then_some(head);
     let server_name = request.server_name.as_deref();
     let flow = flow_kind(http, protocol, server_name);
@@ -164,49 +161,38 @@ fn flow_kind<'a>(
     }
 }
 
-/// Explains a call to a headless service; `None` for other services. Its name resolves to endpoint
-/// addresses, so no gateway routes or authorizes the call.
-fn explain_headless(
-    snapshot: &Snapshot,
-    view: Option<LocalView<'_>>,
-    request: &ExplainRequest,
-    steps: &mut Vec<ExplainStep>,
-) -> Result<Option<String>, CallError> {
-    let service = &request.service;
-    let entry = snapshot.services.get(service).filter(|entry| entry.headless.is_some());
-    let Some(entry) = entry else { return Ok(None) };
-    let is_udp = |port: &u16| entry.udp_ports.iter().any(|it| it.port.get() == *port);
-    if let Some(port) = request.port.filter(|port| !is_udp(port)) {
-        choose::find_service(snapshot, service, Transport::Tcp, port)?;
-    }
-    let table = view.map(|view| view.table);
-    let reverse_index = &ReverseIndex::default();
-    let zone = ZoneData { snapshot, table, routed: RoutedFamilies::default(), reverse_index };
-    let endpoints = answer::headless_targets(&zone, entry, request.port);
-    if endpoints.is_empty() {
-        let text = format!("no endpoint of `{service}` is ready, so its DNS name does not exist");
-        return Err(CallError::new(Code::NoHealthyEndpoint, text));
-    }
-    let dns = dns_name(service);
-    let text = format_args!("{dns} is headless: it resolves to its endpoints' addresses");
-    steps.step(Stage::Name, text);
-    for (cluster, address) in endpoints {
-        steps.step(Stage::Endpoint, format_args!("{address} of {cluster}"));
-    }
-    steps.step(Stage::Access, format_args!("the call bypasses the gateways, so no policy applies"));
-    let outcome = format!(
-        "to an endpoint of `{service}` without a gateway; endpoints in other clusters are \
-         reachable only if their network is routed to that of `{}`",
-        request.from_cluster
-    );
-    Ok(Some(outcome))
-}
-
 fn explain_name(
     snapshot: &Snapshot,
     request: &ExplainRequest,
     steps: &mut Vec<ExplainStep>,
 ) -> Result<(u16, AppProtocol), CallError> {
+    let (entry, port, protocol) = find_port(snapshot, request)?;
+    let dns = dns_name(&request.service);
+    let addresses: Vec<String> = entry.virtual_ips.iter().map(ToString::to_string).collect();
+    if addresses.is_empty() {
+        steps.step(Stage::Name, format_args!("{dns} has no virtual IP in this cluster"));
+    } else {
+        steps.step(Stage::Name, format_args!("{dns} is {}", addresses.join(", ")));
+    }
+    explain_hostnames(snapshot, request, steps);
+    steps.step(Stage::Name, format_args!("port {port} speaks {}", protocol.as_str()));
+    explain_pinning(entry, &request.from_cluster, steps);
+    Ok((port, protocol))
+}
+
+fn explain_pinning(entry: &ServiceEntry, from: &ClusterName, steps: &mut Vec<ExplainStep>) {
+    let Some(pinning) = &entry.stateful.pinning else { return };
+    let only = pinning.cluster_for(from);
+    let lacks = if entry.clusters.contains_key(only) { "" } else { ", which does not export it" };
+    let text = format_args!("failover is disabled: callers in {from} always use {only}{lacks}");
+    steps.step(Stage::Name, text);
+}
+
+/// The service and the port that the request names, by default its first port.
+fn find_port<'a>(
+    snapshot: &'a Snapshot,
+    request: &ExplainRequest,
+) -> Result<(&'a ServiceEntry, u16, AppProtocol), CallError> {
     let service = &request.service;
     let zone = snapshot.services.get(service);
     let udp = || zone.into_iter().flat_map(|entry| &entry.udp_ports).map(|port| port.port.get());
@@ -215,20 +201,21 @@ fn explain_name(
     let is_udp = request.udp || (!tcp().any(|it| it == port) && udp().any(|it| it == port));
     let transport = if is_udp { Transport::Udp } else { Transport::Tcp };
     let entry = choose::find_service(snapshot, service, transport, port)?;
-    let dns = dns_name(service);
-    let addresses: Vec<String> = entry.virtual_ips.iter().map(ToString::to_string).collect();
-    if addresses.is_empty() {
-        steps.step(Stage::Name, format_args!("{dns} has no virtual IP in this cluster"));
-    } else {
-        steps.step(Stage::Name, format_args!("{dns} is {}", addresses.join(", ")));
-    }
-    explain_hostnames(snapshot, request, steps);
     let protocol = match transport {
         Transport::Tcp => choose::port_protocol(snapshot, service, port).unwrap_or_default(),
         Transport::Udp => AppProtocol::Udp,
     };
-    steps.step(Stage::Name, format_args!("port {port} speaks {}", protocol.as_str()));
-    Ok((port, protocol))
+    Ok((entry, port, protocol))
+}
+
+fn http_request<'a>(
+    request: &'a ExplainRequest,
+    headers: &'a [(&'a str, &'a [u8])],
+) -> HttpRequest<'a> {
+    let path = request.path.as_deref().unwrap_or("/");
+    let (path, query) =
+        path.split_once('?').map_or((path, None), |(path, query)| (path, Some(query)));
+    HttpRequest::new(request.method.as_deref().unwrap_or("GET"), path, query, headers)
 }
 
 /// Adds the service's names outside `clusterset.local`, and whether callers here can use them.

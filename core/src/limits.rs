@@ -34,6 +34,14 @@ pub(crate) const VIP_QUARANTINE: Duration = Duration::from_secs(600);
 /// (32,768), so that nothing else takes them.
 pub(crate) const GATEWAY_PORT_FIRST: u16 = 20_000;
 pub(crate) const GATEWAY_PORTS_MAX: u16 = 10_000;
+
+/// Endpoints of one service that have virtual IPs of their own. In every Kubernetes cluster each
+/// costs a Service, and a gateway port for each of its ports.
+pub(crate) const ENDPOINT_IPS_MAX: usize = 256;
+
+/// How long an endpoint that is not ready keeps its virtual IPs. A day covers a pod that waits for
+/// a node or a volume; the endpoints that a scale-down removed expire after it.
+pub(crate) const ENDPOINT_IP_RETENTION: Duration = Duration::from_secs(24 * 3600);
 /// Bytes of diffs in the history, as JSON. A route may have a megabyte, and a thousand of them must
 /// not fill a node's memory.
 pub(crate) const HISTORY_BYTES_MAX: usize = 16 * 1024 * 1024;

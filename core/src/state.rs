@@ -21,7 +21,9 @@ use crate::limits;
 use rialto_types::api::{self, HistoryEntry, ObjectChange};
 use rialto_types::cluster::JoinTokenSpec;
 use rialto_types::format::Format;
-use rialto_types::id::{ClusterName, Namespace, ResourceName, Revision, ServiceName, Timestamp};
+use rialto_types::id::{
+    ClusterName, Namespace, ResourceName, Revision, ServiceName, Timestamp, VipKey,
+};
 use rialto_types::map::Map;
 use rialto_types::object::{Category, Document, Key, Kind, Resource};
 use rialto_types::owner::Owner;
@@ -59,6 +61,7 @@ pub mod rollout;
 pub(crate) mod service;
 mod sessions;
 pub mod shift;
+mod stateful;
 mod statements;
 mod tenancy;
 mod upgrade;
@@ -97,10 +100,12 @@ pub struct State {
     last_gone: u64,
     objects: Objects,
     clusters: Map<ClusterName, cluster::ClusterRecord>,
-    vips: BTreeMap<ClusterName, CowArc<vip::Allocator<ServiceName>>>,
+    vips: BTreeMap<ClusterName, CowArc<vip::Allocator<VipKey>>>,
     /// Only for clusters that allocate their own virtual IPs.
     #[serde(default)]
     gateway_ports: BTreeMap<ClusterName, CowArc<vip::Allocator<vip::PortKey>>>,
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    stateful: Map<ServiceName, stateful::StatefulRecord>,
     history: CowArc<HistoryLog>,
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     rollouts: Map<ServiceName, rollout::RolloutRecord>,
@@ -383,6 +388,7 @@ impl State {
     fn commit(&mut self, mut effect: Effect, entry: HistoryEntry, at: ApplyContext) -> ApplyResult {
         self.revision = at.revision;
         self.settle_statements(&mut effect, at);
+        self.reconcile_stateful(&mut effect, at.now);
         effect.touched.extend(self.reconcile_vips(&effect.services, at.now).map(service_key));
         let changed: Vec<Key> = effect.touched.into_iter().collect();
         self.kinds = changed.iter().map(|key| key.kind.format()).fold(self.kinds, Format::max);

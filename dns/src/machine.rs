@@ -161,10 +161,14 @@ fn findings(id: &InstanceId, status: &HostStatus) -> Vec<Finding> {
     findings
 }
 
+/// The virtual IPs of each service and named endpoint.
+fn virtual_ips(snapshot: &Snapshot) -> impl Iterator<Item = &[IpAddr]> {
+    snapshot.services.values().flat_map(|service| service.addresses().map(|(_, ips, _)| ips))
+}
+
 /// Returns the first IPv4 virtual IP if it is not local to this host.
 fn unrouted_v4(snapshot: &Snapshot) -> Option<Ipv4Addr> {
-    let all = snapshot.services.values().flat_map(|service| &service.virtual_ips);
-    let address = all.copied().find_map(|ip| match ip {
+    let address = virtual_ips(snapshot).flatten().copied().find_map(|ip| match ip {
         IpAddr::V4(ip) => Some(ip),
         IpAddr::V6(_) => None,
     })?;
@@ -175,9 +179,9 @@ fn unrouted_v4(snapshot: &Snapshot) -> Option<Ipv4Addr> {
 /// Detects a host that has the IPv4 virtual IPs, and so runs the gateway, but lacks the IPv6 ones.
 /// On other hosts the routing cannot be checked.
 fn unrouted_v6(snapshot: &Snapshot, routes: &Path) -> Option<UnroutedV6> {
-    let mut both = snapshot.services.values().filter_map(|service| {
-        let v4 = service.virtual_ips.iter().find(|ip| ip.is_ipv4())?;
-        let v6 = service.virtual_ips.iter().find_map(|ip| match ip {
+    let mut both = virtual_ips(snapshot).filter_map(|addresses| {
+        let v4 = addresses.iter().find(|ip| ip.is_ipv4())?;
+        let v6 = addresses.iter().find_map(|ip| match ip {
             IpAddr::V6(ip) => Some(*ip),
             IpAddr::V4(_) => None,
         })?;

@@ -95,6 +95,7 @@ pub(crate) fn snapshot() -> Snapshot {
             order: vec![east.clone()],
             overprovisioning_percent: 140,
         },
+        stateful: Default::default(),
     };
     let udp_port = UdpServicePort {
         name: Some("dns".parse().expect("a port name")),

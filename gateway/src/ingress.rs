@@ -13,7 +13,7 @@ use std::{fmt, io};
 use nix::errno::Errno;
 use rialto_core::choose;
 use rialto_types::finding::{Finding, FindingLevel};
-use rialto_types::id::ServiceName;
+use rialto_types::id::{EndpointName, ServiceName, VipKey};
 use rialto_types::local::LocalTable;
 use rialto_types::service::Transport;
 use rialto_types::snapshot::Snapshot;
@@ -36,6 +36,8 @@ pub(crate) struct Downstream {
     /// The address that identifies the calling workload.
     pub(crate) source: SocketAddr,
     pub(crate) service: ServiceName,
+    /// Set if the address is the virtual IP of one endpoint.
+    pub(crate) endpoint: Option<EndpointName>,
     pub(crate) port: u16,
     /// Set by an edge after its handshakes.
     pub(crate) edge: Option<Rc<EdgeClient>>,
@@ -46,6 +48,8 @@ pub(crate) struct Downstream {
 pub(crate) struct UdpListener {
     pub(crate) socket: UdpSocket,
     pub(crate) service: ServiceName,
+    /// Set if the address is the virtual IP of one endpoint.
+    pub(crate) endpoint: Option<EndpointName>,
     pub(crate) port: u16,
     pub(crate) host_address: HostAddress,
 }
@@ -75,8 +79,8 @@ impl fmt::Display for ListenAddress {
     }
 }
 
-/// The service and port behind each listen address.
-type ServicePorts = BTreeMap<ListenAddress, (ServiceName, u16)>;
+/// The service or endpoint, and the port, behind each listen address.
+type ServicePorts = BTreeMap<ListenAddress, (VipKey, u16)>;
 
 /// Callbacks for accepted connections and for UDP sockets.
 #[derive(Clone)]
@@ -111,7 +115,7 @@ struct IngressListener {
 #[derive(Debug, Clone)]
 struct ListenerTarget {
     address: IpAddr,
-    service: ServiceName,
+    owner: VipKey,
     port: u16,
 }
 
@@ -153,8 +157,8 @@ impl IngressListeners {
         };
         self.unserved = unserved;
         self.open.retain(|address, listener| {
-            let is_wanted = wanted.get(address).is_some_and(|(service, port)| {
-                *service == listener.target.service && *port == listener.target.port
+            let is_wanted = wanted.get(address).is_some_and(|(owner, port)| {
+                *owner == listener.target.owner && *port == listener.target.port
             });
             if !is_wanted {
                 listener.close(&self.handlers);
@@ -162,11 +166,11 @@ impl IngressListeners {
             is_wanted
         });
         self.failed.retain(|address, _| wanted.contains_key(address));
-        for (listening, (service, port)) in wanted {
+        for (listening, (owner, port)) in wanted {
             if self.open.contains_key(&listening) {
                 continue;
             }
-            let target = ListenerTarget { address: listening.address.ip(), service, port };
+            let target = ListenerTarget { address: listening.address.ip(), owner, port };
             match IngressListener::start(listening, target, &self.handlers) {
                 Ok(listener) => {
                     self.failed.remove(&listening);
@@ -256,10 +260,11 @@ impl IngressListener {
             }
             Transport::Udp => {
                 let socket = bind_udp(listen_address.address)?;
-                let ListenerTarget { service, port, .. } = target.clone();
+                let ListenerTarget { owner: VipKey { service, endpoint }, port, .. } =
+                    target.clone();
                 let host_address = handlers.host_address.clone();
-                let task =
-                    (handlers.spawn_udp)(UdpListener { socket, service, port, host_address });
+                let listener = UdpListener { socket, service, endpoint, port, host_address };
+                let task = (handlers.spawn_udp)(listener);
                 Ok(Self { target, socket: None, task })
             }
         }
@@ -279,10 +284,10 @@ impl IngressListener {
 
 impl ListenerHandlers {
     fn accept(&self, stream: TcpStream, source: SocketAddr, target: &ListenerTarget) {
-        let ListenerTarget { address, service, port } = target.clone();
+        let ListenerTarget { address, owner: VipKey { service, endpoint }, port } = target.clone();
         let source =
             SocketAddr::new(self.host_address.caller_ip(source.ip(), address), source.port());
-        (self.on_accept)(Downstream { stream, source, service, port, edge: None });
+        (self.on_accept)(Downstream { stream, source, service, endpoint, port, edge: None });
     }
 }
 
@@ -290,23 +295,27 @@ impl ListenerHandlers {
 /// unique.
 fn desired_listeners(snapshot: &Snapshot, capture: CaptureMode) -> ServicePorts {
     let mut wanted = BTreeMap::new();
-    for (name, service) in &snapshot.services {
+    for service in snapshot.services.values() {
         let tcp = service.ports.iter().map(|port| (Transport::Tcp, port.port.get()));
-        // Clients dial the endpoints of a headless service directly.
-        let udp = service.udp_ports.iter().filter(|_| service.headless.is_none());
-        let udp = udp.map(|port| (Transport::Udp, port.port.get()));
-        for (transport, port) in tcp.chain(udp) {
-            let mut want = |ip, listen_port| {
-                let listen_address =
-                    ListenAddress { transport, address: SocketAddr::new(ip, listen_port) };
-                wanted.insert(listen_address, (name.clone(), port));
-            };
-            if capture != CaptureMode::Ports {
-                service.virtual_ips.iter().for_each(|ip| want(*ip, port));
-            } else if let Some(listen_port) = service.gateway_ports.get(&port) {
-                // Pods have addresses of one family or of both.
-                want(Ipv4Addr::UNSPECIFIED.into(), *listen_port);
-                want(Ipv6Addr::UNSPECIFIED.into(), *listen_port);
+        let udp = service.udp_ports.iter().map(|port| (Transport::Udp, port.port.get()));
+        let ports = tcp.chain(udp);
+        for (owner, virtual_ips, gateway_ports) in service.addresses() {
+            // Clients dial the endpoints of a headless service, never the service.
+            if service.headless.is_some() && owner.endpoint.is_none() {
+                continue;
+            }
+            for (transport, port) in ports.clone() {
+                let mut want = |ip, listen_port| {
+                    let address = SocketAddr::new(ip, listen_port);
+                    wanted.insert(ListenAddress { transport, address }, (owner.clone(), port));
+                };
+                if capture != CaptureMode::Ports {
+                    virtual_ips.iter().for_each(|ip| want(*ip, port));
+                } else if let Some(listen_port) = gateway_ports.get(&port) {
+                    // Pods have addresses of one family or of both.
+                    want(Ipv4Addr::UNSPECIFIED.into(), *listen_port);
+                    want(Ipv6Addr::UNSPECIFIED.into(), *listen_port);
+                }
             }
         }
     }
@@ -319,7 +328,7 @@ fn edge_listeners(edge: &EdgeView) -> ServicePorts {
     for (transport, port) in edge.router.ports() {
         for ip in &edge.state.addresses {
             let listen_address = ListenAddress { transport, address: SocketAddr::new(*ip, port) };
-            wanted.insert(listen_address, (edge.state.name.clone(), port));
+            wanted.insert(listen_address, (VipKey::service(&edge.state.name), port));
         }
     }
     wanted
@@ -351,14 +360,16 @@ fn findings(failed: &BTreeMap<ListenAddress, String>) -> Vec<Finding> {
     vec![Finding::new("listeners", FindingLevel::Failed, text).with_fix(fix)]
 }
 
-/// Whether any endpoint can serve the port. UDP sockets always stay open.
+/// Whether any endpoint can serve the port. UDP sockets always stay open, and so do the
+/// listeners of named endpoints, whose health only their own cluster knows.
 fn is_served(
     shared: &WorkerState,
     at: ListenAddress,
-    (service, port): &(ServiceName, u16),
+    (VipKey { service, endpoint }, port): &(VipKey, u16),
 ) -> bool {
     let health = shared.health.state.borrow();
     at.transport == Transport::Udp
+        || endpoint.is_some()
         || shared.tables.with(|Tables { snapshot, local, .. }| {
             choose::should_accept(snapshot, local, &health, (service, *port), Instant::now())
         })

@@ -191,6 +191,7 @@ fn service() -> impl Strategy<Value = RegistryService> {
             client_affinity_s: None,
             endpoints: endpoints.into_iter().map(listed).collect(),
             check: is_checked.then(|| HealthCheckSpec::tcp(80)),
+            options: Default::default(),
         }
     })
 }

@@ -125,6 +125,7 @@ impl<'a> Merger<'a> {
             labels: BTreeMap::new(),
             exported: service.is_exported,
             export: None,
+            options: Default::default(),
             headless: false,
             client_affinity_s: None,
             check: service.is_checked.then(|| HealthCheckSpec::tcp(number)),

@@ -127,6 +127,7 @@ impl ExternalServer {
             labels: BTreeMap::new(),
             exported: true,
             export: None,
+            options: Default::default(),
             headless: false,
             client_affinity_s: None,
             endpoints: endpoints.collect(),

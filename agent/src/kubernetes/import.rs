@@ -1,6 +1,7 @@
 //! Reconciles the Services through which pods reach other clusters' exports. Each imported service
 //! gets one in Rialto's namespace, and its cluster IP is the service's virtual IP. It targets the
-//! gateway port that the control plane assigned to the service.
+//! gateway port that the control plane assigned to the service. A named endpoint with a virtual IP
+//! gets a Service in the same way.
 //!
 //! ```text
 //! snapshot ──▶ desired ─┐
@@ -20,7 +21,7 @@ use futures::StreamExt;
 use http::Method;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::error::{Chain, Code, Problem};
-use rialto_types::id::{PortName, ServiceName};
+use rialto_types::id::{PortName, VipKey};
 use rialto_types::import::PortProtocol;
 use rialto_types::local::LocalTable;
 use rialto_types::report::VirtualIps;
@@ -42,7 +43,8 @@ pub const IMPORT_LABEL: &str = "rialto.dev/import";
 /// The desired or current state of a managed Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct DerivedService {
-    service: ServiceName,
+    /// The service or the endpoint that it leads to.
+    service: VipKey,
     selector: BTreeMap<String, String>,
     /// By protocol and number: name and target.
     ports: BTreeMap<(PortProtocol, u16), (Option<String>, u16)>,
@@ -59,11 +61,11 @@ fn desired_services(
     snapshot: &Snapshot,
     selector: &BTreeMap<String, String>,
 ) -> BTreeMap<String, DerivedService> {
-    let derive = |entry: &ServiceEntry| {
+    let derive = |entry: &ServiceEntry, key: VipKey, gateway_ports: &BTreeMap<u16, u16>| {
         let count = entry.ports.len() + entry.udp_ports.len();
         let port = |(protocol, number, name): (PortProtocol, NonZeroU16, &Option<PortName>)| {
             let number = number.get();
-            let target = *entry.gateway_ports.get(&number)?;
+            let target = *gateway_ports.get(&number)?;
             // Two clusters may each have one unnamed port, but a Service with several ports must
             // name them all.
             let suffix = if protocol == PortProtocol::Udp { "-udp" } else { "" };
@@ -74,18 +76,23 @@ fn desired_services(
         let tcp = entry.ports.iter().map(|it| (PortProtocol::Tcp, it.port, &it.name));
         let udp = entry.udp_ports.iter().map(|it| (PortProtocol::Udp, it.port, &it.name));
         let ports: BTreeMap<_, _> = tcp.chain(udp).filter_map(port).collect();
-        let derived =
-            DerivedService { service: entry.name.clone(), selector: selector.clone(), ports };
-        (!derived.ports.is_empty()).then(|| (object_name(&entry.name), derived))
+        let derived = DerivedService { service: key, selector: selector.clone(), ports };
+        (!derived.ports.is_empty()).then(|| (object_name(&derived.service), derived))
     };
-    let named = snapshot.services.values().filter(|entry| entry.headless.is_none());
-    named.filter_map(derive).collect()
+    let mut desired = BTreeMap::new();
+    for entry in snapshot.services.values() {
+        let all = entry.addresses();
+        let dialled = all.filter(|(key, ..)| entry.headless.is_none() || key.endpoint.is_some());
+        desired.extend(dialled.filter_map(|(key, _, ports)| derive(entry, key, ports)));
+    }
+    desired
 }
 
 /// Returns a readable name. The hash keeps truncated names unique.
-fn object_name(service: &ServiceName) -> String {
-    let hash = hex(&sha256(service.to_string().as_bytes()));
-    let readable: String = service.name.as_str().chars().take(40).collect();
+fn object_name(key: &VipKey) -> String {
+    let hash = hex(&sha256(key.to_string().as_bytes()));
+    let name = key.endpoint.as_ref().map_or(&key.service.name, |endpoint| &endpoint.hostname);
+    let readable: String = name.as_str().chars().take(40).collect();
     format!("import-{readable}-{}", &hash[..8])
 }
 
@@ -251,7 +258,7 @@ impl ServiceController {
                 known.insert(service.clone(), addresses.clone());
             }
             let desired = desired_services(&snapshot, &self.selector);
-            let services: BTreeSet<&ServiceName> = desired.values().map(|it| &it.service).collect();
+            let services: BTreeSet<&VipKey> = desired.values().map(|it| &it.service).collect();
             known.retain(|service, _| services.contains(service));
             let wait = match self.reconcile(&desired, &known).await {
                 Ok(()) => {

@@ -56,6 +56,8 @@ pub enum ExportValidity {
     Valid,
     NoService,
     InvalidServiceType,
+    /// This annotation of the export is not a boolean.
+    InvalidAnnotation(&'static str),
 }
 
 /// The import controller's state, for diagnostics.

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use rialto_types::id::Timestamp;
 use rialto_types::import::IpFamily;
+use rialto_types::stateful::ExportOptions;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
@@ -126,6 +127,30 @@ pub struct ExportMetadata {
     pub resource_version: Box<str>,
     pub generation: i64,
     pub creation_timestamp: Box<str>,
+    pub annotations: ExportAnnotations,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct ExportAnnotations {
+    #[serde(rename = "rialto.dev/endpoint-ips")]
+    endpoint_ips: Option<Box<str>>,
+    #[serde(rename = "rialto.dev/disable-failover")]
+    disable_failover: Option<Box<str>>,
+}
+
+impl ExportAnnotations {
+    /// The options, or the name of an annotation that is neither `true` nor `false`.
+    pub fn options(&self) -> Result<ExportOptions, &'static str> {
+        let flag = |value: &Option<Box<str>>, name| match value {
+            Some(text) => text.trim().to_ascii_lowercase().parse().map_err(|_| name),
+            None => Ok(false),
+        };
+        Ok(ExportOptions {
+            endpoint_ips: flag(&self.endpoint_ips, "rialto.dev/endpoint-ips")?,
+            disable_failover: flag(&self.disable_failover, "rialto.dev/disable-failover")?,
+        })
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]

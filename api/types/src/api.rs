@@ -284,6 +284,9 @@ pub struct ExplainRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub caller: Option<crate::id::SpiffeId>,
     pub service: crate::id::ServiceName,
+    /// One endpoint of a headless service, as `HOST.CLUSTER`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<crate::id::EndpointName>,
     /// The service's first port by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,

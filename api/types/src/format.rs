@@ -35,7 +35,7 @@ impl Format {
     /// limits that are divided for each caller; rotation of CAs and of the sealing key; join tokens
     /// that last longer than a day; virtual IPs that survive a restore; tenants, roles and API
     /// tokens; namespace patterns, guardrails and deletion protection; outbound-only gateways and
-    /// relays.
+    /// relays; virtual IPs of endpoints, and exports without failover.
     pub const EIGHTH: Self = Self(8);
     /// What this release reads and writes.
     pub const CURRENT: Self = Self::EIGHTH;

@@ -12,10 +12,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits;
 
+mod endpoint;
 mod gateway;
 mod hostname;
 mod pattern;
 
+pub use endpoint::{EndpointName, VipKey};
 pub use gateway::GatewayName;
 pub use hostname::Hostname;
 pub use pattern::NamespaceOwners;

@@ -70,6 +70,7 @@ pub mod service;
 pub mod session;
 pub mod snapshot;
 pub mod spec;
+pub mod stateful;
 pub mod statement;
 pub mod suggest;
 pub mod tenancy;

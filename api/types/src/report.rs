@@ -9,10 +9,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::GatewayAddress;
 use crate::format::Format;
-use crate::id::{ClusterName, Namespace, ServiceName, Timestamp};
+use crate::id::{ClusterName, Namespace, ServiceName, Timestamp, VipKey};
 use crate::import::ImportProperties;
 use crate::service::{self, ServiceOrigin, ServicePort};
 use crate::snapshot::HeadlessEndpoint;
+use crate::stateful::ExportOptions;
 
 /// The part of a cluster's registry that other clusters may know.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,8 +31,8 @@ pub struct ClusterReport {
     pub virtual_ips: Option<VirtualIps>,
 }
 
-/// By service, the addresses by which a cluster's own workloads reach it, IPv4 first.
-pub type VirtualIps = BTreeMap<ServiceName, Vec<IpAddr>>;
+/// The addresses by which a cluster's own workloads reach each service or endpoint, IPv4 first.
+pub type VirtualIps = BTreeMap<VipKey, Vec<IpAddr>>;
 
 impl ClusterReport {
     pub fn empty(cluster: ClusterName) -> Self {
@@ -46,14 +47,19 @@ impl ClusterReport {
 
     /// The oldest format that can represent this report.
     pub fn format(&self) -> Format {
-        required_format(&self.gateways, self.services.values().map(Arc::as_ref))
+        let services = self.services.values().map(Arc::as_ref);
+        required_format(&self.gateways, services, self.virtual_ips.as_ref())
     }
 }
 
 fn required_format<'a>(
     gateways: &[GatewayAddress],
     services: impl Iterator<Item = &'a ReportedService>,
+    virtual_ips: Option<&VirtualIps>,
 ) -> Format {
+    if virtual_ips.is_some_and(|all| all.keys().any(|key| key.endpoint.is_some())) {
+        return Format::EIGHTH;
+    }
     let services = services.map(ReportedService::format);
     gateways.iter().map(GatewayAddress::format).chain(services).max().unwrap_or_default()
 }
@@ -79,6 +85,9 @@ pub struct ReportedService {
     /// Details of the export, if the registry has an export object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub export: Option<ReportedExport>,
+    /// They apply whoever exports the service.
+    #[serde(default, skip_serializing_if = "ExportOptions::is_empty")]
+    pub options: ExportOptions,
 }
 
 impl ReportedService {
@@ -87,7 +96,7 @@ impl ReportedService {
         if self.origin.is_some() {
             return Format::EIGHTH;
         }
-        service::format_of(&self.ports)
+        service::format_of(&self.ports).max(self.options.format())
     }
 }
 
@@ -143,7 +152,7 @@ pub struct ReportChange {
 impl ReportChange {
     /// The oldest format that can represent this delta.
     pub fn format(&self) -> Format {
-        required_format(&self.gateways, self.services.values())
+        required_format(&self.gateways, self.services.values(), self.virtual_ips.as_ref())
     }
 
     /// Converts the delta for older control plane nodes. What is omitted is sent once they upgrade.
@@ -155,6 +164,12 @@ impl ReportChange {
             service.origin.take_if(|_| reader < Format::EIGHTH);
             let ports = std::mem::take(&mut service.ports).into_iter();
             service.ports = ports.filter_map(|port| port.for_reader(reader)).collect();
+            if service.options.format() > reader {
+                service.options = ExportOptions::default();
+            }
+        }
+        if let Some(virtual_ips) = self.virtual_ips.as_mut().filter(|_| reader < Format::EIGHTH) {
+            virtual_ips.retain(|key, _| key.endpoint.is_none());
         }
         self
     }

@@ -11,6 +11,7 @@ use crate::format::Format;
 use crate::id::{ClusterName, Hostname, PortName, ResourceName, ServiceName};
 use crate::owner::Owner;
 use crate::spec::{Reference, References, ResourceSpec};
+use crate::stateful::{ExportOptions, StatefulStatus};
 use crate::validate::FieldError;
 
 /// How a port's traffic is treated.
@@ -188,6 +189,19 @@ pub struct ServiceExportSpec {
     /// The clusters that export the service; without the field, every cluster that has it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<ClusterName>,
+    /// Gives each named endpoint of a headless service its own virtual IP in the other clusters,
+    /// whose calls then pass through the gateways.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub endpoint_ips: bool,
+    /// The clusters hold different data, so each caller uses one cluster and never another.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub disable_failover: bool,
+}
+
+impl ServiceExportSpec {
+    pub fn options(&self) -> ExportOptions {
+        ExportOptions { endpoint_ips: self.endpoint_ips, disable_failover: self.disable_failover }
+    }
 }
 
 impl ResourceSpec for ServiceExportSpec {
@@ -196,7 +210,7 @@ impl ResourceSpec for ServiceExportSpec {
     }
 
     fn format(&self) -> Format {
-        Format::FIRST
+        self.options().format()
     }
 
     fn references(&self, found: &mut References<'_>) {
@@ -256,6 +270,8 @@ pub struct ServiceStatus {
     /// The Guardrails that apply to the service, from the widest scope to the narrowest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub guardrails: Vec<ResourceName>,
+    #[serde(default, skip_serializing_if = "StatefulStatus::is_empty")]
+    pub stateful: StatefulStatus,
 }
 
 impl ServiceStatus {

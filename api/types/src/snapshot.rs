@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::GatewayAddress;
 use crate::format::Format;
 use crate::id::{
-    ClusterName, Hostname, Namespace, NamespaceOwners, NamespacePattern, PortName, ResourceName,
-    Revision, ServiceName, TrustDomain,
+    ClusterName, EndpointName, Hostname, Namespace, NamespaceOwners, NamespacePattern, PortName,
+    ResourceName, Revision, ServiceName, TrustDomain,
 };
 use crate::import::{Conflict, ImportPort, ImportProperties, PortProtocol};
 use crate::local::LocalEndpoint;
@@ -25,6 +25,7 @@ use crate::naming::HostEntry;
 use crate::policy::{AccessAction, AccessOperation, ClaimMatch, IdentityPattern, JwtProvider};
 use crate::route::Patterns;
 use crate::service::{self, AppProtocol, ServiceOrigin, ServicePort};
+use crate::stateful::StatefulEntry;
 
 mod access;
 mod addresses;
@@ -116,7 +117,8 @@ pub struct ServiceEntry {
     /// where the platform forwards its own address for the service to the gateways.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub gateway_ports: BTreeMap<u16, u16>,
-    /// The named endpoints of a headless service; `None` for others.
+    /// The ready endpoints of a headless service; `None` for others. An endpoint that this cluster
+    /// reaches through gateways is listed with its virtual IPs in place of its own address.
     pub headless: Option<Vec<HeadlessEndpoint>>,
     /// The UDP ports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -125,9 +127,25 @@ pub struct ServiceEntry {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub client_affinity: bool,
     pub failover: FailoverEntry,
+    #[serde(default, skip_serializing_if = "StatefulEntry::is_empty")]
+    pub stateful: StatefulEntry,
 }
 
 impl ServiceEntry {
+    /// Converts the entry for an older reader. If failover is disabled, that reader learns of one
+    /// cluster only. It does not listen on the virtual IPs of endpoints.
+    fn for_reader(&self, reader: Format) -> Self {
+        let ports = self.ports.iter().cloned().filter_map(|port| port.for_reader(reader)).collect();
+        let mut entry = Self { ports, ..self.clone() };
+        if let Some(pinning) = std::mem::take(&mut entry.stateful).pinning {
+            let is_pinned = |cluster: &ClusterName| *cluster == pinning.cluster;
+            entry.clusters.retain(|cluster, _| is_pinned(cluster));
+            entry.udp_ports.iter_mut().for_each(|port| port.clusters.retain(is_pinned));
+            entry.headless.iter_mut().for_each(|all| all.retain(|it| is_pinned(&it.cluster)));
+        }
+        entry
+    }
+
     /// Whether gateways proxy an exported port. Agents of earlier releases report UDP ports only in
     /// their exports.
     pub fn proxies_port(&self, port: &ImportPort) -> bool {
@@ -203,6 +221,11 @@ impl HeadlessEndpoint {
             ports: moved(&endpoint.ports),
             udp_ports: moved(&endpoint.udp_ports),
         }
+    }
+
+    /// `None` for an endpoint without a host name.
+    pub fn name(&self) -> Option<EndpointName> {
+        Some(EndpointName { cluster: self.cluster.clone(), hostname: self.hostname.clone()? })
     }
 
     /// Where a service port is reached on this endpoint.
@@ -325,6 +348,7 @@ impl SnapshotEntry {
             SnapshotEntry::Cluster(entry) => {
                 entry.gateways.iter().map(GatewayAddress::format).max().unwrap_or_default()
             }
+            SnapshotEntry::Service(entry) if !entry.stateful.is_empty() => Format::EIGHTH,
             SnapshotEntry::Service(entry) => service::format_of(&entry.ports),
             SnapshotEntry::Route(entry) => {
                 entry.rules.iter().map(RouteRule::format).max().unwrap_or_default()
@@ -354,11 +378,7 @@ impl SnapshotEntry {
                     ..entry.clone()
                 }))
             }
-            SnapshotEntry::Service(entry) => {
-                let ports = entry.ports.iter().cloned();
-                let ports = ports.filter_map(|port| port.for_reader(reader)).collect();
-                Some(SnapshotEntry::Service(ServiceEntry { ports, ..entry.clone() }))
-            }
+            SnapshotEntry::Service(entry) => Some(SnapshotEntry::Service(entry.for_reader(reader))),
             // Requests still reach the backends, unmodified; redirect rules reject them.
             SnapshotEntry::Route(entry) => {
                 let rules = entry.rules.iter().cloned();

@@ -12,6 +12,7 @@ use rialto_types::id::{ClusterName, Namespace, ResourceName, Revision};
 use rialto_types::object::{BuiltInRole, Category, Document, Key, Kind, Metadata};
 use rialto_types::rollout::Rollout;
 use rialto_types::service::ServiceStatus;
+use rialto_types::stateful::StatefulStatus;
 use rialto_types::traffic::{LinkRates, TrafficQuery};
 use rialto_wire::client::{Error, RestClient};
 use rialto_wire::identity::now;
@@ -247,6 +248,9 @@ fn render_service(document: &Document, style: Style) -> String {
         let what = "ClientIP: each client address sticks to one endpoint";
         text.push_str(&format!("  {:<10} {what}\n", "affinity"));
     }
+    if let Some(pinning) = &status.stateful.pinning {
+        text.push_str(&format!("  {:<10} disabled: {pinning}\n", "failover"));
+    }
     for port in &status.not_carried {
         text.push_str(&format!("  {} {port}\n", style.warning("!")));
     }
@@ -286,6 +290,31 @@ fn render_service(document: &Document, style: Style) -> String {
             "  {mark} not exported, so other clusters cannot call it; apply a ServiceExport\n"
         ));
     }
+    text + &render_named_endpoints(&status.stateful, style)
+}
+
+fn render_named_endpoints(status: &StatefulStatus, style: Style) -> String {
+    if status.endpoints.is_empty() && status.warnings.is_empty() {
+        return String::new();
+    }
+    let mut text = format!("\n{}\n", style.heading("endpoints with virtual IPs"));
+    let mut table = TextTable::new(&["ENDPOINT", "READY", "FROM", "VIRTUAL IPS"]);
+    for endpoint in &status.endpoints {
+        let ready = if endpoint.ready { "yes" } else { "no" };
+        let mut add =
+            |from, ips| table.add_row(vec![endpoint.name.to_string(), ready.into(), from, ips]);
+        if endpoint.virtual_ips.is_empty() {
+            add(String::new(), String::new());
+        }
+        for (cluster, addresses) in &endpoint.virtual_ips {
+            let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
+            add(cluster.to_string(), addresses.join(","));
+        }
+    }
+    if !status.endpoints.is_empty() {
+        text.push_str(&table.render());
+    }
+    text.extend(status.warnings.iter().map(|it| format!("  {} {it}\n", style.warning("!"))));
     text
 }
 

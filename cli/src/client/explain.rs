@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::cluster::trust_domain;
 use rialto_types::edge::EdgeExplainRequest;
-use rialto_types::id::{ClusterName, GatewayName, InstanceId, ServiceName, SpiffeId};
+use rialto_types::id::{ClusterName, EndpointName, GatewayName, InstanceId, ServiceName, SpiffeId};
 
 use super::ApiOptions;
 use crate::failure::{CliError, Exit};
@@ -40,6 +40,9 @@ struct RequestArguments {
     #[arg(long, value_name = "NAMESPACE/SERVICE[:PORT[/udp]]", value_parser = callee)]
     #[arg(required_unless_present = "url")]
     to: Option<ExplainTarget>,
+    /// One endpoint of a headless service
+    #[arg(long, value_name = "HOST.CLUSTER", requires = "to")]
+    endpoint: Option<EndpointName>,
     /// The request's method [default: GET]
     #[arg(long)]
     method: Option<String>,
@@ -172,7 +175,8 @@ enum Question {
 }
 
 fn question(arguments: RequestArguments) -> Result<Question, &'static str> {
-    let RequestArguments { url, from, to, method, path, headers, server_name, gateway } = arguments;
+    let RequestArguments { url, from, to, endpoint, method, path, headers, server_name, gateway } =
+        arguments;
     let mut headers: BTreeMap<String, String> = headers.into_iter().collect();
     if let Some(url) = url {
         let Some(GatewayArgument::Edge(gateway)) = gateway else {
@@ -206,6 +210,7 @@ fn question(arguments: RequestArguments) -> Result<Question, &'static str> {
         from_cluster: from.cluster,
         caller: from.identity,
         service: to.service,
+        endpoint,
         port: to.port,
         method,
         path,

@@ -239,6 +239,7 @@ fn service_entry(name: ServiceName, port: ServicePort, cluster: &ClusterName) ->
             order: Vec::new(),
             overprovisioning_percent: limits::OVERPROVISIONING_PERCENT_DEFAULT,
         },
+        stateful: Default::default(),
     }
 }
 

@@ -19,7 +19,7 @@ pub(super) fn resolve(
     let cluster = &snapshot.names.as_ref()?.cluster;
     let host = snapshot.hosts.get(lower_case.strip_suffix('.').unwrap_or(lower_case))?;
     let entry = snapshot.services.get(&host.service).filter(|_| host.applies_in(cluster))?;
-    let groups = records::for_service(&ZoneService::new(entry, zone), kind, owner);
+    let groups = records::for_service(&ZoneService::new(entry, zone).pinned(), kind, owner);
     Some(match groups.is_empty() {
         // Resolvers discard an SOA whose owner is not the name or above it.
         true => DnsAnswer::NoData { soa: records::record(owner, RecordData::Soa(soa(snapshot))) },

@@ -68,8 +68,10 @@ pub(super) fn lookup<'a>(zone: &ZoneData<'a>, name: &str) -> Option<ZoneName<'a>
     let service = ZoneService::find(zone, &service)?;
     let below = (labels.next(), labels.next(), labels.next());
     match below {
-        (None, ..) => Some(ZoneName::Service(service)),
-        (Some(protocol @ ("_tcp" | "_udp")), port, None) => service.find_port(protocol, port),
+        (None, ..) => Some(ZoneName::Service(service.pinned())),
+        (Some(protocol @ ("_tcp" | "_udp")), port, None) => {
+            service.pinned().find_port(protocol, port)
+        }
         (Some(cluster), host, None) => service.find_endpoint(cluster, host),
         (Some(_), _, Some(_)) => None,
     }
@@ -84,8 +86,34 @@ fn is_visible(snapshot: &Snapshot, namespace: &Namespace) -> bool {
 impl<'a> ZoneService<'a> {
     pub(super) fn new(entry: &'a ServiceEntry, zone: &ZoneData<'a>) -> Self {
         let exported = entry.headless.as_deref();
-        let endpoints = exported.map(|exported| with_local_endpoints(entry, exported, zone.table));
+        let mut endpoints =
+            exported.map(|exported| with_local_endpoints(entry, exported, zone.table));
+        if zone.routed == RoutedFamilies::Ipv4Only && !entry.stateful.endpoints.is_empty() {
+            let is_unrouted = |it: &HeadlessEndpoint| {
+                let bound = it.name().and_then(|name| entry.stateful.endpoints.get(&name));
+                it.address.is_ipv6() && bound.is_some()
+            };
+            endpoints.iter_mut().for_each(|all| all.to_mut().retain(|it| !is_unrouted(it)));
+        }
         Self { entry, endpoints, routed: zone.routed }
+    }
+
+    /// The service as its own name resolves. If failover is disabled, that is to the endpoints of
+    /// one cluster; the others keep their individual names.
+    pub(super) fn pinned(mut self) -> Self {
+        if let (Some(pinning), Some(all)) = (&self.entry.stateful.pinning, &mut self.endpoints) {
+            all.to_mut().retain(|endpoint| endpoint.cluster == pinning.cluster);
+        }
+        self
+    }
+
+    /// The service reduced to one host of a cluster, which may have addresses of both families.
+    pub(super) fn only_host(mut self, cluster: &str, host: &str) -> Self {
+        if let Some(all) = &mut self.endpoints {
+            let own = all.iter().filter(|e| e.cluster.as_str() == cluster && host_label(e) == host);
+            *all = Cow::Owned(own.cloned().collect());
+        }
+        self
     }
 
     /// Looks up a service; `None` if it has no DNS name.
@@ -137,10 +165,7 @@ impl<'a> ZoneService<'a> {
         let Some(host) = host else {
             return endpoints.iter().any(of_cluster).then_some(ZoneName::EmptyNonTerminal);
         };
-        // Several, if the host has addresses of both families.
-        let of_host = endpoints.iter().filter(|e| of_cluster(e) && host_label(e) == host);
-        let of_host: Vec<HeadlessEndpoint> = of_host.cloned().collect();
-        let service = Self { endpoints: Some(Cow::Owned(of_host)), ..self };
+        let service = self.only_host(cluster, host);
         (!service.is_absent()).then_some(ZoneName::Service(service))
     }
 }

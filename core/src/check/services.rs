@@ -34,6 +34,7 @@ pub(super) fn check_services(
             findings.push(finding.with_code(Code::DefinitionConflict).with_fix(fix));
         }
         let serving = ExportHealth::from_status(&status, gateways);
+        let is_pinned = status.stateful.pinning.is_some();
         exported += usize::from(!serving.is_empty());
         for cluster in &serving.unknown {
             *unknown.entry((*cluster).clone()).or_default() += 1;
@@ -41,9 +42,9 @@ pub(super) fn check_services(
         for cluster in serving.no_gateway.iter().chain(&serving.unconfirmed) {
             let impact = without_gateway.entry((*cluster).clone()).or_default();
             impact.services += 1;
-            impact.unserved += usize::from(!serving.may_be_served());
+            impact.unserved += usize::from(is_pinned || !serving.may_be_served());
         }
-        findings.extend(serving.check(&name));
+        findings.extend(serving.check(&name, is_pinned));
         // With no healthy endpoint, failing requests need no finding of their own.
         let row = failing.iter().find(|row| format!("{}/{}", row.namespace, row.name) == name);
         let is_dead = serving.healthy.is_empty() && !serving.dead.is_empty();
@@ -152,7 +153,7 @@ impl<'a> ExportHealth<'a> {
         !(self.healthy.is_empty() && self.unknown.is_empty() && self.unconfirmed.is_empty())
     }
 
-    fn check(&self, name: &str) -> Option<CheckOutcome> {
+    fn check(&self, name: &str, is_pinned: bool) -> Option<CheckOutcome> {
         let Self { healthy, dead, unknown, no_gateway, .. } = self;
         if dead.is_empty() {
             return None;
@@ -164,11 +165,13 @@ impl<'a> ExportHealth<'a> {
             let dead = dead.iter().map(|(cluster, total)| format!("{cluster} (0 of {total})"));
             let dead = dead.collect::<Vec<_>>().join(", ");
             let others = match healthy.iter().map(|cluster| cluster.as_str()).collect::<Vec<_>>() {
+                _ if is_pinned => "failover is disabled".to_owned(),
                 healthy if !healthy.is_empty() => format!("served by {}", healthy.join(", ")),
                 _ if unknown.is_empty() => "the others have no connected gateway".to_owned(),
                 _ => "whether others have one is unknown".to_owned(),
             };
-            (Level::Warning, format!("{name}: no healthy endpoint in {dead}; {others}"))
+            let level = if is_pinned { Level::Failed } else { Level::Warning };
+            (level, format!("{name}: no healthy endpoint in {dead}; {others}"))
         };
         let fix = format!("`rialto describe service {name}` says where it should run, and why not");
         let finding = CheckOutcome::new(SERVICES, level, text);

@@ -92,7 +92,10 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     if !T::ENABLED && ctx.local_takes_all() && !ctx.failback_diverts(&ctx.table.cluster, draw) {
         return Ok(&ctx.table.cluster);
     }
-    if let Some(policy) = &ctx.service.failover.policy {
+    if let Some(pinning) = &ctx.service.stateful.pinning {
+        let only = pinning.cluster_for(&ctx.table.cluster);
+        trace.step(Stage::Cluster, format_args!("only {only} may serve this cluster's callers"));
+    } else if let Some(policy) = &ctx.service.failover.policy {
         trace.step(Stage::Cluster, format_args!("order by FailoverPolicy {policy}"));
     } else {
         trace.step(Stage::Cluster, format_args!("default order: local cluster, then others"));
@@ -340,6 +343,9 @@ impl<'a> PickContext<'a, '_> {
         if !is_exported_by(self.service, cluster, self.transport, self.port) {
             return Err("it does not export the port");
         }
+        if !self.service.stateful.allows(&self.table.cluster, cluster) {
+            return Err("it holds other data, and failover is disabled");
+        }
         if self.excluded.contains(&Excluded::Cluster(cluster)) {
             return Err("it was already tried");
         }
@@ -372,6 +378,14 @@ impl<'a> PickContext<'a, '_> {
     fn no_cluster_error(&self) -> CallError {
         let service = &self.service.name;
         let port = self.port;
+        if let Some(pinning) = &self.service.stateful.pinning {
+            let only = pinning.cluster_for(&self.table.cluster);
+            let text = format!(
+                "cluster `{only}` cannot serve `{service}` port {port}, and its failover is \
+                 disabled; see `rialto describe service`"
+            );
+            return CallError::new(Code::NoHealthyEndpoint, text);
+        }
         let names: Vec<&str> = self.service.clusters.keys().map(ClusterName::as_str).collect();
         let text = format!(
             "no cluster can serve `{service}` port {port} (exported by {}){SEE_EXPLAIN}",
@@ -432,6 +446,7 @@ pub fn failover_order<'a>(
     let exporters =
         service.clusters.keys().filter(|it| is_exported_by(service, it, transport, port));
     let mut candidates: Vec<Candidate<'a>> = exporters
+        .filter(|cluster| service.stateful.allows(own, cluster))
         .map(|cluster| {
             let counts = known(cluster);
             let is_drained = snapshot.clusters.get(cluster).is_some_and(|entry| entry.drained);

@@ -1,5 +1,6 @@
 mod affinity;
 mod balancing;
+mod named;
 mod properties;
 
 use crate::testing::transcript;

@@ -15,20 +15,22 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use rialto_types::error::{Code, Problem};
-use rialto_types::id::{ClusterName, Hostname, Revision, ServiceName};
+use rialto_types::id::{ClusterName, EndpointName, Hostname, Revision, ServiceName};
 use rialto_types::map::Map;
 use rialto_types::snapshot::{
     FailoverEntry, ImportEntry, NamesEntry, OwnersEntry, ServiceEntry, Snapshot, SnapshotEntry,
 };
+use rialto_types::stateful::{ClusterPinning, EndpointAddresses};
 
 use super::{
     access, check_objects, cluster_entry, compile_failover, guardrail, merge_exports, routes,
     traffic, weights,
 };
 use crate::state::merge::Definition;
-use crate::state::{State, StateDiff, service};
+use crate::state::{State, StateDiff, vip};
 
 mod partial;
+mod stateful;
 
 /// The compiled data that all clusters' snapshots are built from, at one revision.
 #[derive(Debug, Clone, Default)]
@@ -58,6 +60,9 @@ pub struct CompiledService {
     name: ServiceName,
     pub(super) definition: Definition,
     failover: FailoverEntry,
+    pinning: Option<ClusterPinning>,
+    /// The endpoints that have virtual IPs.
+    named_endpoints: Vec<EndpointName>,
 }
 
 /// The data from which a snapshot entry is built.
@@ -71,10 +76,13 @@ pub enum EntrySource {
 }
 
 /// The addresses at which one cluster's workloads reach a service.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Default, PartialEq)]
 pub struct ServiceAddresses {
+    /// `None` in a snapshot that stands for every cluster.
+    cluster: Option<ClusterName>,
     virtual_ips: Vec<IpAddr>,
     gateway_ports: BTreeMap<u16, u16>,
+    endpoints: BTreeMap<EndpointName, EndpointAddresses>,
 }
 
 impl Compilation {
@@ -142,7 +150,7 @@ impl Compilation {
     /// A snapshot with only the entries that authorize calls to one service.
     pub(crate) fn access_snapshot(state: &State, name: &ServiceName) -> Snapshot {
         let compiled = Self::for_services(state, std::slice::from_ref(name));
-        let none = ServiceAddresses { virtual_ips: Vec::new(), gateway_ports: BTreeMap::new() };
+        let none = ServiceAddresses::default();
         let service = compiled.services.get(name).map(|service| service_entry(service, &none));
         let access = guardrail::add_access(state, name, access::compile(state, name));
         let access = access.map(SnapshotEntry::Access);
@@ -166,8 +174,14 @@ impl Compilation {
             || SnapshotEntry::service_entry_name(&name).into(),
             |current| current.entry_name.clone(),
         );
-        let service =
-            CompiledService { entry_name: entry, name: name.clone(), definition, failover };
+        let service = CompiledService {
+            entry_name: entry,
+            name: name.clone(),
+            definition,
+            failover,
+            pinning: self.state.pinning(&name),
+            named_endpoints: self.state.named_endpoints(&name).cloned().collect(),
+        };
         if current.is_none_or(|current| **current != service) {
             self.services.insert(name, Arc::new(service));
         }
@@ -293,8 +307,7 @@ impl Compilation {
             own.has_namespace(&name.namespace) && state.is_waiting_for_vip(name, cluster)
         });
         problems.extend(without_vip.map(|name| {
-            let problem =
-                Problem::new(Code::VipRangeExhausted, service::vip_exhausted_message(cluster));
+            let problem = Problem::new(Code::VipRangeExhausted, vip::exhausted_message(cluster));
             problem.with_subject(format!("Service {name}"))
         }));
         let mut seen = BTreeSet::new();
@@ -340,7 +353,12 @@ impl ServiceAddresses {
         let CompiledService { name, definition, .. } = service;
         let virtual_ips =
             if definition.headless { Vec::new() } else { state.virtual_ips(name, cluster) };
-        Self { virtual_ips, gateway_ports: state.gateway_ports(name, cluster) }
+        Self {
+            cluster: Some(cluster.clone()),
+            virtual_ips,
+            gateway_ports: state.gateway_ports(name, cluster),
+            endpoints: stateful::endpoint_addresses(state, cluster, service),
+        }
     }
 }
 
@@ -386,10 +404,11 @@ fn service_entry(service: &CompiledService, addresses: &ServiceAddresses) -> Ser
         clusters: definition.clusters.clone(),
         virtual_ips: addresses.virtual_ips.clone(),
         gateway_ports: addresses.gateway_ports.clone(),
-        headless: definition.headless.then(|| definition.endpoints.clone()),
+        headless: definition.headless.then(|| stateful::headless_endpoints(definition, addresses)),
         udp_ports: definition.udp_ports(),
         client_affinity: definition.client_affinity(),
         failover: failover.clone(),
+        stateful: stateful::entry(service, addresses),
     }
 }
 

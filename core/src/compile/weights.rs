@@ -89,6 +89,7 @@ pub(super) fn dependents(state: &State, service: &ServiceName) -> BTreeSet<Servi
 /// Reports weights that cannot take effect. `check_references` reports unknown clusters and
 /// services that are not exported.
 pub(super) fn check(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
+    check_pinned_backends(state, resource, problems);
     let Spec::FailoverPolicy(spec) = &resource.spec else { return };
     if spec.weights.is_empty() {
         return;
@@ -105,6 +106,12 @@ pub(super) fn check(state: &State, resource: &Resource, problems: &mut Vec<Probl
             add(Code::Ineffective, "spec.weights".into(), detail, hint);
             continue;
         }
+        if state.pinning(&service).is_some() {
+            let detail = format!("{service} has `disableFailover`, so each caller has one cluster");
+            let hint = "remove the weights; the first cluster of `order` serves the callers";
+            add(Code::Ineffective, "spec.weights".into(), detail, hint);
+            continue;
+        }
         for (cluster, weight) in &spec.weights {
             let is_known = state.cluster(cluster).is_some();
             if *weight > 0 && is_known && !definition.clusters.contains_key(cluster) {
@@ -114,6 +121,21 @@ pub(super) fn check(state: &State, resource: &Resource, problems: &mut Vec<Probl
                 add(Code::Dangling, format!("spec.weights.{cluster}"), detail, hint);
             }
         }
+    }
+}
+
+/// Reports a route's backends that name a cluster of a service whose failover is disabled.
+fn check_pinned_backends(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
+    let Some(namespace) = &resource.metadata.namespace else { return };
+    for (rule, backends) in resource.spec.backends().into_iter().enumerate() {
+        let by_cluster = backends.iter().filter(|backend| backend.cluster.is_some());
+        let mut services = by_cluster.map(|backend| backend.service(namespace));
+        let Some(service) = services.find(|it| state.pinning(it).is_some()) else { continue };
+        let detail = format!("{service} has `disableFailover`, so `cluster` is ignored");
+        let problem = Problem::new(Code::Ineffective, detail).with_subject(resource.key());
+        let hint = "move its callers with the `order` of a FailoverPolicy";
+        problems
+            .push(problem.with_field(format!("spec.rules[{rule}].backendRefs")).with_hint(hint));
     }
 }
 

@@ -176,6 +176,7 @@ impl Explainer<'_> {
 
     fn call(&self, destination: Destination<'_>) -> ExplainRequest {
         ExplainRequest {
+            endpoint: None,
             from_cluster: self.view.table.cluster.clone(),
             caller: Some(self.caller.clone()),
             service: destination.service.clone(),

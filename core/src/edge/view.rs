@@ -90,5 +90,6 @@ fn service_entry(name: ServiceName, ports: &[ServicePort], cluster: &ClusterName
         udp_ports: udp.into_iter().map(udp_port).collect(),
         client_affinity: false,
         failover: default_failover(),
+        stateful: Default::default(),
     }
 }

@@ -215,6 +215,7 @@ fn an_agent_that_never_connected_is_unknown_and_reports_no_health() {
             conflicts: Vec::new(),
             refused_exports: Vec::new(),
             guardrails: Vec::new(),
+            stateful: Default::default(),
         };
         merge(&[liveness.report(None, now)]).add_health(&summary.service, &mut status);
         status.clusters[&east()].endpoints.clone()

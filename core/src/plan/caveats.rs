@@ -16,6 +16,7 @@ pub(super) enum Limitation {
     TooManyRules,
     NoTraffic,
     Headless,
+    NamedEndpoints,
     Conditions,
     SeveralPorts,
     UnknownHealth,
@@ -53,6 +54,10 @@ impl Limitation {
             Self::Headless => {
                 (NoTraffic, "Calls to headless services bypass the gateways and are not observed")
             }
+            Self::NamedEndpoints => (
+                NotModelled,
+                "Calls to named endpoints stay with their endpoint, but are shown as balanced, for",
+            ),
             Self::Conditions => (
                 RequestDependent,
                 "Metrics do not record methods, paths or headers, so some requests may take other \

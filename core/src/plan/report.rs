@@ -55,7 +55,9 @@ impl<'a> Report<'a> {
         if before.exporters(service).chain(after.exporters(service)).any(is_unknown) {
             found.push(Limitation::UnknownHealth);
         }
-        if entry.is_some_and(|entry| entry.headless.is_some()) {
+        if entry.is_some_and(|entry| !entry.stateful.endpoint_ip_clusters.is_empty()) {
+            found.push(Limitation::NamedEndpoints);
+        } else if entry.is_some_and(|entry| entry.headless.is_some()) {
             found.push(Limitation::Headless);
         }
         if calls.any(|calls| !after.has_callers_in(&calls.caller.cluster)) {

@@ -4,7 +4,9 @@ use std::net::IpAddr;
 
 use rialto_types::cluster::{ClusterSpec, GatewayAddress};
 use rialto_types::format::Format;
-use rialto_types::id::{ClusterName, Namespace, ResourceName, Revision, ServiceName, Timestamp};
+use rialto_types::id::{
+    ClusterName, Namespace, ResourceName, Revision, ServiceName, Timestamp, VipKey,
+};
 use rialto_types::map::Map;
 use rialto_types::object::{Key, Kind, Resource, Spec};
 use rialto_types::report::ReportedService;
@@ -28,7 +30,7 @@ pub(super) struct ClusterRecord {
     pub(super) services: Map<ServiceName, ServiceRecord>,
     /// `None` if the control plane allocates the virtual IPs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) virtual_ips: Option<Map<ServiceName, Vec<IpAddr>>>,
+    pub(super) virtual_ips: Option<Map<VipKey, Vec<IpAddr>>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) rotation: Option<CaRotation>,
     /// The join token of the agent that joined last, if that agent remembers it.

@@ -48,6 +48,8 @@ impl State {
             let after = services(after);
             diff.services.extend(after.diff_since(&before).into_iter().map(|it| it.key.clone()));
         }
+        let stateful = self.stateful.diff_since(&before.stateful);
+        diff.services.extend(stateful.into_iter().map(|it| it.key.clone()));
         for kind in Kind::ALL {
             for (old, new) in self.objects.changes_since(&before.objects, kind) {
                 old.into_iter().chain(new).for_each(|it| self.add_affected(it, &mut diff));
@@ -127,14 +129,14 @@ impl State {
         }
         let mut changed = BTreeSet::new();
         if let (Some(now), Some(then)) = (now, then) {
-            changed.extend(now.diff_since(then).into_iter().map(|it| it.key.clone()));
+            changed.extend(now.diff_since(then).into_iter().map(|it| it.key.service.clone()));
         }
         let now = self.vips.get(cluster)?;
         let then = before.vips.get(cluster)?;
-        changed.extend(now.changed_keys(then).cloned());
+        changed.extend(now.changed_keys(then).map(|key| key.service.clone()));
         match (self.gateway_ports.get(cluster), before.gateway_ports.get(cluster)) {
             (Some(now), Some(then)) => {
-                changed.extend(now.changed_keys(then).map(|port| port.service.clone()))
+                changed.extend(now.changed_keys(then).map(|port| port.owner.service.clone()))
             }
             (None, None) => {}
             (Some(_), None) | (None, Some(_)) => return None,

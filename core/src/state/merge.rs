@@ -17,6 +17,7 @@ use rialto_types::owner::Owner;
 use rialto_types::report::ReportedService;
 use rialto_types::service::{AppProtocol, ServiceOrigin, ServicePort, UnsupportedPort};
 use rialto_types::snapshot::{HeadlessEndpoint, UdpServicePort};
+use rialto_types::stateful::ExportOptions;
 
 mod traits;
 
@@ -27,6 +28,7 @@ pub(crate) struct ClusterExport<'a> {
     pub(crate) since: Timestamp,
     pub(crate) owner: Owner,
     pub(crate) service: &'a ReportedService,
+    pub(crate) options: ExportOptions,
 }
 
 /// A service's definition, merged from all exporting clusters.
@@ -49,6 +51,12 @@ pub(crate) struct Definition {
     pub(crate) conflicts: Vec<Conflict>,
     /// Ports that only some clusters have. This is harmless, but the MCS API calls it a conflict.
     pub(crate) partial_ports: Vec<Conflict>,
+    /// The cluster with the oldest export.
+    pub(crate) oldest: Option<ClusterName>,
+    /// Whether any export disables failover.
+    pub(crate) disables_failover: bool,
+    /// The clusters whose export asks for virtual IPs of endpoints.
+    pub(crate) endpoint_ip_clusters: BTreeSet<ClusterName>,
 }
 
 impl Definition {
@@ -117,6 +125,7 @@ pub(crate) fn merge(mut exports: Vec<ClusterExport<'_>>) -> Definition {
     merged.headless = oldest.service.headless.is_some();
     merged.properties = traits::merge(&exports, merged.headless, &mut merged.conflicts);
     merged.origin = exports.iter().find_map(|export| export.service.origin.clone());
+    merge_options(&exports, &mut merged);
     let mut accepted: Vec<(ImportPort, &ClusterName)> = Vec::new();
     for export in &exports {
         let cluster = export.cluster;
@@ -167,6 +176,14 @@ pub(crate) fn merge(mut exports: Vec<ClusterExport<'_>>) -> Definition {
     merged.endpoints.sort();
     merged.endpoints.dedup();
     merged
+}
+
+/// `exports` must be sorted by age.
+fn merge_options(exports: &[ClusterExport<'_>], merged: &mut Definition) {
+    merged.oldest = exports.first().map(|export| export.cluster.clone());
+    merged.disables_failover = exports.iter().any(|export| export.options.disable_failover);
+    let asking = exports.iter().filter(|export| export.options.endpoint_ips);
+    merged.endpoint_ip_clusters = asking.map(|export| export.cluster.clone()).collect();
 }
 
 fn partial_ports(merged: &Definition) -> Vec<Conflict> {

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use crate::limits;
 use rialto_types::cluster::GatewayAddress;
-use rialto_types::id::{ClusterName, Namespace, Revision, ServiceName};
+use rialto_types::id::{ClusterName, Namespace, Revision, ServiceName, VipKey};
 use rialto_types::map::Map;
 use rialto_types::report::{ReportChange, ReportedService};
 use rialto_types::service::ServicePort;
@@ -22,7 +22,7 @@ struct ResolvedReport {
     upserts: BTreeMap<ServiceName, ReportedService>,
     removals: BTreeSet<ServiceName>,
     /// The complete map, not a delta.
-    virtual_ips: Option<Map<ServiceName, Vec<IpAddr>>>,
+    virtual_ips: Option<Map<VipKey, Vec<IpAddr>>>,
 }
 
 impl State {
@@ -62,7 +62,7 @@ impl State {
         let before = current.unwrap_or_default();
         let after = record.virtual_ips.clone();
         let after = after.unwrap_or_default();
-        let moved = after.diff_since(&before).into_iter().map(|moved| moved.key);
+        let moved = after.diff_since(&before).into_iter().map(|moved| &moved.key.service);
         let shown = moved.filter(|service| self.holders.contains_key(*service));
         effect.touched.extend(shown.cloned().map(service_key));
         if was_reported != record.virtual_ips.is_some() {
@@ -117,6 +117,7 @@ fn is_same_definition(current: &ReportedService, reported: &ReportedService) -> 
         && current.labels == reported.labels
         && current.exported == reported.exported
         && current.export == reported.export
+        && current.options == reported.options
         && current.headless.is_some() == reported.headless.is_some()
 }
 
@@ -254,9 +255,9 @@ fn check_limit(
 
 fn check_virtual_ips(
     cluster: &ClusterName,
-    virtual_ips: &Map<ServiceName, Vec<IpAddr>>,
+    virtual_ips: &Map<VipKey, Vec<IpAddr>>,
 ) -> Result<(), ApplyError> {
-    let mut owners: BTreeMap<IpAddr, &ServiceName> = BTreeMap::new();
+    let mut owners: BTreeMap<IpAddr, &VipKey> = BTreeMap::new();
     for (service, addresses) in virtual_ips {
         for address in addresses {
             let subject = format!("service {service}");

@@ -60,21 +60,21 @@ impl State {
         let network = spec.vip_range.network().to_bits();
         let capacity = vip::capacity(spec);
         let mut adopted = Vec::new();
-        for (service, in_use) in addresses {
+        for (owner, in_use) in addresses {
             let mut is_changed = false;
             let number = in_use.ip.and_then(|ip| ip.to_bits().checked_sub(network));
             if let (Some(table), Some(number)) = (self.vips.get_mut(cluster), number) {
-                is_changed |= table.adopt(service, number.into(), capacity, at.now);
+                is_changed |= table.adopt(owner, number.into(), capacity, at.now);
             }
             for (port, target) in &in_use.ports {
                 let Some(table) = self.gateway_ports.get_mut(cluster) else { break };
                 let Some(offset) = target.checked_sub(limits::GATEWAY_PORT_FIRST) else { continue };
-                let key = PortKey { service: service.clone(), port: *port };
+                let key = PortKey { owner: owner.clone(), port: *port };
                 let number = offset + 1;
                 is_changed |=
                     table.adopt(&key, number.into(), limits::GATEWAY_PORTS_MAX.into(), at.now);
             }
-            adopted.extend(is_changed.then_some(service));
+            adopted.extend(is_changed.then_some(&owner.service));
         }
         let count = adopted.len();
         let summary = format!("kept the addresses of {count} services that {cluster} had");

@@ -55,11 +55,15 @@ impl State {
 
     fn keep_namespaces(&mut self, namespaces: &BTreeSet<Namespace>) {
         self.holders = in_namespaces(&self.holders, namespaces);
+        self.stateful = in_namespaces(&self.stateful, namespaces);
         self.rollouts = in_namespaces(&self.rollouts, namespaces);
         for name in self.clusters.clone().keys() {
             let Some(record) = self.clusters.get_mut(name) else { continue };
             record.services = in_namespaces(&record.services, namespaces);
-            record.virtual_ips = record.virtual_ips.take().map(|it| in_namespaces(&it, namespaces));
+            record.virtual_ips = record
+                .virtual_ips
+                .take()
+                .map(|all| all.filtered(|key, _| namespaces.contains(&key.service.namespace)));
             if let Some(present) = &mut record.namespaces {
                 present.retain(|namespace| namespaces.contains(namespace));
             }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use rialto_types::id::{ClusterName, ServiceName, Timestamp};
+use rialto_types::id::{ClusterName, ServiceName, Timestamp, VipKey};
 use rialto_types::map::Map;
 use rialto_types::object::{Document, Key, Kind, Metadata, Resource, Spec};
 use rialto_types::owner::Owner;
@@ -34,7 +34,7 @@ impl State {
         let mut virtual_ips = BTreeMap::new();
         for cluster in self.vips.keys() {
             if self.is_waiting_for_vip(service, cluster) {
-                conflicts.push(vip_exhausted_message(cluster));
+                conflicts.push(vip::exhausted_message(cluster));
             }
             let addresses = self.virtual_ips(service, cluster);
             if !addresses.is_empty() && exported && !definition.headless {
@@ -54,16 +54,21 @@ impl State {
             conflicts,
             refused_exports: self.refused_exports(service),
             guardrails: self.guardrail_names(&service.namespace),
+            stateful: self.stateful_status(service, &definition),
         })
     }
 
     /// The virtual IPs at which a cluster's workloads reach a service, IPv4 first.
     pub fn virtual_ips(&self, service: &ServiceName, cluster: &ClusterName) -> Vec<IpAddr> {
+        self.virtual_ips_of(&VipKey::service(service), cluster)
+    }
+
+    pub(crate) fn virtual_ips_of(&self, key: &VipKey, cluster: &ClusterName) -> Vec<IpAddr> {
         if let Some(reported) = self.reported_vips(cluster) {
-            return reported.get(service).cloned().unwrap_or_default();
+            return reported.get(key).cloned().unwrap_or_default();
         }
         match (self.vips.get(cluster), self.cluster_spec(cluster)) {
-            (Some(table), Some(spec)) => table.addresses(service, spec),
+            (Some(table), Some(spec)) => table.addresses(key, spec),
             (None, _) | (_, None) => Vec::new(),
         }
     }
@@ -75,8 +80,16 @@ impl State {
         service: &ServiceName,
         cluster: &ClusterName,
     ) -> BTreeMap<u16, u16> {
+        self.gateway_ports_of(&VipKey::service(service), cluster)
+    }
+
+    pub(crate) fn gateway_ports_of(
+        &self,
+        key: &VipKey,
+        cluster: &ClusterName,
+    ) -> BTreeMap<u16, u16> {
         let table = self.gateway_ports.get(cluster);
-        table.map(|table| table.gateway_ports(service)).unwrap_or_default()
+        table.map(|table| table.gateway_ports(key)).unwrap_or_default()
     }
 
     /// Whether the cluster's platform allocates the virtual IPs, in which case its agent writes
@@ -86,10 +99,7 @@ impl State {
     }
 
     /// The virtual IPs that the cluster's platform allocated, if it allocates them.
-    pub(super) fn reported_vips(
-        &self,
-        cluster: &ClusterName,
-    ) -> Option<&Map<ServiceName, Vec<IpAddr>>> {
+    pub(super) fn reported_vips(&self, cluster: &ClusterName) -> Option<&Map<VipKey, Vec<IpAddr>>> {
         self.clusters.get(cluster)?.virtual_ips.as_ref()
     }
 
@@ -155,8 +165,12 @@ impl State {
     }
 
     pub(crate) fn is_waiting_for_vip(&self, service: &ServiceName, cluster: &ClusterName) -> bool {
+        self.is_key_waiting(&VipKey::service(service), cluster)
+    }
+
+    pub(super) fn is_key_waiting(&self, key: &VipKey, cluster: &ClusterName) -> bool {
         let is_ours = self.reported_vips(cluster).is_none();
-        is_ours && self.vips.get(cluster).is_some_and(|table| table.is_waiting(service))
+        is_ours && self.vips.get(cluster).is_some_and(|table| table.is_waiting(key))
     }
 
     fn exports(&self, service: &ServiceName) -> Vec<ClusterExport<'_>> {
@@ -182,10 +196,11 @@ impl State {
         let export = |cluster: &ClusterName| {
             let (cluster, record) = self.clusters.get_key_value(cluster)?;
             let reported = record.services.get(service)?;
-            let by_object = object.and_then(|(spec, since)| {
-                let named = spec.clusters.is_empty() || spec.clusters.contains(cluster);
-                named.then_some(since)
-            });
+            let object = object
+                .filter(|(spec, _)| spec.clusters.is_empty() || spec.clusters.contains(cluster));
+            let by_object = object.map(|(_, since)| since);
+            let options = object.map(|(spec, _)| spec.options()).unwrap_or_default();
+            let options = options.union(reported.service.options);
             let since = match (reported.exported_since, by_object) {
                 (Some(own), Some(object)) => own.min(object),
                 (since, None) | (None, since) => since?,
@@ -194,7 +209,7 @@ impl State {
                 Some(_) => Owner::Agent(cluster.clone()),
                 None => Owner::Bridge,
             };
-            Some(ClusterExport { cluster, since, owner, service: &reported.service })
+            Some(ClusterExport { cluster, since, owner, service: &reported.service, options })
         };
         holders.iter().filter_map(export).collect()
     }
@@ -207,7 +222,8 @@ impl State {
             let (cluster, record) = self.clusters.get_key_value(cluster)?;
             let service = &record.services.get(service)?.service;
             let owner = Owner::Agent(cluster.clone());
-            Some(ClusterExport { cluster, since: Timestamp::default(), owner, service })
+            let (since, options) = Default::default();
+            Some(ClusterExport { cluster, since, owner, service, options })
         };
         holders.filter(|it| self.may_export(it, &service.namespace)).filter_map(holding).collect()
     }
@@ -228,7 +244,7 @@ impl State {
             return Ok(());
         };
         let service = ServiceName::new(namespace.clone(), key.name.clone());
-        let spec = ServiceExportSpec { clusters: clusters.to_vec() };
+        let spec = ServiceExportSpec { clusters: clusters.to_vec(), ..Default::default() };
         let Some(cluster) = self.exported_twice(&service, &spec).next() else { return Ok(()) };
         let owner = Owner::Agent(cluster.clone());
         Err(ApplyError::NotOwner { key: key.clone(), owner })
@@ -275,7 +291,7 @@ impl State {
         services: &BTreeSet<ServiceName>,
         now: Timestamp,
     ) -> impl Iterator<Item = ServiceName> + use<> {
-        let waiting = self.vips.values().flat_map(|table| table.waiting());
+        let waiting = self.vips.values().flat_map(|table| table.waiting()).map(|key| &key.service);
         let due: BTreeSet<ServiceName> = services.iter().chain(waiting).cloned().collect();
         if due.is_empty() {
             return BTreeSet::new().into_iter();
@@ -287,20 +303,33 @@ impl State {
             let definition = self.definition(&service);
             let needs_one = !definition.clusters.is_empty() && !definition.headless;
             let is_defined = self.holders.contains_key(&service);
-            let ports = if needs_one { definition.port_numbers() } else { BTreeSet::new() };
-            for table in self.gateway_ports.values_mut() {
-                if table.reconcile_ports(&service, &ports, now) {
+            let own = VipKey::service(&service);
+            let endpoints: Vec<VipKey> =
+                self.named_endpoints(&service).map(|it| VipKey::endpoint(&service, it)).collect();
+            // A cluster reaches its own endpoints directly.
+            let remote_endpoints = |cluster: &ClusterName| -> BTreeSet<VipKey> {
+                let is_remote =
+                    |key: &&VipKey| key.endpoint.as_ref().is_some_and(|it| it.cluster != *cluster);
+                endpoints.iter().filter(is_remote).cloned().collect()
+            };
+            let ports = definition.port_numbers();
+            for (cluster, table) in &mut self.gateway_ports {
+                let mut owners = remote_endpoints(cluster);
+                owners.extend(needs_one.then(|| own.clone()));
+                if table.reconcile_ports(&service, &owners, &ports, now) {
                     changed.insert(service.clone());
                 }
             }
-            for (table, capacity) in self.vips.values_mut().zip(&capacities) {
-                let differs = if needs_one {
-                    table.allocate(&service, *capacity, now)
+            for ((cluster, table), capacity) in self.vips.iter_mut().zip(&capacities) {
+                let mut differs = if needs_one {
+                    table.allocate(&own, *capacity, now)
                 } else if is_defined {
-                    table.stop_waiting(&service)
+                    table.stop_waiting(&own)
                 } else {
-                    table.release(&service, now)
+                    table.release(&own, now)
                 };
+                differs |=
+                    table.reconcile_endpoints(&service, &remote_endpoints(cluster), *capacity, now);
                 if differs {
                     changed.insert(service.clone());
                 }
@@ -308,13 +337,6 @@ impl State {
         }
         changed.into_iter()
     }
-}
-
-pub(crate) fn vip_exhausted_message(cluster: &ClusterName) -> String {
-    format!(
-        "cluster {cluster} has no free virtual IP: remove services, or join the cluster again \
-         with a larger `spec.vipRange`"
-    )
 }
 
 fn export_key(service: &ServiceName) -> Key {

@@ -1,5 +1,5 @@
-//! Allocates a cluster's virtual IPs: one per service and IP family, stable, and quarantined before
-//! reuse. The same table type allocates gateway ports, one per service port.
+//! Allocates a cluster's virtual IPs: one per service or named endpoint and IP family, stable, and
+//! quarantined before reuse. The same table type allocates gateway ports, one per port of either.
 //!
 //! A binding is an offset into the cluster's IPv4 and IPv6 ranges, so both addresses are allocated
 //! together. Offset 0 and the last one (network and broadcast) are never used. Allocation is
@@ -7,11 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::ops::RangeInclusive;
 
 use crate::limits;
 use rialto_types::cluster::ClusterSpec;
-use rialto_types::id::{ServiceName, Timestamp};
+use rialto_types::id::{ClusterName, ServiceName, Timestamp, VipKey};
 use rialto_types::map::Map;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +19,13 @@ pub fn capacity(spec: &ClusterSpec) -> u64 {
     let host_bits4 = u32::from(32 - spec.vip_range.prefix_len());
     let host_bits6 = u32::from(128 - spec.vip_range6.prefix_len());
     (1u64 << host_bits4.min(host_bits6).min(63)) - 2
+}
+
+pub(crate) fn exhausted_message(cluster: &ClusterName) -> String {
+    format!(
+        "cluster {cluster} has no free virtual IP: remove services, or join the cluster again \
+         with a larger `spec.vipRange`"
+    )
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,21 +66,37 @@ struct Binding {
     released_at: Option<Timestamp>,
 }
 
-impl Allocator<ServiceName> {
-    /// The addresses of a service, IPv4 first.
-    pub(super) fn addresses(&self, service: &ServiceName, spec: &ClusterSpec) -> Vec<IpAddr> {
-        let Some(number) = self.number(service) else { return Vec::new() };
+impl Allocator<VipKey> {
+    /// The addresses of a service or an endpoint, IPv4 first.
+    pub(super) fn addresses(&self, key: &VipKey, spec: &ClusterSpec) -> Vec<IpAddr> {
+        let Some(number) = self.number(key) else { return Vec::new() };
         let low = u32::try_from(number).expect("a number is below the IPv4 range's size");
         let v4 = Ipv4Addr::from_bits(spec.vip_range.network().to_bits() + low);
         let v6 = Ipv6Addr::from_bits(spec.vip_range6.network().to_bits() + u128::from(number));
         vec![v4.into(), v6.into()]
     }
+
+    /// Binds the `wanted` endpoints and releases the service's others. Returns whether anything
+    /// changed.
+    pub(super) fn reconcile_endpoints(
+        &mut self,
+        service: &ServiceName,
+        wanted: &BTreeSet<VipKey>,
+        capacity: u64,
+        now: Timestamp,
+    ) -> bool {
+        let keys = self.keys_from(&VipKey::service(service), |key| key.service == *service);
+        let held = keys.into_iter().filter(|key| key.endpoint.is_some());
+        self.replace(held, wanted, capacity, now)
+    }
 }
 
 impl Allocator<PortKey> {
-    /// Maps each port of a service to the port on which gateways listen for it.
-    pub(super) fn gateway_ports(&self, service: &ServiceName) -> BTreeMap<u16, u16> {
-        let bound = self.ports(service).filter(|(_, it)| it.released_at.is_none());
+    /// Maps each port of a service or an endpoint to the port on which gateways listen for it.
+    pub(super) fn gateway_ports(&self, owner: &VipKey) -> BTreeMap<u16, u16> {
+        let first = PortKey { owner: owner.clone(), port: 0 };
+        let ports = self.bindings.starting_at(&first).take_while(|(key, _)| key.owner == *owner);
+        let bound = ports.filter(|(_, it)| it.released_at.is_none());
         let port = |binding: &Binding| {
             let offset = u16::try_from(binding.number - 1).expect("a number is below the bound");
             limits::GATEWAY_PORT_FIRST + offset
@@ -82,53 +104,35 @@ impl Allocator<PortKey> {
         bound.map(|(key, binding)| (key.port, port(binding))).collect()
     }
 
-    /// Binds the `wanted` ports and releases the service's others. Returns whether anything
-    /// changed.
+    /// Binds the `ports` of each of the `owners`, and releases the service's others. Returns
+    /// whether anything changed.
     pub(super) fn reconcile_ports(
         &mut self,
         service: &ServiceName,
-        wanted: &BTreeSet<u16>,
+        owners: &BTreeSet<VipKey>,
+        ports: &BTreeSet<u16>,
         now: Timestamp,
     ) -> bool {
-        let bound = self.ports(service).map(|(key, _)| key.clone());
-        let waiting = self.starved.range(PortKey::range(service)).cloned();
-        let unwanted: BTreeSet<PortKey> =
-            bound.chain(waiting).filter(|key| !wanted.contains(&key.port)).collect();
-        let mut changed = false;
-        for key in unwanted {
-            changed |= self.release(&key, now);
-        }
-        for port in wanted {
-            let key = PortKey { service: service.clone(), port: *port };
-            changed |= self.allocate(&key, u64::from(limits::GATEWAY_PORTS_MAX), now);
-        }
-        changed
-    }
-
-    fn ports(&self, service: &ServiceName) -> impl Iterator<Item = (&PortKey, &Binding)> {
-        let range = PortKey::range(service);
-        self.bindings.starting_at(range.start()).take_while(move |(key, _)| range.contains(*key))
+        let wanted = owners.iter().flat_map(|owner| {
+            ports.iter().map(|port| PortKey { owner: owner.clone(), port: *port })
+        });
+        let first = PortKey { owner: VipKey::service(service), port: 0 };
+        let held = self.keys_from(&first, |key| key.owner.service == *service);
+        self.replace(held, &wanted.collect(), u64::from(limits::GATEWAY_PORTS_MAX), now)
     }
 }
 
-/// A port of a service; as text `NAMESPACE/NAME:PORT`.
+/// A port of a service or an endpoint; as text `NAMESPACE/NAME[/HOST.CLUSTER]:PORT`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub(super) struct PortKey {
-    pub(super) service: ServiceName,
+    pub(super) owner: VipKey,
     pub(super) port: u16,
-}
-
-impl PortKey {
-    fn range(service: &ServiceName) -> RangeInclusive<Self> {
-        let key = |port| Self { service: service.clone(), port };
-        key(0)..=key(u16::MAX)
-    }
 }
 
 impl From<PortKey> for String {
     fn from(key: PortKey) -> String {
-        format!("{}:{}", key.service, key.port)
+        format!("{}:{}", key.owner, key.port)
     }
 }
 
@@ -140,8 +144,8 @@ impl TryFrom<String> for PortKey {
     type Error = InvalidPortKey;
 
     fn try_from(text: String) -> Result<Self, InvalidPortKey> {
-        let parsed = text.rsplit_once(':').and_then(|(service, port)| {
-            Some(Self { service: service.parse().ok()?, port: port.parse().ok()? })
+        let parsed = text.rsplit_once(':').and_then(|(owner, port)| {
+            Some(Self { owner: owner.parse().ok()?, port: port.parse().ok()? })
         });
         parsed.ok_or(InvalidPortKey(text))
     }
@@ -151,6 +155,31 @@ impl<K: Ord + Clone> Allocator<K> {
     fn number(&self, key: &K) -> Option<u64> {
         let binding = self.bindings.get(key)?;
         binding.released_at.is_none().then_some(binding.number)
+    }
+
+    /// The bound and the waiting keys from `first` on, for as long as they match.
+    fn keys_from(&self, first: &K, matches: impl Fn(&K) -> bool) -> BTreeSet<K> {
+        let bound = self.bindings.starting_at(first).map(|(key, _)| key);
+        let waiting = self.starved.range(first..).take_while(|key| matches(key));
+        bound.take_while(|key| matches(key)).chain(waiting).cloned().collect()
+    }
+
+    /// Releases the `held` keys that are not wanted, and binds the wanted ones.
+    fn replace(
+        &mut self,
+        held: impl IntoIterator<Item = K>,
+        wanted: &BTreeSet<K>,
+        capacity: u64,
+        now: Timestamp,
+    ) -> bool {
+        let mut changed = false;
+        for key in held.into_iter().filter(|key| !wanted.contains(key)) {
+            changed |= self.release(&key, now);
+        }
+        for key in wanted {
+            changed |= self.allocate(key, capacity, now);
+        }
+        changed
     }
 
     /// The keys whose bindings changed since `before`.

@@ -92,6 +92,7 @@ fn reported() -> impl Strategy<Value = BTreeMap<ServiceName, ReportedService>> {
                 headless,
                 client_affinity_s: None,
                 export: None,
+                options: Default::default(),
             };
             (service_name(NAMES[name]), reported)
         });

@@ -16,6 +16,7 @@ use rialto_types::rollout::{RolloutControl, RolloutPlan};
 use rialto_types::route::{BackendRef, HeaderMatch, ValueMatchKind};
 use rialto_types::service::{AppProtocol, ServicePort, ServiceStatus};
 use rialto_types::snapshot::HeadlessEndpoint;
+use rialto_types::stateful::ExportOptions;
 use serde_json::Value;
 
 use crate::state::command::{Bootstrap, Put, RedeemToken, Restore};
@@ -24,6 +25,7 @@ use crate::state::shift::ShiftProposal;
 use crate::state::trust::{Member, SealedCa};
 use crate::state::{Action, ApplyResult, Command, Precondition, State, codec};
 
+mod stateful;
 mod statements;
 mod tenancy;
 
@@ -102,6 +104,7 @@ impl StateFixture {
             "call" => self.call(&words),
             "owner" => self.owners(&words),
             "exports" => self.check_group("export grants"),
+            "stateful" => self.run_on_stateful(&words),
             "problems" => self.problems(words[0]),
             "told" => {
                 let resource = self.state.resource(&key(&words)).expect("it exists");
@@ -456,7 +459,7 @@ fn report_of(words: &[&str]) -> ReportChange {
                 let mut vips = report.virtual_ips.take().unwrap_or_default();
                 let mut words = arguments.iter();
                 while let Some(name) = words.next() {
-                    let name: ServiceName = name.parse().expect("a service");
+                    let name = name.parse().expect("a service or an endpoint");
                     let addresses = words.next().map(|it| it.parse().expect("an address"));
                     vips.insert(name, addresses.into_iter().collect());
                 }
@@ -472,7 +475,8 @@ fn report_of(words: &[&str]) -> ReportChange {
     report
 }
 
-/// `[NAME:]PROTOCOL:NUMBER... [exported] [sticky] [headless [HOST=]ADDRESS...] [object TRAIT...]`
+/// `[NAME:]PROTOCOL:NUMBER... [exported] [sticky] [endpoint-ips] [no-failover]
+/// [headless [HOST=]ADDRESS...] [object TRAIT...]`
 fn reported(cluster: &ClusterName, words: &[&str]) -> ReportedService {
     let (words, object) = match words.iter().position(|word| *word == "object") {
         Some(at) => (&words[..at], Some(&words[at + 1..])),
@@ -494,7 +498,10 @@ fn reported(cluster: &ClusterName, words: &[&str]) -> ReportedService {
     };
     let exported = ports.contains(&"exported");
     let sticky = ports.contains(&"sticky");
-    let ports = ports.iter().filter(|word| !["exported", "sticky"].contains(word));
+    let endpoint_ips = ports.contains(&"endpoint-ips");
+    let disable_failover = ports.contains(&"no-failover");
+    let flags = ["exported", "sticky", "endpoint-ips", "no-failover"];
+    let ports = ports.iter().filter(|word| !flags.contains(word));
     let ports: Vec<ServicePort> = ports.map(|word| port(word)).collect();
     ReportedService {
         origin: None,
@@ -504,6 +511,7 @@ fn reported(cluster: &ClusterName, words: &[&str]) -> ReportedService {
         exported,
         headless: endpoints.map(|endpoints| endpoints.iter().map(endpoint).collect()),
         client_affinity_s: sticky.then_some(limits::KUBERNETES_AFFINITY_S_DEFAULT),
+        options: ExportOptions { endpoint_ips, disable_failover },
     }
 }
 
@@ -629,6 +637,7 @@ fn format_service(status: &ServiceStatus) -> String {
         let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
         text += &format!("  in {cluster} it is {}\n", addresses.join(" and "));
     }
+    text += &stateful::format_status(&status.stateful);
     status.refusals().for_each(|refusal| text += &format!("  {refusal}\n"));
     status.guardrails.iter().for_each(|name| text += &format!("  under Guardrail {name}\n"));
     for conflict in &status.conflicts {

@@ -169,6 +169,7 @@ impl World {
                 overprovisioning_percent: factor
                     .unwrap_or(limits::OVERPROVISIONING_PERCENT_DEFAULT),
             },
+            stateful: Default::default(),
         }));
     }
 

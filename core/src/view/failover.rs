@@ -35,7 +35,8 @@ impl FederationView {
             Some(HealthCounts { usable: healthy.min(total), total })
         };
         let ranked = failover_order(snapshot, entry, from, (transport, port), known);
-        let weights = policy_weights(snapshot, &entry.name, (transport, port));
+        let mut weights = policy_weights(snapshot, &entry.name, (transport, port));
+        weights.retain(|_, _| entry.stateful.pinning.is_none());
         let weight = |it: &RankedCluster<'_>| weights.get(it.cluster).copied().unwrap_or(0.0);
         let served = |it: &RankedCluster<'_>| if can_serve(it) { weight(it) } else { 0.0 };
         let failing_over = (1.0 - ranked.iter().map(served).sum::<f64>()).max(0.0);
@@ -97,6 +98,7 @@ fn can_serve(ranked: &RankedCluster<'_>) -> bool {
 fn rank_reason(ranked: &RankedCluster<'_>, from: &ClusterName, entry: &ServiceEntry) -> String {
     let named = entry.failover.order.iter().position(|named| named == ranked.cluster);
     let place = match (&entry.failover.policy, named) {
+        _ if entry.stateful.pinning.is_some() => "the only choice, as failover is disabled".into(),
         (Some(policy), Some(at)) => format!("number {} of FailoverPolicy {policy}", at + 1),
         _ if ranked.cluster == from => "the caller's own cluster".into(),
         _ if ranked.is_same_region => "in the caller's region".into(),

@@ -68,11 +68,12 @@ impl FederationView {
             virtual_ips: virtual_ips.collect(),
             endpoints: self.endpoint_lines(service, &status),
             headless: status.headless.then(|| headless_view(state, service, &status.dns_name)),
+            stateful: Some(status.stateful.clone()).filter(|it| !it.is_empty()),
             routes: federation.routes(&snapshot, service, entry),
             shift: state.default_backends(service).map(|backends| {
                 shift_view(service, &backends, self.cluster_weights(state, service, &backends))
             }),
-            failover: self.failover_view(&snapshot, entry, &caller_clusters),
+            failover: self.failover_view(state, &snapshot, entry, &caller_clusters),
             policies: effective_policies(&snapshot, service),
             faults: fault_lines(&snapshot, service, self.now),
             callers: self.callers(service, query),
@@ -128,8 +129,8 @@ impl FederationView {
             Some((name, weight))
         });
         let weights: BTreeMap<ResourceName, u32> = weights.collect();
-        let can_split =
-            (weights.len() > 1 || is_split) && state.is_cluster_split(service, &weights);
+        let is_divisible = weights.len() > 1 && state.pinning(service).is_none();
+        let can_split = (is_divisible || is_split) && state.is_cluster_split(service, &weights);
         if can_split { weights } else { BTreeMap::new() }
     }
 
@@ -225,6 +226,7 @@ impl FederationView {
 
     fn failover_view(
         &self,
+        state: &State,
         snapshot: &Snapshot,
         entry: Option<&ServiceEntry>,
         caller_clusters: &[ClusterName],
@@ -232,6 +234,9 @@ impl FederationView {
         let Some(entry) = entry else {
             return FailoverView { policy: None, per_cluster: Vec::new() };
         };
+        // The snapshot has the pinning of one cluster's callers only.
+        let entry = &mut entry.clone();
+        entry.stateful.pinning = state.pinning(&entry.name);
         let policy = entry.failover.policy.as_ref().map(|name| name.as_str());
         let policy =
             policy.map(|it| changes::object_ref(Kind::FailoverPolicy, &entry.name.namespace, it));

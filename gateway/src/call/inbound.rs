@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::time::Instant;
 
 use rialto_core::admission::RateLimitCharge;
-use rialto_core::choose::{EndpointRequest, affinity::AffinityKey, choose_endpoint};
+use rialto_core::choose::{EndpointRequest, affinity::AffinityKey, choose_endpoint, named};
 use rialto_core::refusal::{RefusalCode, Rejection};
 use rialto_core::retry::{FailedAttempt, Retries, RetryDecision, RetryKind, TriedTarget};
 use rialto_types::service::Transport;
@@ -86,6 +86,9 @@ fn choose(
             affinity: open.affinity.map(AffinityKey::from_number),
             excluded: &excluded,
         };
+        if let Some(hostname) = &open.hostname {
+            return named::find_endpoint(&tables.snapshot, &tables.local, &request, hostname);
+        }
         let health = shared.health.state.borrow();
         choose_endpoint(&tables.snapshot, &tables.local, &health, &request, Instant::now(), draw)
     };
@@ -110,6 +113,11 @@ fn choose(
 
 fn connect_failed(open: &OpenHeader) -> Rejection {
     let (backend, port) = open.target();
-    let text = format!("no endpoint of `{backend}` port {port} accepted the connection");
+    let text = match &open.hostname {
+        Some(host) => {
+            format!("endpoint `{host}` of `{backend}` port {port} did not accept the connection")
+        }
+        None => format!("no endpoint of `{backend}` port {port} accepted the connection"),
+    };
     Rejection::from_refusal(RefusalCode::ConnectFailed, text)
 }

@@ -365,6 +365,7 @@ impl PeerAttempt<'_> {
             flow: flow.id,
             deadline_ms,
             affinity: chosen.affinity.map(AffinityKey::number),
+            hostname: self.query.endpoint.map(|endpoint| endpoint.hostname.clone()),
         };
         self.shared.pool.open_flow(self.peer, &header).await.map_err(|error| {
             tracing::debug!(peer = %self.peer, error = %Chain(&error), "stream not opened");

@@ -8,7 +8,7 @@ use std::time::Duration;
 use rialto_core::choose::{self, CallError, Choice, NoTrace, RouteRequest, Stage};
 use rialto_core::retry::{Retries, TriedTarget};
 use rialto_types::error::Code;
-use rialto_types::id::ServiceName;
+use rialto_types::id::{EndpointName, ServiceName};
 use tokio::time::timeout_at;
 
 use crate::shared::{Tables, WorkerState};
@@ -64,6 +64,8 @@ impl From<Choice<'_>> for SelectedTarget {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TargetQuery<'a> {
     pub(crate) service: &'a ServiceName,
+    /// Set if the caller dialled the virtual IP of one endpoint.
+    pub(crate) endpoint: Option<&'a EndpointName>,
     pub(crate) port: u16,
     pub(crate) flow: choose::FlowKind<'a>,
     /// The caller's address.
@@ -150,7 +152,10 @@ impl<'a> TargetSelector<'a> {
 
     /// The backend that the route selected, for a call that found no target.
     pub(super) fn intended_backend(self) -> Option<ServiceName> {
-        let TargetQuery { service, port, flow, caller, draw } = *self.query;
+        let TargetQuery { service, endpoint, port, flow, caller, draw } = *self.query;
+        if endpoint.is_some() {
+            return Some(service.clone());
+        }
         let request = RouteRequest { service, port, flow, caller: Some(caller), excluded: &[] };
         choose::routed_backend(&self.tables.snapshot, &request, draw).cloned()
     }
@@ -167,11 +172,17 @@ impl<'a> TargetSelector<'a> {
     ) -> Result<Choice<'a>, CallError> {
         let excluded: &Vec<_> =
             &tried.iter().chain(suspects).map(TriedTarget::as_excluded).collect();
-        let TargetQuery { service, port, flow, caller, draw } = *self.query;
+        let TargetQuery { service, endpoint, port, flow, caller, draw } = *self.query;
         let request = RouteRequest { service, port, flow, caller: Some(caller), excluded };
         let Tables { snapshot, local, .. } = self.tables;
         let now = self.shared.health.now_capped();
         let health = self.shared.health.state.borrow();
+        if let Some(endpoint) = endpoint {
+            let named = (&request, endpoint);
+            return choose::named::choose_gateway(
+                snapshot, local, &health, named, now, draw, trace,
+            );
+        }
         choose::choose_traced(snapshot, local, &health, &request, now, draw, trace)
     }
 }

@@ -310,6 +310,7 @@ fn delta(east: &ClusterName, vip: Ipv4Addr) -> Delta {
                 order: Vec::new(),
                 overprovisioning_percent: limits::OVERPROVISIONING_PERCENT_DEFAULT,
             },
+            stateful: Default::default(),
         }),
     ];
     Delta {

@@ -13,7 +13,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use rialto_core::authorize::CallerInfo;
 use rialto_types::error::Code;
-use rialto_types::id::ServiceName;
+use rialto_types::id::{EndpointName, ServiceName};
 use rialto_types::route::Scheme;
 use tokio::time::timeout;
 
@@ -68,6 +68,8 @@ impl CloseMode {
 pub(super) struct ClientInfo<'a> {
     pub(super) address: IpAddr,
     pub(super) service: &'a ServiceName,
+    /// Set if the client dialled one endpoint. The service's routes and fallback then do not apply.
+    pub(super) endpoint: Option<&'a EndpointName>,
     pub(super) port: u16,
     /// Whether the client speaks HTTP/2 on a port that is not declared to translate it to HTTP/1.1.
     pub(super) is_http2: bool,

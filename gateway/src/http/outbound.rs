@@ -37,7 +37,9 @@ pub(crate) async fn serve(http: &Rc<HttpContext>, mut incoming: Downstream) {
         let address = incoming.source.ip();
         let service = &incoming.service;
         let port = incoming.port;
-        let downstream = ClientInfo { address, service, port, is_http2: false, listener: None };
+        let endpoint = incoming.endpoint.as_ref();
+        let downstream =
+            ClientInfo { address, service, endpoint, port, is_http2: false, listener: None };
         let sink = ClientSink::new(writer, http.limits.get().half_close_timeout).with_tls(tls);
         serve_requests(ClientHandler::new(http, downstream, edge, source, sink)).await
     };

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 
 use crate::limits;
-use rialto_types::id::{ServiceName, SpiffeId};
+use rialto_types::id::{EndpointName, ServiceName, SpiffeId};
 use tokio::time::Instant;
 
 use crate::tunnel::pool::{OpenedStream, PeerId};
@@ -18,6 +18,7 @@ use crate::tunnel::pool::{OpenedStream, PeerId};
 pub(super) struct PoolKey {
     pub(super) peer: PeerId,
     pub(super) service: ServiceName,
+    pub(super) endpoint: Option<EndpointName>,
     pub(super) port: u16,
     pub(super) backend: ServiceName,
     pub(super) backend_port: u16,

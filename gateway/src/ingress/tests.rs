@@ -86,12 +86,13 @@ async fn an_import_port_accepts_pods_of_either_ip_family() {
         udp_ports: Vec::new(),
         client_affinity: false,
         failover: FailoverEntry { policy: None, order: Vec::new(), overprovisioning_percent: 140 },
+        stateful: Default::default(),
     };
     let mut snapshot = Snapshot::default();
     snapshot.services.insert(service.clone(), entry);
     drop(probe);
     let wanted = desired_listeners(&snapshot, CaptureMode::Ports);
-    assert!(wanted.values().all(|leads| *leads == (service.clone(), 9080)), "{wanted:?}");
+    assert!(wanted.values().all(|leads| *leads == (VipKey::service(&service), 9080)), "{wanted:?}");
     let listeners: Vec<_> =
         wanted.keys().map(|address| listen(address.address).expect("both fit")).collect();
     assert_eq!(listeners.len(), 2);

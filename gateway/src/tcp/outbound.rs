@@ -30,7 +30,7 @@ pub(crate) async fn serve(
     incoming: Downstream,
     detection: Option<&Detection>,
 ) -> Option<Downstream> {
-    let Downstream { mut stream, source, service, port, edge } = incoming;
+    let Downstream { mut stream, source, service, endpoint, port, edge } = incoming;
     let tls = edge.as_ref().and_then(|edge| edge.tls.as_deref());
     let tables = shared.tables.current();
     let caller = tables.caller(source.ip());
@@ -38,17 +38,26 @@ pub(crate) async fn serve(
     if let Some(edge) = &edge {
         flow.begin_at_edge(EdgeRecord { is_forwarded: true, ..EdgeRecord::of(edge) });
     }
-    let hello = match tls.is_none() && choose::reads_server_name(&tables.snapshot, &service, port) {
+    let is_routed = tls.is_none() && endpoint.is_none();
+    let hello = match is_routed && choose::reads_server_name(&tables.snapshot, &service, port) {
         true => TlsPreread::read(&mut stream).await,
         false => TlsPreread::default(),
     };
     drop(tables);
     let draw = rand::random();
     let kind = choose::FlowKind::Tcp { server_name: hello.server_name.as_deref() };
+    let query = TargetQuery {
+        service: &service,
+        endpoint: endpoint.as_ref(),
+        port,
+        flow: kind,
+        caller: source.ip(),
+        draw,
+    };
     let outbound = Outbound {
         shared,
         flow: &mut flow,
-        query: TargetQuery { service: &service, port, flow: kind, caller: source.ip(), draw },
+        query,
         request: None,
         routed_by: None,
         timeout: Some(limits::FLOW_OPEN_TIME_MAX),
@@ -83,7 +92,7 @@ pub(crate) async fn serve(
     flow.bytes = ByteCounts { from_client: bytes.read.get(), to_client: bytes.written.get() };
     flow.end(shared);
     let stream = client.stream;
-    may_be_http.then_some(Downstream { stream, source, service, port, edge })
+    may_be_http.then_some(Downstream { stream, source, service, endpoint, port, edge })
 }
 
 struct OutboundTcp<'a> {

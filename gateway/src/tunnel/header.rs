@@ -13,7 +13,7 @@ use std::str::FromStr;
 
 use crate::limits;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use rialto_types::id::{ServiceName, SpiffeId};
+use rialto_types::id::{ResourceName, ServiceName, SpiffeId};
 use rialto_types::service::Transport;
 
 use super::{RecvStream, StreamError};
@@ -58,6 +58,7 @@ const FIELD_DEADLINE: u8 = 10;
 const FIELD_AFFINITY: u8 = 11;
 const FIELD_KEEP_ALIVE: u8 = 12;
 const FIELD_HTTP2: u8 = 13;
+const FIELD_HOSTNAME: u8 = 14 | CRITICAL;
 
 const FIELD_CODE: u8 = 1 | CRITICAL;
 const FIELD_REASON: u8 = 2;
@@ -129,6 +130,9 @@ pub struct OpenHeader {
     /// The session affinity key. A gateway that does not know the field picks an endpoint without
     /// affinity.
     pub affinity: Option<u64>,
+    /// The host name of the one endpoint that may serve the call. The field is critical, so a
+    /// gateway that does not know it refuses the call rather than pick another endpoint.
+    pub hostname: Option<ResourceName>,
 }
 
 impl OpenHeader {
@@ -161,6 +165,9 @@ impl OpenHeader {
         if let Some(affinity) = self.affinity {
             writer.field(FIELD_AFFINITY, &affinity.to_be_bytes());
         }
+        if let Some(hostname) = &self.hostname {
+            writer.field(FIELD_HOSTNAME, hostname.as_str().as_bytes());
+        }
         if self.mode.is_reusable() {
             writer.field(FIELD_KEEP_ALIVE, &[]);
         }
@@ -180,6 +187,7 @@ impl OpenHeader {
         let mut caller = None;
         let mut deadline_ms = None;
         let mut affinity = None;
+        let mut hostname = None;
         let mut hops = 0;
         let mut flow = 0;
         let mut is_reusable = false;
@@ -193,6 +201,7 @@ impl OpenHeader {
                 FIELD_PORT => port = Some(port_value("port", value)?),
                 FIELD_BACKEND => backend = Some(parse_backend(value)?),
                 FIELD_CALLER => caller = Some(name_value("caller", value)?),
+                FIELD_HOSTNAME => hostname = Some(name_value("hostname", value)?),
                 FIELD_HOPS => hops = u8_value("hops", value)?,
                 FIELD_FLOW => flow = u128::from_be_bytes(fixed_value("flow", value)?),
                 FIELD_DEADLINE => {
@@ -230,6 +239,7 @@ impl OpenHeader {
             flow,
             deadline_ms,
             affinity,
+            hostname,
         })
     }
 }

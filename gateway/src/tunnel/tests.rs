@@ -164,6 +164,7 @@ async fn payload_read_with_the_header_is_kept_and_a_refusal_precedes_payload() {
             flow: 1,
             deadline_ms: None,
             affinity: None,
+            hostname: None,
         };
         let (mut send, mut recv) = outbound.open().await.expect("opens");
         // Header and payload in one packet.

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
-use rialto_types::id::ServiceName;
+use rialto_types::id::{EndpointName, ServiceName};
 use tokio::net::UdpSocket;
 use tokio::time::Instant;
 
@@ -25,6 +25,7 @@ pub(crate) struct UdpDispatcher {
     shared: Rc<WorkerState>,
     socket: Rc<UdpSocket>,
     service: ServiceName,
+    endpoint: Option<EndpointName>,
     port: u16,
     host_address: HostAddress,
     inboxes: Rc<Inboxes>,
@@ -53,14 +54,23 @@ pub(crate) struct UdpClient {
     /// The address that identifies the calling workload.
     pub(crate) source: IpAddr,
     pub(super) service: ServiceName,
+    pub(super) endpoint: Option<EndpointName>,
     pub(super) port: u16,
 }
 
 impl UdpDispatcher {
     pub(crate) fn new(shared: Rc<WorkerState>, port: UdpListener) -> Self {
-        let UdpListener { socket, service, port, host_address: callers } = port;
+        let UdpListener { socket, service, endpoint, port, host_address: callers } = port;
         let socket = Rc::new(socket);
-        Self { shared, socket, service, port, host_address: callers, inboxes: Rc::default() }
+        Self {
+            shared,
+            socket,
+            service,
+            endpoint,
+            port,
+            host_address: callers,
+            inboxes: Rc::default(),
+        }
     }
 
     /// Calls `start` for each new client. Dropping this future closes all its clients.
@@ -112,6 +122,7 @@ impl UdpDispatcher {
             _guard: guard,
             source,
             service: self.service.clone(),
+            endpoint: self.endpoint.clone(),
             port: self.port,
         })
     }

@@ -30,6 +30,7 @@ pub(crate) async fn serve(shared: &WorkerState, mut client: UdpClient) {
     let source = client.source;
     let caller = shared.tables.with(|it| it.caller(source));
     let service = client.service.clone();
+    let endpoint = client.endpoint.clone();
     let port = client.port;
     // Hash the client, so that it gets the same endpoint after an idle timeout or through another
     // gateway.
@@ -43,7 +44,14 @@ pub(crate) async fn serve(shared: &WorkerState, mut client: UdpClient) {
     let outbound = Outbound {
         shared,
         flow: &mut flow,
-        query: TargetQuery { service: &service, port, flow: FlowKind::Udp, caller: source, draw },
+        query: TargetQuery {
+            service: &service,
+            endpoint: endpoint.as_ref(),
+            port,
+            flow: FlowKind::Udp,
+            caller: source,
+            draw,
+        },
         request: None,
         routed_by: None,
         timeout: None,

@@ -322,6 +322,7 @@ async fn a_peer_cannot_assert_a_caller_identity_of_another_cluster() {
             flow: 1,
             deadline_ms: None,
             affinity: None,
+            hostname: None,
         };
         let east = &world.gateways["east"].worker;
         let peer = PeerId::new(name("west"), "g1".parse().expect("valid"));
@@ -772,6 +773,7 @@ impl World {
                 order: self.order.clone(),
                 overprovisioning_percent: limits::OVERPROVISIONING_PERCENT_DEFAULT,
             },
+            stateful: Default::default(),
         };
         if let Some((cluster, _)) = self.fallback_service {
             let clusters = [(name(cluster), numbers)].into();
@@ -879,7 +881,7 @@ async fn connect_pair(worker: &Rc<Worker>, caller: Ipv4Addr, service: ServiceNam
     socket.bind((caller, 0).into()).expect("all of 127.0.0.0/8 is this machine");
     let (client, accepted) = tokio::join!(socket.connect(address), listener.accept());
     let (stream, source) = accepted.expect("accepts");
-    let outbound = Downstream { stream, source, service, port: PORT, edge: None };
+    let outbound = Downstream { stream, source, service, port: PORT, edge: None, endpoint: None };
     worker.serve_client(outbound);
     client.expect("connects")
 }

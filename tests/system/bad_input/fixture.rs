@@ -192,6 +192,7 @@ impl LocalService {
                 order: Vec::new(),
                 overprovisioning_percent: limits::OVERPROVISIONING_PERCENT_DEFAULT,
             },
+            stateful: Default::default(),
         }
     }
 

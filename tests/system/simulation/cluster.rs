@@ -146,6 +146,7 @@ impl Cluster {
                 udp_ports: BTreeMap::new(),
             }],
             check: None,
+            options: Default::default(),
         };
         let services = self.services.iter().map(|(name, at)| (name.clone(), service(*at).into()));
         agent

@@ -1,7 +1,7 @@
 import { cleanup, render, screen } from '@testing-library/react';
 import { afterEach, expect, test, vi } from 'vitest';
 import type { ServiceRow } from '../api/views';
-import { Addresses, Endpoints } from './service-endpoints';
+import { Addresses, Endpoints, StatefulService } from './service-endpoints';
 import { Access } from './service-policies';
 
 vi.mock('../components/links', () => ({ RefLink: () => null, ClusterLink: () => null }));
@@ -32,6 +32,18 @@ test('aliases and the external server are listed beside the name', () => {
   const termOf = (text: string) => screen.getByText(text).closest('dd')?.previousSibling;
   expect(termOf('db.example.com')?.textContent).toBe('Alias');
   expect(termOf('db.partner.example')?.textContent).toBe('External server');
+});
+
+test('a stateful service shows the cluster of its callers and the virtual IPs of endpoints', () => {
+  const endpoints = [{ name: 'db-0.west', ready: false, virtualIps: { east: ['246.0.0.7'] } }];
+  const pinning = { cluster: 'west', local: ['vms'] };
+  render(<StatefulService page={{ stateful: { pinning, endpoints } }} />);
+  expect(screen.getByText(/Failover is disabled/).textContent).toContain(
+    'Callers in vms use their own cluster, and all others use west.',
+  );
+  const line = screen.getByText('db-0.west').closest('tr')?.textContent;
+  expect(line).toContain('not ready');
+  expect(line).toContain('246.0.0.7 in east');
 });
 
 test('clusters with the same virtual IPs share a line', () => {

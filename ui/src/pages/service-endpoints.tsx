@@ -131,6 +131,62 @@ export function Endpoints({
   );
 }
 
+type Stateful = NonNullable<ServicePage['stateful']>;
+type NamedEndpoint = NonNullable<Stateful['endpoints']>[number];
+
+const NAMED_ENDPOINT_COLUMNS: Column<NamedEndpoint>[] = [
+  { name: 'Endpoint', className: 'mono nowrap', cell: ({ name }) => name },
+  {
+    name: 'State',
+    cell: ({ ready }) => (
+      <HealthBadge level={ready ? 'healthy' : 'failing'} text={ready ? 'ready' : 'not ready'} />
+    ),
+  },
+  {
+    name: 'Virtual IP',
+    cell: ({ virtualIps }) =>
+      Object.entries(virtualIps).map(([cluster, addresses]) => (
+        <div key={cluster}>
+          <span className="mono">{addresses[0]}</span>{' '}
+          <span className="small dim">in {cluster}</span>
+        </div>
+      )),
+  },
+];
+
+/** What the export's `endpointIps` and `disableFailover` do. */
+export function StatefulService({ page: { stateful } }: { page: Pick<ServicePage, 'stateful'> }) {
+  if (!stateful) return null;
+  const { pinning, endpoints = [], warnings = [] } = stateful;
+  const local = pinning?.local ?? [];
+  return (
+    <Panel title="Stateful service" isFlush>
+      {pinning && (
+        <p className="panel-section">
+          Failover is disabled.{' '}
+          {local.length > 0
+            ? `Callers in ${local.join(', ')} use their own cluster, and all others use `
+            : 'All callers use '}
+          <strong>{pinning.cluster}</strong>.
+        </p>
+      )}
+      {warnings.map((warning) => (
+        <p key={warning} className="panel-section">
+          <strong>Warning:</strong> {warning}
+        </p>
+      ))}
+      {endpoints.length > 0 && (
+        <DataTable
+          label="Endpoints with virtual IPs"
+          columns={NAMED_ENDPOINT_COLUMNS}
+          rows={endpoints}
+          keyOf={({ name }) => name}
+        />
+      )}
+    </Panel>
+  );
+}
+
 type AddressFields = 'dnsName' | 'aliases' | 'externalHost' | 'virtualIps' | 'row';
 
 export function Addresses({ page }: { page: Pick<ServicePage, AddressFields> }) {

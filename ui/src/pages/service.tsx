@@ -23,7 +23,7 @@ import { Explain } from './explain';
 import { Faults } from './faults';
 import { HealthReasons } from './reasons';
 import { RolloutSection, useRollout } from './rollout';
-import { Addresses, Endpoints } from './service-endpoints';
+import { Addresses, Endpoints, StatefulService } from './service-endpoints';
 import { RequestFlow } from './service-flow';
 import { Access, TrafficPolicy } from './service-policies';
 import { Routes } from './service-routes';
@@ -129,6 +129,7 @@ export function ServicePageView() {
             </div>
             <div className="column">
               <Endpoints page={page} at={at} />
+              <StatefulService page={page} />
               <Addresses page={page} />
               <Panel
                 title="Changes"

@@ -1,5 +1,6 @@
 use std::num::NonZeroU16;
 
+use rialto_types::id::ServiceName;
 use rialto_types::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{FailoverEntry, SnapshotEntry, UdpServicePort};
 
@@ -26,6 +27,7 @@ fn entry(name: &str, ports: &[(u16, Option<u16>)], headless: bool) -> SnapshotEn
         udp_ports: Vec::new(),
         client_affinity: false,
         failover: FailoverEntry { policy: None, order: Vec::new(), overprovisioning_percent: 140 },
+        stateful: Default::default(),
     })
 }
 
@@ -63,6 +65,22 @@ fn each_import_with_a_gateway_port_gets_a_service_of_its_own() {
 }
 
 #[test]
+fn each_named_endpoint_gets_a_service_and_the_headless_service_none() {
+    let headless = entry("books/db", &[(5432, None)], true);
+    let SnapshotEntry::Service(mut service) = headless else { panic!("a service") };
+    for (name, port) in [("db-0.east", 20_000), ("db-0.west", 20_001)] {
+        let addresses = service.stateful.endpoints.entry(name.parse().expect("a name"));
+        addresses.or_default().gateway_ports.insert(5432, port);
+    }
+    let wanted = wanted_of(vec![SnapshotEntry::Service(service)]);
+    assert!(wanted.keys().all(|name| name.starts_with("import-db-0-")), "{wanted:?}");
+    let targets =
+        wanted.values().map(|it| (it.service.to_string(), it.ports[&(PortProtocol::Tcp, 5432)].1));
+    let expected = [("books/db/db-0.east".into(), 20_000), ("books/db/db-0.west".into(), 20_001)];
+    assert_eq!(targets.collect::<BTreeMap<_, _>>(), expected.into());
+}
+
+#[test]
 fn unnamed_ports_get_a_name_if_there_are_several() {
     let named = entry("books/details", &[(80, Some(20_000)), (81, Some(20_001))], false);
     let SnapshotEntry::Service(mut service) = named else { panic!("a service") };
@@ -93,7 +111,7 @@ fn tcp_and_udp_ports_may_share_a_number() {
 #[test]
 fn a_long_name_stays_within_the_length_limit() {
     let long = format!("books/{}", "a".repeat(63));
-    assert!(object_name(&service(&long)).len() <= 63);
+    assert!(object_name(&VipKey::service(&service(&long))).len() <= 63);
 }
 
 #[test]
@@ -108,7 +126,11 @@ fn changed_services_are_written_and_unexported_ones_deleted() {
     let wanted = wanted_of(vec![entry("books/details", &[(80, Some(20_000))], false)]);
     let name = wanted.keys().next().expect("one").clone();
     let held = [(name.clone(), None), ("import-old-1".to_owned(), None)].into();
-    let known = [(service("books/details"), vec!["10.0.0.9".parse().expect("an address")])].into();
+    let known = [(
+        VipKey::service(&service("books/details")),
+        vec!["10.0.0.9".parse().expect("an address")],
+    )]
+    .into();
     let steps = plan(&wanted, &held, &known);
     let derived = wanted[&name].clone();
     // The Service exists and retains its address without being told to.
@@ -140,7 +162,7 @@ fn a_deleted_service_is_recreated_with_its_address() {
     let new = entry("books/a-new-one", &[(80, Some(20_001))], false);
     let wanted = wanted_of(vec![new, entry("books/details", &[(80, Some(20_000))], false)]);
     let address: IpAddr = "10.0.0.9".parse().expect("an address");
-    let known = [(service("books/details"), vec![address])].into();
+    let known = [(VipKey::service(&service("books/details")), vec![address])].into();
     let [_, first, then] = plan(&wanted, &BTreeMap::new(), &known);
     // The new one must not be given the address.
     assert!(matches!(&then[..], [ServiceWrite::Apply { addresses, .. }] if addresses.is_empty()));

@@ -31,6 +31,10 @@ pub(super) fn for_export(
             let message = "a Service of type ExternalName has no endpoints to export";
             return invalid("InvalidServiceType", message);
         }
+        ExportValidity::InvalidAnnotation(name) => {
+            let message = format!("set the annotation `{name}` to \"true\" or \"false\"");
+            return invalid("InvalidAnnotation", &message);
+        }
     }
     let valid = ConditionSpec::new("Valid", true, "Valid", String::new());
     let exported = entry.and_then(|entry| Some((entry, entry.clusters.get(cluster)?)));

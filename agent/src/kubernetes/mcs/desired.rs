@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
-use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::id::{ClusterName, ServiceName, VipKey};
 use rialto_types::import::{ImportPort, IpFamily};
 use rialto_types::report::VirtualIps;
 use rialto_types::snapshot::{ImportEntry, ServiceEntry, Snapshot};
@@ -63,7 +63,8 @@ pub(super) fn build(
     let Some(names) = &snapshot.names else { return desired };
     for (name, entry) in &snapshot.imports {
         let Some(service) = snapshot.services.get(name) else { continue };
-        let addresses = virtual_ips.get(name).map(Vec::as_slice).unwrap_or_default();
+        let addresses = virtual_ips.get(&VipKey::service(name));
+        let addresses = addresses.map(Vec::as_slice).unwrap_or_default();
         desired.imports.insert(name.clone(), build_import(entry, service, addresses));
         desired.slices.extend(slice::build(entry, service, addresses));
         let left = condition::unsupported_ports(entry);
@@ -87,7 +88,9 @@ pub(super) fn build(
 
 /// Where the pods of a headless service listen for its first port, by cluster.
 fn headless_pods(service: &ServiceEntry) -> impl Iterator<Item = (&ClusterName, SocketAddr)> {
-    service.headless.iter().flatten().filter_map(|endpoint| {
+    let pods = service.headless.iter().flatten();
+    let direct = pods.filter(|it| !service.stateful.endpoint_ip_clusters.contains(&it.cluster));
+    direct.filter_map(|endpoint| {
         let port = *service.clusters.get(&endpoint.cluster)?.first()?;
         Some((&endpoint.cluster, SocketAddr::new(endpoint.address, endpoint.target_port(port))))
     })
@@ -151,6 +154,16 @@ fn ready_condition(
     service: &ServiceEntry,
     addresses: &[IpAddr],
 ) -> ConditionSpec {
+    if !service.stateful.endpoints.is_empty() {
+        let endpoints = service.stateful.endpoints.iter();
+        let mut pending = endpoints.filter(|(_, addresses)| addresses.virtual_ips.is_empty());
+        let Some((name, _)) = pending.next() else {
+            let message = "its named endpoints in other clusters have virtual IPs".into();
+            return ConditionSpec::new("Ready", true, "Ready", message);
+        };
+        let message = format!("endpoint {name} has no virtual IP yet");
+        return ConditionSpec::new("Ready", false, "Pending", message);
+    }
     if entry.headless {
         let message = "its name resolves to its pods' addresses, which are reachable if the \
              clusters' pod networks are routed to each other";

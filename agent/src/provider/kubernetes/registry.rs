@@ -184,7 +184,10 @@ pub(super) fn export_states(
         let validity = match services.get(key).filter(|service| !is_placeholder(service)) {
             None => ExportValidity::NoService,
             Some(service) if is_external_name(service) => ExportValidity::InvalidServiceType,
-            Some(_) => ExportValidity::Valid,
+            Some(_) => match export.metadata.annotations.options() {
+                Ok(_) => ExportValidity::Valid,
+                Err(name) => ExportValidity::InvalidAnnotation(name),
+            },
         };
         let generation = export.metadata.generation;
         let conditions = export.status.conditions.clone();
@@ -208,6 +211,9 @@ fn convert_service(
     if is_external_name(object) {
         return None;
     }
+    // An export with a misspelled `disable-failover` must not take calls meant for other data.
+    let options = export.and_then(|export| export.metadata.annotations.options().ok());
+    let export = export.filter(|_| options.is_some());
     let of = |wanted: &'static str| {
         object.spec.ports.iter().filter(move |port| protocol(&port.protocol) == wanted)
     };
@@ -229,6 +235,7 @@ fn convert_service(
         labels: object.metadata.labels.clone(),
         exported: export.is_some(),
         export: export.map(|export| reported_export(object, export)),
+        options: options.unwrap_or_default(),
         headless,
         client_affinity_s: client_affinity_s(object),
         endpoints,

@@ -40,6 +40,7 @@ use rialto_types::duration;
 use rialto_types::id::{AccountName, Namespace, PortName, ResourceName, ServiceName};
 use rialto_types::local::LocalCaller;
 use rialto_types::service::{AppProtocol, Transport};
+use rialto_types::stateful::ExportOptions;
 use rialto_types::text;
 use serde::Deserialize;
 use serde_saphyr::Spanned;
@@ -92,6 +93,10 @@ struct ServiceItem {
     export: bool,
     #[serde(default)]
     headless: bool,
+    #[serde(default)]
+    endpoint_ips: bool,
+    #[serde(default)]
+    disable_failover: bool,
     #[serde(default)]
     session_affinity: SessionAffinity,
     #[serde(default)]
@@ -350,6 +355,10 @@ impl RegistryValidator<'_> {
             labels: item.labels,
             exported: item.export,
             export: None,
+            options: ExportOptions {
+                endpoint_ips: item.endpoint_ips,
+                disable_failover: item.disable_failover,
+            },
             headless: item.headless,
             client_affinity_s,
             endpoints,

@@ -6,10 +6,10 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use serde::{Deserialize, Serialize};
 
-use super::Snapshot;
-use crate::id::ServiceName;
+use super::{ServiceEntry, Snapshot};
+use crate::id::VipKey;
 
-pub type AssignedAddresses = BTreeMap<ServiceName, AssignedAddress>;
+pub type AssignedAddresses = BTreeMap<VipKey, AssignedAddress>;
 
 /// How callers in one cluster reach a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,15 +23,30 @@ pub struct AssignedAddress {
     pub ports: BTreeMap<u16, u16>,
 }
 
+impl AssignedAddress {
+    fn new(virtual_ips: &[IpAddr], ports: &BTreeMap<u16, u16>) -> Self {
+        let ip = virtual_ips.iter().find_map(|address| match address {
+            IpAddr::V4(address) => Some(*address),
+            IpAddr::V6(_) => None,
+        });
+        Self { ip, ports: ports.clone() }
+    }
+}
+
 impl Snapshot {
     pub fn assigned_addresses(&self) -> AssignedAddresses {
-        let assigned = self.services.values().map(|entry| {
-            let ip = entry.virtual_ips.iter().find_map(|address| match address {
-                IpAddr::V4(address) => Some(*address),
-                IpAddr::V6(_) => None,
-            });
-            (entry.name.clone(), AssignedAddress { ip, ports: entry.gateway_ports.clone() })
+        let all = self.services.values().flat_map(ServiceEntry::addresses);
+        all.map(|(key, ips, ports)| (key, AssignedAddress::new(ips, ports))).collect()
+    }
+}
+
+impl ServiceEntry {
+    /// The virtual IPs and gateway ports of the service itself, and then of each named endpoint.
+    pub fn addresses(&self) -> impl Iterator<Item = (VipKey, &[IpAddr], &BTreeMap<u16, u16>)> {
+        let own = (VipKey::service(&self.name), &self.virtual_ips[..], &self.gateway_ports);
+        let endpoints = self.stateful.endpoints.iter().map(|(name, it)| {
+            (VipKey::endpoint(&self.name, name), &it.virtual_ips[..], &it.gateway_ports)
         });
-        assigned.collect()
+        std::iter::once(own).chain(endpoints)
     }
 }

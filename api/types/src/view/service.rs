@@ -53,6 +53,9 @@ pub struct ServicePage {
     /// Absent unless the service is headless. Endpoints of other services stay in their cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headless: Option<HeadlessView>,
+    /// Absent unless an export sets `endpointIps` or `disableFailover`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stateful: Option<crate::stateful::StatefulStatus>,
     pub routes: Vec<RouteView>,
     /// Absent if `shift` cannot act on it: several rules without a match, or several routes.
     #[serde(default, skip_serializing_if = "Option::is_none")]

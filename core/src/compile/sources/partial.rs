@@ -46,8 +46,7 @@ impl Compilation {
     /// The snapshot of a cluster that has every namespace, reduced to these services and without
     /// their addresses.
     pub(crate) fn snapshot_of(&self, services: &BTreeSet<ServiceName>) -> Snapshot {
-        let addresses =
-            ServiceAddresses { virtual_ips: Vec::new(), gateway_ports: Default::default() };
+        let addresses = ServiceAddresses::default();
         let shared = self.clusters.values().chain(&self.owners).map(|it| (*it.entry).clone());
         let mut snapshot = Snapshot::from_entries(self.revision(), shared);
         for service in services.iter().filter_map(|name| self.services.get(name)) {

@@ -29,6 +29,7 @@ fn services() -> impl Strategy<Value = Vec<Stated>> {
             headless: headless.then(Vec::new),
             client_affinity_s: None,
             export: None,
+            options: Default::default(),
         });
     prop::collection::vec((0u64..3, service), 0..5).prop_map(|stated| {
         let name = |at| format!("c{at}").parse().expect("a cluster name");
@@ -39,6 +40,7 @@ fn services() -> impl Strategy<Value = Vec<Stated>> {
 
 fn merged<'a>(stated: impl IntoIterator<Item = &'a Stated>) -> Definition {
     let export = |(cluster, since, service): &'a Stated| ClusterExport {
+        options: Default::default(),
         cluster,
         since: Timestamp::from_unix_ms(*since),
         owner: Owner::Bridge,

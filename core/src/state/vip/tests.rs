@@ -18,18 +18,18 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 0..80)
 }
 
-fn service(at: usize) -> ServiceName {
+fn service(at: usize) -> VipKey {
     format!("n/s{at}").parse().expect("a service name")
 }
 
 /// Five addresses for eight services, so that they run out, are quarantined and are reused.
 const CAPACITY: u64 = 5;
 
-fn number(table: &Allocator<ServiceName>, service: &ServiceName) -> Option<u64> {
+fn number(table: &Allocator<VipKey>, service: &VipKey) -> Option<u64> {
     table.number(service)
 }
 
-fn step(table: &mut Allocator<ServiceName>, now: &mut Timestamp, step: &Step) {
+fn step(table: &mut Allocator<VipKey>, now: &mut Timestamp, step: &Step) {
     match step {
         Step::Bind(at) => drop(table.allocate(&service(*at), CAPACITY, *now)),
         Step::Release(at) => drop(table.release(&service(*at), *now)),
@@ -43,7 +43,7 @@ proptest! {
         let mut table = Allocator::default();
         let mut now = Timestamp::default();
         // By address number: its last owner, and when that owner released it.
-        let mut owners: BTreeMap<u64, (ServiceName, Option<Timestamp>)> = BTreeMap::new();
+        let mut owners: BTreeMap<u64, (VipKey, Option<Timestamp>)> = BTreeMap::new();
         for at in &steps {
             let before: Vec<Option<u64>> = (0..8).map(|s| number(&table, &service(s))).collect();
             step(&mut table, &mut now, at);
@@ -110,34 +110,36 @@ fn the_smaller_range_determines_the_capacity() {
     assert_eq!(capacity(&spec), 65_534);
 }
 
+fn bind_ports(table: &mut Allocator<PortKey>, at: usize, ports: &[u16], now: Timestamp) -> bool {
+    let ports = ports.iter().copied().collect();
+    table.reconcile_ports(&service(at).service, &[service(at)].into(), &ports, now)
+}
+
 #[test]
 fn gateway_ports_are_unique_non_ephemeral_and_quarantined_before_reuse() {
     let mut table = Allocator::<PortKey>::default();
     let mut now = Timestamp::default();
-    assert!(table.reconcile_ports(&service(1), &[80, 443].into(), now));
-    assert!(table.reconcile_ports(&service(2), &[80].into(), now));
-    assert!(!table.reconcile_ports(&service(2), &[80].into(), now), "it is there");
+    assert!(bind_ports(&mut table, 1, &[80, 443], now));
+    assert!(bind_ports(&mut table, 2, &[80], now));
+    assert!(!bind_ports(&mut table, 2, &[80], now), "it is there");
     let first = table.gateway_ports(&service(1));
     assert_eq!(first, [(80, 20_000), (443, 20_001)].into());
     assert_eq!(table.gateway_ports(&service(2)), [(80, 20_002)].into());
     const { assert!(limits::GATEWAY_PORT_FIRST + (limits::GATEWAY_PORTS_MAX - 1) < 30_000) };
 
-    assert!(table.reconcile_ports(&service(1), &[443].into(), now));
+    assert!(bind_ports(&mut table, 1, &[443], now));
     assert_eq!(table.gateway_ports(&service(1)), [(443, 20_001)].into());
-    assert!(
-        table.reconcile_ports(&service(1), &[80, 443].into(), now),
-        "the same number comes back"
-    );
+    assert!(bind_ports(&mut table, 1, &[80, 443], now), "the same number comes back");
     assert_eq!(table.gateway_ports(&service(1)), first);
 
-    assert!(table.reconcile_ports(&service(1), &[].into(), now));
+    assert!(bind_ports(&mut table, 1, &[], now));
     for other in 3..3 + u64::from(limits::GATEWAY_PORTS_MAX) - 3 {
-        table.reconcile_ports(&service(usize::try_from(other).expect("small")), &[80].into(), now);
+        bind_ports(&mut table, usize::try_from(other).expect("small"), &[80], now);
     }
-    table.reconcile_ports(&service(100_000), &[80].into(), now);
+    bind_ports(&mut table, 100_000, &[80], now);
     assert!(table.gateway_ports(&service(100_000)).is_empty(), "all are taken or rest");
     now = now.plus(limits::VIP_QUARANTINE);
-    table.reconcile_ports(&service(100_000), &[80].into(), now);
+    bind_ports(&mut table, 100_000, &[80], now);
     assert_eq!(table.gateway_ports(&service(100_000)), [(80, 20_000)].into());
     let text = serde_json::to_string(&table).expect("text keys");
     let mut read: Allocator<PortKey> = serde_json::from_str(&text).expect("own text");

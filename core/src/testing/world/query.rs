@@ -134,6 +134,7 @@ impl World {
         let is_blind = words.flag("blind");
         let udp = words.flag("udp");
         let server_name = words.option("sni").map(Into::into);
+        let endpoint = words.option("endpoint").map(parse);
         let caller = words.option("caller").map(parse);
         let headers = words.list("header").filter_map(|text| text.split_once(':'));
         let headers = headers.map(|(name, value)| (name.into(), value.into())).collect();
@@ -144,6 +145,7 @@ impl World {
             from_cluster: self.table.cluster.clone(),
             caller,
             service,
+            endpoint,
             port,
             method: words.next_if_any().map(Into::into),
             path: words.next_if_any().map(Into::into),

@@ -227,12 +227,13 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         let PeerAttempt { peer, chosen, flow, .. } = *attempt;
         let caller = &flow.caller.identity;
         let affinity = chosen.affinity.map(AffinityKey::number);
-        let ClientInfo { service, port, is_http2, .. } = self.downstream;
+        let ClientInfo { service, endpoint, port, is_http2, .. } = self.downstream;
         // Compare without cloning: most requests of a client go to the same destination as its last
         // one.
         let is_same = |key: &PoolKey| {
             (&key.peer, &key.service, &key.backend, &key.caller)
                 == (peer, service, &chosen.backend, caller)
+                && key.endpoint.as_ref() == endpoint
                 && (key.port, key.backend_port, key.affinity, key.is_http2)
                     == (port, chosen.port, affinity, is_http2)
         };
@@ -242,6 +243,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         let key = PoolKey {
             peer: peer.clone(),
             service: service.clone(),
+            endpoint: endpoint.cloned(),
             port,
             backend: chosen.backend.clone(),
             backend_port: chosen.port,

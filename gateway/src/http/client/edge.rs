@@ -86,7 +86,7 @@ impl<'a> EdgeRequest<'a> {
         let scheme = if client.tls.is_some() { Scheme::Https } else { Scheme::Http };
         let listener = Some((scheme, client.port));
         Ok(Box::new(Self {
-            downstream: ClientInfo { address, service, port, is_http2, listener },
+            downstream: ClientInfo { address, service, endpoint: None, port, is_http2, listener },
             head: filtered,
             filters,
             timeout,

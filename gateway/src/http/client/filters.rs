@@ -31,7 +31,7 @@ pub(super) fn route_filters<'a>(
     downstream: ClientInfo<'_>,
     http: HttpRequest<'_>,
 ) -> Option<RouteFilters<'a>> {
-    let ClientInfo { service, port, .. } = downstream;
+    let ClientInfo { service, port, endpoint: None, .. } = downstream else { return None };
     tables.snapshot.routes.get(service)?;
     choose::route_filters(&tables.snapshot, service, port, http)
 }
@@ -61,7 +61,7 @@ pub(super) fn route_response(
     changes: Option<&RouteFilters<'_>>,
     (head, http): (&RequestHead, HttpRequest<'_>),
 ) -> Option<RouteResponse> {
-    let ClientInfo { service, port, .. } = downstream;
+    let ClientInfo { service, port, endpoint: None, .. } = downstream else { return None };
     if let Some(headers) = choose::preflight_headers(&tables.snapshot, service, port, http) {
         return Some(RouteResponse { status: 204, headers });
     }

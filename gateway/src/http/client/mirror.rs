@@ -111,7 +111,8 @@ impl MirrorRequest {
         options.may_upgrade = false;
         let Self { address, port, is_http2, .. } = self;
         let service = &self.service;
-        let downstream = ClientInfo { address, service, port, is_http2, listener: None };
+        let downstream =
+            ClientInfo { endpoint: None, address, service, port, is_http2, listener: None };
         let headers = headers_for_routes(tables, downstream, &head);
         let kind = choose::FlowKind::Http(policy::http_request(&head, &headers));
         let draw = rand::random();
@@ -119,7 +120,7 @@ impl MirrorRequest {
         let outbound = Outbound {
             shared: &http.shared,
             flow: &mut flow,
-            query: TargetQuery { service, port, flow: kind, caller: address, draw },
+            query: TargetQuery { service, endpoint: None, port, flow: kind, caller: address, draw },
             request: Some(policy::request_view(&head).with_token(&token)),
             routed_by: Some(tables),
             timeout: head.grpc_timeout(),

@@ -111,6 +111,7 @@ impl<'a> RoutedRequest<'a> {
         let kind = RetryKind::Request { is_idempotent: head.is_idempotent(), route, budget };
         let query = TargetQuery {
             service: downstream.service,
+            endpoint: downstream.endpoint,
             port: downstream.port,
             flow: choose::FlowKind::Http(request),
             caller: downstream.address,
@@ -139,7 +140,9 @@ impl<'a> RoutedRequest<'a> {
         };
         let sent = outbound.run(&mut sending).await;
         let mut result = sent.unwrap_or_else(|abort| Err(RequestAbort::from_abort(abort, flow)));
-        if let Err(RequestAbort::Local(reply)) = result {
+        if downstream.endpoint.is_none()
+            && let Err(RequestAbort::Local(reply)) = result
+        {
             result = Box::pin(self.fall_back(reply, view, flow, options, io)).await;
         }
         io.request.consume_unread().await;

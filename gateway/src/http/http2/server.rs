@@ -16,7 +16,7 @@ use h2::server::{Connection, SendResponse};
 use h2::{Reason, RecvStream};
 use rialto_core::choose;
 use rialto_core::detect::{self, DownstreamProtocol};
-use rialto_types::id::ServiceName;
+use rialto_types::id::{EndpointName, ServiceName};
 use rialto_types::service::AppProtocol;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -42,14 +42,15 @@ use crate::shared::FlowGuard;
 
 /// Serves a connection until it closes. `prefix` holds the bytes that were already read from it.
 pub(crate) async fn serve(http: &Rc<HttpContext>, incoming: Downstream, prefix: Bytes) {
-    let Downstream { stream, source, service, port, edge } = incoming;
+    let Downstream { stream, source, service, endpoint, port, edge } = incoming;
     let protocol =
         http.shared.tables.with(|tables| choose::port_protocol(&tables.snapshot, &service, port));
     let is_translated = protocol == Some(AppProtocol::Http);
     let tls = edge.as_ref().and_then(|edge| edge.tls.clone());
     let socket = Http2Socket::for_client(stream, tls, prefix);
     let address = source.ip();
-    let caller = Http2Client { address, service, port, edge, is_translated, active: Cell::new(0) };
+    let caller =
+        Http2Client { address, service, endpoint, port, edge, is_translated, active: Cell::new(0) };
     let window =
         StreamWindow::new(http.http2.stream_window_bytes, http.shared.metrics.memory.usage());
     let settings = settings::for_client(&http.http2, window.bytes());
@@ -197,6 +198,7 @@ impl FloodGuard {
 struct Http2Client {
     address: IpAddr,
     service: ServiceName,
+    endpoint: Option<EndpointName>,
     port: u16,
     edge: Option<Rc<EdgeClient>>,
     /// The port declares that its endpoints speak HTTP/1.1.
@@ -290,8 +292,14 @@ async fn serve_request(
         body: None,
     };
     let Http2Client { address, ref service, port, .. } = *caller;
-    let downstream =
-        ClientInfo { address, service, port, is_http2: !caller.is_translated, listener: None };
+    let downstream = ClientInfo {
+        address,
+        service,
+        endpoint: caller.endpoint.as_ref(),
+        port,
+        is_http2: !caller.is_translated,
+        listener: None,
+    };
     let edge = caller.edge.as_deref();
     let mut client = ClientHandler::new(http, downstream, edge, RequestSource(body), sink);
     let head = match &parsed {

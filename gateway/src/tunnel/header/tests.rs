@@ -13,6 +13,7 @@ fn open() -> OpenHeader {
         flow: 0x0123_4567_89ab_cdef_0123_4567_89ab_cdef,
         deadline_ms: Some(5_000),
         affinity: Some(0xfedc_ba98_7654_3210),
+        hostname: None,
     }
 }
 
@@ -221,8 +222,18 @@ proptest! {
             hops: numbers.0,
             flow: numbers.1,
             deadline_ms,
-            affinity,
-        };
+            affinity, hostname: None, };
         prop_assert_eq!(decode_open(&header.encode()), Ok(header));
     }
+}
+
+#[test]
+fn a_host_name_is_critical_so_that_earlier_releases_refuse_it() {
+    let named = OpenHeader { hostname: Some("db-0".parse().expect("a name")), ..open() };
+    let mut bytes = named.encode()[PREFIX_BYTES..].to_vec();
+    assert_eq!(OpenHeader::decode(&bytes), Ok(named));
+    let value = bytes.windows(4).position(|it| it == b"db-0").expect("the field is there");
+    assert_eq!(bytes[value - FIELD_PREFIX_BYTES], 14 | CRITICAL);
+    bytes[value + 2] = b'.';
+    assert!(matches!(OpenHeader::decode(&bytes), Err(Error::Name("hostname", _))));
 }

@@ -147,6 +147,7 @@ fn open_header() -> OpenHeader {
         flow: 1,
         deadline_ms: None,
         affinity: None,
+        hostname: None,
     }
 }
 

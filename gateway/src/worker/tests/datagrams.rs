@@ -43,8 +43,13 @@ pub(super) fn open(world: &World, cluster: &str) -> SocketAddr {
     socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into()).expect("binds");
     let socket = UdpSocket::from_std(socket.into()).expect("registers");
     let address = socket.local_addr().expect("bound");
-    let port =
-        Port { socket, service: service(), port: PORT, host_address: HostAddress::default() };
+    let port = Port {
+        socket,
+        service: service(),
+        endpoint: None,
+        port: PORT,
+        host_address: HostAddress::default(),
+    };
     flows::spawn_udp(&world.gateways[cluster].worker.shared, CaptureMode::Bind, port);
     address
 }

@@ -91,7 +91,10 @@ async fn silent_client() -> (TcpStream, Downstream) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
     let client = TcpStream::connect(listener.local_addr().expect("bound")).await.expect("connects");
     let (stream, source) = listener.accept().await.expect("accepts");
-    (client, Downstream { stream, source, service: service(), port: PORT, edge: None })
+    (
+        client,
+        Downstream { stream, source, service: service(), port: PORT, edge: None, endpoint: None },
+    )
 }
 
 #[tokio::test]

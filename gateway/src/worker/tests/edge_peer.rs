@@ -39,6 +39,7 @@ async fn an_edge_speaks_only_as_its_gateway_and_gets_no_calls() {
                 flow: 1,
                 deadline_ms: None,
                 affinity: None,
+                hostname: None,
             };
             let mut opened = edge.shared.pool.open_flow(&east, &header).await.expect("opens");
             let response = read_response(&mut opened.recv).await.expect("a response");

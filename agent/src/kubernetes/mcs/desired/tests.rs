@@ -54,6 +54,7 @@ fn snapshot(headless: Option<Vec<HeadlessEndpoint>>, traits: ImportProperties) -
             .collect(),
         client_affinity: false,
         failover: FailoverEntry { policy: None, order: Vec::new(), overprovisioning_percent: 140 },
+        stateful: Default::default(),
     };
     let import = ImportEntry {
         origin: None,

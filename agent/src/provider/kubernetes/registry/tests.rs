@@ -127,6 +127,9 @@ fn format_registry(built: Result<Registry, Vec<RegistryError>>) -> String {
             let traits = serde_json::to_string(&export.traits).expect("traits are JSON");
             writeln!(text, "  since {} {traits}", export.since).expect("a string grows");
         }
+        if !service.options.is_empty() {
+            writeln!(text, "  {:?}", service.options).expect("a string grows");
+        }
         for endpoint in &service.endpoints {
             let hostname = endpoint.hostname.as_ref().map(|it| format!(" {it}"));
             let hostname = hostname.unwrap_or_default();
