@@ -92,6 +92,10 @@ pub(crate) const REGISTRY_RESTART_GRACE: Duration = Duration::from_secs(90);
 pub(crate) const PUBLISH_RESYNC: Duration = Duration::from_secs(30);
 /// Existing registries of one agent; each has its own tasks and its own file.
 pub(crate) const SOURCES_MAX: usize = 16;
+/// Instances up to which a source has the default health check interval: 200 checks a second.
+pub(crate) const SMALL_SOURCE_INSTANCES_MAX: usize = 400;
+/// The interval beyond that. Checks share the agent's thread, and would delay changes.
+pub(crate) const LARGE_SOURCE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The longest `restartGrace`; a longer one would only keep dead instances.
 pub(crate) const REGISTRY_RESTART_GRACE_MAX: Duration = Duration::from_secs(3_600);
 /// Bytes of a service's name in a registry: room for a Java package and class.

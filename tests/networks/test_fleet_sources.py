@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.federation import NAMESPACE, Federation
+from harness.federation import NAMESPACE, Federation, resource
 from harness.processes import Command, output_of, running, wait_for
 from harness.programs import installed
 from networks.fleet import call, check, metric, services, wait_for_response, web_server
@@ -130,3 +130,17 @@ def test_a_bad_request_is_refused(
     fleet: Fleet, path: str, body: str, token: str, code: str
 ) -> None:
     assert fleet.request("PUT", path, body, token) == code
+
+
+def test_the_cluster_s_export_grants_apply_to_registrations(fleet: Fleet) -> None:
+    federation = fleet.site.federation
+    spec = {"role": "exporter", "subjects": ["agent:fleet"], "scope": "workspace:other"}
+    binding = resource("RoleBinding", "fleet", spec) | {"metadata": {"name": "fleet"}}
+    workspace = resource("Workspace", "other", {"namespaces": ["other"]})
+    federation.apply([workspace | {"metadata": {"name": "other"}}, binding])
+    assert fleet.request("PUT", f"{NAMESPACE}/ungranted/{fleet.blue}", '{"export": true}') == "ok"
+    described = wait_for(
+        "the service", lambda: federation.rialto("describe", "service", f"{NAMESPACE}/ungranted")
+    )
+    assert "the export of cluster fleet is refused" in described
+    federation.delete([binding])

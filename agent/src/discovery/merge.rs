@@ -128,7 +128,9 @@ impl<'a> Merger<'a> {
             options: Default::default(),
             headless: false,
             client_affinity_s: None,
-            check: service.is_checked.then(|| HealthCheckSpec::tcp(number)),
+            check: service
+                .check_interval
+                .map(|interval| HealthCheckSpec { interval, ..HealthCheckSpec::tcp(number) }),
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rialto_types::finding::Finding;
 use rialto_types::id::ServiceName;
@@ -38,7 +39,8 @@ pub(crate) struct SourceService {
     pub(crate) port: u16,
     pub(crate) protocol: AppProtocol,
     pub(crate) is_exported: bool,
-    pub(crate) is_checked: bool,
+    /// The interval of its TCP health check, if it has one.
+    pub(crate) check_interval: Option<Duration>,
     pub(crate) endpoints: Vec<SourceEndpoint>,
 }
 
@@ -68,6 +70,12 @@ pub(crate) struct NameRecords {
     pub(crate) targets: Vec<SrvRecord>,
     /// Why the last lookup gave no records.
     pub(crate) problem: Option<String>,
+}
+
+/// The health check interval for a source with so many instances.
+pub(crate) fn check_interval(instances: usize) -> Duration {
+    let is_large = instances > limits::SMALL_SOURCE_INSTANCES_MAX;
+    if is_large { limits::LARGE_SOURCE_CHECK_INTERVAL } else { limits::CHECK_INTERVAL_DEFAULT }
 }
 
 /// The first texts on one line, and the number of the others.

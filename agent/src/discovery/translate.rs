@@ -11,7 +11,7 @@ use serde::de::value::{Error, StrDeserializer};
 use crate::discovery::adapter::{EXPORT_KEY, Instance, NAMESPACE_KEY, PORT_KEY, PROTOCOL_KEY};
 use crate::discovery::config::{ExportMode, ServiceOverride, SourceCheck, SourceConfig};
 use crate::discovery::memory::KnownInstances;
-use crate::discovery::state::{SourceEndpoint, SourceService};
+use crate::discovery::state::{SourceEndpoint, SourceService, check_interval};
 use crate::limits;
 
 /// The naming rule: lower case, with one `-` for each run of other characters than ASCII letters
@@ -33,7 +33,7 @@ pub(super) fn translate(
         let Some(seen) = known.services.get(original) else { continue };
         let settings = config.services.get(original).unwrap_or(&default);
         let mut translator = Translator { config, settings, instances, problems: Vec::new() };
-        let service = translator.service(seen.port);
+        let service = translator.service(seen.port, known.instances.len());
         services.extend(service.map(|service| ((settings.name.is_none(), seen.order), service)));
         problems.extend(translator.problems.iter().map(|it| format!("{}: {it}", quote(original))));
     }
@@ -56,7 +56,7 @@ struct Translator<'a> {
 }
 
 impl Translator<'_> {
-    fn service(&mut self, first_port: u16) -> Option<SourceService> {
+    fn service(&mut self, first_port: u16, source_size: usize) -> Option<SourceService> {
         let Self { config, settings, instances, .. } = *self;
         let name = self.name()?;
         let (usable, portless): (Vec<_>, Vec<_>) = instances.iter().partition(|it| it.port > 0);
@@ -85,13 +85,14 @@ impl Translator<'_> {
             port: instance.port,
             is_down: instance.is_down,
         });
+        let is_checked = config.check == SourceCheck::Tcp && protocol != AppProtocol::Udp;
         Some(SourceService {
             name,
             origin: self.origin(),
             port: port.map_or(first_port, NonZeroU16::get),
             protocol,
             is_exported,
-            is_checked: config.check == SourceCheck::Tcp && protocol != AppProtocol::Udp,
+            check_interval: is_checked.then(|| check_interval(source_size)),
             endpoints: endpoints.collect(),
         })
     }

@@ -19,7 +19,7 @@ fn service(name: &str, original: &str, hosts: &[&str]) -> SourceService {
         port: 80,
         protocol: AppProtocol::Tcp,
         is_exported: true,
-        is_checked: true,
+        check_interval: None,
         endpoints: endpoints.collect(),
     }
 }

@@ -11,7 +11,7 @@ use rialto_types::service::{AppProtocol, ServiceOrigin};
 
 use crate::discovery::registration::config::RegistrationToken;
 use crate::discovery::registration::request::{InstancePath, Registration, RegistrationOptions};
-use crate::discovery::state::{SourceEndpoint, SourceService};
+use crate::discovery::state::{SourceEndpoint, SourceService, check_interval};
 use crate::limits;
 
 type Instances = BTreeMap<SocketAddr, (Registration, Instant)>;
@@ -141,6 +141,7 @@ impl Leases {
     }
 
     pub(super) fn to_services(&self, source: &ResourceName) -> Vec<SourceService> {
+        let interval = check_interval(self.registrations().count());
         let services = self.services.iter().filter_map(|(name, instances)| {
             let (first, _) = instances.values().next()?;
             let endpoints = instances.keys().map(|address| SourceEndpoint {
@@ -159,7 +160,7 @@ impl Leases {
                 port: first.service_port.get(),
                 protocol: first.protocol,
                 is_exported: instances.values().any(|(registration, _)| registration.export),
-                is_checked: first.protocol != AppProtocol::Udp,
+                check_interval: (first.protocol != AppProtocol::Udp).then_some(interval),
                 endpoints: endpoints.collect(),
             })
         });
