@@ -25,7 +25,7 @@ mod registry;
 mod store;
 
 pub(crate) use registry::ExternalRegistry;
-use registry::ExternalServer;
+use registry::{ExternalServer, StoredServer};
 pub(crate) use store::SpecStore;
 
 /// The specs that the control plane has sent; `None` until then.
@@ -38,27 +38,34 @@ pub(crate) struct ExternalResolver {
     pub(crate) store: SpecStore,
     /// The agent's configured DNS servers; empty for the system's.
     pub(crate) name_servers: Vec<SocketAddr>,
-    /// `None` until the stored services are resolved, so that a restart withdraws none.
+    /// `None` until the stored services are loaded, so that a restart withdraws none.
     pub(crate) resolved: watch::Sender<Option<Arc<ExternalRegistry>>>,
 }
 
 impl ExternalResolver {
     /// Runs until dropped.
     pub(crate) async fn run(mut self) {
-        let mut servers: BTreeMap<ServiceName, ExternalServer> = BTreeMap::new();
-        let mut specs = self.store.load().await;
-        let mut is_stored = true;
+        let mut stored = self.store.load().await;
+        let mut servers = registry::restore(&stored, Instant::now());
+        let mut next_save = Instant::now();
+        self.resolved.send_replace(Some(Arc::new(ExternalRegistry::new(&servers))));
         loop {
-            if let Some(sent) = self.specs.borrow_and_update().as_ref().filter(|it| **it != specs) {
-                specs.clone_from(sent);
-                is_stored = false;
+            if let Some(specs) = self.specs.borrow_and_update().as_ref() {
+                servers = registry::with_specs(servers, specs, Instant::now());
             }
-            servers = registry::with_specs(servers, &specs, Instant::now());
             self.resolve_due(&mut servers).await;
             send_if_changed(&self.resolved, Some(Arc::new(ExternalRegistry::new(&servers))));
-            is_stored = is_stored || self.store.save(&specs).await;
-            let retry = (!is_stored).then(|| Instant::now() + limits::EXTERNAL_STORE_RETRY);
-            let next = servers.values().filter_map(|server| server.due).chain(retry).min();
+            let current: Vec<StoredServer> = servers.values().map(|it| it.to_stored()).collect();
+            let has_new_specs =
+                !current.iter().map(|it| &it.spec).eq(stored.iter().map(|it| &it.spec));
+            if has_new_specs || (current != stored && next_save <= Instant::now()) {
+                next_save = Instant::now() + limits::EXTERNAL_STORE_INTERVAL;
+                if self.store.save(&current).await {
+                    stored.clone_from(&current);
+                }
+            }
+            let save = (current != stored).then_some(next_save);
+            let next = servers.values().filter_map(|server| server.due).chain(save).min();
             tokio::select! {
                 () = sleep_until(next) => {}
                 changed = self.specs.changed() => if changed.is_err() { return },

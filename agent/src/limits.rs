@@ -52,10 +52,10 @@ pub(crate) const EXTERNAL_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const EXTERNAL_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 /// Concurrent lookups of external servers. Each holds two sockets.
 pub(crate) const EXTERNAL_LOOKUPS_MAX: usize = 64;
-/// How long one round of lookups may delay its results, and the agent's first table.
+/// How long one round of lookups may delay its results.
 pub(crate) const EXTERNAL_ROUND_TIME_MAX: Duration = Duration::from_secs(10);
-/// The pause after the list of external services could not be stored.
-pub(crate) const EXTERNAL_STORE_RETRY: Duration = Duration::from_secs(30);
+/// How often changing addresses of external services are stored; some names change at each lookup.
+pub(crate) const EXTERNAL_STORE_INTERVAL: Duration = Duration::from_secs(30);
 /// The maximum of both thresholds.
 pub(crate) const CHECK_THRESHOLD_MAX: u32 = 100;
 /// Bytes of the response headers of a health check.

@@ -16,6 +16,7 @@ use crate::choose::{
 };
 use crate::health::Health;
 use crate::jwt::BearerToken;
+use crate::limits;
 
 mod headless;
 mod origins;
@@ -221,7 +222,8 @@ fn http_request<'a>(
 /// Adds the service's names outside `clusterset.local`, and whether callers here can use them.
 fn explain_hostnames(snapshot: &Snapshot, request: &ExplainRequest, steps: &mut Vec<ExplainStep>) {
     let cluster = &request.from_cluster;
-    for host in snapshot.hosts.values().filter(|host| host.service == request.service) {
+    let mut hosts = snapshot.hosts.values().filter(|host| host.service == request.service);
+    for host in hosts.by_ref().take(limits::ALIAS_HOSTNAMES_MAX) {
         let text = match (host.external, host.applies_in(cluster)) {
             (true, true) => {
                 "is an external server; its name resolves to the same virtual IP".into()
@@ -237,6 +239,9 @@ fn explain_hostnames(snapshot: &Snapshot, request: &ExplainRequest, steps: &mut 
             (false, false) => format!("does not lead here: its ServiceAlias omits {cluster}"),
         };
         steps.step(Stage::Name, format_args!("{} {text}", host.hostname));
+    }
+    if let more @ 1.. = hosts.count() {
+        steps.step(Stage::Name, format_args!("and {more} more names"));
     }
 }
 

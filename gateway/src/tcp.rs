@@ -32,8 +32,14 @@ pub(crate) use server_name::peek_server_name;
 /// The result of relaying a connection that an endpoint accepted.
 type RelayResult = Result<(), TcpRelayError>;
 
-fn record_relay_result(flow: &mut FlowInfo, relayed: RelayResult) {
+/// `client_is_done`: the client closed after a reply. A server that closes at the same time resets
+/// the connection when the client's last bytes arrive, as PostgreSQL does with TLS. That is no
+/// failure.
+fn record_relay_result(flow: &mut FlowInfo, relayed: RelayResult, client_is_done: bool) {
     let Err(broken) = relayed else { return };
+    if client_is_done && broken.is_endpoint_reset() {
+        return;
+    }
     tracing::debug!(error = %Chain(&broken), "flow ended with an error");
     match &broken {
         TcpRelayError::Tunnel(error) if error.is_revocation() => {

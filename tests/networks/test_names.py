@@ -73,6 +73,7 @@ def estate(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Estate]:
         start_dns(hub, HUB, "--address=/example.com/192.0.2.1", "--txt-record=web.example.com,old")
         hub.config["dns"]["listen"].append(f"{hub.cluster.host}:53")
         hub.config["dns"]["upstreams"] = [f"{HUB}:53"]
+        hub.config["gateway"]["accessLog"] = {"file": str(hub.home / "access.log")}
         hub.start(1, {"listen": f"{HUB}:{PORT}"})
         left, right = behind_nat(federation, "left"), behind_nat(federation, "right")
         start_dns(left, SERVER, f"--host-record={DATABASE},{SERVER}")
@@ -126,6 +127,18 @@ def test_psql_verifies_an_external_database_by_its_real_name(estate: Estate) -> 
         return estate.run("psql", "-XAt", f"{target} connect_timeout=5", "-c", sql)
 
     assert wait_for("the database", lambda: query(DATABASE)) == f"{SERVER}|t"
+
+    # The server resets most of these connections, after the client has closed them.
+    def sessions() -> list[str]:
+        lines = (estate.hub.home / "access.log").read_text().splitlines()
+        return [line for line in lines if f'"{NAMESPACE}/db"' in line]
+
+    earlier = len(sessions())
+    for _ in range(10):
+        query(DATABASE)
+    wait_for("their log lines", lambda: len(sessions()) >= earlier + 10)
+    assert not [line for line in sessions() if "RIA2005" in line]
+
     with pytest.raises(RuntimeError, match="does not match host name"):
         query(f"db.{NAMESPACE}.svc.clusterset.local")
     wait_for("a good check", lambda: "1 external service, known" in estate.check())

@@ -7,8 +7,9 @@ use std::time::Instant;
 
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::ServiceName;
-use rialto_types::naming::{ExternalCheck, ExternalServiceSpec};
+use rialto_types::naming::{EXTERNAL_HOST_LABEL, ExternalCheck, ExternalServiceSpec};
 use rialto_types::service::Transport;
+use serde::{Deserialize, Serialize};
 
 use crate::limits;
 use crate::provider::address::{self, Loopback};
@@ -22,7 +23,32 @@ pub(super) struct ExternalServer {
     /// When to resolve its name; `None` if the spec lists the addresses.
     pub(super) due: Option<Instant>,
     addresses: Vec<IpAddr>,
-    problem: Option<String>,
+    /// What is wrong, and the fix.
+    problem: Option<(String, &'static str)>,
+}
+
+/// What outlasts a restart, during which the control plane or the DNS may be down.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct StoredServer {
+    pub(super) spec: ExternalServiceSpec,
+    addresses: Vec<IpAddr>,
+}
+
+const FIX_DNS: &str = "let the agent reach a DNS server that knows the name, or set `nameServers`";
+const FIX_HOST: &str = "correct the ExternalService's `host`, `nameServers` or `addresses`";
+
+pub(super) fn restore(
+    stored: &[StoredServer],
+    now: Instant,
+) -> BTreeMap<ServiceName, ExternalServer> {
+    let server = |StoredServer { spec, addresses }: &StoredServer| {
+        let mut server = ExternalServer::new(spec.clone(), now);
+        if server.due.is_some() && !addresses.is_empty() {
+            server.set_addresses(addresses.clone());
+        }
+        (spec.service.clone(), server)
+    };
+    stored.iter().map(server).collect()
 }
 
 /// The servers for `specs`. One whose name and name servers are unchanged keeps its addresses.
@@ -49,12 +75,16 @@ impl ExternalServer {
     fn new(spec: ExternalServiceSpec, now: Instant) -> Self {
         let listed = spec.addresses.clone();
         let due = listed.is_empty().then_some(now);
-        let problem = Some(format!("no name server has answered for {}", spec.host));
+        let problem = Some((format!("no name server has answered for {}", spec.host), FIX_DNS));
         let mut server = Self { spec, due, addresses: Vec::new(), problem };
         if !listed.is_empty() {
             server.set_addresses(listed);
         }
         server
+    }
+
+    pub(super) fn to_stored(&self) -> StoredServer {
+        StoredServer { spec: self.spec.clone(), addresses: self.addresses.clone() }
     }
 
     pub(super) fn handle_lookup(
@@ -72,12 +102,14 @@ impl ExternalServer {
                 self.due = Some(now + ttl);
             }
             Err(error) => {
-                if error == ResolveError::NotFound {
+                let is_gone = error == ResolveError::NotFound;
+                if is_gone {
                     self.addresses.clear();
                 }
                 let kept =
                     if self.addresses.is_empty() { "" } else { "; using the last addresses" };
-                self.problem = Some(format!("cannot resolve {}: {error}{kept}", self.spec.host));
+                let text = format!("cannot resolve {}: {error}{kept}", self.spec.host);
+                self.problem = Some((text, if is_gone { FIX_HOST } else { FIX_DNS }));
                 self.due = Some(now + error.retry_after());
             }
         }
@@ -90,11 +122,12 @@ impl ExternalServer {
         let (allowed, refused): (Vec<_>, Vec<_>) = distinct.into_iter().partition(is_allowed);
         self.addresses = allowed.into_iter().take(limits::EXTERNAL_ADDRESSES_MAX).collect();
         self.problem = refused.first().map(|address| {
-            format!(
+            let text = format!(
                 "{} has the address {address}, which is not used: gateways connect to no loopback, \
                  link-local, metadata or virtual address",
                 self.spec.host
-            )
+            );
+            (text, FIX_HOST)
         });
     }
 
@@ -124,7 +157,7 @@ impl ExternalServer {
         RegistryService {
             origin: None,
             ports: ports.collect(),
-            labels: BTreeMap::new(),
+            labels: BTreeMap::from([(EXTERNAL_HOST_LABEL.into(), self.spec.host.to_string())]),
             exported: true,
             export: None,
             options: Default::default(),
@@ -151,14 +184,14 @@ impl ExternalRegistry {
     pub(super) fn new(servers: &BTreeMap<ServiceName, ExternalServer>) -> Self {
         let services = servers.iter().map(|(name, it)| (name.clone(), Arc::new(it.to_service())));
         let findings = servers.iter().filter_map(|(name, server)| {
-            let fix =
-                "correct the ExternalService's `host`, or give it `nameServers` or `addresses`";
-            Some(finding(name, server.problem.clone()?, fix))
+            let (text, fix) = server.problem.clone()?;
+            Some(finding(name, text, fix))
         });
         Self { services: services.collect(), findings: findings.collect() }
     }
 
-    /// Adds the services to `registry`, whose own services take precedence. Returns the findings.
+    /// Adds the services to `registry`, and returns the findings. They replace services of the same
+    /// name, or whoever may create one would get the calls to the external server.
     pub(crate) fn add_to(&self, registry: &mut Registry) -> Vec<Finding> {
         let mut findings = Vec::new();
         for (name, service) in &self.services {
@@ -166,21 +199,25 @@ impl ExternalRegistry {
             if registry.namespaces.as_ref().is_some_and(|all| !all.contains(namespace)) {
                 let text = format!("this cluster has no namespace `{namespace}`");
                 findings.push(finding(name, text, "create the namespace"));
-            } else if registry.services.contains_key(name) {
-                let text = "this cluster has a service of that name, which takes precedence".into();
-                findings.push(finding(name, text, "give the ExternalService another `service`"));
-            } else {
-                registry.services.insert(name.clone(), service.clone());
+            } else if registry.services.insert(name.clone(), service.clone()).is_some() {
+                let text =
+                    "an ExternalService hides this cluster's own service of that name".into();
+                findings.push(finding(name, text, "rename one of the two"));
             }
         }
         findings.extend(self.findings.iter().cloned());
-        findings.truncate(limits::FAILING_SERVICES_SHOWN_MAX);
+        if let more @ 1.. = findings.len().saturating_sub(limits::FAILING_SERVICES_SHOWN_MAX) {
+            findings.truncate(limits::FAILING_SERVICES_SHOWN_MAX);
+            let text = format!("{more} more have problems, which are shown when these are fixed");
+            findings.push(Finding::new("external services", FindingLevel::Warning, text));
+        }
         findings
     }
 }
 
+/// The subject makes it appear with the service, for everybody who may read that.
 fn finding(service: &ServiceName, text: String, fix: &str) -> Finding {
-    Finding::new(&format!("external service {service}"), FindingLevel::Warning, text).with_fix(fix)
+    Finding::new(&format!("service {service}"), FindingLevel::Warning, text).with_fix(fix)
 }
 
 #[cfg(test)]

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use rialto_types::naming::ExternalServiceSpec;
 use rialto_wire::identity::file;
 
+use super::registry::StoredServer;
 use crate::kubernetes::identity::IdentitySecret;
 use crate::limits;
 
@@ -18,7 +18,7 @@ pub(crate) enum SpecStore {
 
 impl SpecStore {
     /// Empty if nothing can be read; the control plane sends the list again.
-    pub(super) async fn load(&self) -> Vec<ExternalServiceSpec> {
+    pub(super) async fn load(&self) -> Vec<StoredServer> {
         let bytes = match self {
             Self::Directory(dir) => {
                 file::read_private(&dir.join(FILE_NAME), limits::GRPC_MESSAGE_BYTES_MAX as u64).ok()
@@ -29,8 +29,8 @@ impl SpecStore {
     }
 
     /// Returns whether they are stored.
-    pub(super) async fn save(&self, specs: &[ExternalServiceSpec]) -> bool {
-        let bytes = serde_json::to_vec(specs).expect("specs have text keys only");
+    pub(super) async fn save(&self, servers: &[StoredServer]) -> bool {
+        let bytes = serde_json::to_vec(servers).expect("text keys only");
         let Err(error) = self.write(bytes).await else { return true };
         let error = format!("{error:#}");
         tracing::warn!(error, "cannot store the external services for the next start");

@@ -13,6 +13,9 @@ use crate::service::{CLUSTERSET_DOMAIN, ServicePort};
 use crate::spec::{Reference, References, ResourceSpec};
 use crate::validate::{FieldError, check_count, check_list, invalid};
 
+/// The label by which an agent marks the services that it reports for ExternalServices.
+pub const EXTERNAL_HOST_LABEL: &str = "rialto.dev/external-host";
+
 /// Domains whose names Rialto or the platform already answers, each with the reason to reject it.
 const RESERVED_DOMAINS: [(&str, &str); 4] = [
     (CLUSTERSET_DOMAIN, "every exported service already has its name there"),

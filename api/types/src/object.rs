@@ -254,8 +254,9 @@ impl Document {
         }
         let spec = if self.spec.is_null() { Value::Object(Default::default()) } else { self.spec };
         // The REST API defines an export's empty `clusters` as all of them; only files are checked.
-        let is_export = kind == Kind::ServiceExport;
-        let selectors = if is_export { Ok(()) } else { selectors::check("spec", &spec) };
+        // An ExternalService's `clusters` selects nothing, and is required.
+        let is_exempt = matches!(kind, Kind::ServiceExport | Kind::ExternalService);
+        let selectors = if is_exempt { Ok(()) } else { selectors::check("spec", &spec) };
         let spec = kind.parse_spec(&subject, spec)?;
         selectors.and_then(|()| spec.check()).map_err(to_error)?;
         let metadata = Metadata {

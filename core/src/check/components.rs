@@ -97,8 +97,8 @@ fn check_cluster(status: &FederationStatus, cluster: &ClusterSummary) -> CheckOu
         }
         ContactState::Silent => {
             return finding(Level::Failed).with_code(Code::AgentSilent).with_fix(format!(
-                "is `rialto agent` of {name} running, and can it reach the control plane? traffic \
-                 is not interrupted"
+                "is `rialto agent` of {name} running, and can it reach the control plane? calls \
+                 continue if its gateways still reach the other clusters"
             ));
         }
         ContactState::Connected => {}

@@ -24,6 +24,14 @@ pub(super) fn check_external(objects: &[Document], services: &[Document]) -> Vec
         let service = by_name.get(&spec.service.to_string());
         let status = service.and_then(|service| parse_status::<ServiceStatus>(service));
         let reporting = status.map(|status| status.clusters).unwrap_or_default();
+        let others = reporting.keys().filter(|cluster| !spec.clusters.contains(cluster));
+        findings.extend(others.map(|cluster| {
+            let (object, service) = (document.subject(), &spec.service);
+            let text =
+                format!("{object}: {cluster} has its own service {service}, which gets no calls");
+            let finding = CheckOutcome::new(EXTERNAL, Level::Warning, text).with_subject(object);
+            finding.with_fix("rename one of the two")
+        }));
         let missing = spec.clusters.iter().filter(|cluster| !reporting.contains_key(*cluster));
         let missing: Vec<&str> = missing.map(|cluster| cluster.as_str()).collect();
         let Some(first) = missing.first() else { continue };

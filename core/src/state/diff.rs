@@ -14,7 +14,7 @@ use rialto_types::spec::Reference;
 
 use super::cluster::ClusterRecord;
 use super::kinds::{Affects, KindRules};
-use super::naming::host_entries;
+use super::naming::{host_entries, named_service};
 use super::{State, cluster_name, covers};
 
 /// The names of what may have changed, including what was deleted.
@@ -104,6 +104,7 @@ impl State {
                 }
             }
             Affects::Hosts => {
+                diff.services.extend(named_service(&resource.spec).cloned());
                 diff.hosts.extend(host_entries(&resource.spec).into_iter().map(|it| it.hostname));
             }
             Affects::Routes => diff.routes.extend(resource.services()),

@@ -1,11 +1,11 @@
 //! The host names that ServiceAliases and ExternalServices claim. Each name has one owner.
 
 use rialto_types::id::{ClusterName, Hostname, ServiceName};
-use rialto_types::naming::{ExternalServiceSpec, HostEntry};
-use rialto_types::object::{Key, Resource, Spec};
+use rialto_types::naming::{EXTERNAL_HOST_LABEL, ExternalServiceSpec, HostEntry};
+use rialto_types::object::{Resource, Spec};
 use rialto_types::spec::Reference;
 
-use super::{ApplyError, State, service_key};
+use super::{ApplyError, Effect, State, service_key};
 
 impl State {
     /// What a name resolves to. A revert can restore a second claim; the older object then wins.
@@ -21,9 +21,23 @@ impl State {
         referrers.flat_map(|it| host_entries(&it.spec)).map(|entry| entry.hostname).collect()
     }
 
-    pub(super) fn external_host(&self, service: &ServiceName) -> Option<Hostname> {
-        let mut referrers = self.referrers(&Reference::External(service.clone()));
-        referrers.find_map(|resource| Some(as_external(resource)?.host.clone()))
+    /// The ExternalService that creates a service.
+    pub(super) fn external_spec(&self, service: &ServiceName) -> Option<&ExternalServiceSpec> {
+        self.referrers(&Reference::External(service.clone())).find_map(as_external)
+    }
+
+    /// Rejects an ExternalService that would take over a cluster's own service.
+    fn check_service_is_free(&self, resource: &Resource) -> Result<(), ApplyError> {
+        let new = as_external(resource).filter(|spec| self.external_spec(&spec.service).is_none());
+        let Some(ExternalServiceSpec { service, .. }) = new else { return Ok(()) };
+        let has_own = |cluster: &&ClusterName| {
+            let reported = self.clusters.get(*cluster).and_then(|it| it.services.get(service));
+            reported.is_some_and(|it| !it.service.labels.contains_key(EXTERNAL_HOST_LABEL))
+        };
+        let mut holders = self.holders.get(service).into_iter().flatten();
+        let Some(cluster) = holders.find(has_own) else { return Ok(()) };
+        let reason = format!("cluster {cluster} has a service {service}; choose another name");
+        Err(ApplyError::Field { key: resource.key(), field: "spec.service".into(), reason })
     }
 
     /// The external services to which a cluster's gateways connect.
@@ -49,12 +63,15 @@ impl State {
                 return Err(ApplyError::Field { key, field, reason });
             }
         }
-        Ok(())
+        self.check_service_is_free(resource)
     }
 
-    /// The service whose status lists this object's names, for watches.
-    pub(super) fn named_service_key(&self, spec: &Spec) -> Option<Key> {
-        named_service(spec).filter(|service| self.has_service(service)).cloned().map(service_key)
+    /// Marks the services whose names or exports depend on a changed object.
+    pub(super) fn mark_names_changed(&self, services: Vec<ServiceName>, effect: &mut Effect) {
+        for service in services.into_iter().filter(|service| self.has_service(service)) {
+            effect.touched.insert(service_key(service.clone()));
+            effect.services.insert(service);
+        }
     }
 }
 

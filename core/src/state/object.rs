@@ -1,12 +1,13 @@
 //! Writes and deletes of objects of any kind: preconditions, ownership, quotas and generations.
 
 use rialto_types::api::{self, ObjectChange};
-use rialto_types::id::Revision;
+use rialto_types::id::{Revision, ServiceName};
 use rialto_types::object::{Document, Key, Kind, Resource, Spec};
 use rialto_types::owner::Owner;
 
 use super::command::Put;
 use super::kinds::KindRules;
+use super::naming::named_service;
 use super::{ApplyContext, ApplyError, Effect, OWNER, ObjectWrite, Precondition, State, Success};
 
 impl State {
@@ -138,11 +139,8 @@ impl State {
             if before.is_some() { api::WriteOutcome::Changed } else { api::WriteOutcome::Created };
         let ungranted = self.ungranted_before(&key);
         let guardrails = self.guardrails_before(&key);
-        let named = current
-            .into_iter()
-            .chain([&resource])
-            .filter_map(|it| self.named_service_key(&it.spec));
-        let named: Vec<Key> = named.collect();
+        let named = current.into_iter().chain([&resource]).filter_map(|it| named_service(&it.spec));
+        let named: Vec<ServiceName> = named.cloned().collect();
         self.objects.insert(resource);
         let verb = if before.is_some() { "changed" } else { "created" };
         let done = write_success(outcome, before.clone(), after.clone());
@@ -150,7 +148,7 @@ impl State {
         self.mark_export_changed(&key, &mut effect);
         self.mark_grants_changed(ungranted, &mut effect);
         self.mark_guardrails_changed(guardrails, &mut effect);
-        effect.touched.extend(named);
+        self.mark_names_changed(named, &mut effect);
         effect.changes.push(ObjectChange { key: key.clone(), before, after });
         effect.touched.insert(key);
         effect
@@ -166,7 +164,8 @@ impl State {
         self.mark_export_changed(key, &mut effect);
         self.mark_grants_changed(ungranted, &mut effect);
         self.mark_guardrails_changed(guardrails, &mut effect);
-        effect.touched.extend(self.named_service_key(&current.1.spec));
+        let named = named_service(&current.1.spec).into_iter().cloned().collect();
+        self.mark_names_changed(named, &mut effect);
         if key.kind == Kind::Cluster {
             self.remove_cluster(&super::cluster_name(&key.name), &mut effect);
         }

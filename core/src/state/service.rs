@@ -44,7 +44,7 @@ impl State {
         Some(ServiceStatus {
             dns_name: dns_name(service),
             aliases: self.aliases(service),
-            external_host: self.external_host(service),
+            external_host: self.external_spec(service).map(|spec| spec.host.clone()),
             not_carried: definition.unsupported_ports(),
             headless: definition.headless,
             client_affinity: definition.client_affinity(),
@@ -211,7 +211,10 @@ impl State {
             };
             Some(ClusterExport { cluster, since, owner, service: &reported.service, options })
         };
-        holders.iter().filter_map(export).collect()
+        // No other cluster may take the calls to an external server.
+        let egress = self.external_spec(service).map(|spec| &spec.clusters);
+        let allowed = holders.iter().filter(|it| egress.is_none_or(|egress| egress.contains(it)));
+        allowed.filter_map(export).collect()
     }
 
     /// Treats every cluster's copy of an unexported service as an export, so that they can be

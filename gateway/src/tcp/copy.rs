@@ -31,6 +31,10 @@ use resets::{RelaySocket, WrapError, unless_sender_reset, wait_socket_error, wai
 pub(crate) struct RelayBytes {
     pub(crate) read: Cell<u64>,
     pub(crate) written: Cell<u64>,
+    /// The socket's peer closed its direction, and had been sent data by then.
+    pub(crate) socket_closed_after_reply: Cell<bool>,
+    /// The same for the relay's other end.
+    pub(crate) other_closed_after_reply: Cell<bool>,
 }
 
 /// The byte counters and limits of a relay.
@@ -58,6 +62,14 @@ impl RelayMeter<'_> {
         self.bytes.read.update(|total| total + read);
         self.bytes.written.update(|total| total + written);
         self.traffic.inspect(|traffic| traffic.add_bytes(read, written));
+    }
+
+    fn record_close(&self, direction: Direction) {
+        let bytes = self.bytes;
+        match direction {
+            Direction::Read => bytes.socket_closed_after_reply.set(bytes.written.get() > 0),
+            Direction::Written => bytes.other_closed_after_reply.set(bytes.read.get() > 0),
+        }
     }
 
     fn throttle(&self) -> Option<&Throttle<'_>> {
@@ -111,6 +123,17 @@ impl TcpRelayError {
             Self::Tunnel(StreamError::ConnectionLost(_)) => "connection_lost",
             Self::Tunnel(StreamError::Closed) => "stream_closed",
         }
+    }
+
+    /// Whether the endpoint reset the connection, here or behind the tunnel.
+    pub(crate) fn is_endpoint_reset(&self) -> bool {
+        matches!(
+            self,
+            Self::Endpoint(_)
+                | Self::Tunnel(
+                    StreamError::Reset(ResetCode::Reset) | StreamError::Stopped(ResetCode::Reset)
+                )
+        )
     }
 
     fn reset_code(&self) -> ResetCode {
@@ -212,6 +235,7 @@ async fn copy_to_tunnel(
     loop {
         let mut chunk = end.read(scratch, socket).await?;
         if chunk.is_empty() {
+            meter.record_close(Direction::Read);
             return send.finish().map_err(TcpRelayError::Tunnel);
         }
         while !chunk.is_empty() {
@@ -251,6 +275,7 @@ async fn copy_to_socket(
             batch.resize(2 * count, Bytes::new());
         }
     }
+    meter.record_close(Direction::Written);
     end.shutdown(socket).await
 }
 
@@ -283,6 +308,7 @@ async fn copy_socket(
     loop {
         let mut chunk = sender.read(scratch, &mut from).await?;
         if chunk.is_empty() {
+            meter.record_close(direction);
             return reader.shutdown(&mut to).await;
         }
         while !chunk.is_empty() {

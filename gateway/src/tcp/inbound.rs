@@ -27,7 +27,9 @@ pub(crate) async fn serve(
     let mut stream = InboundTcp { shared, send, recv, endpoint: None, bytes: &bytes };
     let inbound = Inbound { shared, flow: &mut flow, open: &open, request: None };
     match inbound.run(&mut stream).await {
-        Ok(relayed) => super::record_relay_result(&mut flow, relayed),
+        Ok(relayed) => {
+            super::record_relay_result(&mut flow, relayed, bytes.other_closed_after_reply.get())
+        }
         Err(abort) => {
             let rejection = abort.into_rejection();
             match &stream.endpoint {

@@ -69,7 +69,7 @@ pub(crate) async fn serve(
     let may_be_http = match outbound.run(&mut client).await {
         Ok(None) => true,
         Ok(Some(relayed)) => {
-            super::record_relay_result(&mut flow, relayed);
+            super::record_relay_result(&mut flow, relayed, bytes.socket_closed_after_reply.get());
             false
         }
         Err(abort) => {

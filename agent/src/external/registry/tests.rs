@@ -31,7 +31,7 @@ fn a_failed_lookup_keeps_the_addresses_and_a_removed_name_drops_them() {
 
     server.handle_lookup(Err(ResolveError::Failed("SERVFAIL".into())), now);
     assert_eq!(addresses(&server), ["192.0.2.1"]);
-    assert!(server.problem.as_ref().is_some_and(|it| it.ends_with("using the last addresses")));
+    assert!(server.problem.as_ref().is_some_and(|it| it.0.ends_with("using the last addresses")));
 
     server.handle_lookup(Err(ResolveError::NotFound), now);
     assert!(addresses(&server).is_empty());
@@ -47,7 +47,7 @@ fn forbidden_addresses_are_dropped_whether_resolved_or_listed() {
         let listed = ExternalServer::new(ExternalServiceSpec { addresses: listed, ..spec() }, now);
         for server in [resolved, listed] {
             assert!(addresses(&server).is_empty(), "{forbidden}");
-            assert!(server.problem.is_some_and(|it| it.contains("is not used")), "{forbidden}");
+            assert!(server.problem.is_some_and(|it| it.0.contains("is not used")), "{forbidden}");
         }
     }
 }
@@ -74,9 +74,19 @@ fn the_clusters_own_service_and_a_missing_namespace_are_findings() {
     let mut registry = Registry::default();
     assert_eq!(external.add_to(&mut registry), []);
     assert!(registry.services.values().all(|it| it.exported) && registry.services.len() == 1);
-    assert!(external.add_to(&mut registry)[0].text.contains("takes precedence"));
+    assert!(external.add_to(&mut registry)[0].text.contains("hides this cluster's own"));
 
     let mut registry = Registry { namespaces: Some(BTreeSet::new()), ..Registry::default() };
     assert_eq!(external.add_to(&mut registry)[0].text, "this cluster has no namespace `shop`");
     assert!(registry.services.is_empty());
+}
+
+#[test]
+fn a_restart_keeps_the_addresses_and_resolves_again() {
+    let now = Instant::now();
+    let mut server = ExternalServer::new(spec(), now);
+    server.handle_lookup(answer(&["192.0.2.1"]), now);
+    let restored = with_specs(restore(&[server.to_stored()], now), &[spec()], now);
+    assert_eq!(addresses(&restored[&spec().service]), ["192.0.2.1"]);
+    assert_eq!(restored[&spec().service].due, Some(now));
 }

@@ -47,7 +47,9 @@ fn describe_expected(wanted: &str) -> &str {
         "a map" | "mapping start" => "fields, `name: value`",
         "string or map" => "a name",
         "socket address syntax" => "an address with its port, such as `10.0.0.5:7600`",
-        "IP address syntax" => "a network, such as `10.0.0.0/8`",
+        "IP address syntax" => {
+            "an IP address such as `10.0.0.5`, or in a field for networks `10.0.0.0/8`"
+        }
         wanted if wanted.starts_with("struct ") => "fields, `name: value`",
         wanted => wanted,
     }
