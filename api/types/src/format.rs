@@ -35,7 +35,8 @@ impl Format {
     /// limits that are divided for each caller; rotation of CAs and of the sealing key; join tokens
     /// that last longer than a day; virtual IPs that survive a restore; tenants, roles and API
     /// tokens; namespace patterns, guardrails and deletion protection; outbound-only gateways and
-    /// relays; virtual IPs of endpoints, and exports without failover.
+    /// relays; virtual IPs of endpoints, and exports without failover; aliases, external services
+    /// and the origins of services.
     pub const EIGHTH: Self = Self(8);
     /// What this release reads and writes.
     pub const CURRENT: Self = Self::EIGHTH;
