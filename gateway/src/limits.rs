@@ -89,6 +89,10 @@ pub(crate) const HTTP2_STREAM_WINDOW_BYTES: u32 = 64 * 1024;
 /// The largest connection window (RFC 9113 section 6.9.1). The windows of all streams fit into it,
 /// so stalled streams never block another one.
 pub(crate) const HTTP2_CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
+/// The connection window that is announced. Dubbo starts counting at 8 MiB instead of 64 KiB, and
+/// ends a connection whose window then exceeds the largest.
+pub(crate) const HTTP2_ANNOUNCED_WINDOW_BYTES: u32 =
+    HTTP2_CONNECTION_WINDOW_BYTES - 64 * 1024 * 1024;
 /// Bytes of one stream that wait for a blocked socket: two frames.
 pub(crate) const HTTP2_SEND_BUFFER_BYTES_MAX: usize = 32 * 1024;
 /// Bytes of small frames that are batched into one write.

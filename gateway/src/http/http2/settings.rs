@@ -25,7 +25,7 @@ pub(super) fn for_client(config: &Http2Config, stream_window: u32) -> server::Bu
     settings
         .max_concurrent_streams(config.streams_max)
         .initial_window_size(stream_window)
-        .initial_connection_window_size(limits::HTTP2_CONNECTION_WINDOW_BYTES)
+        .initial_connection_window_size(limits::HTTP2_ANNOUNCED_WINDOW_BYTES)
         .max_send_buffer_size(limits::HTTP2_SEND_BUFFER_BYTES_MAX)
         .max_frame_size(FRAME_BYTES)
         .header_table_size(HEADER_TABLE_BYTES)
@@ -45,7 +45,7 @@ pub(super) fn for_endpoint(config: &Http2Config, stream_window: u32) -> client::
     settings
         .initial_max_send_streams(limits::HTTP2_UPSTREAM_STREAMS_MAX)
         .initial_window_size(stream_window)
-        .initial_connection_window_size(limits::HTTP2_CONNECTION_WINDOW_BYTES)
+        .initial_connection_window_size(limits::HTTP2_ANNOUNCED_WINDOW_BYTES)
         .max_send_buffer_size(limits::HTTP2_SEND_BUFFER_BYTES_MAX)
         .max_frame_size(FRAME_BYTES)
         .header_table_size(HEADER_TABLE_BYTES)
