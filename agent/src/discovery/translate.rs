@@ -31,7 +31,10 @@ pub(super) fn translate(
     for instances in known.instances.chunk_by(|a, b| a.service == b.service) {
         let original = &instances[0].service;
         let Some(seen) = known.services.get(original) else { continue };
-        let settings = config.services.get(original).unwrap_or(&default);
+        // Eureka shows names in upper case, whatever their instances call themselves.
+        let in_any_case = || config.services.iter().find(|it| it.0.eq_ignore_ascii_case(original));
+        let settings = config.services.get(original).or_else(|| Some(in_any_case()?.1));
+        let settings = settings.unwrap_or(&default);
         let mut translator = Translator { config, settings, instances, problems: Vec::new() };
         let service = translator.service(seen.port, known.instances.len());
         services.extend(service.map(|service| ((settings.name.is_none(), seen.order), service)));
@@ -88,7 +91,7 @@ impl Translator<'_> {
         let is_checked = config.check == SourceCheck::Tcp && protocol != AppProtocol::Udp;
         Some(SourceService {
             name,
-            origin: self.origin(),
+            origin: self.origin()?,
             port: port.map_or(first_port, NonZeroU16::get),
             protocol,
             is_exported,
@@ -150,7 +153,8 @@ impl Translator<'_> {
         parse(chosen)
     }
 
-    fn origin(&self) -> ServiceOrigin {
+    /// `None` if it is too large, because the control plane would reject the whole report.
+    fn origin(&mut self) -> Option<ServiceOrigin> {
         let mut metadata = BTreeMap::new();
         // Reversed, so that the first instance's value stays.
         for instance in self.instances.iter().rev() {
@@ -160,7 +164,13 @@ impl Translator<'_> {
             metadata.extend(pairs.map(|(key, value)| (key.clone(), value.clone())));
         }
         let name = self.instances[0].service.clone();
-        ServiceOrigin { source: self.config.name.clone(), name, metadata }
+        let bytes: usize = metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
+        if name.len() + bytes > limits::METADATA_BYTES_MAX {
+            let limit = limits::METADATA_BYTES_MAX;
+            self.problems.push(format!("its exported metadata has more than {limit} bytes"));
+            return None;
+        }
+        Some(ServiceOrigin { source: self.config.name.clone(), name, metadata })
     }
 }
 

@@ -40,6 +40,19 @@ fn names_become_labels() {
 }
 
 #[test]
+fn a_listed_name_matches_in_another_case() {
+    let shown = translated("export: All, services: {ORDERS: {export: false}}", "orders 80");
+    assert!(shown.starts_with("shop/orders:80 tcp export=false"), "{shown}");
+}
+
+#[test]
+fn too_much_metadata_spoils_no_other_service() {
+    let lines = format!("a 80 version={}\nb 80", "1".repeat(limits::METADATA_BYTES_MAX));
+    let shown = translated("exportMetadata: [version]", &lines);
+    assert!(shown.starts_with("shop/b:80") && shown.contains("`a`: its exported"), "{shown}");
+}
+
+#[test]
 fn the_configuration_wins_over_metadata_and_the_older_service_is_first() {
     let config = "protocol: http, otherNamespaces: [books], exportMetadata: [version], services: \
                   {Z: {name: z2, port: 80, export: false}}";
