@@ -16,6 +16,8 @@
 pub mod adapter;
 pub mod config;
 pub mod consul;
+mod dubbo;
+pub mod eureka;
 pub mod http;
 mod memory;
 mod merge;
@@ -25,6 +27,8 @@ pub(crate) mod provider;
 pub(crate) mod publish;
 pub mod registration;
 pub(crate) mod source;
+mod spring_cloud;
 pub(crate) mod state;
 pub(crate) mod store;
 mod translate;
+pub mod zookeeper;

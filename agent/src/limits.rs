@@ -1,5 +1,6 @@
 //! The agent's limits, each with its unit and reason. Also re-exports the shared limits.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 pub(crate) use rialto_types::limits::*;
@@ -145,6 +146,33 @@ pub(crate) const REGISTRATION_CONNECTIONS_PER_ADDRESS_MAX: usize = 64;
 pub(crate) const REGISTRATION_CONNECTION_TIME_MAX: Duration = Duration::from_secs(10);
 /// The pause after `accept` has failed, as it does without free file descriptors.
 pub(crate) const REGISTRATION_ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+// Eureka and ZooKeeper
+
+/// How often Eureka is read. By default its server renews the response only every 30 s.
+pub(crate) const EUREKA_POLL_DEFAULT: Duration = Duration::from_secs(10);
+pub(crate) const EUREKA_POLL_RANGE: RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_secs(300);
+/// How often a published instance's lease is renewed. The server's self-preservation expects this.
+pub(crate) const EUREKA_RENEW_INTERVAL: Duration = Duration::from_secs(30);
+/// How long a published instance outlives the agent, since gateways work without it. The minimum is
+/// three renewals; the server's arithmetic overflows at 24 days.
+pub(crate) const EUREKA_LEASE_DEFAULT: Duration = Duration::from_secs(3600);
+pub(crate) const EUREKA_LEASE_RANGE: RangeInclusive<Duration> =
+    Duration::from_secs(90)..=Duration::from_secs(7 * 86_400);
+/// The session timeout, which also limits how long a request waits for a lost ensemble.
+pub(crate) const ZOOKEEPER_SESSION_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a server may be silent before the next one is tried.
+pub(crate) const ZOOKEEPER_CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long changes are collected, because a starting provider writes a node for each interface.
+pub(crate) const ZOOKEEPER_CHANGE_DELAY: Duration = Duration::from_millis(200);
+/// How often all nodes are read again although no watch fired.
+pub(crate) const ZOOKEEPER_RESYNC: Duration = Duration::from_secs(300);
+/// Directories that are read at a time, and nodes in each. Together they stay below the 1,000
+/// outstanding requests at which a server throttles all its clients.
+pub(crate) const ZOOKEEPER_REQUESTS_CONCURRENT_MAX: usize = 16;
+/// Nodes that are kept: 50,000 instances with four Dubbo interfaces each.
+pub(crate) const ZOOKEEPER_NODES_MAX: usize = 250_000;
 
 // edge gateways
 

@@ -87,6 +87,7 @@ fn third_party_types_stay_in_their_adapter_modules() {
         ("raft::prelude", &["bridge/src/raft"]),
         ("raft::eraftpb", &["bridge/src/raft"]),
         ("RawNode", &["bridge/src/raft"]),
+        ("zookeeper_client", &["agent/src/discovery/zookeeper"]),
         ("protobuf::", &["bridge/src/raft"]),
         ("quinn_udp::", &["gateway/src/tunnel/quic", "gateway/src/datagrams.rs"]),
         ("quinn_proto::", &["gateway/src/tunnel/quic"]),

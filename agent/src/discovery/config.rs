@@ -12,7 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::discovery::adapter::Adapter;
 use crate::discovery::consul::ConsulConfig;
+use crate::discovery::eureka::EurekaConfig;
 use crate::discovery::registration::config::{REGISTRATION_SOURCE, RegistrationConfig};
+use crate::discovery::zookeeper::ZookeeperConfig;
 use crate::limits;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,6 +88,10 @@ pub struct SourceConfig {
     // The kinds of registry.
     #[serde(default)]
     pub consul: Option<ConsulConfig>,
+    #[serde(default)]
+    pub eureka: Option<EurekaConfig>,
+    #[serde(default)]
+    pub zookeeper: Option<ZookeeperConfig>,
 }
 
 impl SourceConfig {
@@ -107,7 +113,11 @@ impl SourceConfig {
 
     /// One adapter for each kind of registry that is set. `owner` marks what they publish.
     pub fn adapters(&self, owner: &str) -> Vec<Result<Adapter, String>> {
-        let adapters = [self.consul.as_ref().map(|it| it.adapter(owner))];
+        let adapters = [
+            self.consul.as_ref().map(|it| it.adapter(owner)),
+            self.eureka.as_ref().map(|it| it.adapter(owner)),
+            self.zookeeper.as_ref().map(|it| it.adapter(owner)),
+        ];
         adapters.into_iter().flatten().collect()
     }
 }
