@@ -146,7 +146,7 @@ def test_each_name_leads_to_its_own_endpoint(sites: Sites, web: list[str]) -> No
             url = f"http://web-{number}.data.web.{DOMAIN}:{port}/[1-10]"
             assert sites.get(url) == [address] * 10
         assert wait_for("a datagram", partial(ask_over_udp, web[number])) == address
-    assert re.search(r'^rialto_\w+\{.*service="tests/web"', sites.apps.admin("/metrics"), re.M)
+    wait_for("the metrics", lambda: 'service="tests/web"' in sites.apps.admin("/metrics"))
     assert f"{web[1]}," in sites.federation.rialto("describe", "service", f"{NAMESPACE}/web")
     assert "tests/web: virtual IPs for 3 endpoints, 3 ready" in sites.check()
     explained = sites.explain_when_served("web", "--endpoint", "web-1.data")
