@@ -255,7 +255,7 @@ impl InCluster {
         });
     }
 
-    /// Serves the `cluster.local` names of ServiceAliases, and checks that their other names resolve.
+    /// Serves the `cluster.local` names of ServiceAliases, and checks that other names resolve.
     fn start_names(&self, tasks: &mut JoinSet<&'static str>) {
         let controller = ClusterLocalController {
             api: self.api.clone(),

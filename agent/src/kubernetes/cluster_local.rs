@@ -1,4 +1,4 @@
-//! Leads a service's `cluster.local` name to the gateways while this cluster has no ready pod for it.
+//! Leads a service's `cluster.local` name to the gateways while no local pod is ready.
 //!
 //! ```text
 //! snapshot ── names ──▶ provider's cache ── Services, slices ──▶ plan ──▶ writes

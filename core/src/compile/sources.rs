@@ -205,8 +205,9 @@ impl Compilation {
             let sources =
                 sources.filter(|(_, source)| !matches!(source, Some(EntrySource::Import(_))));
             entries.extend(sources.filter_map(|(_, source)| Some(source?.to_entry())));
-            let is_own = |it: &&SnapshotEntry| matches!(it, SnapshotEntry::Host(host) if host.service == *service);
-            entries.extend(self.hosts.values().map(|named| &*named.entry).filter(is_own).cloned());
+            let hosts = self.state.hostnames(service);
+            let hosts = hosts.iter().filter_map(|hostname| self.hosts.get(hostname));
+            entries.extend(hosts.map(|named| (*named.entry).clone()));
         }
         entries
     }

@@ -21,6 +21,12 @@ impl State {
         referrers.flat_map(|it| host_entries(&it.spec)).map(|entry| entry.hostname).collect()
     }
 
+    /// All of a service's names outside `clusterset.local`.
+    pub(crate) fn hostnames(&self, service: &ServiceName) -> Vec<Hostname> {
+        let external = self.external_spec(service).map(|spec| spec.host.clone());
+        self.aliases(service).into_iter().chain(external).collect()
+    }
+
     /// The ExternalService that creates a service.
     pub(super) fn external_spec(&self, service: &ServiceName) -> Option<&ExternalServiceSpec> {
         self.referrers(&Reference::External(service.clone())).find_map(as_external)

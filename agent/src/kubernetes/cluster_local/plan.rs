@@ -192,7 +192,7 @@ fn ports_json(ports: &[ServicePort]) -> Vec<Value> {
         .collect()
 }
 
-/// A slice's ports belong to the Service's ports of the same name, whatever other clusters call them.
+/// A slice's ports belong to the Service's ports of the same name, so they take the local names.
 fn slice_ports(entry: &ServiceEntry, service: &Service) -> Vec<SlicePort> {
     let exported = service.spec.ports.iter().filter(|port| is_exported(entry, port));
     let to_gateway = |port: &ServicePort| {
