@@ -64,6 +64,9 @@ pub(crate) const CHECK_HEADER_BYTES_MAX: usize = 16 * 1024;
 
 // name resolution
 
+/// Bytes of exported metadata of all services of one source. A full report is one Raft command of
+/// at most 4 MiB.
+pub(crate) const SOURCE_METADATA_BYTES_MAX: usize = 1024 * 1024;
 /// The timeout of one DNS query, and the attempts per name server; the C library's are 5 s and 2.
 pub(crate) const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const RESOLVE_ATTEMPTS: usize = 2;

@@ -6,6 +6,7 @@ use clap::Parser;
 
 mod client;
 mod codes;
+mod command;
 mod confirm;
 mod demo;
 mod failure;
@@ -29,34 +30,12 @@ mod serve;
 )]
 struct Arguments {
     #[command(subcommand)]
-    command: RootCommand,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum RootCommand {
-    #[command(flatten)]
-    Client(client::ClientCommand),
-    #[command(flatten)]
-    Serve(serve::ServerCommand),
-    #[command(flatten)]
-    Restore(restore::RestoreCommand),
-    #[command(flatten)]
-    Register(register::RegisterCommand),
-    Demo(rialto_demo::Arguments),
-    #[command(flatten)]
-    Tool(generate::Tool),
+    command: command::RootCommand,
 }
 
 /// Starts no runtime itself: the demo must leave the host's namespaces while it has one thread.
 fn main() -> ExitCode {
-    match Arguments::parse_from(client::reorder_common_options(std::env::args_os())).command {
-        RootCommand::Client(command) => client::run(command),
-        RootCommand::Serve(server) => print::finish(serve::run(&server)),
-        RootCommand::Restore(command) => print::finish(restore::run(&command)),
-        RootCommand::Register(command) => print::finish(register::run(command)),
-        RootCommand::Demo(arguments) => demo::run(arguments),
-        RootCommand::Tool(tool) => print::finish(generate::run(&tool)),
-    }
+    Arguments::parse_from(client::reorder_common_options(std::env::args_os())).command.run()
 }
 
 #[cfg(test)]

@@ -38,6 +38,8 @@ pub(crate) const GATEWAY_PORTS_MAX: u16 = 10_000;
 /// Endpoints of one service that have virtual IPs of their own. In every Kubernetes cluster each
 /// costs a Service, and a gateway port for each of its ports.
 pub(crate) const ENDPOINT_IPS_MAX: usize = 256;
+/// Those endpoints times their ports: a tenth of a cluster's gateway ports.
+pub(crate) const ENDPOINT_PORTS_MAX: usize = 1_024;
 
 /// How long an endpoint that is not ready keeps its virtual IPs. A day covers a pod that waits for
 /// a node or a volume; the endpoints that a scale-down removed expire after it.

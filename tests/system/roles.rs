@@ -62,6 +62,10 @@ whoCan                                     -  -  -  -  x   x       -        -  -
 listGuardrail                              -  -  x  x  x   x       x        x  x  x  x
 getGuardrail                               -  -  x  x  x   x       .        x  x  x  x
 putGuardrail deleteGuardrail               -  -  -  -  -   x       -        -  -  -  x
+listServiceAlias listExternalService       -  -  x  x  x   x       x        x  x  x  x
+getServiceAlias getExternalService         -  -  .  .  .   .       .        x  x  x  x
+putServiceAlias deleteServiceAlias         -  -  -  -  -   -       -        -  -  -  x
+putExternalService deleteExternalService   -  -  -  -  -   -       -        -  -  -  x
 
 whoAmI canI listGrantableRoles             x  x  x  x  x   x       x        x  x  x  x
 getHistory viewChanges                     x  x  x  x  x   x       x        x  x  x  x

@@ -44,9 +44,15 @@ impl DiscoveryConfig {
         for (at, source) in self.sources.iter().enumerate() {
             let is_taken = source.name.as_str() == REGISTRATION_SOURCE
                 || self.sources[..at].iter().any(|earlier| earlier.name == source.name);
-            let checked = match is_taken {
-                true => Err(format!("the name `{}` is taken; choose another", source.name)),
-                false => source.check(),
+            let rival = self.sources[..at].iter().find(|earlier| earlier.shares_owner(source));
+            let checked = match (is_taken, rival) {
+                (true, _) => Err(format!("the name `{}` is taken; choose another", source.name)),
+                (false, Some(rival)) => Err(format!(
+                    "it could delete the entries that `{}` publishes; give one of them its own \
+                     `publish.owner`",
+                    rival.name
+                )),
+                (false, None) => source.check(),
             };
             checked.map_err(|error| format!("`discovery.sources[{at}]`: {error}"))?;
         }
@@ -101,6 +107,13 @@ impl SourceConfig {
             return Err(format!("`restartGrace` is at most {most}"));
         }
         self.adapter("check").map(drop)
+    }
+
+    /// Whether both publish under one owner into the same kind of registry.
+    fn shares_owner(&self, other: &Self) -> bool {
+        let kind = |it: &Self| (it.consul.is_some(), it.eureka.is_some(), it.zookeeper.is_some());
+        let both = self.publish.as_ref().zip(other.publish.as_ref());
+        kind(self) == kind(other) && both.is_some_and(|(own, other)| own.owner == other.owner)
     }
 
     /// The adapter of the one kind of registry that is set.

@@ -35,12 +35,12 @@ pub(super) struct SourceMemory {
     grace: Duration,
     known: KnownInstances,
     listed: Vec<Instance>,
-    retained: BTreeMap<InstanceKey, Instance>,
-    retained_until: Option<Instant>,
+    /// Each with the end of its grace period.
+    retained: BTreeMap<InstanceKey, (Instance, Instant)>,
     /// A restarted Consul lists an instance as down until its first check has run.
     ignores_down: bool,
     has_listing: bool,
-    has_failed: bool,
+    failed_since: Option<Instant>,
 }
 
 impl SourceMemory {
@@ -50,10 +50,9 @@ impl SourceMemory {
             known: stored,
             listed: Vec::new(),
             retained: BTreeMap::new(),
-            retained_until: None,
             ignores_down: false,
             has_listing: false,
-            has_failed: false,
+            failed_since: None,
         }
     }
 
@@ -65,8 +64,8 @@ impl SourceMemory {
         self.retained.len()
     }
 
-    pub(super) fn handle_failure(&mut self) {
-        self.has_failed = true;
+    pub(super) fn handle_failure(&mut self, now: Instant) {
+        self.failed_since.get_or_insert(now);
     }
 
     /// `listed` has no published entries.
@@ -77,7 +76,7 @@ impl SourceMemory {
         now: Instant,
     ) {
         let has_restarted = match continuity {
-            _ if self.has_failed => true,
+            _ if self.failed_since.is_some() => true,
             _ if !self.has_listing => false,
             Continuity::Unbroken => false,
             Continuity::Unknown => self.loses_most(&listed),
@@ -85,16 +84,21 @@ impl SourceMemory {
         };
         // At the agent's start, nothing says what happened to the registry meanwhile.
         if has_restarted || !self.has_listing {
-            self.retained = self.known.instances.iter().map(|it| (key(it), it.clone())).collect();
-            self.retained_until = Some(now + self.grace);
+            // An earlier grace period only pauses, or a flaky registry would never remove anything.
+            let outage = self.failed_since.map(|since| now - since).unwrap_or_default();
+            let retain = |instance: &Instance| {
+                let earlier = self.retained.get(&key(instance)).map(|(_, until)| *until + outage);
+                (key(instance), (instance.clone(), earlier.unwrap_or(now + self.grace)))
+            };
+            self.retained = self.known.instances.iter().map(retain).collect();
             self.ignores_down = has_restarted;
         }
-        (self.has_listing, self.has_failed) = (true, false);
+        (self.has_listing, self.failed_since) = (true, None);
         self.listed = listed;
         if !self.retained.is_empty() {
             for instance in &self.listed {
                 let key = key(instance);
-                let was_down = self.retained.get(&key).is_some_and(|known| known.is_down);
+                let was_down = self.retained.get(&key).is_some_and(|(known, _)| known.is_down);
                 if !instance.is_down || was_down || !self.ignores_down {
                     self.retained.remove(&key);
                 }
@@ -105,17 +109,22 @@ impl SourceMemory {
 
     /// Nothing expires while the registry cannot be read.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.retained_until.filter(|_| !self.has_failed && !self.retained.is_empty())
+        self.retained
+            .values()
+            .map(|(_, until)| *until)
+            .min()
+            .filter(|_| self.failed_since.is_none())
     }
 
     pub(super) fn handle_timeout(&mut self, now: Instant) {
-        if self.poll_timeout().is_some_and(|until| until <= now) {
-            self.retained.clear();
+        if self.failed_since.is_none() {
+            self.retained.retain(|_, (_, until)| *until > now);
         }
         let is_replaced =
             |it: &Instance| !self.retained.is_empty() && self.retained.contains_key(&key(it));
         let listed = self.listed.iter().filter(|instance| !is_replaced(instance));
-        let mut instances: Vec<Instance> = listed.chain(self.retained.values()).cloned().collect();
+        let retained = self.retained.values().map(|(instance, _)| instance);
+        let mut instances: Vec<Instance> = listed.chain(retained).cloned().collect();
         instances.sort();
         let order = self.known.services.values().map(|seen| seen.order + 1).max().unwrap_or(0);
         let services = instances.chunk_by(|a, b| a.service == b.service).map(|all| {

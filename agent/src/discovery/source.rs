@@ -117,7 +117,7 @@ impl SourceWatcher {
             tracing::error!(%source, error, "cannot read the source; keeping its last listing");
         }
         self.error = Some(error);
-        self.memory.handle_failure();
+        self.memory.handle_failure(Instant::now());
         send_if_changed(&self.local, None);
     }
 
@@ -132,8 +132,11 @@ impl SourceWatcher {
         let findings = self.findings(services.len(), &problems);
         self.state.send_if_modified(|state| {
             let own = &mut state.sources[self.index];
-            let differs = own.services.as_deref() != Some(&services) || own.findings != findings;
-            (own.services, own.findings) = (Some(Arc::new(services)), findings);
+            // A registry that was never read is unknown, not empty.
+            let is_known = self.error.is_none() || own.services.is_some();
+            let services = is_known.then(|| Arc::new(services));
+            let differs = own.services != services || own.findings != findings;
+            (own.services, own.findings) = (services, findings);
             differs
         });
         if self.error.is_none() && self.saved.as_deref() != Some(known) {
@@ -146,7 +149,10 @@ impl SourceWatcher {
         let about = ServiceOrigin::finding_subject(&self.config.name);
         let retained = self.memory.retained_count();
         let status = if let Some(error) = &self.error {
-            let text = format!("{error}; its last listing stays in service");
+            let text = match self.saved {
+                Some(_) => format!("{error}; its last listing stays in service"),
+                None => format!("{error}; no earlier listing is stored"),
+            };
             Finding::new(&about, FindingLevel::Failed, text)
                 .with_fix("check the registry, and the source's address and credentials")
         } else if retained > 0 {

@@ -41,7 +41,29 @@ pub(super) fn translate(
         problems.extend(translator.problems.iter().map(|it| format!("{}: {it}", quote(original))));
     }
     services.sort_by_key(|(rank, _)| *rank);
-    (services.into_iter().map(|(_, service)| service).collect(), problems)
+    let mut services = services.into_iter().map(|(_, service)| service).collect();
+    limit_metadata(&mut services, &mut problems);
+    (services, problems)
+}
+
+/// Leaves out the services whose metadata would make the report too large, exported ones last.
+fn limit_metadata(services: &mut Vec<SourceService>, problems: &mut Vec<String>) {
+    let mut left = limits::SOURCE_METADATA_BYTES_MAX;
+    for exported in [true, false] {
+        services.retain(|SourceService { origin, is_exported, .. }| {
+            if *is_exported != exported {
+                return true;
+            }
+            let bytes = origin.metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
+            let Some(rest) = left.checked_sub(bytes) else {
+                let (name, limit) = (quote(&origin.name), limits::SOURCE_METADATA_BYTES_MAX);
+                problems.push(format!("{name}: the source's metadata exceeds {limit} bytes"));
+                return false;
+            };
+            left = rest;
+            true
+        });
+    }
 }
 
 /// A registry's text for a message: shortened, and with control characters escaped.
@@ -129,7 +151,8 @@ impl Translator<'_> {
         Some(ServiceName::new(stated.unwrap_or_else(|| config.namespace.clone()), name))
     }
 
-    /// The valid value that most instances have for a metadata key.
+    /// The valid value that most instances have for a metadata key. Those without the key count for
+    /// the default, so that one new instance cannot change the service for all.
     fn stated<T>(
         &mut self,
         key: &str,
@@ -140,13 +163,18 @@ impl Translator<'_> {
         for text in self.instances.iter().filter_map(|instance| instance.metadata.get(key)) {
             *counts.entry(text.trim()).or_default() += 1;
         }
+        let without = self.instances.len() - counts.values().sum::<usize>();
         counts.retain(|text, _| {
             let is_valid = parse(text).is_some();
             let problem = || format!("`{key}` is {}, expected {expected}", quote(text));
             self.problems.extend((!is_valid).then(problem));
             is_valid
         });
-        let (chosen, _) = counts.iter().rev().max_by_key(|(_, count)| **count)?;
+        let (chosen, count) = counts.iter().rev().max_by_key(|(_, count)| **count)?;
+        if *count <= without {
+            self.problems.push(format!("most instances have no `{key}`, so it is ignored"));
+            return None;
+        }
         if counts.len() > 1 {
             self.problems.push(format!("instances differ in `{key}`; {} is used", quote(chosen)));
         }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use rialto_wire::identity::file;
+use rialto_wire::subscribe::Backoff;
 
 use super::registry::StoredServer;
 use crate::kubernetes::identity::IdentitySecret;
@@ -17,13 +18,22 @@ pub(crate) enum SpecStore {
 }
 
 impl SpecStore {
-    /// Empty if nothing can be read; the control plane sends the list again.
+    /// Empty if nothing usable is stored; the control plane sends the list again.
     pub(super) async fn load(&self) -> Vec<StoredServer> {
+        let mut backoff = Backoff::default();
         let bytes = match self {
             Self::Directory(dir) => {
                 file::read_private(&dir.join(FILE_NAME), limits::GRPC_MESSAGE_BYTES_MAX as u64).ok()
             }
-            Self::Secret(secret) => secret.load_item(FILE_NAME).await.ok().flatten(),
+            Self::Secret(secret) => loop {
+                match secret.load_item(FILE_NAME).await {
+                    Ok(bytes) => break bytes,
+                    Err(error) => {
+                        tracing::warn!(%error, "cannot read the stored external services");
+                        tokio::time::sleep(error.retry_delay(&mut backoff)).await;
+                    }
+                }
+            },
         };
         bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
     }

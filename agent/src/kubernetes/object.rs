@@ -196,6 +196,10 @@ pub struct Service {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 pub struct ServiceAnnotations {
+    /// Whether somebody has run `kubectl apply` on it.
+    #[serde(rename = "kubectl.kubernetes.io/last-applied-configuration")]
+    #[serde(default, deserialize_with = "is_present")]
+    pub is_applied: bool,
     /// Overrides the address at which other clusters reach a gateway.
     #[serde(rename = "rialto.dev/advertise")]
     pub advertise: Option<Box<str>>,

@@ -114,8 +114,12 @@ pub struct BaseUrl {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a server URL; write `http://HOST:PORT`, or `https` for TLS")]
-pub struct InvalidBaseUrl(String);
+pub enum InvalidBaseUrl {
+    #[error("`{0}` is not a server URL; write `http://HOST:PORT`, or `https` for TLS")]
+    Malformed(String),
+    #[error("the URL of `{0}` has credentials; put them in the file that is configured for them")]
+    Credentials(String),
+}
 
 impl TryFrom<String> for BaseUrl {
     type Error = InvalidBaseUrl;
@@ -135,7 +139,10 @@ impl TryFrom<String> for BaseUrl {
             let path = uri.path().trim_end_matches('/').to_owned();
             is_base.then(|| Self { is_secure, authority: authority.to_owned(), path })
         };
-        read().ok_or_else(|| InvalidBaseUrl(text.clone()))
+        read().ok_or_else(|| match text.rsplit_once('@') {
+            Some((_, server)) => InvalidBaseUrl::Credentials(server.to_owned()),
+            None => InvalidBaseUrl::Malformed(text.clone()),
+        })
     }
 }
 
@@ -227,7 +234,7 @@ pub async fn fetch_up_to(
     bytes_max: usize,
 ) -> Result<Response<Bytes>, FetchError> {
     let url = std::mem::take(request.uri_mut());
-    let invalid = || Error::Url(InvalidBaseUrl(url.to_string()));
+    let invalid = || Error::Url(InvalidBaseUrl::Malformed(url.to_string()));
     let authority = url.authority().cloned().ok_or_else(invalid)?;
     if let Some(target) = url.path_and_query() {
         *request.uri_mut() = target.clone().into();

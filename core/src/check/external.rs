@@ -32,7 +32,8 @@ pub(super) fn check_external(objects: &[Document], services: &[Document]) -> Vec
             let finding = CheckOutcome::new(EXTERNAL, Level::Warning, text).with_subject(object);
             finding.with_fix("rename one of the two")
         }));
-        let missing = spec.clusters.iter().filter(|cluster| !reporting.contains_key(*cluster));
+        let is_egress = |cluster| reporting.get(cluster).is_some_and(|it| it.exported);
+        let missing = spec.clusters.iter().filter(|cluster| !is_egress(*cluster));
         let missing: Vec<&str> = missing.map(|cluster| cluster.as_str()).collect();
         let Some(first) = missing.first() else { continue };
         let level =

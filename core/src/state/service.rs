@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use rialto_types::id::{ClusterName, ServiceName, Timestamp, VipKey};
 use rialto_types::map::Map;
+use rialto_types::naming::EXTERNAL_HOST_LABEL;
 use rialto_types::object::{Document, Key, Kind, Metadata, Resource, Spec};
 use rialto_types::owner::Owner;
 use rialto_types::service::{
@@ -211,10 +212,13 @@ impl State {
             };
             Some(ClusterExport { cluster, since, owner, service: &reported.service, options })
         };
-        // No other cluster may take the calls to an external server.
-        let egress = self.external_spec(service).map(|spec| &spec.clusters);
-        let allowed = holders.iter().filter(|it| egress.is_none_or(|egress| egress.contains(it)));
-        allowed.filter_map(export).collect()
+        // No other service of that name may take the calls to an external server.
+        let external = self.external_spec(service);
+        let is_allowed = |export: &ClusterExport<'_>| {
+            let is_marked = export.service.labels.contains_key(EXTERNAL_HOST_LABEL);
+            external.is_none_or(|spec| is_marked && spec.clusters.contains(export.cluster))
+        };
+        holders.iter().filter_map(export).filter(is_allowed).collect()
     }
 
     /// Treats every cluster's copy of an unexported service as an export, so that they can be

@@ -97,10 +97,16 @@ impl State {
                 && !has_opted_out(&name.cluster)
                 && !is_expired(*absent_since, now)
         });
+        let max = endpoints_max(definition);
+        // The service has gained ports.
+        while endpoints.len() > max {
+            let last = || endpoints.keys().next_back().cloned();
+            let Some(dropped) = longest_absent(&endpoints).or_else(last) else { break };
+            endpoints.remove(&dropped);
+        }
         for name in ready.into_iter().filter(|name| !before.contains_key(name)) {
-            if endpoints.len() >= limits::ENDPOINT_IPS_MAX {
-                let absent = endpoints.iter().filter_map(|(name, since)| Some(((*since)?, name)));
-                let Some(longest) = absent.min().map(|(_, name)| name.clone()) else { break };
+            if endpoints.len() >= max {
+                let Some(longest) = longest_absent(&endpoints) else { break };
                 endpoints.remove(&longest);
             }
             endpoints.insert(name, None);
@@ -183,7 +189,7 @@ impl State {
             format!(
                 "other clusters cannot reach the endpoints beyond the first {} ({beyond}); split \
                  the service",
-                limits::ENDPOINT_IPS_MAX
+                endpoints_max(definition)
             )
         }));
         let is_short = |cluster: &&ClusterName| {
@@ -200,6 +206,17 @@ fn ready_endpoints(definition: &Definition) -> BTreeSet<EndpointName> {
     let endpoints = definition.endpoints.iter();
     let asked = endpoints.filter(|it| definition.endpoint_ip_clusters.contains(&it.cluster));
     asked.filter_map(HeadlessEndpoint::name).collect()
+}
+
+/// One service must not use up the gateway ports that all services of a cluster share.
+fn endpoints_max(definition: &Definition) -> usize {
+    let ports = definition.port_numbers().len().max(1);
+    limits::ENDPOINT_IPS_MAX.min(limits::ENDPOINT_PORTS_MAX / ports)
+}
+
+fn longest_absent(endpoints: &NamedEndpoints) -> Option<EndpointName> {
+    let absent = endpoints.iter().filter_map(|(name, since)| Some(((*since)?, name)));
+    absent.min().map(|(_, name)| name.clone())
 }
 
 fn is_expired(absent_since: Option<Timestamp>, now: Timestamp) -> bool {

@@ -230,6 +230,13 @@ pub(super) fn object(kind: Kind, team: &str) -> Value {
         }),
         "TrafficPolicy" => json!({ "targetRefs": service("db"), "breaker": { "maxRequests": 9 } }),
         "Guardrail" => json!({ "scope": workspace, "breaker": { "maxRequests": 900 } }),
+        "ServiceAlias" => json!({
+            "service": format!("{team}-ns/{team}-web"), "hostnames": [format!("{team}.example")],
+        }),
+        "ExternalService" => json!({
+            "service": format!("{team}-ns/{team}-partner"), "host": format!("{team}.partner.example"),
+            "ports": [{ "port": 443 }], "clusters": ["east"],
+        }),
         other => panic!("add a spec for {other} here"),
     };
     let mut metadata = json!({ "name": name(kind, team) });

@@ -32,7 +32,7 @@ fn a_watched_registry_is_trusted_at_once() {
 fn a_restarted_registry_removes_only_what_does_not_come_back() {
     let now = Instant::now();
     let mut memory = started("a b c", now);
-    memory.handle_failure();
+    memory.handle_failure(now);
     memory.handle_listing(instances(""), Continuity::Broken, now);
     memory.handle_listing(instances("a! b"), Continuity::Unbroken, now);
     assert_eq!(memory.known().instances, instances("a b c"));
@@ -49,7 +49,7 @@ fn nothing_expires_during_an_outage() {
     let now = Instant::now();
     let mut memory = started("a", now);
     memory.handle_listing(instances(""), Continuity::Broken, now);
-    memory.handle_failure();
+    memory.handle_failure(now);
     assert_eq!(memory.poll_timeout(), None);
     memory.handle_listing(instances(""), Continuity::Broken, now + 2 * GRACE);
     assert_eq!(memory.known().instances, instances("a"));
@@ -82,4 +82,16 @@ fn a_service_keeps_its_first_port_and_its_rank() {
     let services = &memory.known().services;
     assert_eq!(services["b"], FirstSeen { order: 0, port: 80 });
     assert_eq!(services["a"], FirstSeen { order: 1, port: 31_000 });
+}
+
+#[test]
+fn repeated_errors_do_not_keep_a_removed_instance() {
+    let now = Instant::now();
+    let mut memory = started("a b", now);
+    for minute in 1..=3 {
+        let now = now + Duration::from_secs(60 * minute);
+        memory.handle_failure(now);
+        memory.handle_listing(instances("a"), Continuity::Broken, now + Duration::from_secs(1));
+    }
+    assert_eq!(memory.known().instances, instances("a"));
 }

@@ -83,3 +83,19 @@ fn a_bad_instance_spoils_no_other() {
     "#]]
     .assert_eq(&translated("export: Listed", lines));
 }
+
+#[test]
+fn one_instance_does_not_move_a_service_to_another_namespace() {
+    let text = translated("otherNamespaces: [books]", "a 80\na 81\na 82 rialto-namespace=books");
+    assert!(text.starts_with("shop/a:80") && text.contains("most instances have no"), "{text}");
+}
+
+#[test]
+fn the_metadata_of_a_source_is_limited_and_exports_come_first() {
+    let large = "x".repeat(60_000);
+    let lines: Vec<String> = (0..20).map(|at| format!("a{at} 80 big={large}")).collect();
+    let lines = format!("{}\nz 80 rialto-export=true big={large}", lines.join("\n"));
+    let text = translated("exportMetadata: [big]", &lines);
+    assert_eq!((text.matches("shop/").count(), text.matches("exceeds").count()), (17, 4));
+    assert!(text.contains("shop/z:80"));
+}

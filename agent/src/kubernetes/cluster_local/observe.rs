@@ -62,9 +62,13 @@ impl AliasedServices {
     }
 }
 
-/// Whether the agent created the Service, and nobody has given it a selector since.
+/// Whether the agent created the Service, and nobody has applied their own over it since.
 pub fn is_placeholder(service: &Service) -> bool {
-    service.metadata.labels.contains_key(LABEL) && !service.spec.has_selector
+    let Service { metadata, spec, .. } = service;
+    let is_taken = spec.has_selector
+        || metadata.annotations.is_applied
+        || !matches!(&*spec.kind, "" | "ClusterIP");
+    metadata.labels.contains_key(LABEL) && !is_taken
 }
 
 pub(super) fn select(

@@ -10,16 +10,10 @@ fn a_server_url_may_have_a_path_but_no_credentials() {
     ] {
         assert_eq!(read(text).expect(text).to_string(), shown);
     }
-    for text in [
-        "prometheus:9090",
-        "ftp://a",
-        "http://anna:secret@a",
-        "http://a?query=up",
-        "",
-        "http://a:90900",
-    ] {
-        assert_eq!(read(text), Err(InvalidBaseUrl(text.into())));
+    for text in ["prometheus:9090", "ftp://a", "http://a?query=up", "", "http://a:90900"] {
+        assert_eq!(read(text), Err(InvalidBaseUrl::Malformed(text.into())));
     }
+    assert_eq!(read("http://anna:secret@a/b"), Err(InvalidBaseUrl::Credentials("a/b".into())));
 }
 
 #[test]

@@ -133,6 +133,16 @@ fn a_placeholder_that_gets_a_selector_is_released_and_not_deleted() {
 }
 
 #[test]
+fn an_applied_service_without_a_selector_is_no_placeholder() {
+    let mut cluster = Cluster::new();
+    cluster.write_one();
+    let applied = json!({"kubectl.kubernetes.io/last-applied-configuration": "{}"});
+    cluster.services[1]["metadata"]["annotations"] = applied;
+    cluster.entry = None;
+    assert!(matches!(cluster.plan().writes[..], [Write::Patch { .. }]));
+}
+
+#[test]
 fn a_service_that_cannot_fail_over_is_reported_and_left_alone() {
     for (field, value, reason) in [
         ("clusterIP", json!("None"), "has no cluster IP"),
