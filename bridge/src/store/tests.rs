@@ -115,8 +115,9 @@ fn kept(format: &str) -> PathBuf {
 /// rollouts on three kinds of ports, a deadline, and a stripped prefix. Format 8, teams: a tenant,
 /// roles, tokens, a Guardrail, a refused write and a team's revert. Format 8, statements: two
 /// clusters' statements that agree, wait, are rejected or orphaned, with JWTs, weights and a shift
-/// over a stated route. Format 8, relay: a relay and an outbound-only gateway. `history.json` is
-/// the history that the release reported.
+/// over a stated route. Format 8, relay: a relay and an outbound-only gateway. Format 8, names:
+/// aliases, an external service, and a service with endpoint IPs and without failover.
+/// `history.json` is the history that the release reported.
 #[tokio::test]
 async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
     let dirs = [
@@ -132,6 +133,7 @@ async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
         ("format-8-teams", 1, 18),
         ("format-8-statements", 2, 33),
         ("format-8-relay", 1, 17),
+        ("format-8-names", 1, 22),
     ];
     for (format, member, applied) in dirs {
         let dir = stored(format);
