@@ -196,21 +196,9 @@ fn an_earlier_gateway_follows_statements_and_weights_and_denies_under_jwt() -> a
         setup.until_page(caller, home)?;
     }
     expect_status(&setup, ("west", "west"), "", "403")?;
-    // Without the weights, `west` would serve all its own calls.
-    let log = || std::fs::read_to_string(setup.path("log"));
-    let served_by_vms = || anyhow::Ok(log()?.matches("\n10.89.3.").count());
-    // The calls above also succeed while only `west` has a healthy endpoint of the shared page.
-    let at_start = served_by_vms()?;
-    wait_until("a call from west that vms serves", || {
-        setup.expect_page("west", SHARED)?;
-        Ok(served_by_vms()? > at_start)
-    })?;
-    let (before, calls) = (served_by_vms()?, 30);
-    for _ in 0..calls {
-        setup.expect_page("west", SHARED)?;
+    if follows_cluster_weights(&released)? {
+        check_weighted_calls(&setup)?;
     }
-    let remote = served_by_vms()? - before;
-    ensure!(0 < remote && remote < calls, "vms served {remote} of {calls} calls: {}", log()?);
 
     let vectors: Value = serde_json::from_str(include_str!("../../gateway/testdata/pyjwt.json"))?;
     let token = vectors["valid"]["RS256"].as_str().context("a token")?;
@@ -228,6 +216,31 @@ fn an_earlier_gateway_follows_statements_and_weights_and_denies_under_jwt() -> a
         expect_status(&setup, (caller, "vms"), token, "200")?;
         setup.expect_page(caller, SHARED)?;
     }
+    Ok(())
+}
+
+/// The first release has no routes to a single cluster. They were added together with rollouts.
+fn follows_cluster_weights(program: &str) -> anyhow::Result<bool> {
+    let help = std::process::Command::new(program).args(["rollout", "--help"]).output()?;
+    Ok(help.status.success())
+}
+
+/// Without the weights, `west` would serve all its own calls.
+fn check_weighted_calls(setup: &ManualSetup) -> anyhow::Result<()> {
+    let log = || std::fs::read_to_string(setup.path("log"));
+    let served_by_vms = || anyhow::Ok(log()?.matches("\n10.89.3.").count());
+    // Calls also succeed while only `west` has a healthy endpoint of the shared page.
+    let at_start = served_by_vms()?;
+    wait_until("a call from west that vms serves", || {
+        setup.expect_page("west", SHARED)?;
+        Ok(served_by_vms()? > at_start)
+    })?;
+    let (before, calls) = (served_by_vms()?, 30);
+    for _ in 0..calls {
+        setup.expect_page("west", SHARED)?;
+    }
+    let remote = served_by_vms()? - before;
+    ensure!(0 < remote && remote < calls, "vms served {remote} of {calls} calls: {}", log()?);
     Ok(())
 }
 

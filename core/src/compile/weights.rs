@@ -1,5 +1,5 @@
 //! Compiles a FailoverPolicy's weights into route rules whose backends name clusters, which
-//! gateways of earlier releases already follow.
+//! gateways of release `508d764` already follow.
 //!
 //! A backend that names a cluster, as those of a shift do, is left as it is and so takes
 //! precedence.
