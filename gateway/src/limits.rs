@@ -307,6 +307,9 @@ pub(crate) const TLS_UNSENT_BYTES_MAX: usize = 128 * 1024;
 pub(crate) const TLS_KERNEL_UNSENT_BYTES_MAX: u32 = 128 * 1024;
 /// How long a closing connection waits for the peer to close its side.
 pub(crate) const TLS_CLOSE_TIME_MAX: Duration = Duration::from_secs(1);
+/// How long a stopping gateway waits for its QUIC connections to close. They take three probe
+/// timeouts, which are many seconds after a stalled peer has inflated the round-trip time.
+pub(crate) const QUIC_CLOSE_TIME_MAX: Duration = Duration::from_secs(1);
 
 // transport selection: QUIC or TCP
 

@@ -178,7 +178,7 @@ impl TunnelEndpoint {
         self.relayed.close(reason).await;
         let by_quic = OptionFuture::from(self.quic.as_ref().map(|quic| quic.close(reason)));
         let by_tls = OptionFuture::from(self.tls.as_ref().map(|tls| tls.close(reason)));
-        tokio::join!(by_quic, by_tls);
+        let _ = tokio::join!(tokio::time::timeout(limits::QUIC_CLOSE_TIME_MAX, by_quic), by_tls);
     }
 }
 
