@@ -105,7 +105,9 @@ impl CheckInput {
             &self.failing_services,
             &gateways,
         ));
-        checks.extend(stateful::check_stateful(&stored.services));
+        let disconnected = &clusters::disconnected_pairs(&stored.clusters, self.traffic.as_ref());
+        let paths = stateful::Reachability { gateways: &gateways, disconnected };
+        checks.extend(stateful::check_stateful(&stored.services, &paths));
         checks.extend(exports::check_exports(&stored.clusters, &stored.services));
         checks.extend(external::check_external(&stored.rules, &stored.services));
         checks.extend(rules::check_rules(&stored.rules, now));
@@ -123,7 +125,8 @@ pub fn check_workloads(state: &State, view: &FederationView, now: Timestamp) -> 
         &view.failing_services(),
         view.gateways_by_cluster(),
     );
-    checks.extend(stateful::check_stateful(&stored.services));
+    let paths = stateful::Reachability { gateways: view.gateways_by_cluster(), disconnected: &[] };
+    checks.extend(stateful::check_stateful(&stored.services, &paths));
     checks.extend(exports::check_exports(&[], &stored.services));
     checks.extend(rules::check_rules(&stored.rules, now));
     checks.extend(stored.statements);

@@ -419,5 +419,5 @@ pub(crate) const PROXY_HEADER_BYTES_MAX: usize = 4_096;
 /// Bytes of a version 1 header, with its CRLF (PROXY protocol, section 2.1).
 pub(crate) const PROXY_LINE_BYTES_MAX: usize = 107;
 
-/// Pairs of clusters that `rialto check` names for each relay; there are many for a few sites.
-pub(crate) const CHECK_RELAYED_PAIRS_MAX: usize = 4;
+/// Clusters, or pairs of them, that one line of `rialto check` names.
+pub(crate) const CHECK_NAMES_MAX: usize = 4;

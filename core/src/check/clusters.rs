@@ -110,12 +110,7 @@ pub(super) fn check_connectivity(
     traffic: Option<&TrafficSummary>,
 ) -> Vec<CheckOutcome> {
     let clusters = parse_statuses(documents);
-    let live = |name: &ClusterName| {
-        let subscribers = clusters[name].subscribers.iter();
-        let gateways = subscribers.filter(|part| part.role == Role::Gateway);
-        let live = gateways.filter(|part| part.contact.state == ContactState::Connected);
-        live.map(|part| part.id.clone()).collect::<BTreeSet<_>>()
-    };
+    let live = |name: &ClusterName| live_gateways(&clusters[name]);
     let mut findings = Vec::new();
     let mut connected_pairs = 0;
     let mut relayed: BTreeMap<String, Vec<String>> = BTreeMap::new();
@@ -161,7 +156,7 @@ pub(super) fn check_connectivity(
         findings.push(finding.with_subject(subject).with_fix(fix));
     }
     for (by, pairs) in relayed {
-        let text = format!("{by}: {}", abbreviate(&pairs, limits::CHECK_RELAYED_PAIRS_MAX));
+        let text = format!("{by}: {}", abbreviate(&pairs, limits::CHECK_NAMES_MAX));
         findings.push(CheckOutcome::new(BETWEEN, Level::Good, text));
     }
     if connected_pairs > 0 {
@@ -170,6 +165,27 @@ pub(super) fn check_connectivity(
         findings.push(CheckOutcome::new(BETWEEN, Level::Good, format!("{pairs} connected")));
     }
     findings
+}
+
+/// The pairs of clusters that both have live gateways, but no connection.
+pub(super) fn disconnected_pairs(
+    documents: &[Document],
+    traffic: Option<&TrafficSummary>,
+) -> Vec<(ClusterName, ClusterName)> {
+    let Some(traffic) = traffic else { return Vec::new() };
+    let mut clusters = parse_statuses(documents);
+    clusters.retain(|_, cluster| !live_gateways(cluster).is_empty());
+    let links = traffic.links.iter().filter(|link| link.connections > 0);
+    let connected: BTreeSet<_> =
+        links.flat_map(|it| [(&it.from, &it.to), (&it.to, &it.from)]).collect();
+    let disconnected = pairs(&clusters).filter(|pair| !connected.contains(pair));
+    disconnected.map(|(left, right)| (left.clone(), right.clone())).collect()
+}
+
+fn live_gateways(cluster: &ClusterStatus) -> BTreeSet<InstanceId> {
+    let gateways = cluster.subscribers.iter().filter(|part| part.role == Role::Gateway);
+    let live = gateways.filter(|part| part.contact.state == ContactState::Connected);
+    live.map(|part| part.id.clone()).collect()
 }
 
 /// The links with a connection between two clusters, in both directions.

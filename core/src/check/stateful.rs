@@ -5,45 +5,101 @@ use rialto_types::error::Code;
 use rialto_types::id::ClusterName;
 use rialto_types::object::Document;
 use rialto_types::service::ServiceStatus;
+use rialto_types::stateful::ClusterPinning;
 
 use super::text::{self, parse_status};
 use super::{CheckOutcome, Level};
+use crate::limits;
+use crate::liveness::{GatewayPresence, GatewaysByCluster};
+use crate::view::text::abbreviate;
 
 const STATEFUL: &str = "stateful services";
 
-pub(super) fn check_stateful(services: &[Document]) -> Vec<CheckOutcome> {
+/// What is known of the paths to each cluster.
+pub(super) struct Reachability<'a> {
+    pub(super) gateways: &'a GatewaysByCluster,
+    /// The pairs of clusters whose gateways have no connection.
+    pub(super) disconnected: &'a [(ClusterName, ClusterName)],
+}
+
+pub(super) fn check_stateful(services: &[Document], paths: &Reachability<'_>) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
     for service in services {
         let Some(status) = parse_status::<ServiceStatus>(service) else { continue };
         let name = text::object_name(service);
-        let outcomes = check_pinning(&name, &status).into_iter();
+        let outcomes = check_pinning(&name, &status, paths).into_iter();
         let outcomes = outcomes.chain(check_endpoints(&name, &status));
         findings.extend(outcomes.map(|it| it.with_subject(format!("service {name}"))));
     }
     findings
 }
 
-fn check_pinning(name: &str, status: &ServiceStatus) -> Vec<CheckOutcome> {
+fn check_pinning(
+    name: &str,
+    status: &ServiceStatus,
+    paths: &Reachability<'_>,
+) -> Vec<CheckOutcome> {
     let Some(pinning) = &status.stateful.pinning else { return Vec::new() };
-    let lacks =
-        |cluster: &&ClusterName| status.clusters.get(*cluster).is_none_or(|it| !it.exported);
     let failure = |cluster: &ClusterName| {
-        let text = format!(
-            "{name}: failover is disabled and {pinning}, but {cluster} does not export the service"
-        );
+        let Obstacle { level, code, text, remedy } = obstacle(status, pinning, cluster, paths)?;
+        let text = format!("{name}: failover is disabled and {pinning}, but {cluster} {text}");
         let fix = format!(
-            "export it from {cluster} again, or move its callers with a FailoverPolicy whose \
-             `order` is `[OTHER-CLUSTER, {cluster}]`"
+            "{remedy}, or move its callers with a FailoverPolicy whose `order` is \
+             `[OTHER-CLUSTER, {cluster}]`"
         );
-        CheckOutcome::new(STATEFUL, Level::Failed, text).with_code(Code::NotExported).with_fix(fix)
+        Some(CheckOutcome::new(STATEFUL, level, text).with_code(code).with_fix(fix))
     };
     let used = pinning.local.iter().chain([&pinning.cluster]);
-    let failures: Vec<CheckOutcome> = used.filter(lacks).map(failure).collect();
+    let failures: Vec<CheckOutcome> = used.filter_map(failure).collect();
     if !failures.is_empty() {
         return failures;
     }
     let text = format!("{name}: failover is disabled; {pinning}");
     vec![CheckOutcome::new(STATEFUL, Level::Good, text)]
+}
+
+/// Why a cluster does not serve the callers that are pinned to it, or may not.
+struct Obstacle {
+    level: Level,
+    code: Code,
+    /// Follows the cluster's name.
+    text: String,
+    remedy: String,
+}
+
+fn obstacle(
+    status: &ServiceStatus,
+    pinning: &ClusterPinning,
+    cluster: &ClusterName,
+    paths: &Reachability<'_>,
+) -> Option<Obstacle> {
+    let found = |level, code, text: &str, remedy: &str| {
+        Some(Obstacle { level, code, text: text.into(), remedy: remedy.into() })
+    };
+    let Some(inside) = status.clusters.get(cluster).filter(|it| it.exported) else {
+        let remedy = format!("export it from {cluster} again");
+        return found(Level::Failed, Code::NotExported, "does not export the service", &remedy);
+    };
+    let failed = |text: &str, remedy| found(Level::Failed, Code::NoHealthyEndpoint, text, remedy);
+    if text::endpoint_count(inside).is_some_and(|(healthy, _)| healthy == 0) {
+        return failed("has no healthy endpoint", "start its endpoints");
+    }
+    match paths.gateways.get(cluster) {
+        Some(GatewayPresence::Missing) => return failed("has no gateway", "start one"),
+        Some(GatewayPresence::Unconfirmed) => {
+            let text = "may be unreachable: none of its gateways is connected to the control plane";
+            return found(Level::Warning, Code::GatewaySilent, text, "bring it back");
+        }
+        Some(GatewayPresence::Connected) | None => {}
+    }
+    let pairs = paths.disconnected.iter().flat_map(|(left, right)| [(left, right), (right, left)]);
+    let cut_off = pairs.filter(|(from, to)| *to == cluster && pinning.cluster_for(from) == cluster);
+    let cut_off: Vec<String> = cut_off.map(|(from, _)| from.to_string()).collect();
+    if cut_off.is_empty() {
+        return None;
+    }
+    let callers = abbreviate(&cut_off, limits::CHECK_NAMES_MAX);
+    failed(&format!("cannot be reached from {callers}"), "connect their gateways")
 }
 
 fn check_endpoints(name: &str, status: &ServiceStatus) -> Vec<CheckOutcome> {
@@ -62,3 +118,6 @@ fn check_endpoints(name: &str, status: &ServiceStatus) -> Vec<CheckOutcome> {
     }
     findings
 }
+
+#[cfg(test)]
+mod tests;

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use rialto_types::api::{ExplainRequest, ExplainStep};
 use rialto_types::error::Code;
-use rialto_types::id::{EndpointName, Timestamp};
+use rialto_types::id::{ClusterName, EndpointName, Timestamp};
 use rialto_types::service::{Transport, dns_name};
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
 
@@ -100,7 +100,7 @@ fn explain_names<'a>(
 
 fn not_ready_error(entry: &ServiceEntry, request: &ExplainRequest) -> CallError {
     let service = &request.service;
-    let text = match (&request.endpoint, &entry.stateful.pinning) {
+    let mut text = match (&request.endpoint, &entry.stateful.pinning) {
         (Some(name), _) => {
             format!("`{service}` has no ready endpoint `{name}`, so that DNS name does not exist")
         }
@@ -112,6 +112,20 @@ fn not_ready_error(entry: &ServiceEntry, request: &ExplainRequest) -> CallError 
             format!("no endpoint of `{service}` is ready, so its DNS name does not exist")
         }
     };
+    // The snapshot omits a ready endpoint that should have a virtual IP here and has none.
+    let is_remote = |cluster: &ClusterName| *cluster != request.from_cluster;
+    let is_asked = |it: &ClusterName| request.endpoint.as_ref().is_none_or(|e| e.cluster == *it);
+    let is_bound = request.endpoint.as_ref().is_some_and(|name| {
+        entry.stateful.endpoints.get(name).is_some_and(|it| !it.virtual_ips.is_empty())
+    });
+    if !is_bound
+        && entry.stateful.endpoint_ip_clusters.iter().any(|it| is_remote(it) && is_asked(it))
+    {
+        text += &format!(
+            "; an endpoint without a host name or beyond the limit counts as not ready here, and \
+             `rialto describe service {service}` reports those"
+        );
+    }
     CallError::new(Code::NoHealthyEndpoint, text)
 }
 
