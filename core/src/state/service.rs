@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, ServiceName, Timestamp, VipKey};
 use rialto_types::map::Map;
 use rialto_types::naming::EXTERNAL_HOST_LABEL;
@@ -36,6 +37,9 @@ impl State {
         for cluster in self.vips.keys() {
             if self.is_waiting_for_vip(service, cluster) {
                 conflicts.push(vip::exhausted_message(cluster));
+            }
+            if self.gateway_ports.get(cluster).is_some_and(|table| table.lacks_port(service)) {
+                conflicts.push(vip::ports_exhausted_message(cluster));
             }
             let addresses = self.virtual_ips(service, cluster);
             if !addresses.is_empty() && exported && !definition.headless {
@@ -299,6 +303,10 @@ impl State {
         now: Timestamp,
     ) -> impl Iterator<Item = ServiceName> + use<> {
         let waiting = self.vips.values().flat_map(|table| table.waiting()).map(|key| &key.service);
+        // Nodes of earlier releases do not retry gateway ports, and all nodes must agree.
+        let ports = self.gateway_ports.values().filter(|_| self.agreed >= Format::EIGHTH);
+        let waiting =
+            waiting.chain(ports.flat_map(|it| it.waiting()).map(|key| &key.owner.service));
         let due: BTreeSet<ServiceName> = services.iter().chain(waiting).cloned().collect();
         if due.is_empty() {
             return BTreeSet::new().into_iter();

@@ -21,6 +21,30 @@ fn transcripts() {
     });
 }
 
+#[test]
+fn a_service_without_a_gateway_port_is_reported_and_gets_the_next_free_one() {
+    let mut fixture = StateFixture::default();
+    let ports: String = (1..=50).map(|port| format!(" p{port}:tcp:{port}")).collect();
+    let services: String = (0..200).map(|at| format!(" service n/s{at}{ports} exported")).collect();
+    for line in [
+        "bootstrap 1 demo",
+        "put Cluster east {}",
+        "put Cluster west {}",
+        "report east 1.1 vip n/s0 10.96.0.1",
+        &format!("report west 1.1{services}"),
+        "report west 1.2 on 1 service n/late tcp:1 exported",
+    ] {
+        fixture.run(line);
+    }
+    assert!(fixture.run("show Service n/late").contains("all 10000 gateway ports there are taken"));
+    for line in ["report west 1.3 on 2 remove n/s0", "wait 11m", "put Cluster north {}"] {
+        fixture.run(line);
+    }
+    let [late, east] = ["n/late", "east"];
+    let ports = fixture.state.gateway_ports(&late.parse().expect(late), &east.parse().expect(east));
+    assert_eq!(ports.len(), 1);
+}
+
 /// The desired state of every object.
 fn intent(state: &State) -> BTreeMap<Key, Resource> {
     let resources = Kind::ALL.into_iter().flat_map(|kind| state.resources(kind));

@@ -28,6 +28,14 @@ pub(crate) fn exhausted_message(cluster: &ClusterName) -> String {
     )
 }
 
+pub(super) fn ports_exhausted_message(cluster: &ClusterName) -> String {
+    format!(
+        "cluster {cluster} cannot call all its ports, because all {} gateway ports there are \
+         taken: export fewer services or ports",
+        limits::GATEWAY_PORTS_MAX
+    )
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[serde(bound(serialize = "K: Ord + Serialize", deserialize = "K: Ord + Deserialize<'de>"))]
@@ -102,6 +110,12 @@ impl Allocator<PortKey> {
             limits::GATEWAY_PORT_FIRST + offset
         };
         bound.map(|(key, binding)| (key.port, port(binding))).collect()
+    }
+
+    /// Whether a port of the service, or of one of its endpoints, waits for a gateway port.
+    pub(super) fn lacks_port(&self, service: &ServiceName) -> bool {
+        let first = PortKey { owner: VipKey::service(service), port: 0 };
+        self.starved.range(first..).next().is_some_and(|key| key.owner.service == *service)
     }
 
     /// Binds the `ports` of each of the `owners`, and releases the service's others. Returns
