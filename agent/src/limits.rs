@@ -104,6 +104,9 @@ pub(crate) const LARGE_SOURCE_CHECK_INTERVAL: Duration = Duration::from_secs(10)
 pub(crate) const REGISTRY_RESTART_GRACE_MAX: Duration = Duration::from_secs(3_600);
 /// Bytes of a service's name in a registry: room for a Java package and class.
 pub(crate) const REGISTRY_NAME_BYTES_MAX: usize = 255;
+/// The fewest instances whose loss between two polls may mean a restart. Fewer are an ordinary
+/// deployment, even in a small registry.
+pub(crate) const REGISTRY_MASS_LOSS_MIN: usize = 4;
 /// How long the first local table waits for sources and names that have no stored result.
 pub(crate) const DISCOVERY_START_WAIT: Duration = Duration::from_secs(15);
 /// How long a later change waits for a new name, so that its endpoint does not vanish meanwhile.

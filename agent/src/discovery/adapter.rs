@@ -112,6 +112,11 @@ pub trait RegistryPublisher: Send + Sync + 'static {
     /// The records for a service, or why this registry cannot have it. Pure.
     fn render(&self, service: &PublishedService) -> Result<Vec<Record>, String>;
 
+    /// The form in which the registry's clients compare names.
+    fn normalize(&self, name: &str) -> String {
+        name.to_ascii_lowercase()
+    }
+
     /// All records of this owner and no others. An unchanged one equals what `render` returned.
     async fn list(&self) -> anyhow::Result<Vec<Record>>;
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::num::NonZeroU16;
+use std::path::Path;
 use std::time::Duration;
 
 use rialto_types::duration;
@@ -58,6 +59,35 @@ impl DiscoveryConfig {
         }
         let registration = self.registration.as_ref().map_or(Ok(()), RegistrationConfig::check);
         registration.map_err(|error| format!("`discovery.registration`: {error}"))
+    }
+
+    /// The files with credentials and certificates, each with the path of its field.
+    pub fn files(&self) -> Vec<(String, &Path)> {
+        let mut files = Vec::new();
+        for (at, SourceConfig { consul, eureka, zookeeper, .. }) in self.sources.iter().enumerate()
+        {
+            let fields = [
+                ("consul.tokenFile", consul.as_ref().and_then(|it| it.token_file.as_deref())),
+                ("consul.caFile", consul.as_ref().and_then(|it| it.ca_file.as_deref())),
+                (
+                    "eureka.basicAuthFile",
+                    eureka.as_ref().and_then(|it| it.basic_auth_file.as_deref()),
+                ),
+                ("eureka.caFile", eureka.as_ref().and_then(|it| it.ca_file.as_deref())),
+                (
+                    "zookeeper.digestFile",
+                    zookeeper.as_ref().and_then(|it| it.digest_file.as_deref()),
+                ),
+            ];
+            for (field, path) in fields {
+                files.extend(path.map(|path| (format!("discovery.sources[{at}].{field}"), path)));
+            }
+        }
+        for (at, token) in self.registration.iter().flat_map(|it| &it.tokens).enumerate() {
+            let field = format!("discovery.registration.tokens[{at}].tokenFile");
+            files.push((field, &token.token_file));
+        }
+        files
     }
 }
 

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 use crate::discovery::adapter::{Continuity, Instance};
+use crate::limits;
 
 /// What is stored on disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,7 +140,7 @@ impl SourceMemory {
     fn loses_most(&self, next: &[Instance]) -> bool {
         let next: BTreeSet<InstanceKey> = next.iter().map(key).collect();
         let lost = self.listed.iter().filter(|instance| !next.contains(&key(instance))).count();
-        lost * 2 > self.listed.len()
+        lost >= limits::REGISTRY_MASS_LOSS_MIN && lost * 2 > self.listed.len()
     }
 }
 

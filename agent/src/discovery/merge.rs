@@ -159,6 +159,10 @@ impl<'a> Merger<'a> {
                     if let Some((port, target)) = service.ports.first().zip(target) {
                         set_target(&mut endpoint, port, target);
                     }
+                    if service.headless && matches!(lookup, Lookup::Srv(_)) {
+                        let label = host.split('.').next().unwrap_or_default();
+                        endpoint.hostname = label.to_ascii_lowercase().parse().ok();
+                    }
                     if !present.insert(identity(&endpoint)) {
                         continue;
                     }

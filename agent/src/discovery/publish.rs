@@ -3,7 +3,7 @@
 //! It changes nothing until it has both a snapshot and a listing, and leaves its entries in place
 //! when the agent stops, because gateways keep serving them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -87,9 +87,18 @@ impl Publisher {
         snapshot: &Snapshot,
         local: &LocalInstances,
     ) -> (BTreeMap<String, Record>, Vec<String>) {
-        let (services, mut problems) = self.rules.wanted(snapshot, &local.up);
+        let normalize = |name: &str| self.registry.normalize(name);
+        let [up, disabled] = [&local.up, &local.disabled]
+            .map(|names| names.iter().map(|name| normalize(name)).collect::<BTreeSet<_>>());
+        let is_up = |name: &str| up.contains(&normalize(name));
+        let (services, mut problems) = self.rules.wanted(snapshot, is_up);
         let mut wanted = BTreeMap::new();
         for service in &services {
+            if disabled.contains(&normalize(&service.name)) {
+                let name = &service.service;
+                problems
+                    .push(format!("{name}: its entry was taken out of service in the registry"));
+            }
             match self.registry.render(service) {
                 Ok(records) => wanted.extend(records.into_iter().map(|it| (it.id.clone(), it))),
                 Err(why) => problems.push(format!("{}: {why}", service.service)),
@@ -124,9 +133,10 @@ impl Publisher {
                 Finding::new(&about, FindingLevel::Good, format!("entries: {entries}"))
             }
             Ok(()) => {
-                let text = format!("left out: {}", summarize(problems));
-                Finding::new(&about, FindingLevel::Warning, text)
-                    .with_fix("set a name or a port under the source's `publish.services`")
+                let text = format!("not available to clients: {}", summarize(problems));
+                Finding::new(&about, FindingLevel::Warning, text).with_fix(
+                    "correct the source's `publish.services`, or the entry in the registry",
+                )
             }
         };
         self.state.send_if_modified(|state| {

@@ -15,7 +15,7 @@ use crate::discovery::memory::{KnownInstances, SourceMemory};
 use crate::discovery::metrics::DiscoveryMetrics;
 use crate::discovery::state::{DiscoveryState, LocalInstances, summarize};
 use crate::discovery::store::StateFile;
-use crate::discovery::translate::{to_label, translate};
+use crate::discovery::translate::{translate, unmatched_settings};
 use crate::events::{send_if_changed, sleep_until};
 use crate::limits;
 
@@ -103,8 +103,10 @@ impl SourceWatcher {
         let (published, instances): (Vec<_>, Vec<_>) =
             listing.instances.into_iter().partition(|instance| instance.owner().is_some());
         if self.config.publish.is_some() {
-            let up = instances.iter().filter(|it| !it.is_down).map(|it| to_label(&it.service));
-            let local = LocalInstances { up: up.collect(), published: published.len() };
+            let up = instances.iter().filter(|it| !it.is_down).map(|it| it.service.clone());
+            let disabled = published.iter().filter(|it| it.is_down).map(|it| it.service.clone());
+            let (up, disabled) = (up.collect(), disabled.collect());
+            let local = LocalInstances { up, published: published.len(), disabled };
             send_if_changed(&self.local, Some(local));
         }
         self.skipped = listing.skipped;
@@ -162,6 +164,11 @@ impl SourceWatcher {
                  {retained}"
             );
             Finding::new(&about, FindingLevel::Warning, text)
+        } else if self.memory.known().instances.is_empty() && self.config.publish.is_none() {
+            Finding::new(&about, FindingLevel::Warning, "the registry lists no service").with_fix(
+                "if it should have some, check the source's datacenter or its ZooKeeper paths, \
+                 including a chroot",
+            )
         } else {
             Finding::new(&about, FindingLevel::Good, format!("services: {services}"))
         };
@@ -169,7 +176,13 @@ impl SourceWatcher {
             Finding::new(&format!("entries of {about}"), FindingLevel::Warning, summarize(problems))
                 .with_fix("correct them in the registry; all other entries are in service")
         });
-        [status].into_iter().chain(entries).collect()
+        let unmatched = unmatched_settings(&self.config, self.memory.known());
+        let settings = (self.error.is_none() && !unmatched.is_empty()).then(|| {
+            let text = format!("the registry has no instance of {}", summarize(&unmatched));
+            Finding::new(&format!("`services` of {about}"), FindingLevel::Warning, text)
+                .with_fix("use the names that the registry has, or start these services")
+        });
+        [status].into_iter().chain(entries).chain(settings).collect()
     }
 }
 

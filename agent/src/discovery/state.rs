@@ -55,10 +55,12 @@ pub(crate) struct SourceEndpoint {
 /// What a publisher needs to know of its registry's contents.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct LocalInstances {
-    /// The names, as labels, that have an unpublished instance that is up.
+    /// The names that have an unpublished instance that is up.
     pub(crate) up: BTreeSet<String>,
     /// The number of published entries. A change may mean that some were lost.
     pub(crate) published: usize,
+    /// The names whose published entry somebody has taken out of service.
+    pub(crate) disabled: BTreeSet<String>,
 }
 
 pub(crate) type Names = BTreeMap<Lookup, NameRecords>;

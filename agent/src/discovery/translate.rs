@@ -1,6 +1,6 @@
 //! Turns a source's instances into services: their names, ports and exports. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 
 use rialto_types::id::{Namespace, ResourceName, ServiceName};
@@ -44,6 +44,15 @@ pub(super) fn translate(
     let mut services = services.into_iter().map(|(_, service)| service).collect();
     limit_metadata(&mut services, &mut problems);
     (services, problems)
+}
+
+/// The keys of the source's `services` that name nothing in the registry.
+pub(super) fn unmatched_settings(config: &SourceConfig, known: &KnownInstances) -> Vec<String> {
+    let listed: BTreeSet<String> =
+        known.services.keys().map(|it| it.to_ascii_lowercase()).collect();
+    let unmatched =
+        config.services.keys().filter(|key| !listed.contains(&key.to_ascii_lowercase()));
+    unmatched.map(|key| quote(key)).collect()
 }
 
 /// Leaves out the services whose metadata would make the report too large, exported ones last.
@@ -94,14 +103,16 @@ impl Translator<'_> {
             self.stated(PORT_KEY, "a port, 1 to 65535", |text| text.parse::<NonZeroU16>().ok())
         });
         let protocol = settings.protocol.or_else(|| {
-            let parse = |text: &str| AppProtocol::deserialize(StrDeserializer::<Error>::new(text));
+            let parse = |text: &str| {
+                AppProtocol::deserialize(StrDeserializer::<Error>::new(&text.to_ascii_lowercase()))
+            };
             self.stated(PROTOCOL_KEY, "tcp, http, http2, auto or udp", |text| parse(text).ok())
         });
         let protocol = protocol.or_else(|| usable.iter().find_map(|instance| instance.protocol));
         let protocol = protocol.unwrap_or(config.protocol);
-        let is_marked = |it: &&Instance| it.metadata.get(EXPORT_KEY).is_some_and(|it| it == "true");
+        self.compare_instances();
         let is_exported = settings.export.unwrap_or_else(|| match config.export {
-            ExportMode::Marked => usable.iter().any(is_marked),
+            ExportMode::Marked => self.is_marked(&usable),
             ExportMode::Listed => false,
             ExportMode::All => true,
         });
@@ -120,6 +131,33 @@ impl Translator<'_> {
             check_interval: is_checked.then(|| check_interval(source_size)),
             endpoints: endpoints.collect(),
         })
+    }
+
+    /// Whether one of the instances asks for an export.
+    fn is_marked(&mut self, instances: &[&Instance]) -> bool {
+        let values = instances.iter().filter_map(|it| it.metadata.get(EXPORT_KEY));
+        let values: BTreeSet<String> = values.map(|it| it.trim().to_ascii_lowercase()).collect();
+        for value in values.iter().filter(|value| value.parse::<bool>().is_err()) {
+            let value = quote(value);
+            self.problems.push(format!("`{EXPORT_KEY}` is {value}, expected true or false"));
+        }
+        values.contains("true")
+    }
+
+    /// A gateway may choose any instance, so each must offer what the service is published with.
+    fn compare_instances(&mut self) {
+        let mut up = self.instances.iter().filter(|instance| !instance.is_down);
+        let Some(first) = up.next() else { return };
+        let differs =
+            |it: &&Instance| !it.exported_metadata.keys().eq(first.exported_metadata.keys());
+        self.problems.extend(up.find(differs).map(|other| {
+            let [first, other] =
+                [first, other].map(|it| quote(&format!("{}:{}", it.host, it.port)));
+            format!(
+                "{first} and {other} differ in TLS or in their Dubbo interfaces, groups or \
+                 versions, so some calls may fail; register them under different names"
+            )
+        }));
     }
 
     fn name(&mut self) -> Option<ServiceName> {

@@ -119,12 +119,17 @@ pub enum InvalidBaseUrl {
     Malformed(String),
     #[error("the URL of `{0}` has credentials; put them in the file that is configured for them")]
     Credentials(String),
+    #[error("several URLs are joined by commas; write each as an item of its own")]
+    Several,
 }
 
 impl TryFrom<String> for BaseUrl {
     type Error = InvalidBaseUrl;
 
     fn try_from(text: String) -> Result<Self, InvalidBaseUrl> {
+        if text.contains(',') && text.matches("://").count() > 1 {
+            return Err(InvalidBaseUrl::Several);
+        }
         let read = || {
             let uri: Uri = text.parse().ok()?;
             let is_secure = match uri.scheme_str()? {

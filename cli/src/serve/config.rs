@@ -127,5 +127,9 @@ pub(super) fn print_check(path: &Path, config: &impl ComponentConfig) -> anyhow:
             }
         }
     }
+    for (field, file) in config.agent().iter().flat_map(|agent| agent.discovery.files()) {
+        std::fs::File::open(file)
+            .with_context(|| format!("`{field}`: `{}` cannot be read", file.display()))?;
+    }
     print::text(&text).map_err(|failure| anyhow!(failure.render()))
 }

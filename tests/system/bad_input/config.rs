@@ -74,6 +74,15 @@ fn config_and_registry_can_be_validated_without_starting() {
     assert_eq!(code, Some(0), "{logged}");
     assert!(logged.ends_with(&format!("the registry in `{listed}` has 1 service\n")), "{logged}");
 
+    let source = "{name: a, namespace: a, consul: {urls: ['http://a'], tokenFile: /missing}}";
+    let with_source = path("source.yaml");
+    let text = fs::read_to_string(&settings).expect("it was written");
+    fs::write(&with_source, format!("{text}discovery: {{sources: [{source}]}}\n"))
+        .expect("the folder takes a file");
+    let (code, logged) = run("agent", &with_source, &["--check"]);
+    assert_eq!(code, Some(1), "{logged}");
+    assert!(logged.contains("`discovery.sources[0].consul.tokenFile`: `/missing`"), "{logged}");
+
     fs::write(&registry, "services:\n- {namespace: a, name: b, ports: [{port: x}]}\n")
         .expect("the folder takes a file");
     let (code, logged) = run("agent", &settings, &["--check"]);

@@ -58,11 +58,19 @@ fn nothing_expires_during_an_outage() {
 #[test]
 fn a_polled_registry_that_loses_most_instances_has_restarted() {
     let now = Instant::now();
-    let mut memory = started("a b c d", now);
-    memory.handle_listing(instances("a b c"), Continuity::Unknown, now);
-    assert_eq!(memory.known().instances, instances("a b c"));
+    let mut memory = started("a b c d e f", now);
+    memory.handle_listing(instances("a b c d e"), Continuity::Unknown, now);
+    assert_eq!(memory.known().instances, instances("a b c d e"));
     memory.handle_listing(instances("a"), Continuity::Unknown, now);
-    assert_eq!(memory.known().instances, instances("a b c"));
+    assert_eq!(memory.known().instances, instances("a b c d e"));
+}
+
+#[test]
+fn a_small_polled_registry_may_lose_most_instances() {
+    let now = Instant::now();
+    let mut memory = started("a b c", now);
+    memory.handle_listing(instances("a"), Continuity::Unknown, now);
+    assert_eq!(memory.known().instances, instances("a"));
 }
 
 #[test]

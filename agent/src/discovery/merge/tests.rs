@@ -69,6 +69,18 @@ fn the_first_source_keeps_a_name_and_every_address_is_checked() {
 }
 
 #[test]
+fn srv_targets_of_a_headless_service_keep_their_host_names() {
+    let file = "services: [{namespace: shop, name: db, headless: true, ports: [{port: 5432}], \
+                endpoints: [{srv: _db._tcp.test}]}]";
+    let file = document::parse("file", file).expect("a registry");
+    let targets = vec![SrvRecord { priority: 0, target: "db-0.test".into(), port: 6000 }];
+    let srv = (Lookup::Srv("_db._tcp.test".into()), NameRecords { targets, ..Default::default() });
+    let merged = merge(&file, [].iter(), &[host("db-0.test", &["10.0.0.1"]), srv].into());
+    let service = merged.registry.services.values().next().expect("a service");
+    assert_eq!(service.endpoints[0].hostname, "db-0".parse().ok());
+}
+
+#[test]
 fn named_endpoints_of_the_file_are_resolved() {
     let file = "services: [{namespace: shop, name: db, ports: [{port: 5432}], endpoints: \
                 [{address: 10.0.0.1}, {host: a.test}, {srv: _db._tcp.test}]}]";

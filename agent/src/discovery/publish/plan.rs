@@ -1,7 +1,7 @@
 //! Decides which services to publish, and which writes get a registry there. Pure.
 
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::id::{ClusterName, Namespace};
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
@@ -27,12 +27,12 @@ pub(super) struct Plan<'a> {
 }
 
 impl PublishRules {
-    /// The services to publish, and why others cannot be. `up` has the labels of the names with a
+    /// The services to publish, and why others cannot be. `is_up` says whether a name has a
     /// local instance that is up.
     pub(super) fn wanted(
         &self,
         snapshot: &Snapshot,
-        up: &BTreeSet<String>,
+        is_up: impl Fn(&str) -> bool,
     ) -> (Vec<PublishedService>, Vec<String>) {
         let namespaces = self.config.namespaces.as_deref();
         let namespaces = namespaces.unwrap_or(std::slice::from_ref(&self.namespace));
@@ -42,6 +42,8 @@ impl PublishRules {
             snapshot.services.values().partition(|it| self.config.services.contains_key(&it.name));
         let others = others.into_iter().filter(|it| namespaces.contains(&it.name.namespace));
         let (mut wanted, mut problems) = (BTreeMap::new(), Vec::new());
+        let unknown = self.config.services.keys().filter(|it| !snapshot.services.contains_key(it));
+        problems.extend(unknown.map(|name| format!("{name}: no cluster exports it")));
         for entry in listed.into_iter().chain(others) {
             if entry.clusters.keys().all(|cluster| *cluster == self.cluster) {
                 continue;
@@ -56,7 +58,7 @@ impl PublishRules {
             };
             let label = to_label(&service.name);
             let when = settings.and_then(|it| it.when).unwrap_or(self.config.when);
-            if when == PublishWhen::NoLocalInstance && up.contains(&label) {
+            if when == PublishWhen::NoLocalInstance && is_up(&service.name) {
                 continue;
             }
             match wanted.entry(label) {
@@ -78,7 +80,10 @@ impl PublishRules {
         entry: &ServiceEntry,
         settings: &PublishOverride,
     ) -> Result<PublishedService, &'static str> {
-        let address = *entry.virtual_ips.first().ok_or("it has no virtual IP")?;
+        let address = *entry
+            .virtual_ips
+            .first()
+            .ok_or("it has no virtual IP, as it is headless or still waits for one")?;
         let mut ports = entry.ports.iter();
         let port = ports.find(|port| settings.port.is_none_or(|chosen| chosen == port.port));
         let port = port.ok_or("it has no such TCP port")?;

@@ -31,7 +31,7 @@ fn wanted(config: &str, up: &[&str]) -> String {
         config: serde_saphyr::from_str(config).expect("a configuration"),
     };
     let (services, problems) =
-        rules.wanted(&snapshot, &up.iter().map(|it| it.to_string()).collect());
+        rules.wanted(&snapshot, |name| up.contains(&name.to_ascii_lowercase().as_str()));
     let lines = services
         .iter()
         .map(|it| format!("{} {} {} {:?}", it.name, it.service, it.port, it.metadata));
@@ -52,14 +52,16 @@ fn a_local_instance_prevents_publishing_unless_configured_otherwise() {
     let up = ["cart", "orders"];
     assert_eq!(wanted("{}", &up), "");
     assert_eq!(wanted("{when: Always}", &up), wanted("{}", &[]));
+    assert!(wanted("{services: {shop/cart: {name: my_cart}}}", &["my-cart"]).contains("my_cart "));
     assert!(wanted("{suffix: -remote}", &up).starts_with("cart-remote "));
 }
 
 #[test]
 fn a_listed_service_wins_a_collision() {
-    let config = "{services: {books/orders: {port: 90}, shop/cart: {port: 1}}}";
+    let config = "{services: {books/orders: {port: 90}, shop/cart: {port: 1}, shop/typo: {}}}";
     expect![[r#"
         orders books/orders 90 {"v": "2"}
+        shop/typo: no cluster exports it
         shop/cart: it has no such TCP port
         shop/orders: the name `ORDERS` is taken by books/orders
     "#]]

@@ -5,11 +5,18 @@ use std::num::NonZeroU16;
 use std::time::Duration;
 
 use rialto_types::duration;
+use rialto_types::error::{Code, Problem};
 use rialto_types::id::ServiceName;
 use rialto_types::service::AppProtocol;
 use serde::{Deserialize, Serialize};
 
 const PATH_PREFIX: &str = "/v1/registrations/";
+const USAGE: &str = "PUT or DELETE /v1/registrations/NAMESPACE/NAME/[ADDRESS:]PORT";
+
+pub(super) fn unknown_path() -> Problem {
+    Problem::new(Code::PathUnknown, "the registration API has no such method and path")
+        .with_hint(USAGE)
+}
 
 /// The instance that a request's path names.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,14 +28,23 @@ pub struct InstancePath {
 }
 
 impl InstancePath {
-    pub(super) fn parse(path: &str) -> Option<Self> {
-        let path = percent_encoding::percent_decode_str(path).decode_utf8().ok()?;
-        let (service, instance) = path.strip_prefix(PATH_PREFIX)?.rsplit_once('/')?;
+    pub(super) fn parse(path: &str) -> Result<Self, Problem> {
+        let path = percent_encoding::percent_decode_str(path).decode_utf8_lossy();
+        let parts = path.strip_prefix(PATH_PREFIX).and_then(|rest| rest.rsplit_once('/'));
+        let parts = parts.filter(|(service, _)| service.matches('/').count() == 1);
+        let (service, instance) = parts.ok_or_else(unknown_path)?;
+        let invalid = |why: String| Problem::new(Code::Invalid, why).with_hint(USAGE);
+        let service = service.parse().map_err(|error| invalid(format!("{error}")))?;
         let (address, port) = match instance.parse::<SocketAddr>() {
-            Ok(socket) => (Some(socket.ip().to_canonical()), NonZeroU16::new(socket.port())?),
-            Err(_) => (None, instance.parse().ok()?),
+            Ok(socket) => (Some(socket.ip().to_canonical()), NonZeroU16::new(socket.port())),
+            Err(_) => (None, instance.parse().ok()),
         };
-        Some(Self { service: service.parse().ok()?, address, port })
+        let port = port.ok_or_else(|| {
+            invalid(format!(
+                "{instance:?} is not a port from 1 to 65535, or an IP address with one"
+            ))
+        })?;
+        Ok(Self { service, address, port })
     }
 
     pub(super) fn to_path(&self) -> String {

@@ -25,7 +25,7 @@ use tokio_util::either::Either;
 
 use crate::discovery::registration::config::RegistrationConfig;
 use crate::discovery::registration::registrar::{Registrar, read_token};
-use crate::discovery::registration::request::{InstancePath, RegistrationOptions};
+use crate::discovery::registration::request::{InstancePath, RegistrationOptions, unknown_path};
 use crate::limits;
 
 /// Fails if a token or the certificate is unusable, which a client would see only as a refusal.
@@ -133,18 +133,14 @@ async fn handle(
     let presented = header.and_then(|value| value.split_once(' '));
     let presented = presented.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
     let token = registrar.authenticate(presented.map(|(_, token)| token.trim())).await?;
-    let unknown = || {
-        Problem::new(Code::PathUnknown, "the registration API has no such method and path")
-            .with_hint("PUT or DELETE /v1/registrations/NAMESPACE/NAME/[ADDRESS:]PORT")
-    };
-    let path = InstancePath::parse(request.uri.path()).ok_or_else(unknown)?;
+    let path = InstancePath::parse(request.uri.path())?;
     match request.method {
         Method::PUT => {
             let options = read_options(body).await?;
             Ok(json!(registrar.register(token, &path, peer, &options).await?))
         }
         Method::DELETE => Ok(json!({ "removed": registrar.deregister(token, &path, peer).await? })),
-        _ => Err(unknown()),
+        _ => Err(unknown_path()),
     }
 }
 

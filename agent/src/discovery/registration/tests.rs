@@ -25,9 +25,11 @@ fn paths_round_trip() {
         let text = format!("/v1/registrations/shop/web/{instance}");
         assert_eq!(InstancePath::parse(&text).expect("a path").to_path(), text);
     }
-    for rest in ["shop/web", "shop/web/0", "shop/Web/80", "shop/web/host:80", "a/b/c/80"] {
-        assert_eq!(InstancePath::parse(&format!("/v1/registrations/{rest}")), None, "{rest}");
-    }
+    let code = |rest: &str| {
+        InstancePath::parse(&format!("/v1/registrations/{rest}")).expect_err(rest).code
+    };
+    assert_eq!(["shop/web", "a/b/c/80"].map(code), [Code::PathUnknown; 2]);
+    assert_eq!(["shop/web/0", "shop/Web/80", "shop/web/host:80"].map(code), [Code::Invalid; 3]);
 }
 
 #[test]

@@ -99,3 +99,35 @@ fn the_metadata_of_a_source_is_limited_and_exports_come_first() {
     assert_eq!((text.matches("shop/").count(), text.matches("exceeds").count()), (17, 4));
     assert!(text.contains("shop/z:80"));
 }
+
+#[test]
+fn marks_are_read_in_any_case_and_an_unknown_one_is_reported() {
+    expect![[r#"
+        shop/a:80 http export=true `a` in source consul {}
+        shop/b:80 tcp export=false `b` in source consul {}
+        `b`: `rialto-export` is `yes`, expected true or false
+    "#]]
+    .assert_eq(&translated(
+        "",
+        "a 80 rialto-export=True rialto-protocol=HTTP\nb 80 rialto-export=yes",
+    ));
+}
+
+#[test]
+fn instances_with_different_interfaces_and_unused_settings_are_reported() {
+    let config = "{name: zk, namespace: shop, services: {GREETER: {}, greter: {}}}";
+    let config: SourceConfig = serde_saphyr::from_str(config).expect("a source");
+    let instance = |port: u16, interface: &str| Instance {
+        service: "greeter".into(),
+        host: "10.0.0.1".into(),
+        port,
+        exported_metadata: [(interface.into(), String::new())].into(),
+        ..Instance::default()
+    };
+    let mut memory = SourceMemory::new(KnownInstances::default(), Duration::ZERO);
+    let instances = vec![instance(1, "v1"), instance(2, "v1"), instance(3, "v2")];
+    memory.handle_listing(instances, Continuity::Unbroken, Instant::now());
+    let (_, problems) = translate(&config, memory.known());
+    assert!(problems.concat().contains("`10.0.0.1:1` and `10.0.0.1:3` differ"), "{problems:?}");
+    assert_eq!(unmatched_settings(&config, memory.known()), ["`greter`"]);
+}

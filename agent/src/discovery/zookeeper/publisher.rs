@@ -89,6 +89,10 @@ impl RegistryPublisher for ZookeeperPublisher {
         self.layout.render(&self.owner, service)
     }
 
+    fn normalize(&self, name: &str) -> String {
+        name.into()
+    }
+
     async fn list(&self) -> anyhow::Result<Vec<Record>> {
         let client = self.client().await?;
         self.finish(self.list_all(&client).await).await

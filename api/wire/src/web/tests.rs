@@ -13,6 +13,7 @@ fn a_server_url_may_have_a_path_but_no_credentials() {
     for text in ["prometheus:9090", "ftp://a", "http://a?query=up", "", "http://a:90900"] {
         assert_eq!(read(text), Err(InvalidBaseUrl::Malformed(text.into())));
     }
+    assert_eq!(read("http://a/eureka,http://b/eureka"), Err(InvalidBaseUrl::Several));
     assert_eq!(read("http://anna:secret@a/b"), Err(InvalidBaseUrl::Credentials("a/b".into())));
 }
 
