@@ -19,7 +19,9 @@ mod router;
 mod view;
 
 pub use client::{client_address, trusts_forwarded_headers};
-pub use compile::{CompiledGateway, EdgeCompilation, EdgeCompiler, compile, permitted_secrets};
+pub use compile::{
+    CompiledGateway, EdgeCompilation, EdgeCompiler, RouteStatuses, compile, permitted_secrets,
+};
 pub use explain::{ListenerFaults, explain};
 pub use inputs::{EdgeInputs, PortsByService};
 pub use limiter::ClientLimiter;

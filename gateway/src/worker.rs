@@ -68,6 +68,8 @@ pub(crate) struct Worker {
     summary_due: Notify,
     /// When the current interval began, and the refused connections in it.
     refusal_warnings: Cell<(Instant, u32)>,
+    /// An edge's findings cost a pass over all routes, so they follow a change within a second.
+    has_stale_findings: Cell<bool>,
 }
 
 impl Worker {
@@ -133,6 +135,7 @@ impl Worker {
                 detector: detect::ProtocolDetector::default(),
                 summary_due: Notify::new(),
                 refusal_warnings: Cell::new((Instant::now(), 0)),
+                has_stale_findings: Cell::new(false),
             }
         }))
     }

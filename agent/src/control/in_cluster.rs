@@ -75,7 +75,9 @@ impl InCluster {
             route_findings: watch::Sender::default(),
             gateway_routes: watch::Sender::default(),
             // With edges disabled, no route has a Gateway of Rialto's as its parent.
-            gateway_route_statuses: watch::Sender::new(config.edge.is_none().then(Arc::default)),
+            gateway_route_statuses: watch::Sender::new(
+                config.edge.is_none().then(GatewayRouteStatuses::default),
+            ),
             snapshot: watch::Sender::default(),
             identity_secret: IdentitySecret::new(api.clone(), &namespace, &config.identity_secret),
             reviewer: TokenReviewer {

@@ -1,6 +1,7 @@
 //! What `rialto check` says about the cluster's Gateways and their routes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use rialto_core::edge::EdgeCompilation;
 use rialto_types::edge::{Condition, ConditionKind};
@@ -18,25 +19,26 @@ pub type ConnectedEdges = BTreeMap<u64, GatewayName>;
 /// The conditions that report a problem.
 pub(crate) fn status_findings(compilation: &EdgeCompilation) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let mut add = |about: String, conditions: &[Condition]| {
+    let mut add = |about: fmt::Arguments<'_>, conditions: &[Condition]| {
         let failed = conditions.iter().find(|it| match it.kind {
             ConditionKind::Accepted | ConditionKind::ResolvedRefs => !it.is_true,
             ConditionKind::Conflicted => it.is_true,
             ConditionKind::Programmed | ConditionKind::OverlappingTLSConfig => false,
         });
         findings.extend(failed.map(|Condition { reason, message, .. }| {
-            Finding::new(&about, FindingLevel::Warning, format!("{}: {message}", reason.as_str()))
+            let text = format!("{}: {message}", reason.as_str());
+            Finding::new(&about.to_string(), FindingLevel::Warning, text)
         }));
     };
     for (name, compiled) in &compilation.gateways {
-        add(format!("Gateway {name}"), &compiled.status.conditions);
+        add(format_args!("Gateway {name}"), &compiled.status.conditions);
         for listener in &compiled.status.listeners {
-            add(format!("Gateway {name}, listener {}", listener.name), &listener.conditions);
+            add(format_args!("Gateway {name}, listener {}", listener.name), &listener.conditions);
         }
     }
     for (key, parents) in &compilation.routes {
         for parent in parents {
-            add(key.to_string(), &parent.conditions);
+            add(format_args!("{key}"), &parent.conditions);
         }
     }
     findings

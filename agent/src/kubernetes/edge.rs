@@ -10,10 +10,11 @@
 //!
 //! The writes run in tasks of their own, so that a slow API server does not delay a table.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rialto_core::edge::{EdgeCompilation, EdgeCompiler, PortsByService};
+use rialto_core::edge::{EdgeCompilation, EdgeCompiler, PortsByService, RouteStatuses};
+use rialto_types::edge::ObjectName;
 use rialto_types::finding::Finding;
 use rialto_types::id::ClusterName;
 use rialto_types::report::ClusterReport;
@@ -25,7 +26,9 @@ use tokio::task::JoinSet;
 
 use super::api::KubeClient;
 use super::reflector::{self, WatchUpdate};
-use super::statements::gateway_routes::{GatewayRouteStatus, GatewayRouteStatuses, GatewayRoutes};
+use super::statements::gateway_routes::{
+    GatewayRoute, GatewayRouteStatus, GatewayRouteStatuses, GatewayRoutes,
+};
 use crate::aggregate::VersionedReport;
 use crate::edge::findings::{publish_findings, status_findings};
 use crate::edge::{EdgeTables, local_services, publish_tables};
@@ -94,7 +97,7 @@ impl EdgeController {
                 cache.handle(&source, update);
             }
             let failures = failures.borrow_and_update().clone();
-            if let Some(plan) = self.compile(&cache, &failures, &mut previous) {
+            if let Some(plan) = self.compile(&cache, &failures, &mut previous).await {
                 send_if_changed(&plans, Arc::new(plan));
             }
             // A single change is compiled at once, and a burst in batches.
@@ -104,7 +107,7 @@ impl EdgeController {
 
     /// Publishes tables and route statuses. Does nothing until all inputs are known, because a
     /// partial set would take routes out of service.
-    fn compile(
+    async fn compile(
         &mut self,
         cache: &EdgeCache,
         failures: &Failures,
@@ -121,10 +124,12 @@ impl EdgeController {
         inputs.admin_port = Some(self.config.admin_port());
         let compilation = previous.compiler.compile(&inputs);
         publish_tables(&compilation, &self.tables);
+        // The task that sends a table to the edges waits for this thread.
+        tokio::task::yield_now().await;
         let mut findings = inputs::unusable_names(cache);
         findings.extend(status_findings(&compilation));
         publish_findings(findings, &self.findings);
-        send_if_changed(&self.route_statuses, Some(route_statuses(&routes, &compilation)));
+        send_if_changed(&self.route_statuses, Some(previous.route_statuses(routes, &compilation)));
         let svid = self.identity.svid();
         let context = PodContext {
             config: &self.config,
@@ -148,6 +153,9 @@ struct PreviousCompilation {
     services: PortsByService,
     snapshot: Option<Arc<Snapshot>>,
     imports: Option<PortsByService>,
+    routes: GatewayRoutes,
+    parents: RouteStatuses,
+    statuses: GatewayRouteStatuses,
 }
 
 impl PreviousCompilation {
@@ -165,6 +173,29 @@ impl PreviousCompilation {
         }
         self.snapshot = snapshot;
     }
+
+    /// Updates the statuses of the routes that were edited or have other conditions.
+    fn route_statuses(
+        &mut self,
+        routes: GatewayRoutes,
+        compilation: &EdgeCompilation,
+    ) -> GatewayRouteStatuses {
+        let differences = compilation.routes.diff_since(&self.parents);
+        let names: BTreeSet<&ObjectName> = differences.iter().map(|it| &it.key.name).collect();
+        let recompiled = routes.iter().filter(|(_, it)| names.contains(&it.route.meta.name));
+        let edited = routes.diff_since(&self.routes).into_iter().map(|it| (it.key, it.after));
+        for (id, route) in edited.chain(recompiled.map(|(id, route)| (id, Some(route)))) {
+            let Some(GatewayRoute { route, uid, generation }) = route else {
+                self.statuses.remove(id);
+                continue;
+            };
+            let parents = compilation.routes.get(&route.key()).cloned().unwrap_or_default();
+            let status = GatewayRouteStatus { uid: uid.clone(), generation: *generation, parents };
+            self.statuses.insert(id.clone(), status);
+        }
+        (self.routes, self.parents) = (routes, compilation.routes.clone());
+        self.statuses.clone()
+    }
 }
 
 fn imported_ports(snapshot: &Snapshot) -> PortsByService {
@@ -178,14 +209,6 @@ fn imported_ports(snapshot: &Snapshot) -> PortsByService {
         imports.insert(name.clone(), service.ports.iter().cloned().chain(udp).collect());
     }
     Arc::new(imports)
-}
-
-fn route_statuses(routes: &GatewayRoutes, compilation: &EdgeCompilation) -> GatewayRouteStatuses {
-    let statuses = routes.iter().map(|(id, it)| {
-        let parents = compilation.routes.get(&it.route.key()).cloned().unwrap_or_default();
-        (id.clone(), GatewayRouteStatus { uid: it.uid.clone(), generation: it.generation, parents })
-    });
-    Arc::new(statuses.collect())
 }
 
 #[cfg(test)]

@@ -11,16 +11,18 @@ mod listeners;
 mod settings;
 mod table;
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rialto_types::edge::{
     Condition, ConditionKind, EdgeRoute, EdgeSettings, EdgeTable, Gateway, GatewayStatus,
-    ObjectName, Reason, ReferenceGrant, RouteKey, RouteParentStatus,
+    ObjectName, Reason, ReferenceGrant, RouteKey, RouteKind, RouteParentStatus,
 };
+use rialto_types::map::Map;
 
 use super::inputs::{EdgeInputs, PortsByService};
-use attach::{Attachments, Candidate};
+use attach::{Attachment, Attachments, Candidate};
 use backends::ResolvedRoute;
 use grants::Grants;
 use listeners::CheckedListener;
@@ -29,9 +31,11 @@ use listeners::CheckedListener;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EdgeCompilation {
     pub gateways: BTreeMap<ObjectName, CompiledGateway>,
-    /// One status for each parent that is among the Gateways; other routes have no entry.
-    pub routes: BTreeMap<RouteKey, Vec<RouteParentStatus>>,
+    pub routes: RouteStatuses,
 }
+
+/// One status for each parent that is among the Gateways; other routes have no entry.
+pub type RouteStatuses = Map<RouteKey, Vec<RouteParentStatus>>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CompiledGateway {
@@ -46,65 +50,115 @@ pub fn compile(inputs: &EdgeInputs) -> EdgeCompilation {
     EdgeCompiler::default().compile(inputs)
 }
 
-/// Compiles like [`compile`], and reuses the rules of the routes that its previous input had too.
+/// Compiles like [`compile`], and reuses the rules and statuses of the routes that its previous
+/// input had too.
 #[derive(Debug, Default)]
 pub struct EdgeCompiler {
-    resolved: Vec<ResolvedRoute>,
-    /// What the routes were resolved against.
+    /// In order of age.
+    routes: Vec<CompiledRoute>,
+    statuses: RouteStatuses,
+    /// What the routes were compiled against.
     services: PortsByService,
     imports: Option<PortsByService>,
     grants: Vec<ReferenceGrant>,
+    gateways: Vec<Gateway>,
+}
+
+/// A route that has one of the Gateways as a parent.
+#[derive(Debug)]
+struct CompiledRoute {
+    resolved: ResolvedRoute,
+    /// For each parent that is among the Gateways, with its index in `parentRefs`.
+    attachments: Vec<(usize, Attachment)>,
 }
 
 impl EdgeCompiler {
     pub fn compile(&mut self, inputs: &EdgeInputs) -> EdgeCompilation {
         let mut reusable = self.take_reusable(inputs);
         let grants = Grants::new(&inputs.grants);
+        let has_grpc = inputs.routes.iter().any(|route| route.kind == RouteKind::Grpc);
         let mut drafts: BTreeMap<&ObjectName, Draft<'_>> = BTreeMap::new();
         for gateway in &inputs.gateways {
             let listeners = listeners::check(gateway, inputs, &grants);
-            let attachments = Attachments::new(listeners.len());
+            let attachments = Attachments::new(listeners.len(), has_grpc);
             drafts.insert(&gateway.meta.name, Draft { gateway, listeners, attachments });
         }
         let mut oldest_first: Vec<&Arc<EdgeRoute>> = inputs.routes.iter().collect();
-        oldest_first
-            .sort_by_cached_key(|it| (it.meta.created_at, it.meta.name.to_string(), it.kind));
-        let mut routes = BTreeMap::new();
+        oldest_first.sort_by(|a, b| compare_age(a, b));
+        let mut changed = Vec::new();
         for route in oldest_first {
-            let mut statuses = Vec::new();
-            for parent in &route.parents {
-                let name = parent.gateway(&route.meta.name.namespace);
-                let Some(draft) = drafts.get_mut(&name) else { continue };
-                let candidate = Candidate { index: self.resolved.len(), route, parent };
-                let conditions =
-                    vec![draft.attachments.attach(candidate, &draft.listeners, inputs)];
-                statuses.push(RouteParentStatus { parent: parent.clone(), conditions });
-            }
-            if statuses.is_empty() {
+            let attachments = attach(route, self.routes.len(), &mut drafts, inputs);
+            if attachments.is_empty() {
                 continue;
             }
-            let references = reusable.remove(&Arc::as_ptr(route));
-            let references =
-                references.unwrap_or_else(|| backends::resolve(route, inputs, &grants));
-            for status in &mut statuses {
-                status.conditions.extend(references.condition.clone());
+            let before = reusable.remove(&Arc::as_ptr(route));
+            let is_unchanged = before.as_ref().is_some_and(|it| it.attachments == attachments);
+            let resolved =
+                before.map_or_else(|| backends::resolve(route, inputs, &grants), |it| it.resolved);
+            let compiled = CompiledRoute { resolved, attachments };
+            if !is_unchanged {
+                changed.push((route.key(), compiled.statuses(&drafts)));
             }
-            self.resolved.push(references);
-            routes.insert(route.key(), statuses);
+            self.routes.push(compiled);
         }
-        let gateways =
-            drafts.iter().map(|(&name, it)| (name.clone(), it.finish(inputs, &self.resolved)));
-        EdgeCompilation { gateways: gateways.collect(), routes }
+        for gone in reusable.values() {
+            self.statuses.remove(&gone.resolved.route.key());
+        }
+        self.statuses.extend(changed);
+        let routes: Vec<&ResolvedRoute> = self.routes.iter().map(|it| &it.resolved).collect();
+        let gateways = drafts.iter().map(|(&name, it)| (name.clone(), it.finish(inputs, &routes)));
+        EdgeCompilation { gateways: gateways.collect(), routes: self.statuses.clone() }
     }
 
-    /// The resolved routes by their address; none if anything that they refer to has changed.
-    fn take_reusable(&mut self, inputs: &EdgeInputs) -> BTreeMap<*const EdgeRoute, ResolvedRoute> {
-        let EdgeInputs { services, imports, grants, .. } = inputs;
-        let is_valid = (services, imports, grants) == (&self.services, &self.imports, &self.grants);
-        (self.services, self.imports, self.grants) =
-            (services.clone(), imports.clone(), grants.clone());
-        let resolved = self.resolved.drain(..).filter(|_| is_valid);
-        resolved.map(|it| (Arc::as_ptr(&it.route), it)).collect()
+    /// The compiled routes by their address; none if anything that they refer to has changed.
+    fn take_reusable(&mut self, inputs: &EdgeInputs) -> BTreeMap<*const EdgeRoute, CompiledRoute> {
+        let EdgeInputs { services, imports, grants, gateways, .. } = inputs;
+        if (services, imports, grants, gateways)
+            != (&self.services, &self.imports, &self.grants, &self.gateways)
+        {
+            *self = Self { grants: grants.clone(), gateways: gateways.clone(), ..Self::default() };
+        }
+        // The next comparison is cheap if it finds the same allocation.
+        (self.services, self.imports) = (services.clone(), imports.clone());
+        self.routes.drain(..).map(|it| (Arc::as_ptr(&it.resolved.route), it)).collect()
+    }
+}
+
+/// The older route first, then by the text `NAMESPACE/NAME`.
+fn compare_age(a: &EdgeRoute, b: &EdgeRoute) -> Ordering {
+    fn text(name: &ObjectName) -> impl Iterator<Item = u8> {
+        name.namespace.as_str().bytes().chain([b'/']).chain(name.name.bytes())
+    }
+    let by_time = a.meta.created_at.cmp(&b.meta.created_at);
+    by_time.then_with(|| text(&a.meta.name).cmp(text(&b.meta.name))).then(a.kind.cmp(&b.kind))
+}
+
+/// Offers the route to each of its parents that is among the Gateways.
+fn attach(
+    route: &EdgeRoute,
+    index: usize,
+    drafts: &mut BTreeMap<&ObjectName, Draft<'_>>,
+    inputs: &EdgeInputs,
+) -> Vec<(usize, Attachment)> {
+    let attached = route.parents.iter().enumerate().filter_map(|(at, parent)| {
+        let draft = drafts.get_mut(&parent.gateway(&route.meta.name.namespace))?;
+        let candidate = Candidate { index, route, parent };
+        Some((at, draft.attachments.attach(candidate, &draft.listeners, inputs)))
+    });
+    attached.collect()
+}
+
+impl CompiledRoute {
+    fn statuses(&self, drafts: &BTreeMap<&ObjectName, Draft<'_>>) -> Vec<RouteParentStatus> {
+        let route = &self.resolved.route;
+        let status = |(at, attachment): &(usize, Attachment)| {
+            let parent = &route.parents[*at];
+            let listeners = &drafts[&parent.gateway(&route.meta.name.namespace)].listeners;
+            let mut conditions = vec![attachment.to_condition(route, parent, listeners)];
+            conditions.extend(self.resolved.condition.clone());
+            RouteParentStatus { parent: parent.clone(), conditions }
+        };
+        self.attachments.iter().map(status).collect()
     }
 }
 
@@ -125,7 +179,7 @@ struct Draft<'a> {
 }
 
 impl Draft<'_> {
-    fn finish(&self, inputs: &EdgeInputs, routes: &[ResolvedRoute]) -> CompiledGateway {
+    fn finish(&self, inputs: &EdgeInputs, routes: &[&ResolvedRoute]) -> CompiledGateway {
         let settings = settings::resolve(self.gateway, inputs);
         let listeners = self.listeners.iter().enumerate().map(|(at, listener)| {
             listener.status(self.attachments.count(at), settings.as_ref().err())
@@ -149,7 +203,7 @@ impl Draft<'_> {
         CompiledGateway { table, status: GatewayStatus { conditions, listeners } }
     }
 
-    fn table(&self, settings: EdgeSettings, routes: &[ResolvedRoute]) -> EdgeTable {
+    fn table(&self, settings: EdgeSettings, routes: &[&ResolvedRoute]) -> EdgeTable {
         let name = self.gateway.meta.name.clone();
         table::build(name, settings, &self.listeners, &self.attachments, routes)
     }

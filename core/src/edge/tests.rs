@@ -90,7 +90,8 @@ impl Cluster {
 
     /// The route's conditions for each parent.
     fn route_status(&self, name: &str) -> Vec<String> {
-        let routes = compile(&self.inputs).routes.into_iter();
+        let compiled = compile(&self.inputs);
+        let routes = compiled.routes.iter().map(|(key, it)| (key.clone(), it.clone()));
         let parents = routes.filter(|(key, _)| key.name == object(name)).flat_map(|(_, it)| it);
         parents.map(|parent| summary(&parent.conditions)).collect()
     }

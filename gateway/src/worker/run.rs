@@ -104,7 +104,8 @@ impl Worker {
             && std::sync::Arc::ptr_eq(&before.local, local)
         {
             if tables.edge.is_some() {
-                self.reconcile_listeners();
+                self.listeners.borrow_mut().reconcile(&self.shared, self.group.index);
+                self.has_stale_findings.set(true);
             }
             return;
         }
@@ -129,6 +130,11 @@ impl Worker {
     /// Opens and closes listeners, and updates the findings.
     fn reconcile_listeners(&self) {
         self.listeners.borrow_mut().reconcile(&self.shared, self.group.index);
+        self.update_findings();
+    }
+
+    fn update_findings(&self) {
+        self.has_stale_findings.set(false);
         if self.is_first() {
             let Tables { snapshot, local, edge, .. } = self.shared.tables.with(Tables::clone);
             let mut findings = self.listeners.borrow().findings(edge.as_deref());
@@ -157,6 +163,9 @@ impl Worker {
         if reset_if_due(&mut timers.summary, limits::SUMMARY_INTERVAL) {
             self.publish_summary();
             self.export_stats(&connections);
+            if self.has_stale_findings.get() {
+                self.update_findings();
+            }
         }
         self.listeners.borrow_mut().reopen_recovered(&self.shared, self.group.index);
         if reset_if_due(&mut timers.listen, limits::LISTEN_RETRY) {

@@ -1,6 +1,6 @@
 //! The routes with a Gateway parent: their cache, and their entries in `status.parents`. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rialto_types::edge::{EdgeRoute, RouteKind, RouteParentStatus};
@@ -19,7 +19,7 @@ use crate::kubernetes::reflector::{Delta, WatchUpdate};
 pub(crate) type GatewayRoutes = Map<ObjectId, GatewayRoute>;
 
 /// The result of compilation for every route in [`GatewayRoutes`].
-pub(crate) type GatewayRouteStatuses = Arc<BTreeMap<ObjectId, GatewayRouteStatus>>;
+pub(crate) type GatewayRouteStatuses = Map<ObjectId, GatewayRouteStatus>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct GatewayRoute {

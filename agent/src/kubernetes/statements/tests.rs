@@ -191,7 +191,7 @@ fn only_objects_with_a_new_version_answer_or_compilation_get_a_new_status() {
     let answer = accepted(route("b").1.expect("a statement"));
     after.statuses.insert(answer.key.clone(), answer);
     let status = GatewayRouteStatus { uid: "u".into(), generation: 2, parents: Vec::new() };
-    after.gateway_statuses = Some(std::sync::Arc::new([(id("c"), status)].into()));
+    after.gateway_statuses = Some([(id("c"), status)].into_iter().collect());
     assert_eq!(changed(&after, &compiled), "abc");
 }
 

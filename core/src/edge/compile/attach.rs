@@ -19,7 +19,13 @@ pub(super) struct Attachments {
     /// The indexes of the listeners, by the route's position in order of age.
     pub(super) routes: BTreeMap<usize, BTreeSet<usize>>,
     listeners: Vec<ListenerRoutes>,
+    /// Without a GRPCRoute, no hostname can be in conflict.
+    has_grpc: bool,
 }
+
+/// The indexes of the listeners that take a route, or why none does.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Attachment(Result<Vec<usize>, Obstacle>);
 
 #[derive(Clone, Default)]
 struct ListenerRoutes {
@@ -38,7 +44,7 @@ pub(super) struct Candidate<'a> {
 }
 
 /// Why a listener does not take a route. A later variant got further, so it is the one reported.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Obstacle {
     NotSelected,
     Kind,
@@ -48,8 +54,9 @@ enum Obstacle {
 }
 
 impl Attachments {
-    pub(super) fn new(listener_count: usize) -> Self {
-        Self { routes: BTreeMap::new(), listeners: vec![ListenerRoutes::default(); listener_count] }
+    pub(super) fn new(listener_count: usize, has_grpc: bool) -> Self {
+        let listeners = vec![ListenerRoutes::default(); listener_count];
+        Self { routes: BTreeMap::new(), listeners, has_grpc }
     }
 
     /// A listener's `attachedRoutes`, which does not depend on its own conditions.
@@ -57,35 +64,51 @@ impl Attachments {
         self.listeners[listener].count
     }
 
-    /// Attaches the route to every listener that takes it, and returns its `Accepted` condition.
+    /// Attaches the route to every listener that takes it.
     pub(super) fn attach(
         &mut self,
         candidate: Candidate<'_>,
         listeners: &[CheckedListener<'_>],
         inputs: &EdgeInputs,
-    ) -> Condition {
+    ) -> Attachment {
         let Candidate { index, route, .. } = candidate;
-        if let Err(error) = &route.rules {
-            let message = error.to_string();
-            return Condition::unmet(ConditionKind::Accepted, Reason::UnsupportedValue, message);
-        }
         let mut furthest = Obstacle::NotSelected;
-        let mut names = Vec::new();
-        for (at, listener) in listeners.iter().enumerate() {
+        let mut taken_by = Vec::new();
+        for (at, listener) in listeners.iter().enumerate().filter(|_| route.rules.is_ok()) {
             let attached = &mut self.listeners[at];
-            let allowed = check(candidate, listener, inputs);
-            if let Err(obstacle) = allowed.and_then(|()| attached.claim(route, listener)) {
+            let claim = |()| if self.has_grpc { attached.claim(route, listener) } else { Ok(()) };
+            if let Err(obstacle) = check(candidate, listener, inputs).and_then(claim) {
                 furthest = furthest.max(obstacle);
                 continue;
             }
-            names.push(listener.spec.name.as_str());
+            taken_by.push(at);
             attached.count += u32::from(self.routes.entry(index).or_default().insert(at));
         }
-        if names.is_empty() {
-            return furthest.to_condition(candidate);
+        Attachment(if taken_by.is_empty() { Err(furthest) } else { Ok(taken_by) })
+    }
+}
+
+impl Attachment {
+    /// The route's `Accepted` condition for this parent.
+    pub(super) fn to_condition(
+        &self,
+        route: &EdgeRoute,
+        parent: &GatewayParentRef,
+        listeners: &[CheckedListener<'_>],
+    ) -> Condition {
+        match (&route.rules, &self.0) {
+            (Err(error), _) => {
+                let message = error.to_string();
+                Condition::unmet(ConditionKind::Accepted, Reason::UnsupportedValue, message)
+            }
+            (Ok(_), Err(obstacle)) => obstacle.to_condition(route, parent),
+            (Ok(_), Ok(taken_by)) => {
+                let names: Vec<&str> =
+                    taken_by.iter().map(|at| listeners[*at].spec.name.as_str()).collect();
+                let message = format!("attached to these listeners: {}", names.join(", "));
+                Condition::met(ConditionKind::Accepted, Reason::Accepted, message)
+            }
         }
-        let message = format!("attached to these listeners: {}", names.join(", "));
-        Condition::met(ConditionKind::Accepted, Reason::Accepted, message)
     }
 }
 
@@ -149,7 +172,7 @@ impl ListenerRoutes {
 }
 
 impl Obstacle {
-    fn to_condition(self, Candidate { route, parent, .. }: Candidate<'_>) -> Condition {
+    fn to_condition(self, route: &EdgeRoute, parent: &GatewayParentRef) -> Condition {
         let namespace = &route.meta.name.namespace;
         let gateway = parent.gateway(namespace);
         let (reason, problem, next_step) = match self {

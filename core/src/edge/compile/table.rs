@@ -18,7 +18,7 @@ pub(super) fn build(
     settings: EdgeSettings,
     listeners: &[CheckedListener<'_>],
     attachments: &Attachments,
-    routes: &[ResolvedRoute],
+    routes: &[&ResolvedRoute],
 ) -> EdgeTable {
     let mut services = BTreeMap::new();
     let mut rules: Vec<(&Arc<EdgeRule>, usize)> = Vec::new();

@@ -363,6 +363,14 @@ fn a_later_compilation_reuses_unchanged_rules_and_equals_a_first_one() {
 
     Arc::make_mut(&mut cluster.inputs.services).remove(&service("infra/v2"));
     assert_eq!(next_table(&cluster).shared_rules(&second), [None, None]);
+
+    // An older GRPCRoute takes the hostnames from unchanged routes, and then gives them back.
+    cluster.route(RouteKind::Grpc, "infra/grpc", json!({ "rules": [{ "backendRefs": to("v3") }] }));
+    let grpc = cluster.inputs.routes.last_mut().expect("just added");
+    Arc::make_mut(grpc).meta.created_at = Default::default();
+    assert_eq!(next_table(&cluster).rules.len(), 1);
+    cluster.inputs.routes.pop();
+    assert_eq!(next_table(&cluster).rules.len(), 2);
 }
 
 #[test]
