@@ -12,7 +12,7 @@ use tokio::net::TcpListener;
 
 mod datagrams;
 
-pub(crate) use datagrams::{DnsUdpSocket, ReceiveBatch};
+pub(crate) use datagrams::{DnsUdpSocket, QueryBatch};
 
 /// All sockets of one address. They share one port, even if it is ephemeral.
 #[derive(Debug)]

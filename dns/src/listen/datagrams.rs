@@ -1,4 +1,4 @@
-//! One of several UDP sockets on the same address. A thread reads it in batches with blocking
+//! One of several UDP sockets on the same address. A thread serves it in batches with blocking
 //! calls, which avoids the cost of an event loop and tasks.
 
 use std::io::{self, IoSlice, IoSliceMut};
@@ -10,7 +10,7 @@ use nix::cmsg_space;
 use nix::libc::{in_addr, in_pktinfo, in6_addr, in6_pktinfo};
 use nix::sys::socket::{
     ControlMessage, ControlMessageOwned, MsgFlags, MultiHeaders, SockaddrStorage, recvmmsg,
-    sendmsg, setsockopt, sockopt,
+    sendmmsg, sendmsg, setsockopt, sockopt,
 };
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 
@@ -73,34 +73,15 @@ impl DnsUdpSocket {
     }
 
     pub(crate) fn send(&self, bytes: &[u8], path: &ReturnPath) {
-        let sent = match path.local {
-            None => self.socket.send_to(bytes, path.client),
-            Some(local) => self.send_from(local, bytes, path.client),
-        };
-        if let Err(error) = sent {
+        let source = path.local.map(PacketInfo::new);
+        let from = source.as_ref().map(PacketInfo::message);
+        let (parts, client) = ([IoSlice::new(bytes)], SockaddrStorage::from(path.client));
+        let socket = self.socket.as_raw_fd();
+        if let Err(error) =
+            sendmsg(socket, &parts, from.as_slice(), MsgFlags::empty(), Some(&client))
+        {
             tracing::debug!(%error, "an answer could not be sent");
         }
-    }
-
-    fn send_from(&self, local: IpAddr, bytes: &[u8], client: SocketAddr) -> io::Result<usize> {
-        let (v4, v6);
-        let from = match local {
-            IpAddr::V4(ip) => {
-                let address = in_addr { s_addr: u32::from_ne_bytes(ip.octets()) };
-                let any = in_addr { s_addr: 0 };
-                v4 = in_pktinfo { ipi_ifindex: 0, ipi_spec_dst: address, ipi_addr: any };
-                ControlMessage::Ipv4PacketInfo(&v4)
-            }
-            IpAddr::V6(ip) => {
-                let address = in6_addr { s6_addr: ip.octets() };
-                v6 = in6_pktinfo { ipi6_addr: address, ipi6_ifindex: 0 };
-                ControlMessage::Ipv6PacketInfo(&v6)
-            }
-        };
-        let parts = [IoSlice::new(bytes)];
-        let client = SockaddrStorage::from(client);
-        let flags = MsgFlags::empty();
-        Ok(sendmsg(self.socket.as_raw_fd(), &parts, &[from], flags, Some(&client))?)
     }
 
     /// Interrupts current and future blocking reads; responses can still be sent.
@@ -110,45 +91,109 @@ impl DnsUdpSocket {
     }
 }
 
-/// The buffers for one `recvmmsg` call. Use it with only one socket, because the kernel stores
-/// address lengths in it.
-#[derive(Debug)]
-pub(crate) struct ReceiveBatch {
-    headers: MultiHeaders<SockaddrStorage>,
-    buffer: Vec<u8>,
+/// Sets the source address of a response.
+enum PacketInfo {
+    V4(in_pktinfo),
+    V6(in6_pktinfo),
 }
 
-impl ReceiveBatch {
+impl PacketInfo {
+    fn new(local: IpAddr) -> Self {
+        match local {
+            IpAddr::V4(ip) => {
+                let address = in_addr { s_addr: u32::from_ne_bytes(ip.octets()) };
+                let any = in_addr { s_addr: 0 };
+                Self::V4(in_pktinfo { ipi_ifindex: 0, ipi_spec_dst: address, ipi_addr: any })
+            }
+            IpAddr::V6(ip) => {
+                let address = in6_addr { s6_addr: ip.octets() };
+                Self::V6(in6_pktinfo { ipi6_addr: address, ipi6_ifindex: 0 })
+            }
+        }
+    }
+
+    fn message(&self) -> ControlMessage<'_> {
+        match self {
+            Self::V4(info) => ControlMessage::Ipv4PacketInfo(info),
+            Self::V6(info) => ControlMessage::Ipv6PacketInfo(info),
+        }
+    }
+}
+
+/// The buffers for one `recvmmsg` call and the `sendmmsg` call that follows it. Use it with only
+/// one socket, because the kernel stores address lengths in it.
+#[derive(Debug)]
+pub(crate) struct QueryBatch {
+    query_headers: MultiHeaders<SockaddrStorage>,
+    buffer: Vec<u8>,
+    response_headers: MultiHeaders<SockaddrStorage>,
+    responses: Vec<(Vec<u8>, ReturnPath)>,
+}
+
+impl QueryBatch {
     pub(crate) fn new(udp: &DnsUdpSocket) -> Self {
         let count = limits::DNS_BATCH;
         let space = udp.is_wildcard.then(|| match udp.address() {
             Ok(SocketAddr::V4(_)) => cmsg_space!(in_pktinfo),
             Ok(SocketAddr::V6(_)) | Err(_) => cmsg_space!(in6_pktinfo),
         });
-        let headers = MultiHeaders::preallocate(count, space);
-        Self { headers, buffer: vec![0; count * limits::DNS_QUERY_BYTES_MAX] }
+        Self {
+            query_headers: MultiHeaders::preallocate(count, space.clone()),
+            buffer: vec![0; count * limits::DNS_QUERY_BYTES_MAX],
+            response_headers: MultiHeaders::preallocate(count, space),
+            responses: Vec::with_capacity(count),
+        }
     }
 
-    /// Blocks until a query arrives, then calls `each` for every query in the batch.
-    pub(crate) fn receive(
+    /// Blocks until a query arrives, calls `respond` for every query in the batch, and sends the
+    /// responses that it returns.
+    pub(crate) fn serve(
         &mut self,
         udp: &DnsUdpSocket,
-        mut each: impl FnMut(&[u8], ReturnPath),
+        mut respond: impl FnMut(&[u8], ReturnPath) -> Option<Vec<u8>>,
     ) -> io::Result<()> {
         let parts = self.buffer.chunks_exact_mut(limits::DNS_QUERY_BYTES_MAX);
         let mut parts: Vec<[IoSliceMut<'_>; 1]> =
             parts.map(|part| [IoSliceMut::new(part)]).collect();
         let socket = udp.socket.as_raw_fd();
         let flags = MsgFlags::MSG_WAITFORONE;
-        for query in recvmmsg(socket, &mut self.headers, parts.iter_mut(), flags, None)? {
+        for query in recvmmsg(socket, &mut self.query_headers, parts.iter_mut(), flags, None)? {
             let Some(client) = query.address.as_ref().and_then(address) else { continue };
-            let local = match udp.is_wildcard {
-                true => query.cmsgs()?.find_map(local_address),
-                false => None,
-            };
-            each(query.iovs().next().unwrap_or_default(), ReturnPath { client, local });
+            let local = query.cmsgs().into_iter().flatten().find_map(local_address);
+            let path = ReturnPath { client, local };
+            let response = respond(query.iovs().next().unwrap_or_default(), path);
+            self.responses.extend(response.map(|bytes| (bytes, path)));
         }
+        // The messages of one call share their source address.
+        for group in self.responses.chunk_by(|a, b| a.1.local == b.1.local) {
+            send_all(udp, &mut self.response_headers, group);
+        }
+        self.responses.clear();
         Ok(())
+    }
+}
+
+/// A response that cannot be sent does not hold back those after it.
+fn send_all(
+    udp: &DnsUdpSocket,
+    headers: &mut MultiHeaders<SockaddrStorage>,
+    responses: &[(Vec<u8>, ReturnPath)],
+) {
+    let source = responses.first().and_then(|(_, path)| path.local).map(PacketInfo::new);
+    let from = source.as_ref().map(PacketInfo::message);
+    let parts: Vec<_> = responses.iter().map(|(bytes, _)| [IoSlice::new(bytes)]).collect();
+    let clients: Vec<_> = responses.iter().map(|(_, path)| Some(path.client.into())).collect();
+    let (socket, flags) = (udp.socket.as_raw_fd(), MsgFlags::empty());
+    let mut next = 0;
+    while next < responses.len() {
+        let (parts, clients) = (&parts[next..], &clients[next..]);
+        next += match sendmmsg(socket, headers, parts, clients, from.as_slice(), flags) {
+            Ok(sent) => sent.count().max(1),
+            Err(error) => {
+                tracing::debug!(%error, "an answer could not be sent");
+                1
+            }
+        };
     }
 }
 

@@ -11,7 +11,7 @@ use tokio_util::task::TaskTracker;
 
 use super::{DnsServer, DnsTransport, QueryAction};
 use crate::answers::AnswerCache;
-use crate::listen::{DnsUdpSocket, ReceiveBatch};
+use crate::listen::{DnsUdpSocket, QueryBatch};
 
 impl DnsServer {
     /// Serves one socket until `stop`.
@@ -55,14 +55,14 @@ impl DnsServer {
         runtime: &Handle,
         stop: &CancellationToken,
     ) {
-        let mut batch = ReceiveBatch::new(socket);
+        let mut batch = QueryBatch::new(socket);
         let mut answers = AnswerCache::default();
         while !stop.is_cancelled() {
-            let received = batch.receive(socket, |bytes, path| {
+            let received = batch.serve(socket, |bytes, path| {
                 let source = path.client.ip();
                 match self.handle_with(&mut answers, bytes, source, DnsTransport::Udp) {
-                    QueryAction::Ignore => {}
-                    QueryAction::Reply(bytes) => socket.send(&bytes, &path),
+                    QueryAction::Ignore => None,
+                    QueryAction::Reply(bytes) => Some(bytes),
                     QueryAction::Forward(query) => {
                         let server = self.clone();
                         let socket = socket.clone();
@@ -71,6 +71,7 @@ impl DnsServer {
                             socket.send(&bytes, &path);
                         };
                         forwards.spawn_on(task, runtime);
+                        None
                     }
                 }
             });

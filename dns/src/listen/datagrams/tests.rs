@@ -31,16 +31,20 @@ fn answers_are_sent_from_the_queried_address() {
         let port = socket.address().expect("an address").port();
         let local = if asked.is_ipv4() { IpAddr::from([127, 0, 0, 1]) } else { asked };
         let client = UdpSocket::bind(address(local, 0)).expect("a socket");
-        let mut batch = ReceiveBatch::new(&socket);
+        let mut batch = QueryBatch::new(&socket);
         for round in 0..3_u8 {
             for part in 0..3 {
                 client.send_to(&[round, part], address(asked, port)).expect("sent");
             }
             let mut answered = 0;
             while answered < 3 {
-                let received = batch.receive(&socket, |bytes, way| {
-                    socket.send(bytes, &way);
+                let received = batch.serve(&socket, |bytes, way| {
                     answered += 1;
+                    // The first round is answered one by one, as forwarded queries are.
+                    if round == 0 {
+                        socket.send(bytes, &way);
+                    }
+                    (round > 0).then(|| bytes.to_vec())
                 });
                 received.expect("received");
             }
@@ -54,13 +58,30 @@ fn answers_are_sent_from_the_queried_address() {
 }
 
 #[test]
+fn a_response_that_cannot_be_sent_holds_back_no_other() {
+    let any = address(Ipv4Addr::LOCALHOST, 0);
+    let socket = DnsUdpSocket::bind(any, 1).expect("a socket").remove(0);
+    let client = UdpSocket::bind(any).expect("a socket");
+    let path = ReturnPath { client: client.local_addr().expect("an address"), local: None };
+    let responses = [vec![1], vec![0; 70_000], vec![2]].map(|bytes| (bytes, path));
+    send_all(&socket, &mut QueryBatch::new(&socket).response_headers, &responses);
+    for expected in [1, 2] {
+        let mut buffer = [0; 8];
+        assert_eq!((client.recv(&mut buffer).expect("an answer"), buffer[0]), (1, expected));
+    }
+}
+
+#[test]
 fn a_waiting_receiver_is_woken() {
     let any = address(Ipv4Addr::LOCALHOST, 0);
     let socket = std::sync::Arc::new(DnsUdpSocket::bind(any, 1).expect("a socket").remove(0));
     let waiting = socket.clone();
     let thread = std::thread::spawn(move || {
-        let mut batch = ReceiveBatch::new(&waiting);
-        let _ = batch.receive(&waiting, |bytes, _| assert!(bytes.is_empty()));
+        let mut batch = QueryBatch::new(&waiting);
+        let _ = batch.serve(&waiting, |bytes, _| {
+            assert!(bytes.is_empty());
+            None
+        });
     });
     socket.shutdown_read();
     thread.join().expect("woken");
