@@ -236,3 +236,12 @@ pub(crate) const CHECKS_SHOWN_MAX: usize = 100;
 pub(crate) const BACKUP_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 /// How often an open stream checks that its token or session has not expired.
 pub(crate) const STREAM_AUTH_INTERVAL: Duration = Duration::from_secs(1);
+
+// Imports on request
+
+/// How long a first lookup waits for gateways and the platform; less than its caller waits.
+pub(crate) const IMPORT_SERVED_WAIT_MAX: Duration = Duration::from_secs(3);
+/// How often it looks at the gateways' acknowledgements meanwhile.
+pub(crate) const IMPORT_SERVED_POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// How long Kubernetes takes to route a new Service: kube-proxy writes its rules once a second.
+pub(crate) const IMPORT_PLATFORM_DELAY: Duration = Duration::from_millis(1_500);

@@ -16,7 +16,7 @@ use rialto_types::upgrade::MemberFormat;
 use rialto_wire::grpc::members_client::MembersClient;
 use rialto_wire::grpc::{
     AddSealKeyRequest, DismissRequest, ExplainAnswer, ExplainRelay, ObservedReply, ObservedRequest,
-    QuotaReply, QuotaRequest, TrafficReply, TrafficRequest, status_to_problem,
+    QuotaReply, QuotaRequest, ServedRequest, TrafficReply, TrafficRequest, status_to_problem,
 };
 use rialto_wire::identity::{ExpectedPeer, Identity};
 use rialto_wire::transport;
@@ -241,6 +241,14 @@ impl Members {
     ) -> Option<TrafficReply> {
         let mut client = self.client(member)?;
         reply_within(limits::MEMBER_RPC_TIMEOUT, client.traffic(request)).await
+    }
+
+    /// Waits until a cluster's gateways at that node serve a revision, if the node is reachable.
+    pub async fn wait_until_served(&self, member: MemberId, request: ServedRequest) {
+        let is_unreachable = lock(&self.unreachable_since).contains_key(&member);
+        if let Some(mut client) = self.client(member).filter(|_| !is_unreachable) {
+            reply_within(limits::MEMBER_RPC_TIMEOUT, client.served(request)).await;
+        }
     }
 
     /// Sends a node the rate limit shares of its gateways and fetches their demands. Times out when

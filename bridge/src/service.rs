@@ -6,6 +6,7 @@ mod admin;
 mod certificates;
 mod control;
 mod diagnostics;
+mod imports;
 mod install;
 mod join;
 mod members;
@@ -153,6 +154,7 @@ impl Services {
             () = self.views.track_health_levels() => {}
             () = self.rollouts.run() => {}
             () = silence::run(&self.node) => {}
+            () = imports::expire_idle(&self.node) => {}
             () = self.diagnostics.run_periodic_checks() => {}
         }
     }

@@ -22,7 +22,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use crate::limits;
-use rialto_types::id::{ClusterName, EndpointName};
+use rialto_types::id::{ClusterName, EndpointName, ServiceName};
 use rialto_types::local::LocalTable;
 use rialto_types::service::CLUSTERSET_DOMAIN;
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
@@ -163,6 +163,22 @@ pub fn resolve(zone: &ZoneData<'_>, question: &DnsQuestion<'_>) -> DnsAnswer {
         return DnsAnswer::NoData { soa: soa_record(snapshot) };
     }
     DnsAnswer::Records(groups)
+}
+
+/// The service that a name in the zone would belong to, if the cluster imports on request.
+pub fn requested_service(snapshot: &Snapshot, name: &str) -> Option<ServiceName> {
+    snapshot.on_demand()?.request_timeout()?;
+    let lower = name.to_ascii_lowercase();
+    let below = lower.strip_suffix('.').unwrap_or(&lower).strip_suffix(CLUSTERSET_DOMAIN)?;
+    let mut labels = below.strip_suffix(".svc.")?.rsplit('.');
+    let service = ServiceName::new(labels.next()?.parse().ok()?, labels.next()?.parse().ok()?);
+    name::is_visible(snapshot, &service.namespace).then_some(service)
+}
+
+/// Whether the service's name resolves. A route's backend is in the snapshot without an address.
+pub fn is_resolvable(snapshot: &Snapshot, service: &ServiceName) -> bool {
+    let entry = snapshot.services.get(service);
+    entry.is_some_and(|entry| entry.headless.is_some() || !entry.virtual_ips.is_empty())
 }
 
 /// The addresses to which the name of a headless service or of one endpoint leads, each with its

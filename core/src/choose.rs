@@ -35,6 +35,7 @@ mod route;
 mod session;
 pub(crate) mod shares;
 mod trace;
+mod unknown;
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -45,7 +46,7 @@ use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId};
 use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
 use rialto_types::service::{AppProtocol, Transport};
-use rialto_types::snapshot::{NamesEntry, ServiceEntry, Snapshot};
+use rialto_types::snapshot::{ServiceEntry, Snapshot};
 
 use crate::health::Health;
 use crate::jwt::BearerToken;
@@ -518,7 +519,7 @@ pub(crate) fn find_service<'a>(
     port: u16,
 ) -> Result<&'a ServiceEntry, CallError> {
     let Some(entry) = snapshot.services.get(service) else {
-        return Err(CallError::new(Code::NotExported, unknown_service_message(snapshot, service)));
+        return Err(CallError::new(Code::NotExported, unknown::service_message(snapshot, service)));
     };
     if !has_port(entry, transport, port) {
         let tcp = entry.ports.iter().map(|port| port.port.to_string());
@@ -536,23 +537,6 @@ fn has_port(entry: &ServiceEntry, transport: Transport, port: u16) -> bool {
     match transport {
         Transport::Tcp => entry.ports.iter().any(|it| it.port.get() == port),
         Transport::Udp => entry.udp_ports.iter().any(|it| it.port.get() == port),
-    }
-}
-
-/// The error text for a service that is not in the snapshot. A snapshot has only the services of
-/// the cluster's own namespaces.
-fn unknown_service_message(snapshot: &Snapshot, service: &ServiceName) -> String {
-    let namespace = &service.namespace;
-    let lacks =
-        |names: &&NamesEntry| names.namespaces.as_ref().is_some_and(|has| !has.contains(namespace));
-    match snapshot.names.as_ref().filter(lacks) {
-        Some(NamesEntry { cluster, .. }) => format!(
-            "`{cluster}` has no namespace `{namespace}`, and reaches none of its services; create \
-             the namespace there, or add it to `namespaces` in the cluster's registry file"
-        ),
-        None => format!(
-            "no cluster exports `{service}`; create a ServiceExport for it, or check the name"
-        ),
     }
 }
 

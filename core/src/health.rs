@@ -233,6 +233,14 @@ impl Health {
         });
     }
 
+    /// Forgets the gateways whose tunnels were closed on purpose, so that the next call tries them.
+    pub fn retain_gateways(&mut self, keep: impl Fn(PeerRef<'_>) -> bool) {
+        self.peers.retain(|cluster, peer| {
+            peer.gateways.retain(|gateway, _| keep(PeerRef { cluster, gateway }));
+            !peer.gateways.is_empty()
+        });
+    }
+
     /// Adopts the counters for a new snapshot.
     pub fn handle_runtime(&mut self, runtime: Runtime) {
         self.runtime = runtime;

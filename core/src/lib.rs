@@ -46,6 +46,7 @@ pub mod explain;
 pub mod fallback;
 pub mod fault;
 pub mod health;
+pub mod imports;
 pub mod join;
 pub mod jwt;
 mod limits;

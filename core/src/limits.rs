@@ -421,3 +421,7 @@ pub(crate) const PROXY_LINE_BYTES_MAX: usize = 107;
 
 /// Clusters, or pairs of them, that one line of `rialto check` names.
 pub(crate) const CHECK_NAMES_MAX: usize = 4;
+
+/// How long a tunnel that was opened on demand outlives its last call. Opening it again costs a
+/// call two round trips, and keeping it costs keep-alive packets and health summaries.
+pub(crate) const TUNNEL_IDLE_TIMEOUT: Duration = Duration::from_secs(300);

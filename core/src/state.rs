@@ -45,6 +45,7 @@ mod error;
 mod export_grants;
 mod faults;
 mod history;
+mod imports;
 mod kinds;
 pub(crate) mod merge;
 pub(crate) mod naming;
@@ -106,6 +107,9 @@ pub struct State {
     gateway_ports: BTreeMap<ClusterName, CowArc<vip::Allocator<vip::PortKey>>>,
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     stateful: Map<ServiceName, stateful::StatefulRecord>,
+    /// Only for clusters that import on request.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    requested: Map<ClusterName, imports::RequestedImports>,
     history: CowArc<HistoryLog>,
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     rollouts: Map<ServiceName, rollout::RolloutRecord>,
@@ -345,6 +349,10 @@ impl State {
             Action::SetSilent { cluster, is_silent } => {
                 Ok(self.set_silent(&cluster, is_silent, at))
             }
+            Action::RequestImports { cluster, services } => {
+                Ok(self.request_imports(&cluster, services, at.now))
+            }
+            Action::ExpireImports { cluster } => Ok(self.expire_imports(&cluster, at.now)),
             Action::CreateToken { name, spec } => self.create_token(name, spec, at),
             Action::RedeemToken(redeem) => self.redeem_token(redeem, at),
             Action::ApplyReport(report) => self.apply_report(*report, at),

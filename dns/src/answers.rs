@@ -8,9 +8,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use rialto_core::answer::{self, DnsAnswer, DnsQueryType, DnsQuestion};
+use rialto_types::id::ServiceName;
 
 use crate::convert::DnsQuery;
 use crate::encode::EncodedAnswer;
+use crate::imports::Importer;
 use crate::zone::{DnsZone, ZoneState};
 use crate::{limits, packet};
 
@@ -19,12 +21,28 @@ pub(crate) struct AnswerCache {
     /// The state from which the answers were built.
     state: Arc<ZoneState>,
     index: HashMap<Vec<u8>, usize>,
-    answers: Vec<EncodedAnswer>,
+    answers: Vec<CachedAnswer>,
     bytes: usize,
     /// A scratch buffer for the lower-case question.
     key: Vec<u8>,
     /// The most recent answer that was not cached.
-    uncached: EncodedAnswer,
+    uncached: CachedAnswer,
+}
+
+#[derive(Debug, Default)]
+struct CachedAnswer {
+    encoded: EncodedAnswer,
+    /// The requested import that the name belongs to, and the round of its last recorded use.
+    import: Option<(ServiceName, Option<u64>)>,
+}
+
+impl CachedAnswer {
+    fn record_use(&mut self, importer: &Importer) -> &EncodedAnswer {
+        if let Some((service, last_round)) = &mut self.import {
+            importer.record_use(service, last_round);
+        }
+        &self.encoded
+    }
 }
 
 #[derive(Debug)]
@@ -34,17 +52,24 @@ pub(crate) enum ZoneLookup<'a> {
     /// The name is in the zone, but no snapshot has arrived yet. NXDOMAIN would be wrong, and
     /// resolvers would cache it.
     NotReady,
+    /// The name may belong to a service that the cluster has not imported.
+    NeedsImport(ServiceName),
 }
 
 impl AnswerCache {
-    pub(crate) fn get_or_resolve(&mut self, names: &DnsZone, query: &DnsQuery) -> ZoneLookup<'_> {
+    pub(crate) fn get_or_resolve(
+        &mut self,
+        names: &DnsZone,
+        importer: &Importer,
+        query: &DnsQuery,
+    ) -> ZoneLookup<'_> {
         if !names.is_current(&self.state) {
             self.state = names.current();
             self.clear();
         }
         query.write_cache_key(&mut self.key);
         if let Some(position) = self.index.get(&self.key) {
-            return ZoneLookup::InZone(&self.answers[*position]);
+            return ZoneLookup::InZone(self.answers[*position].record_use(importer));
         }
         let name = packet::name_to_string(query.name());
         let question = DnsQuestion { name: &name, kind: query.kind() };
@@ -52,28 +77,34 @@ impl AnswerCache {
             let is_in_zone = answer::is_in_zone(&name);
             return if is_in_zone { ZoneLookup::NotReady } else { ZoneLookup::OutOfZone };
         };
+        let import = answer::requested_service(zone.snapshot, &name);
+        if let Some(service) = import.as_ref().filter(|it| importer.is_needed(zone.snapshot, it)) {
+            return ZoneLookup::NeedsImport(service.clone());
+        }
+        let import = import.filter(|service| zone.snapshot.services.contains_key(service));
+        let import = import.map(|service| (service, None));
         let answer = answer::resolve(&zone, &question);
         let Some(encoded) = EncodedAnswer::new(&answer, query.name()) else {
             return ZoneLookup::OutOfZone;
         };
         // Nonexistent names and unsupported types are unbounded, so they are not cached.
         if matches!(answer, DnsAnswer::NxDomain { .. }) || question.kind == DnsQueryType::Other {
-            self.uncached = encoded;
-            return ZoneLookup::InZone(&self.uncached);
+            self.uncached = CachedAnswer { encoded, import };
+            return ZoneLookup::InZone(self.uncached.record_use(importer));
         }
-        ZoneLookup::InZone(self.insert(encoded))
+        ZoneLookup::InZone(self.insert(CachedAnswer { encoded, import }).record_use(importer))
     }
 
-    fn insert(&mut self, encoded: EncodedAnswer) -> &EncodedAnswer {
-        let size = encoded.size() + self.key.len();
+    fn insert(&mut self, answer: CachedAnswer) -> &mut CachedAnswer {
+        let size = answer.encoded.size() + self.key.len();
         if self.bytes + size > limits::DNS_ZONE_CACHE_BYTES_MAX {
             self.clear();
         }
         self.bytes += size;
         let position = self.answers.len();
         self.index.insert(self.key.clone(), position);
-        self.answers.push(encoded);
-        &self.answers[position]
+        self.answers.push(answer);
+        &mut self.answers[position]
     }
 
     fn clear(&mut self) {

@@ -19,10 +19,9 @@ use rialto_types::id::Role;
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::admin::{self, Admin};
-use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::{self, IdentityDir};
 use rialto_wire::identity::Identity;
-use rialto_wire::subscribe::{self, ConfigHandler, HandlerError};
+use rialto_wire::subscribe::{self, ConfigHandler, HandlerError, UsedImports};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -31,6 +30,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::{Config, Upstream};
 use crate::forward::Forwarder;
+use crate::imports::Importer;
 use crate::listen::DnsListener;
 use crate::machine::HostMonitor;
 use crate::metrics::Metrics;
@@ -74,7 +74,7 @@ async fn serve(
     let server = Arc::new(DnsServer::new(zone.clone(), forwarder, clients, metrics));
     let control = Arc::new(DnsProxyState {
         identity: Arc::default(),
-        control_plane: OnceLock::new(),
+        importer: server.importer.clone(),
         zone,
         registry,
         snapshot_state: watch::Sender::default(),
@@ -109,7 +109,7 @@ async fn serve(
     }
     tasks.shutdown().await;
     // After a clean shutdown, deregister, so that the proxy is not reported as unreachable.
-    if let Some(bridges) = control.control_plane.get().filter(|_| result.is_ok()) {
+    if let Some(bridges) = control.importer.control_plane.get().filter(|_| result.is_ok()) {
         bridges.notify_shutdown().await;
     }
     tracing::info!("DNS proxy has stopped");
@@ -197,7 +197,7 @@ async fn run_subscriptions(
         agent_connected: control.agent_connected.clone(),
     };
     let bridges = component.start(control, tasks);
-    control.control_plane.get_or_init(|| bridges);
+    control.importer.control_plane.get_or_init(|| bridges);
     match tasks.join_next().await {
         Some(Ok(component)) => anyhow::bail!("{component} ended"),
         Some(Err(error)) => Err(error).context("a task of the DNS proxy panicked"),
@@ -234,7 +234,7 @@ async fn bind_tls(config: &Config) -> anyhow::Result<Vec<TcpListener>> {
 /// The state that the subscriptions update and the admin endpoints show.
 struct DnsProxyState {
     identity: Arc<OnceLock<Identity>>,
-    control_plane: OnceLock<ControlPlaneNodes>,
+    importer: Arc<Importer>,
     zone: Arc<DnsZone>,
     registry: Registry,
     snapshot_state: watch::Sender<subscribe::SubscriptionStatus>,
@@ -255,6 +255,12 @@ impl ConfigHandler for DnsProxyState {
 
     async fn explain(&self, _: ExplainRequest) -> Result<Explanation, Problem> {
         Err(Problem::new(Code::NotSupported, "a DNS proxy does not route calls; ask a gateway"))
+    }
+
+    async fn take_used_imports(&self) -> Option<UsedImports> {
+        let services = self.importer.take_used();
+        let idle_timeout = self.zone.current().snapshot.as_ref()?.on_demand()?.request_timeout()?;
+        Some(UsedImports { idle_timeout, services })
     }
 
     fn findings(&self) -> Option<watch::Receiver<Vec<Finding>>> {

@@ -4,6 +4,7 @@
 //!   query ─> server ─> convert ─> answers (cache) ─────────> response
 //!                         │          └─ on a miss: zone (core::answer) ─> encode
 //!                         └─ outside the zone ─> forward ─> cache, upstream resolvers
+//!   imports: fetches the services that are looked up, if the cluster imports on request
 //!   control: identity, subscriptions, admin endpoints
 //!   machine: polls the host's resolvers and routes every second
 //! ```
@@ -16,6 +17,7 @@ mod encode;
 mod forward;
 #[doc(hidden)]
 pub mod fuzz;
+mod imports;
 mod limits;
 mod listen;
 mod machine;

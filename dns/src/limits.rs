@@ -66,3 +66,9 @@ pub(crate) const DNS_CACHE_TTL_MAX: Duration = Duration::from_secs(3_600);
 /// The maximum time for which a negative answer is cached (RFC 2308, 5 allows hours, but users fix
 /// typos sooner).
 pub(crate) const DNS_CACHE_NEGATIVE_TTL_MAX: Duration = Duration::from_secs(60);
+/// Queries that wait for an import. Further ones get SERVFAIL.
+pub(crate) const DNS_IMPORT_QUERIES_MAX: usize = 1_024;
+/// Names for which the control plane has no service, and how long it is not asked again: as long as
+/// clients cache the negative answer.
+pub(crate) const DNS_UNKNOWN_SERVICES_MAX: usize = 4_096;
+pub(crate) const DNS_UNKNOWN_SERVICE_TIME: Duration = Duration::from_secs(5);

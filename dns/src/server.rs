@@ -4,6 +4,7 @@
 //! packet ──▶ not a query: dropped
 //!            refused: immediate error
 //!            in the zone: immediate answer (core::answer, cached until the zone changes)
+//!            not imported yet: importer, in its own task
 //!            outside the zone: cache ──▶ forwarder, in its own task
 //! ```
 //!
@@ -15,10 +16,12 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ipnet::IpNet;
+use rialto_types::id::ServiceName;
 
 use crate::answers::{AnswerCache, ZoneLookup};
 use crate::convert::{self, DnsQuery};
 use crate::forward::Forwarder;
+use crate::imports::Importer;
 use crate::metrics::Metrics;
 use crate::refusal_log::RefusalLog;
 use crate::zone::DnsZone;
@@ -33,6 +36,7 @@ const TCP_BYTES_MAX: usize = u16::MAX as usize;
 pub(crate) struct DnsServer {
     zone: Arc<DnsZone>,
     pub(crate) forwarder: Forwarder,
+    pub(crate) importer: Arc<Importer>,
     /// The client ranges that are served.
     clients: Vec<IpNet>,
     refusal_log: RefusalLog,
@@ -46,7 +50,16 @@ pub(crate) struct DnsServer {
 pub(crate) enum QueryAction {
     Ignore,
     Reply(Vec<u8>),
-    Forward(DnsQuery),
+    Defer(DeferredQuery),
+}
+
+/// A query whose response must wait for another server.
+#[derive(Debug)]
+pub(crate) struct DeferredQuery {
+    query: DnsQuery,
+    transport: DnsTransport,
+    /// The service to import; without one, the query is forwarded.
+    import: Option<ServiceName>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,7 +86,8 @@ impl DnsServer {
     ) -> Self {
         let refusal_log = RefusalLog::default();
         let answers = Mutex::default();
-        Self { zone, forwarder, clients, refusal_log, metrics, answers }
+        let importer = Arc::new(Importer::new(Arc::clone(&zone)));
+        Self { zone, forwarder, importer, clients, refusal_log, metrics, answers }
     }
 
     /// Like `handle_with`, but uses the shared answer cache.
@@ -111,7 +125,7 @@ impl DnsServer {
             }
         };
         let limit = transport.response_limit(&query);
-        match answers.get_or_resolve(&self.zone, &query) {
+        match answers.get_or_resolve(&self.zone, &self.importer, &query) {
             ZoneLookup::InZone(answer) => {
                 self.metrics.zone_answers.inc();
                 return QueryAction::Reply(answer.reply(&query, limit, rand::random()));
@@ -119,6 +133,10 @@ impl DnsServer {
             ZoneLookup::NotReady => {
                 self.metrics.count_refused("no-snapshot");
                 return QueryAction::Reply(query.servfail_response());
+            }
+            ZoneLookup::NeedsImport(service) => {
+                let import = Some(service);
+                return QueryAction::Defer(DeferredQuery { query, transport, import });
             }
             ZoneLookup::OutOfZone => {}
         }
@@ -131,7 +149,7 @@ impl DnsServer {
                 self.metrics.cached_answers.inc();
                 QueryAction::Reply(query.relay_response(&answer, limit))
             }
-            None => QueryAction::Forward(query),
+            None => QueryAction::Defer(DeferredQuery { query, transport, import: None }),
         }
     }
 
@@ -146,6 +164,22 @@ impl DnsServer {
             Err(refusal) => refusal.reply,
         };
         reply.map_or(QueryAction::Ignore, QueryAction::Reply)
+    }
+
+    async fn respond_later(&self, deferred: DeferredQuery, source: IpAddr) -> Vec<u8> {
+        let DeferredQuery { query, transport, import } = deferred;
+        let limit = transport.response_limit(&query);
+        let Some(service) = import else { return self.forward(&query, source, limit).await };
+        if self.importer.import(service).await {
+            let mut answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
+            let found = answers.get_or_resolve(&self.zone, &self.importer, &query);
+            if let ZoneLookup::InZone(answer) = found {
+                self.metrics.zone_answers.inc();
+                return answer.reply(&query, limit, rand::random());
+            }
+        }
+        self.metrics.count_refused("no-import");
+        query.servfail_response()
     }
 
     async fn forward(&self, query: &DnsQuery, source: IpAddr, limit: usize) -> Vec<u8> {

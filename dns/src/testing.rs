@@ -109,7 +109,7 @@ pub(crate) fn snapshot() -> Snapshot {
         service("big", 40, &["246.0.0.2"], 0),
         service("db", 1, &[], 60),
     ];
-    let names = rialto_types::snapshot::NamesEntry { cluster: east.clone(), namespaces: None };
+    let names = rialto_types::snapshot::NamesEntry::new(east.clone(), None);
     let entries =
         services.into_iter().map(SnapshotEntry::Service).chain([SnapshotEntry::Names(names)]);
     Snapshot::from_entries(Revision::new(1, 7), entries)

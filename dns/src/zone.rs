@@ -6,11 +6,13 @@ use arc_swap::ArcSwap;
 use rialto_core::answer::{ReverseIndex, RoutedFamilies, ZoneData};
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
+use tokio::sync::Notify;
 
 /// The zone data that all server threads share.
 #[derive(Debug, Default)]
 pub(crate) struct DnsZone {
     state: ArcSwap<ZoneState>,
+    pub(crate) snapshot_changed: Notify,
 }
 
 /// A consistent, immutable version of the zone's data. Each update replaces it whole.
@@ -29,6 +31,7 @@ impl DnsZone {
             reverse_index: Arc::default(),
             ..ZoneState::clone(state)
         });
+        self.snapshot_changed.notify_waiters();
     }
 
     pub(crate) fn set_table(&self, table: Arc<LocalTable>) {

@@ -35,7 +35,7 @@ use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::{self, IdentityDir, LocalComponent};
 use rialto_wire::grpc::Routing;
 use rialto_wire::identity::{Identity, TrustBundle};
-use rialto_wire::subscribe::{self, ConfigHandler, HandlerError};
+use rialto_wire::subscribe::{self, ConfigHandler, HandlerError, UsedImports};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -244,6 +244,8 @@ struct GatewayControl {
     quotas: LocalQuotas,
     /// Runtime counters for the current snapshot. The next snapshot's are derived from them.
     runtime: watch::Sender<Runtime>,
+    /// The idle timeout of imports, if the cluster imports on request.
+    import_timeout: watch::Sender<Option<Duration>>,
     /// `None` for an east-west gateway.
     edge: Option<EdgeControl>,
 }
@@ -253,6 +255,7 @@ impl ConfigHandler for GatewayControl {
         let anchors = read_anchors(&snapshot, &self.local_domain)?;
         let index = i64::try_from(snapshot.revision.index).unwrap_or(i64::MAX);
         self.anchors.send_replace(anchors);
+        self.import_timeout.send_replace(snapshot.on_demand().and_then(|it| it.request_timeout()));
         self.merge_anchors();
         if let Some(edge) = &self.edge {
             edge.update(EdgeUpdate::Snapshot(snapshot), self).await?;
@@ -303,6 +306,16 @@ impl ConfigHandler for GatewayControl {
         self.quotas.demands.take().await
     }
 
+    /// An edge looks up no names, so it requests what its routes lead to.
+    async fn take_used_imports(&self) -> Option<UsedImports> {
+        let idle_timeout = (*self.import_timeout.borrow())?;
+        let services = match &self.edge {
+            Some(edge) => edge.routed_imports(),
+            None => self.workers.take_used().await.ok()?,
+        };
+        Some(UsedImports { idle_timeout, services })
+    }
+
     fn apply_shares(&self, shares: &QuotaShares) {
         self.quotas.apply_shares(shares);
     }
@@ -342,6 +355,7 @@ impl GatewayControl {
             traffic: Outbox::new(limits::TRAFFIC_REPORTS_WAITING_MAX),
             quotas: LocalQuotas::new(cluster.clone()),
             runtime: watch::Sender::default(),
+            import_timeout: watch::Sender::default(),
             edge,
         }
     }

@@ -3,6 +3,8 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use rialto_types::id::ServiceName;
+
 use crate::access_log::AccessLog;
 use crate::datagrams::UdpBatcher;
 use crate::jwt::TokenVerifier;
@@ -10,15 +12,17 @@ use crate::metrics::{Metrics, SideCounters};
 use crate::scratch::ScratchBuffer;
 use crate::trace::Tracer;
 use crate::traffic::TrafficCounters;
-use crate::tunnel::pool::TunnelPool;
+use crate::tunnel::pool::{PeerId, TunnelPool};
 use crate::udp_flows::UdpFlows;
 
+mod demand;
 mod flows;
 mod health;
 mod snapshot_watch;
 mod tables;
 mod unknown_sources;
 
+pub(crate) use demand::{DemandTracker, OpenCall};
 pub(crate) use flows::{FlowGuard, FlowTracker};
 pub(crate) use health::HealthTracker;
 pub(crate) use tables::{TableStore, Tables};
@@ -30,6 +34,7 @@ pub(crate) struct WorkerState {
     pub(crate) flows: Rc<FlowTracker>,
     pub(crate) udp_flows: Rc<UdpFlows>,
     pub(crate) pool: TunnelPool,
+    pub(crate) demand: DemandTracker,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) telemetry: FlowTelemetry,
     pub(crate) scratch: ScratchBuffer,
@@ -55,6 +60,31 @@ impl WorkerState {
             self.tables.snapshots.increment();
         }
         self.tables.replace(tables)
+    }
+
+    /// Marks the service as in use, and dials the clusters that serve it if they have no tunnels.
+    pub(crate) fn begin_call(&self, service: &ServiceName) -> OpenCall {
+        let (call, needs_peers) = self.tables.with(|it| self.demand.begin(&it.snapshot, service));
+        if needs_peers {
+            self.update_peers();
+        }
+        call
+    }
+
+    /// Opens and closes tunnels according to the demand.
+    pub(crate) fn update_peers(&self) {
+        let peers = self.tables.with(|it| self.demand.peers(&it.snapshot, &it.local.cluster));
+        self.pool.set_peers(&peers);
+        self.forget_idle_peers();
+    }
+
+    /// A peer that is not dialled must not count as unreachable.
+    pub(crate) fn forget_idle_peers(&self) {
+        if self.demand.is_on_demand() {
+            self.health.state.borrow_mut().retain_gateways(|peer| {
+                self.pool.has_peer(&PeerId::new(peer.cluster.clone(), peer.gateway.clone()))
+            });
+        }
     }
 }
 

@@ -218,6 +218,26 @@ impl TrafficCounters {
     }
 }
 
+/// Adds a link without connections for each peer that is needed and unreachable. Where tunnels open
+/// on demand, the control plane could not tell it from one that nobody calls.
+pub(crate) fn add_failed_links(report: &mut TrafficReport, unreachable: Vec<PeerId>) {
+    let is_new = |peer: &PeerId| {
+        !report.links.iter().any(|it| it.cluster == peer.cluster && it.gateway == peer.gateway)
+    };
+    let failed = unreachable.into_iter().filter(is_new).map(|peer| LinkReport {
+        cluster: peer.cluster,
+        gateway: peer.gateway,
+        connections: 0,
+        round_trip_us: u64::MAX,
+        packets_sent: 0,
+        packets_lost: 0,
+        carried: None,
+        relay: None,
+    });
+    let failed: Vec<LinkReport> = failed.collect();
+    report.links.extend(failed);
+}
+
 impl TrafficKeyRef<'_> {
     fn to_key(self) -> TrafficKey {
         TrafficKey {

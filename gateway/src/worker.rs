@@ -30,7 +30,9 @@ use crate::ingress::IngressListeners;
 use crate::jwt::TokenVerifier;
 use crate::metrics::{PeerEvent, Side, SideCounters};
 use crate::scratch::ScratchBuffer;
-use crate::shared::{FlowTelemetry, FlowTracker, HealthTracker, TableStore, Tables, WorkerState};
+use crate::shared::{
+    DemandTracker, FlowTelemetry, FlowTracker, HealthTracker, TableStore, Tables, WorkerState,
+};
 use crate::task_pool::TaskPool;
 use crate::traffic::TrafficCounters;
 use crate::tunnel::pool::{Authenticate, IdentityError, PeerId, PoolEvent, TunnelPool};
@@ -112,6 +114,7 @@ impl Worker {
                     authenticate,
                     on_event,
                 ),
+                demand: DemandTracker::default(),
                 scratch: ScratchBuffer::new(metrics.memory.clone()),
                 metrics,
                 telemetry,
@@ -239,7 +242,9 @@ impl Worker {
     }
 
     fn handle_disconnected(&self, peer: &PeerId) {
-        if self.shared.pool.is_lost(peer) {
+        if self.shared.demand.is_on_demand() && !self.shared.pool.has_peer(peer) {
+            self.shared.forget_idle_peers();
+        } else if self.shared.pool.is_lost(peer) {
             self.shared.health.observe(HealthEvent::PeerLost { peer: peer_ref(peer) });
         }
     }

@@ -6,6 +6,7 @@
 //!                         └─> worker … ─┘
 //! ```
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -13,6 +14,7 @@ use std::time::Instant;
 use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation};
+use rialto_types::id::ServiceName;
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::TrafficReport;
@@ -122,6 +124,12 @@ impl Workers {
     pub(crate) async fn report_traffic(&self) -> Result<TrafficReport, Stopping> {
         let reports = self.request_all(|reply| WorkerCommand::ReportTraffic { reply }).await?;
         Ok(traffic::merge(reports))
+    }
+
+    /// The services that the callers of any worker have used since the last call of this.
+    pub(crate) async fn take_used(&self) -> Result<BTreeSet<ServiceName>, Stopping> {
+        let used = self.request_all(|reply| WorkerCommand::TakeUsed { reply }).await?;
+        Ok(used.into_iter().flatten().collect())
     }
 
     /// The state of the workers that respond in time. Blocks for at most `INSPECT_TIME_MAX`.

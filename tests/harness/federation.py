@@ -46,6 +46,12 @@ class Cluster:
     registry: Path
     pid: int = 0
     services: dict[str, Json] = field(default_factory=dict)
+    spec: Json = field(default_factory=dict)
+
+    def resource(self, **changes: object) -> Json:
+        """The Cluster object, with these changes to its spec."""
+        cluster = resource("Cluster", self.name, self.spec | changes)
+        return cluster | {"metadata": {"name": self.name}}
 
     def add_service(self, name: str, port: int, protocols: list[str], host: str | None) -> None:
         """Adds a service with one endpoint at `host`, or with none; `publish` exports it."""
@@ -118,7 +124,7 @@ class Federation:
             "adminTokenFile": str(directory / "admin.token"),
         }
         command = [binary, "bridge", "--config", str(write(directory / "bridge.yaml", config))]
-        stack.enter_context(running(command, directory / "bridge.log"))
+        self.control_plane = stack.enter_context(running(command, directory / "bridge.log"))
         wait_for("the control plane", lambda: self.rialto("status"))
 
     def rialto(self, *arguments: str) -> str:
@@ -156,12 +162,11 @@ class Federation:
         home.mkdir()
         cluster = Cluster(name, f"127.{self.block}.{number}.1", transport, home / "registry.yaml")
         cluster.publish()
-        spec = {
+        cluster.spec = {
             "vipRange": f"127.{self.block + number}.0.0/16",
             "vipRange6": f"fd52:{self.block}:{number}::/64",
         }
-        declared = resource("Cluster", name, spec) | {"metadata": {"name": name}}
-        self.rialto("apply", "-f", self.file_of([declared]))
+        self.rialto("apply", "-f", self.file_of([cluster.resource()]))
         (home / "token").write_text(self.rialto("join", "token", "--cluster", name))
         self.clusters.append(cluster)
         return cluster

@@ -153,6 +153,13 @@ impl control_server::Control for StubControlPlane {
         Ok(Response::new(self.issue(&request.certificate_request, &id)))
     }
 
+    async fn import(
+        &self,
+        _: Request<rialto_wire::grpc::ImportRequest>,
+    ) -> Result<Response<rialto_wire::grpc::ImportReply>, Status> {
+        Err(Status::unimplemented("not in this test"))
+    }
+
     async fn leave(
         &self,
         _: Request<rialto_wire::grpc::LeaveRequest>,

@@ -14,9 +14,12 @@ use crate::format::Format;
 use crate::id::{ClusterName, GatewayName, InstanceId, Revision, Role, Timestamp, TrustDomain};
 use crate::limits;
 use crate::spec::{Reference, References, ResourceSpec};
-
-mod role_fields;
 use crate::validate::{FieldError, invalid};
+
+mod imports;
+mod role_fields;
+
+pub use imports::{ImportMode, ImportSettings};
 
 /// A cluster or VM fleet of the federation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -42,6 +45,8 @@ pub struct ClusterSpec {
     /// connections are encrypted from end to end.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub relay: bool,
+    #[serde(skip_serializing_if = "ImportSettings::is_default")]
+    pub imports: ImportSettings,
 }
 
 impl Default for ClusterSpec {
@@ -56,6 +61,7 @@ impl Default for ClusterSpec {
             reserved_ranges: Vec::new(),
             drained: false,
             relay: false,
+            imports: ImportSettings::default(),
         }
     }
 }
@@ -79,11 +85,11 @@ impl ResourceSpec for ClusterSpec {
                 return invalid(format!("spec.reservedRanges[{at}]"), reason);
             }
         }
-        Ok(())
+        self.imports.check()
     }
 
     fn format(&self) -> Format {
-        if self.relay { Format::EIGHTH } else { Format::FIRST }
+        if self.relay || !self.imports.is_default() { Format::EIGHTH } else { Format::FIRST }
     }
 
     fn references(&self, _: &mut References<'_>) {}

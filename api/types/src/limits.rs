@@ -299,3 +299,19 @@ pub const ROLLOUT_STEP_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 pub const ROLLOUT_GUARDS_MAX: usize = 8;
 /// The default number of requests before guards can pass. With fewer, one error exceeds 1%.
 pub const ROLLOUT_REQUESTS_DEFAULT: u64 = 100;
+
+// Imports on demand
+
+/// How long a requested service stays imported without use: long enough for a daily job whose
+/// client never resolves a name again. The least is the TTL of a DNS answer.
+pub const IMPORT_IDLE_TIMEOUT_DEFAULT: Duration = Duration::from_secs(24 * 3_600);
+pub const IMPORT_IDLE_TIMEOUT_MIN: Duration = Duration::from_secs(5);
+pub const IMPORT_IDLE_TIMEOUT_MAX: Duration = Duration::from_secs(90 * 24 * 3_600);
+/// Services in a cluster's `spec.imports.always`, which every one of its components gets.
+pub const IMPORTS_ALWAYS_MAX: usize = 1_000;
+/// Services in one request for imports, which becomes one command of the log.
+pub const IMPORT_REQUEST_SERVICES_MAX: usize = 1_000;
+/// How long a first lookup waits for its import. Resolvers give up after 5 s.
+pub const IMPORT_WAIT_MAX: Duration = Duration::from_secs(4);
+/// How often a component looks for imports that it has used.
+pub const IMPORT_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);

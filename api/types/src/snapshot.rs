@@ -12,7 +12,7 @@ use std::num::NonZeroU16;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::GatewayAddress;
+use crate::cluster::{GatewayAddress, ImportSettings};
 use crate::format::Format;
 use crate::id::{
     ClusterName, EndpointName, Hostname, Namespace, NamespaceOwners, NamespacePattern, PortName,
@@ -92,6 +92,15 @@ pub struct NamesEntry {
     pub cluster: ClusterName,
     /// The namespaces that exist in this cluster; `None` means all.
     pub namespaces: Option<Vec<Namespace>>,
+    #[serde(default, skip_serializing_if = "ImportSettings::is_default")]
+    pub imports: ImportSettings,
+}
+
+impl NamesEntry {
+    /// The entry of a cluster that imports every service of its namespaces.
+    pub fn new(cluster: ClusterName, namespaces: Option<Vec<Namespace>>) -> Self {
+        Self { cluster, namespaces, imports: ImportSettings::default() }
+    }
 }
 
 /// Namespace ownership, for attributing callers to workspaces in metrics.
@@ -359,6 +368,7 @@ impl SnapshotEntry {
             SnapshotEntry::Owners(_) => Format::SEVENTH,
             SnapshotEntry::AccessAudit(_) | SnapshotEntry::Host(_) => Format::EIGHTH,
             SnapshotEntry::Import(entry) if entry.origin.is_some() => Format::EIGHTH,
+            SnapshotEntry::Names(entry) if !entry.imports.is_default() => Format::EIGHTH,
             SnapshotEntry::Names(_) | SnapshotEntry::Import(_) => Format::FIRST,
         }
     }
@@ -399,10 +409,12 @@ impl SnapshotEntry {
             SnapshotEntry::Import(entry) => {
                 Some(SnapshotEntry::Import(ImportEntry { origin: None, ..entry.clone() }))
             }
-            SnapshotEntry::Names(_)
-            | SnapshotEntry::AccessAudit(_)
-            | SnapshotEntry::Host(_)
-            | SnapshotEntry::Owners(_) => self.substitute(),
+            SnapshotEntry::Names(NamesEntry { cluster, namespaces, .. }) => {
+                Some(SnapshotEntry::Names(NamesEntry::new(cluster.clone(), namespaces.clone())))
+            }
+            SnapshotEntry::AccessAudit(_) | SnapshotEntry::Host(_) | SnapshotEntry::Owners(_) => {
+                self.substitute()
+            }
         }
     }
 
@@ -565,6 +577,11 @@ impl Snapshot {
         let owners = owners.iter().cloned().map(SnapshotEntry::Owners);
         let hosts = hosts.values().cloned().map(SnapshotEntry::Host);
         entries.chain(imports).chain(traffic).chain(owners).chain(hosts).collect()
+    }
+
+    /// The cluster's import settings, unless it imports every service.
+    pub fn on_demand(&self) -> Option<&ImportSettings> {
+        self.names.as_ref().map(|names| &names.imports).filter(|it| it.is_on_demand())
     }
 
     /// The host names that apply in the snapshot's cluster, each with its exported service.

@@ -13,6 +13,7 @@ mod backoff;
 mod component;
 mod disk;
 mod error;
+mod imports;
 mod journal;
 mod snapshot;
 mod table;
@@ -35,6 +36,7 @@ pub use assembly::{AssembledSnapshot, Assembler, DeltaError, EncodedSnapshot};
 pub use backoff::Backoff;
 pub use component::JoinedComponent;
 pub use disk::{DiskCache, Error as DiskError};
+pub use imports::{UsedImports, request_import};
 pub use snapshot::{Config, SubscriptionStatus, watch_snapshot};
 pub use table::{AgentLink, TableConfig, restore_table, watch_table};
 
@@ -84,6 +86,11 @@ pub trait ConfigHandler: Send + Sync + 'static {
 
     /// Receives this gateway's shares of the global rate limits.
     fn apply_shares(&self, _shares: &quota::QuotaShares) {}
+
+    /// `None` unless the cluster imports on request.
+    fn take_used_imports(&self) -> impl Future<Output = Option<UsedImports>> + Send {
+        std::future::ready(None)
+    }
 
     /// Problems on this component's machine, which reach `rialto check` through the agent.
     fn findings(&self) -> Option<watch::Receiver<Vec<Finding>>> {

@@ -13,14 +13,15 @@ use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Role};
 use rialto_wire::grpc::control_server::Control;
 use rialto_wire::grpc::{
-    AgentMessage, AgentReply, BridgeMessage, Credentials, Heartbeat, IssueRequest, LeaveReply,
-    LeaveRequest, SubscriberMessage, problem_to_status,
+    AgentMessage, AgentReply, BridgeMessage, Credentials, Heartbeat, ImportReply, ImportRequest,
+    IssueRequest, LeaveReply, LeaveRequest, SubscriberMessage, problem_to_status,
 };
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::certificates::{authenticate_component, edge_gateway, issue_certificate};
+use super::imports;
 use crate::node::Node;
 use crate::{limits, trust};
 use subscription::Subscription;
@@ -76,6 +77,16 @@ impl Control for ControlService {
     async fn issue(&self, request: Request<IssueRequest>) -> Result<Response<Credentials>, Status> {
         let issued = issue_certificate(&self.node, request);
         issued.map(Response::new).map_err(|problem| problem_to_status(&problem))
+    }
+
+    async fn import(
+        &self,
+        request: Request<ImportRequest>,
+    ) -> Result<Response<ImportReply>, Status> {
+        let (cluster, ..) =
+            authenticate_component(request.extensions(), &[Role::Gateway, Role::Dns, Role::Edge])?;
+        let reply = imports::serve_request(&self.node, &cluster, request.into_inner()).await;
+        reply.map(Response::new).map_err(|problem| problem_to_status(&problem))
     }
 
     async fn leave(&self, request: Request<LeaveRequest>) -> Result<Response<LeaveReply>, Status> {

@@ -11,13 +11,14 @@ use rialto_types::id::{InstanceId, Role};
 use rialto_wire::grpc::members_server::Members;
 use rialto_wire::grpc::{
     AddSealKeyReply, AddSealKeyRequest, DismissReply, DismissRequest, ExplainAnswer, ExplainRelay,
-    ObservedReply, ObservedRequest, QuotaReply, QuotaRequest, TrafficReply, TrafficRequest,
-    problem_to_status,
+    ObservedReply, ObservedRequest, QuotaReply, QuotaRequest, ServedReply, ServedRequest,
+    TrafficReply, TrafficRequest, problem_to_status,
 };
 use rialto_wire::transport::PeerIdentity;
 use tonic::{Request, Response, Status};
 
 use super::control::Subscribers;
+use super::imports::wait_until_served;
 use super::rotation::add_seal_key;
 use crate::authority::SealKey;
 use crate::node::Node;
@@ -68,6 +69,18 @@ impl Members for MembersService {
             Some(response) => Ok(Response::new(response)),
             None => Err(Status::not_found("no such gateway is subscribed here")),
         }
+    }
+
+    async fn served(
+        &self,
+        request: Request<ServedRequest>,
+    ) -> Result<Response<ServedReply>, Status> {
+        authenticate_member(&request)?;
+        let ServedRequest { cluster, revision } = request.into_inner();
+        let no_cluster = |_| Status::invalid_argument("the request names no cluster");
+        let cluster = cluster.parse().map_err(no_cluster)?;
+        wait_until_served(&self.node, &cluster, revision.unwrap_or_default().into()).await;
+        Ok(Response::new(ServedReply {}))
     }
 
     async fn traffic(

@@ -193,7 +193,7 @@ fn snapshot_entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<Snapsho
     let mut entries = vec![
         cluster(SOURCE, Vec::new()),
         cluster(DESTINATION, gateways.collect()),
-        SnapshotEntry::Names(NamesEntry { cluster: own, namespaces: None }),
+        SnapshotEntry::Names(NamesEntry::new(own, None)),
         SnapshotEntry::Service(service),
     ];
     if arguments.policies {

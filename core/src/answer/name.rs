@@ -62,7 +62,9 @@ pub(super) fn lookup<'a>(zone: &ZoneData<'a>, name: &str) -> Option<ZoneName<'a>
         let services = snapshot.services.starting_at(&first);
         let mut services = services.take_while(|(name, _)| name.namespace == namespace);
         let exists = services.any(|(_, entry)| !ZoneService::new(entry, zone).is_absent());
-        return exists.then_some(ZoneName::EmptyNonTerminal);
+        // NXDOMAIN would tell resolvers that the services which are not imported do not exist.
+        let may_exist = snapshot.on_demand().is_some_and(|it| it.request_timeout().is_some());
+        return (exists || may_exist).then_some(ZoneName::EmptyNonTerminal);
     };
     let service = ServiceName::new(namespace, service.parse().ok()?);
     let service = ZoneService::find(zone, &service)?;
@@ -78,7 +80,7 @@ pub(super) fn lookup<'a>(zone: &ZoneData<'a>, name: &str) -> Option<ZoneName<'a>
 }
 
 /// A cluster resolves only the namespaces that it has (MCS: namespace sameness).
-fn is_visible(snapshot: &Snapshot, namespace: &Namespace) -> bool {
+pub(super) fn is_visible(snapshot: &Snapshot, namespace: &Namespace) -> bool {
     let Some(names) = &snapshot.names else { return true };
     names.namespaces.as_ref().is_none_or(|namespaces| namespaces.contains(namespace))
 }

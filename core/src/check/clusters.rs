@@ -8,12 +8,14 @@ use crate::limits;
 use crate::liveness::{GatewayPresence, GatewaysByCluster};
 use crate::view::clock_skew;
 use crate::view::text::abbreviate;
-use rialto_types::cluster::{ClusterStatus, ContactState};
+use rialto_types::cluster::{ClusterSpec, ClusterStatus, ContactState};
 use rialto_types::error::Code;
 use rialto_types::finding::{self, AgentDiagnostics, FindingLevel};
+use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, Role};
 use rialto_types::object::Document;
 use rialto_types::traffic::{LinkRates, TrafficSummary};
+use serde::Deserialize as _;
 
 use super::text::{self, parse_status};
 use super::{CheckOutcome, Level};
@@ -53,7 +55,21 @@ pub(super) fn check_each(documents: &[Document], version: &str) -> Vec<CheckOutc
         findings.extend(clock.map(|finding| finding.with_code(Code::IdentityRefused)));
     }
     findings.extend(check_versions(&clusters, version));
+    for name in on_demand_clusters(documents) {
+        findings.extend(clusters.get(&name).and_then(|it| check_importers(&name, it)));
+    }
     findings
+}
+
+/// A component of an earlier release neither requests services nor reports their use.
+fn check_importers(name: &ClusterName, cluster: &ClusterStatus) -> Option<CheckOutcome> {
+    let mut connected =
+        cluster.subscribers.iter().filter(|it| it.contact.state == ContactState::Connected);
+    let old = connected.find(|it| it.format.is_some_and(|it| Format::from(it) < Format::EIGHTH))?;
+    let text = format!("{name}  {} {} cannot import services on demand", old.role, old.id);
+    let finding = CheckOutcome::new(INSIDE, Level::Failed, text);
+    let fix = "upgrade the cluster's components, or remove `spec.imports` from its Cluster";
+    Some(finding.with_subject(format!("imports of {name}")).with_fix(fix))
 }
 
 fn from_agent_finding(cluster: &ClusterName, found: &finding::Finding) -> Option<CheckOutcome> {
@@ -111,21 +127,29 @@ pub(super) fn check_connectivity(
 ) -> Vec<CheckOutcome> {
     let clusters = parse_statuses(documents);
     let live = |name: &ClusterName| live_gateways(&clusters[name]);
+    let by_pair = links_by_pair(traffic);
+    let on_demand = on_demand_clusters(documents);
     let mut findings = Vec::new();
     let mut connected_pairs = 0;
     let mut relayed: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (left, right) in pairs(&clusters) {
+        let is_optional = |name| on_demand.contains(name);
+        let links = by_pair.get(&(left, right));
+        if is_optional(left) && is_optional(right) && links.is_none() {
+            continue;
+        }
         let left_live = live(left);
         let right_live = live(right);
         if left_live.is_empty() || right_live.is_empty() {
             continue;
         }
-        let Some(traffic) = traffic else {
+        if traffic.is_none() {
             let text = format!("{left} and {right}: gateway connectivity is unknown");
             findings.push(CheckOutcome::new(BETWEEN, Level::Skipped, text));
             continue;
-        };
-        let links = connected_links(traffic, left, right);
+        }
+        let links = links.into_iter().flatten().copied();
+        let links: Vec<&LinkRates> = links.filter(|link| link.connections > 0).collect();
         let ends =
             links.iter().flat_map(|it| [(&it.from, &it.from_gateway), (&it.to, &it.to_gateway)]);
         let connected: BTreeSet<(&ClusterName, &InstanceId)> = ends.collect();
@@ -134,17 +158,13 @@ pub(super) fn check_connectivity(
             if let Some(by) = relays_text(&relays(links.into_iter())) {
                 relayed.entry(by).or_default().push(format!("{left} and {right}"));
             }
-            for (own, live, other) in [(left, left_live, right), (right, right_live, left)] {
+            let sides = [(left, left_live, right), (right, right_live, left)];
+            // A gateway that has had no call for the other cluster need not be connected.
+            let sides = sides.into_iter().filter(|_| !(is_optional(left) && is_optional(right)));
+            for (own, live, other) in sides {
                 let alone = live.into_iter().filter(|id| !connected.contains(&(own, id)));
-                let warnings = alone.map(|id| {
-                    let text = format!("{id} of {own} is connected to no gateway of {other}");
-                    let at = addresses(clusters[own].gateways.iter().filter(|it| it.id == id));
-                    let fix = format!("allow UDP or TCP between this gateway ({at}) and {other}");
-                    let subject = format!("gateway {own}/{id}");
-                    let finding = CheckOutcome::new(BETWEEN, Level::Warning, text);
-                    finding.with_subject(subject).with_fix(fix)
-                });
-                findings.extend(warnings);
+                findings
+                    .extend(alone.map(|id| isolated_gateway((own, &clusters[own]), &id, other)));
             }
             continue;
         }
@@ -167,18 +187,33 @@ pub(super) fn check_connectivity(
     findings
 }
 
+fn isolated_gateway(
+    (own, status): (&ClusterName, &ClusterStatus),
+    id: &InstanceId,
+    other: &ClusterName,
+) -> CheckOutcome {
+    let text = format!("{id} of {own} is connected to no gateway of {other}");
+    let at = addresses(status.gateways.iter().filter(|it| it.id == *id));
+    let fix = format!("allow UDP or TCP between this gateway ({at}) and {other}");
+    let finding = CheckOutcome::new(BETWEEN, Level::Warning, text);
+    finding.with_subject(format!("gateway {own}/{id}")).with_fix(fix)
+}
+
 /// The pairs of clusters that both have live gateways, but no connection.
 pub(super) fn disconnected_pairs(
     documents: &[Document],
     traffic: Option<&TrafficSummary>,
 ) -> Vec<(ClusterName, ClusterName)> {
-    let Some(traffic) = traffic else { return Vec::new() };
+    if traffic.is_none() {
+        return Vec::new();
+    }
     let mut clusters = parse_statuses(documents);
     clusters.retain(|_, cluster| !live_gateways(cluster).is_empty());
-    let links = traffic.links.iter().filter(|link| link.connections > 0);
-    let connected: BTreeSet<_> =
-        links.flat_map(|it| [(&it.from, &it.to), (&it.to, &it.from)]).collect();
-    let disconnected = pairs(&clusters).filter(|pair| !connected.contains(pair));
+    let (by_pair, on_demand) = (links_by_pair(traffic), on_demand_clusters(documents));
+    let disconnected = pairs(&clusters).filter(|pair| match by_pair.get(pair) {
+        Some(links) => links.iter().all(|link| link.connections == 0),
+        None => !on_demand.contains(pair.0) || !on_demand.contains(pair.1),
+    });
     disconnected.map(|(left, right)| (left.clone(), right.clone())).collect()
 }
 
@@ -188,17 +223,24 @@ fn live_gateways(cluster: &ClusterStatus) -> BTreeSet<InstanceId> {
     live.map(|part| part.id.clone()).collect()
 }
 
-/// The links with a connection between two clusters, in both directions.
-fn connected_links<'a>(
-    traffic: &'a TrafficSummary,
-    left: &ClusterName,
-    right: &ClusterName,
-) -> Vec<&'a LinkRates> {
-    let links = traffic.links.iter().filter(|link| {
-        let ends = [&link.from, &link.to];
-        link.connections > 0 && ends.contains(&left) && ends.contains(&right)
+/// The links in both directions, by the pair of clusters in the order of their names.
+fn links_by_pair(
+    traffic: Option<&TrafficSummary>,
+) -> BTreeMap<(&ClusterName, &ClusterName), Vec<&LinkRates>> {
+    let mut by_pair: BTreeMap<_, Vec<&LinkRates>> = BTreeMap::new();
+    for link in traffic.into_iter().flat_map(|it| &it.links) {
+        let (from, to) = (&link.from, &link.to);
+        by_pair.entry((from.min(to), from.max(to))).or_default().push(link);
+    }
+    by_pair
+}
+
+/// Two such clusters need a connection only if a gateway reports that it has dialled.
+fn on_demand_clusters(documents: &[Document]) -> BTreeSet<ClusterName> {
+    let on_demand = documents.iter().filter(|document| {
+        ClusterSpec::deserialize(&document.spec).is_ok_and(|spec| spec.imports.is_on_demand())
     });
-    links.collect()
+    on_demand.filter_map(|document| document.metadata.name.as_str().parse().ok()).collect()
 }
 
 fn pairs(clusters: &ClusterStatuses) -> impl Iterator<Item = (&ClusterName, &ClusterName)> {

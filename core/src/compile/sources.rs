@@ -27,9 +27,10 @@ use super::{
     traffic, weights,
 };
 use crate::state::merge::Definition;
-use crate::state::{State, StateDiff, vip};
+use crate::state::{ClusterView, State, StateDiff, vip};
 
 mod partial;
+mod selection;
 mod stateful;
 
 /// The compiled data that all clusters' snapshots are built from, at one revision.
@@ -44,6 +45,8 @@ pub struct Compilation {
     traffic: Map<ServiceName, NamedEntry>,
     owners: Option<NamedEntry>,
     hosts: Map<Hostname, NamedEntry>,
+    /// For each service, the others whose routes or fallbacks lead to it.
+    parents: Map<ServiceName, BTreeSet<ServiceName>>,
 }
 
 /// An entry that is the same in all clusters, with its name.
@@ -128,6 +131,7 @@ impl Compilation {
             let entry = guardrail::add_traffic(state, &service, entry).map(Box::new);
             set_entry(&mut compiled.traffic, service, entry.map(SnapshotEntry::Traffic));
         }
+        compiled.index_parents(before);
         for hostname in hosts {
             let entry = state.host_entry(&hostname).map(SnapshotEntry::Host);
             set_entry(&mut compiled.hosts, hostname, entry);
@@ -201,7 +205,7 @@ impl Compilation {
         let mut entries: Vec<SnapshotEntry> =
             self.clusters.values().map(|named| (*named.entry).clone()).collect();
         if own.has_namespace(&service.namespace) && self.services.contains_key(service) {
-            let sources = self.service_sources(cluster, service).into_iter();
+            let sources = self.service_sources(&own, service, true).into_iter();
             let sources =
                 sources.filter(|(_, source)| !matches!(source, Some(EntrySource::Import(_))));
             entries.extend(sources.filter_map(|(_, source)| Some(source?.to_entry())));
@@ -219,10 +223,12 @@ impl Compilation {
             |named: &NamedEntry| (named.name.clone(), EntrySource::Entry(named.entry.clone()));
         let mut sources: Vec<(Arc<str>, EntrySource)> = self.clusters.values().map(entry).collect();
         let namespaces = own.namespaces.map(<[_]>::to_vec);
-        let names = SnapshotEntry::Names(NamesEntry { cluster: cluster.clone(), namespaces });
+        let imports = own.spec.imports.clone();
+        let names = NamesEntry { cluster: cluster.clone(), namespaces, imports };
+        let names = SnapshotEntry::Names(names);
         sources.push((names.name().into(), EntrySource::Entry(Arc::new(names))));
-        let visible = self.services.keys().filter(|name| own.has_namespace(&name.namespace));
-        let of_services = visible.flat_map(|service| self.service_sources(cluster, service));
+        let selected = self.selected(&own);
+        let of_services = selected.iter().flat_map(|it| self.service_sources(&own, it, true));
         sources.extend(of_services.filter_map(|(name, source)| Some((name, source?))));
         sources.extend(self.owners.iter().chain(self.hosts.values()).map(entry));
         sources.sort_by_key(|(_, source)| source.rank());
@@ -238,7 +244,7 @@ impl Compilation {
     ) -> Option<Vec<(Arc<str>, Option<EntrySource>)>> {
         let own = self.state.cluster(cluster)?;
         let was = before.state.cluster(cluster)?;
-        if own.namespaces != was.namespaces {
+        if own.namespaces != was.namespaces || own.spec.imports != was.spec.imports {
             return None;
         }
         let mut services = self.state.changed_addresses(&before.state, cluster)?;
@@ -255,8 +261,15 @@ impl Compilation {
         services.extend(audits.into_iter().map(|it| it.key.clone()));
         let clusters = changed_entries(&self.clusters, &before.clusters);
         let hosts = changed_entries(&self.hosts, &before.hosts);
-        let visible = services.iter().filter(|name| own.has_namespace(&name.namespace));
-        let of_services = visible.flat_map(|service| self.service_sources(cluster, service));
+        let services = if own.spec.imports.is_on_demand() {
+            self.selection_changes(before, &own, services)
+        } else {
+            let visible = services.into_iter().filter(|name| own.has_namespace(&name.namespace));
+            visible.map(|name| (name, true)).collect()
+        };
+        let of_services = services
+            .iter()
+            .flat_map(|(name, is_selected)| self.service_sources(&own, name, *is_selected));
         let owners = (self.owners != before.owners).then(|| {
             let source = self.owners.as_ref().map(|named| EntrySource::Entry(named.entry.clone()));
             ("owners".into(), source)
@@ -267,10 +280,12 @@ impl Compilation {
     /// The six entries that a service visible to the cluster can have; `None` for absent ones.
     fn service_sources(
         &self,
-        cluster: &ClusterName,
+        own: &ClusterView<'_>,
         name: &ServiceName,
+        is_selected: bool,
     ) -> [(Arc<str>, Option<EntrySource>); 6] {
-        let current = self.services.get(name);
+        let cluster = own.name;
+        let current = self.services.get(name).filter(|_| is_selected);
         let service = current.map(|service| {
             let addresses = ServiceAddresses::new(&self.state, cluster, service);
             EntrySource::Service(service.clone(), addresses)
@@ -284,7 +299,8 @@ impl Compilation {
         let writes_imports = self.state.has_own_virtual_ips(cluster);
         let import = current.filter(|service| {
             let origin = service.definition.origin.as_ref();
-            writes_imports || origin.is_some_and(|origin| origin.affects_publishing(name))
+            (writes_imports || origin.is_some_and(|origin| origin.affects_publishing(name)))
+                && self.is_imported(own, name)
         });
         let import = import.map(|service| EntrySource::Import(service.clone()));
         let new_name = || SnapshotEntry::service_entry_name(name).into();

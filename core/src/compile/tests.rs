@@ -7,7 +7,7 @@ use rialto_types::snapshot::SnapshotEntry;
 use super::*;
 use crate::state::codec;
 use crate::state::tests::canonical;
-use crate::testing::random::{self, steps};
+use crate::testing::random::{self, steps, steps_with_imports};
 use crate::testing::session::StateFixture;
 use crate::testing::transcript;
 
@@ -110,7 +110,7 @@ proptest! {
     }
 
     #[test]
-    fn cached_results_equal_a_fresh_compile(steps in steps()) {
+    fn cached_results_equal_a_fresh_compile(steps in prop_oneof![steps(), steps_with_imports()]) {
         let mut session = StateFixture::default();
         let mut common = Compilation::default();
         let mut held: BTreeMap<ClusterName, (Compilation, BTreeMap<Arc<str>, SnapshotEntry>)> = BTreeMap::new();

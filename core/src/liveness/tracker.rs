@@ -6,7 +6,7 @@ use std::time::Instant;
 use rialto_types::cluster::{ComponentContact, ContactState, SubscriberStatus};
 use rialto_types::finding::{AgentDiagnostics, DiagnosticsReport, Finding, FindingLevel};
 use rialto_types::format::Format;
-use rialto_types::id::{ClusterName, GatewayName, Revision, Timestamp};
+use rialto_types::id::{ClusterName, GatewayName, Revision, Role, Timestamp};
 use rialto_types::report::HealthSummary;
 
 use super::report::{
@@ -132,6 +132,14 @@ impl LivenessTracker {
             subscriber.acked = Some(revision);
             subscriber.refused = None;
         }
+    }
+
+    /// Whether every gateway of the cluster that is connected to this node serves `revision`.
+    pub fn gateways_serve(&self, cluster: &ClusterName, revision: Revision) -> bool {
+        let is_gateway = |key: &SubscriberKey| key.cluster == *cluster && key.role == Role::Gateway;
+        let mut open =
+            self.subscribers.iter().filter(|(key, it)| it.lease.is_open && is_gateway(key));
+        open.all(|(_, it)| it.acked.is_some_and(|acked| acked >= revision))
     }
 
     pub fn subscriber_refused(&mut self, key: &SubscriberKey, stream: StreamId, reason: String) {

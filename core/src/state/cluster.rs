@@ -223,7 +223,7 @@ impl State {
         let mut effect = self.write_object(resource, at);
         if is_new {
             // The new cluster needs an address for every service of the others.
-            effect.services.extend(self.holders.keys().cloned());
+            effect.services.extend(self.addressed_services(&name));
         }
         Ok(effect)
     }
@@ -260,6 +260,7 @@ impl State {
     pub(super) fn remove_cluster(&mut self, name: &ClusterName, effect: &mut Effect) {
         self.vips.remove(name);
         self.gateway_ports.remove(name);
+        self.requested.remove(name);
         let Some(removed) = self.clusters.remove(name) else { return };
         for service in removed.1.services.keys() {
             self.unindex_service(service, name);

@@ -163,6 +163,15 @@ pub enum Action {
         cluster: ClusterName,
         is_silent: bool,
     },
+    /// Records that a cluster uses these services, and imports those that it lacks.
+    RequestImports {
+        cluster: ClusterName,
+        services: Vec<ServiceName>,
+    },
+    /// Removes the requested imports that a cluster has not used for its idle timeout.
+    ExpireImports {
+        cluster: ClusterName,
+    },
     /// A put that also replaces a stated object, which from then on belongs to the API's users.
     TakeOver(Box<Put>),
     /// Replaces an object that a user wrote with what the clusters state.
@@ -246,6 +255,8 @@ impl Action {
             | Action::CreateApiToken { .. }
             | Action::ApplyStatements { .. }
             | Action::SetSilent { .. }
+            | Action::RequestImports { .. }
+            | Action::ExpireImports { .. }
             | Action::TakeOver(_)
             | Action::Release { .. }
             | Action::Override(_)
@@ -326,6 +337,9 @@ impl Action {
             Action::CreateApiToken { name, .. } => format!("create ApiToken {name}"),
             Action::ApplyStatements { cluster, .. } => format!("statements of cluster {cluster}"),
             Action::SetSilent { cluster, .. } => format!("record the contact with {cluster}"),
+            Action::RequestImports { cluster, .. } | Action::ExpireImports { cluster } => {
+                format!("update the imports of {cluster}")
+            }
             Action::TakeOver(put) => format!("take over {}", put.resource.key()),
             Action::Release { key, .. } => format!("release {key}"),
             Action::Override(put) => format!("override {}", put.resource.key()),

@@ -141,6 +141,7 @@ impl State {
         let guardrails = self.guardrails_before(&key);
         let named = current.into_iter().chain([&resource]).filter_map(|it| named_service(&it.spec));
         let named: Vec<ServiceName> = named.cloned().collect();
+        let imports = self.import_settings(&key);
         self.objects.insert(resource);
         let verb = if before.is_some() { "changed" } else { "created" };
         let done = write_success(outcome, before.clone(), after.clone());
@@ -149,6 +150,7 @@ impl State {
         self.mark_grants_changed(ungranted, &mut effect);
         self.mark_guardrails_changed(guardrails, &mut effect);
         self.mark_names_changed(named, &mut effect);
+        self.apply_import_settings(&key, imports.as_ref(), at.now, &mut effect);
         effect.changes.push(ObjectChange { key: key.clone(), before, after });
         effect.touched.insert(key);
         effect

@@ -67,7 +67,7 @@ impl State {
         effect.touched.extend(shown.cloned().map(service_key));
         if was_reported != record.virtual_ips.is_some() {
             // Every service gets, or gives up, a port on the cluster's gateways.
-            effect.services.extend(self.holders.keys().cloned());
+            effect.services.extend(self.addressed_services(cluster));
             if was_reported {
                 self.gateway_ports.remove(cluster);
             } else {

@@ -46,6 +46,7 @@ impl State {
         state.clusters = self.clusters.filtered(|name, _| (filter.cluster)(name));
         state.vips.retain(|name, _| (filter.cluster)(name));
         state.gateway_ports.retain(|name, _| (filter.cluster)(name));
+        state.requested = self.requested.filtered(|name, _| (filter.cluster)(name));
         if let Some(namespaces) = filter.namespaces {
             state.keep_namespaces(namespaces);
         }

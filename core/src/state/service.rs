@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use rialto_types::cluster::ClusterSpec;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, ServiceName, Timestamp, VipKey};
 use rialto_types::map::Map;
@@ -311,46 +312,59 @@ impl State {
         if due.is_empty() {
             return BTreeSet::new().into_iter();
         }
-        let capacity_of = |cluster| self.cluster_spec(cluster).map_or(0, vip::capacity);
-        let capacities: Vec<u64> = self.vips.keys().map(capacity_of).collect();
-        let mut changed = BTreeSet::new();
-        for service in due {
-            let definition = self.definition(&service);
-            let needs_one = !definition.clusters.is_empty() && !definition.headless;
-            let is_defined = self.holders.contains_key(&service);
-            let own = VipKey::service(&service);
-            let endpoints: Vec<VipKey> =
-                self.named_endpoints(&service).map(|it| VipKey::endpoint(&service, it)).collect();
-            // A cluster reaches its own endpoints directly.
-            let remote_endpoints = |cluster: &ClusterName| -> BTreeSet<VipKey> {
-                let is_remote =
-                    |key: &&VipKey| key.endpoint.as_ref().is_some_and(|it| it.cluster != *cluster);
-                endpoints.iter().filter(is_remote).cloned().collect()
-            };
-            let ports = definition.port_numbers();
-            for (cluster, table) in &mut self.gateway_ports {
-                let mut owners = remote_endpoints(cluster);
-                owners.extend(needs_one.then(|| own.clone()));
-                if table.reconcile_ports(&service, &owners, &ports, now) {
-                    changed.insert(service.clone());
-                }
+        let specs: BTreeMap<ClusterName, ClusterSpec> = {
+            let spec = |name: &ClusterName| Some((name.clone(), self.cluster_spec(name)?.clone()));
+            self.vips.keys().filter_map(spec).collect()
+        };
+        let changed = due.into_iter().filter(|it| self.reconcile_addresses(it, &specs, now));
+        changed.collect::<BTreeSet<_>>().into_iter()
+    }
+
+    /// Returns whether any address of the service changed.
+    fn reconcile_addresses(
+        &mut self,
+        service: &ServiceName,
+        specs: &BTreeMap<ClusterName, ClusterSpec>,
+        now: Timestamp,
+    ) -> bool {
+        let definition = self.definition(service);
+        let needs_one = !definition.clusters.is_empty() && !definition.headless;
+        let is_defined = self.holders.contains_key(service);
+        let own = VipKey::service(service);
+        let endpoints: Vec<VipKey> =
+            self.named_endpoints(service).map(|it| VipKey::endpoint(service, it)).collect();
+        let ports = definition.port_numbers();
+        let demand = self.demand_for(service);
+        let imports = |(cluster, spec): (&ClusterName, &ClusterSpec)| {
+            spec.imports.request_timeout().is_none() || demand.is_wanted_by(cluster, &spec.imports)
+        };
+        let is_imported: Vec<bool> = specs.iter().map(imports).collect();
+        let mut is_changed = false;
+        for ((cluster, spec), is_imported) in specs.iter().zip(is_imported) {
+            let Some(table) = self.vips.get_mut(cluster) else { continue };
+            if !is_imported && !table.has_service(service) {
+                continue;
             }
-            for ((cluster, table), capacity) in self.vips.iter_mut().zip(&capacities) {
-                let mut differs = if needs_one {
-                    table.allocate(&own, *capacity, now)
-                } else if is_defined {
-                    table.stop_waiting(&own)
-                } else {
-                    table.release(&own, now)
-                };
-                differs |=
-                    table.reconcile_endpoints(&service, &remote_endpoints(cluster), *capacity, now);
-                if differs {
-                    changed.insert(service.clone());
-                }
+            // A cluster reaches its own endpoints directly.
+            let is_remote =
+                |key: &&VipKey| key.endpoint.as_ref().is_some_and(|it| it.cluster != *cluster);
+            let remote = endpoints.iter().filter(|_| is_imported).filter(is_remote);
+            let mut owners: BTreeSet<VipKey> = remote.cloned().collect();
+            let capacity = vip::capacity(spec);
+            is_changed |= if needs_one && is_imported {
+                table.allocate(&own, capacity, now)
+            } else if is_defined && is_imported {
+                table.stop_waiting(&own)
+            } else {
+                table.release(&own, now)
+            };
+            is_changed |= table.reconcile_endpoints(service, &owners, capacity, now);
+            if let Some(table) = self.gateway_ports.get_mut(cluster) {
+                owners.extend((needs_one && is_imported).then(|| own.clone()));
+                is_changed |= table.reconcile_ports(service, &owners, &ports, now);
             }
         }
-        changed.into_iter()
+        is_changed
     }
 }
 

@@ -84,6 +84,11 @@ impl Allocator<VipKey> {
         vec![v4.into(), v6.into()]
     }
 
+    /// Whether the service or one of its endpoints is bound, quarantined or waiting.
+    pub(super) fn has_service(&self, service: &ServiceName) -> bool {
+        !self.keys_from(&VipKey::service(service), |key| key.service == *service).is_empty()
+    }
+
     /// Binds the `wanted` endpoints and releases the service's others. Returns whether anything
     /// changed.
     pub(super) fn reconcile_endpoints(

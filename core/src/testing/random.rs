@@ -41,6 +41,30 @@ pub(crate) fn steps() -> impl Strategy<Value = Vec<RandomStep>> {
     prop::collection::vec(step, 0..40)
 }
 
+/// Like `steps`, for clusters that import on demand.
+pub(crate) fn steps_with_imports() -> impl Strategy<Value = Vec<RandomStep>> {
+    let cluster = |number: usize| CLUSTERS[number].parse().expect("a cluster");
+    let op = prop_oneof![
+        6 => op(),
+        2 => (0usize..3, 0usize..3).prop_map(|(cluster, mode)| {
+            let mode = ["Allowed", "Requested", "Requested"][mode];
+            let imports = json!({"mode": mode, "idleTimeout": "5m"});
+            put(Kind::Cluster, CLUSTERS[cluster], json!({"imports": imports}))
+        }),
+        1 => (0usize..3, 0usize..3).prop_map(move |(number, name)| {
+            let services = vec![service_name(NAMES[name])];
+            act(Action::RequestImports { cluster: cluster(number), services })
+        }),
+        1 => (0usize..3).prop_map(move |it| act(Action::ExpireImports { cluster: cluster(it) })),
+        1 => (0usize..3).prop_map(|name| {
+            let alias = json!({"service": service_name(NAMES[name]), "hostnames": ["a.example"]});
+            put(Kind::ServiceAlias, "a", alias)
+        }),
+    ];
+    let step = (0u64..400, op).prop_map(|(wait_s, op)| RandomStep { wait_s, op });
+    prop::collection::vec(step, 0..80)
+}
+
 fn op() -> impl Strategy<Value = RandomOp> {
     prop_oneof![
         4 => (0usize..3, reported()).prop_map(|(cluster, services)| RandomOp::Report(cluster, services)),

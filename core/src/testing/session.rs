@@ -101,6 +101,7 @@ impl StateFixture {
                 format!("moved: {moved:?}\nkept: {kept:?}")
             }
             "compile" => self.compile(words[0]),
+            "imports" => self.imports(words[0]),
             "call" => self.call(&words),
             "owner" => self.owners(&words),
             "exports" => self.check_group("export grants"),
@@ -279,6 +280,18 @@ impl StateFixture {
         text
     }
 
+    /// The services in a cluster's snapshot, each with its first virtual IP.
+    fn imports(&self, cluster: &str) -> String {
+        let (entries, _) = crate::compile::compile(&self.state, &cluster.parse().expect("a name"));
+        let snapshot =
+            rialto_types::snapshot::Snapshot::from_entries(self.state.revision(), entries);
+        let services = snapshot.services.values().map(|it| match it.virtual_ips.first() {
+            Some(address) => format!("{} at {address}\n", it.name),
+            None => format!("{} without an address\n", it.name),
+        });
+        services.collect()
+    }
+
     fn raft_ids(&self, ids: &[&str]) -> String {
         let describe = |id: &&str| match id.parse().expect("a Raft id") {
             held if self.state.member(held).is_some() => format!("{held} is a member's"),
@@ -335,6 +348,11 @@ fn action(command_name: &str, rest: &str, words: &[&str], now: Timestamp) -> Act
             parent: words[0].parse().expect("a service"),
             weights: weights(&words[1..]),
         },
+        "request" => Action::RequestImports {
+            cluster: words[0].parse().expect("a cluster"),
+            services: words[1..].iter().map(|it| it.parse().expect("a service")).collect(),
+        },
+        "expire" => Action::ExpireImports { cluster: words[0].parse().expect("a cluster") },
         "drain" | "undrain" => Action::SetDrained {
             cluster: words[0].parse().expect("a cluster"),
             drained: command_name == "drain",

@@ -121,7 +121,7 @@ impl World {
         let namespaces = words.option("namespaces");
         let namespaces = namespaces.map(|list| list.split(',').map(parse).collect());
         let cluster = self.table.cluster.clone();
-        self.snapshot.insert(SnapshotEntry::Names(NamesEntry { cluster, namespaces }));
+        self.snapshot.insert(SnapshotEntry::Names(NamesEntry::new(cluster, namespaces)));
     }
 
     /// `cluster NAME [region=R] [gateways=ID@ADDRESS,...] [drained]`

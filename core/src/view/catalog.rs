@@ -42,6 +42,8 @@ pub(super) struct ServicePresence {
 pub(super) struct CatalogCluster {
     pub(super) region: Option<String>,
     pub(super) is_drained: bool,
+    /// Whether its gateways open tunnels on first use.
+    pub(super) is_on_demand: bool,
     pub(super) gateways: Vec<GatewayAddress>,
     pub(super) exports: u32,
     /// Whether its agent ever reported.
@@ -68,6 +70,7 @@ impl Catalog {
             let cluster = CatalogCluster {
                 region: view.spec.region.clone(),
                 is_drained: view.spec.drained,
+                is_on_demand: view.spec.imports.is_on_demand(),
                 gateways: view.gateways.to_vec(),
                 exports: 0,
                 has_joined: view.report_revision.is_some(),

@@ -24,15 +24,15 @@ struct LinkTraffic<'a> {
 }
 
 impl FederationView {
-    /// One link for each ordered pair of clusters, as the source's gateways measure it. Gateways
-    /// connect to all known peers, so a link that reporting gateways do not mention is down.
+    /// One link for each ordered pair of clusters, as the source's gateways measure it. A link that
+    /// reporting gateways do not mention is down, unless both ends open tunnels on first use.
     pub(super) fn links(&self) -> Vec<ClusterLink> {
         let reporting = self.reporting_clusters();
         let with_gateways = self.catalog.clusters.iter().filter(|(_, of)| !of.gateways.is_empty());
         let names: Vec<&ClusterName> = with_gateways.map(|(name, _)| name).collect();
         let mut pairs: BTreeMap<ClusterPair<'_>, Vec<&LinkRates>> = BTreeMap::new();
         for from in &names {
-            let others = names.iter().filter(|to| *to != from);
+            let others = names.iter().filter(|to| *to != from && !self.is_optional((from, to)));
             pairs.extend(others.map(|to| ((*from, *to), Vec::new())));
         }
         for link in &self.stats.links {
@@ -57,15 +57,23 @@ impl FederationView {
     /// Pairs of clusters whose gateways report to the control plane but are not connected to each
     /// other.
     pub(super) fn disconnected_pairs(&self) -> Vec<ClusterPair<'_>> {
-        let links = self.stats.links.iter().filter(|link| link.connections > 0);
-        let connected: BTreeSet<ClusterPair<'_>> =
-            links.flat_map(|link| [(&link.from, &link.to), (&link.to, &link.from)]).collect();
+        let mut is_connected: BTreeMap<ClusterPair<'_>, bool> = BTreeMap::new();
+        for LinkRates { from, to, connections, .. } in &self.stats.links {
+            *is_connected.entry((from.min(to), from.max(to))).or_default() |= *connections > 0;
+        }
         let reporting = self.reporting_clusters();
         let pairs = reporting.iter().flat_map(|left| {
             let others = reporting.iter().filter(move |right| left < right);
             others.map(move |right| (*left, *right))
         });
-        pairs.filter(|pair| !connected.contains(pair)).collect()
+        let is_fine =
+            |pair| is_connected.get(&pair).map_or_else(|| self.is_optional(pair), |it| *it);
+        pairs.filter(|pair| !is_fine(*pair)).collect()
+    }
+
+    fn is_optional(&self, (left, right): ClusterPair<'_>) -> bool {
+        let is_on_demand = |name| self.catalog.clusters.get(name).is_some_and(|it| it.is_on_demand);
+        is_on_demand(left) && is_on_demand(right)
     }
 
     /// Clusters that have a connected gateway which reports metrics.

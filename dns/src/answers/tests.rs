@@ -13,7 +13,11 @@ fn parsed_query(name: &str, kind: u16) -> DnsQuery {
 /// The number of records that a client gets; `None` if the name is outside our zone or not known
 /// yet.
 fn records(answers: &mut AnswerCache, names: &DnsZone, query: &DnsQuery) -> Option<u16> {
-    let ZoneLookup::InZone(found) = answers.get_or_resolve(names, query) else { return None };
+    let ZoneLookup::InZone(found) =
+        answers.get_or_resolve(names, &Importer::new(Arc::default()), query)
+    else {
+        return None;
+    };
     let reply = found.reply(query, 65_535, 0);
     Some(packet::header(&reply).expect("a header").counts[1])
 }
@@ -24,9 +28,16 @@ fn changes_are_visible_immediately() {
     let mut answers = AnswerCache::default();
     let address = parsed_query("details.books.svc.clusterset.local", 28);
     let headless = parsed_query("names.books.svc.clusterset.local", 1);
-    assert!(matches!(answers.get_or_resolve(&names, &address), ZoneLookup::NotReady));
     assert!(matches!(
-        answers.get_or_resolve(&names, &parsed_query("example.com", 1)),
+        answers.get_or_resolve(&names, &Importer::new(Arc::default()), &address),
+        ZoneLookup::NotReady
+    ));
+    assert!(matches!(
+        answers.get_or_resolve(
+            &names,
+            &Importer::new(Arc::default()),
+            &parsed_query("example.com", 1)
+        ),
         ZoneLookup::OutOfZone
     ));
     names.set_snapshot(Arc::new(snapshot()));

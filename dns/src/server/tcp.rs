@@ -23,7 +23,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
-use super::{DnsServer, DnsTransport, QueryAction, TCP_BYTES_MAX};
+use super::{DnsServer, DnsTransport, QueryAction};
 use crate::sources::SourceLimiter;
 
 impl DnsServer {
@@ -115,14 +115,14 @@ impl DnsServer {
                 QueryAction::Reply(answer) => {
                     responses.send(SerialMessage::new(answer, client)).map_err(io::Error::other)?;
                 }
-                QueryAction::Forward(query) => {
+                QueryAction::Defer(query) => {
                     if waiting.len() >= limits::DNS_TCP_WAITING_MAX {
                         waiting.join_next().await;
                     }
                     let server = self.clone();
                     let mut responses = responses.clone();
                     waiting.spawn(async move {
-                        let answer = server.forward(&query, source, TCP_BYTES_MAX).await;
+                        let answer = server.respond_later(query, source).await;
                         // Sending fails only if the connection is gone.
                         let _ = responses.send(SerialMessage::new(answer, client));
                     });

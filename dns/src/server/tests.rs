@@ -29,7 +29,7 @@ const SRV: u16 = 33;
 fn format_action(action: &QueryAction) -> String {
     let bytes = match action {
         QueryAction::Ignore => return "silence".into(),
-        QueryAction::Forward(_) => return "forward".into(),
+        QueryAction::Defer(_) => return "forward".into(),
         QueryAction::Reply(bytes) => bytes,
     };
     let header = packet::header(bytes).expect("an answer has a header");

@@ -63,11 +63,11 @@ impl DnsServer {
                 match self.handle_with(&mut answers, bytes, source, DnsTransport::Udp) {
                     QueryAction::Ignore => None,
                     QueryAction::Reply(bytes) => Some(bytes),
-                    QueryAction::Forward(query) => {
+                    QueryAction::Defer(query) => {
                         let server = self.clone();
                         let socket = socket.clone();
                         let task = async move {
-                            let bytes = server.forward(&query, source, query.udp_limit()).await;
+                            let bytes = server.respond_later(query, source).await;
                             socket.send(&bytes, &path);
                         };
                         forwards.spawn_on(task, runtime);

@@ -94,6 +94,7 @@ impl Outbound<'_> {
             rate_charge: RateLimitCharge::Due,
             last_error: None,
         };
+        let _call = self.shared.begin_call(self.query.service);
         let mut is_first = true;
         loop {
             let tables = &self.attempt_tables(is_first);

@@ -1,12 +1,13 @@
 //! The control side of an edge: joins the snapshot, the local table and the edge table into the
 //! tables that its workers serve, and reloads certificates.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::Context as _;
 use rialto_core::edge;
-use rialto_types::edge::EdgeTable;
-use rialto_types::id::ClusterName;
+use rialto_types::edge::{BackendTarget, EdgeTable};
+use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
 use serde_json::{Value, json};
@@ -94,6 +95,20 @@ impl EdgeControl {
         control.keys.retain(&tables.snapshot);
         self.state.certificates.retain(table);
         Ok(())
+    }
+
+    /// The ServiceImports that the routes lead or mirror to.
+    pub(super) fn routed_imports(&self) -> BTreeSet<ServiceName> {
+        let Some(table) = self.table.borrow().clone() else { return BTreeSet::new() };
+        let targets = table.rules.iter().flat_map(|rule| {
+            let backends = rule.backends.iter().map(|it| &it.target);
+            backends.chain(rule.mirrors.iter().map(|it| &it.target))
+        });
+        let imports = targets.filter_map(|target| match target {
+            BackendTarget::Import { service, .. } => Some(service.clone()),
+            BackendTarget::Local { .. } | BackendTarget::Invalid { .. } => None,
+        });
+        imports.collect()
     }
 
     /// For the debug endpoint and support bundles. Rules are only counted, because their filters

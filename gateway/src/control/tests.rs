@@ -377,6 +377,13 @@ impl ControlService for Bridge {
         Err(Status::unimplemented("the agent issues"))
     }
 
+    async fn import(
+        &self,
+        _: Request<grpc::ImportRequest>,
+    ) -> Result<Response<grpc::ImportReply>, Status> {
+        Err(Status::unimplemented("not in this test"))
+    }
+
     async fn leave(
         &self,
         _: Request<grpc::LeaveRequest>,

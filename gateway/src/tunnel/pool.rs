@@ -314,6 +314,11 @@ impl TunnelPool {
         self.inner.changed.notify_waiters();
     }
 
+    /// Whether the peer is dialled, or has a connection.
+    pub fn has_peer(&self, peer: &PeerId) -> bool {
+        self.inner.peers.borrow().contains_key(peer)
+    }
+
     /// Whether a connection of the peer can take a flow.
     pub fn is_connected(&self, peer: &PeerId) -> bool {
         self.inner.peers.borrow().get(peer).and_then(PeerState::best_connection).is_some()

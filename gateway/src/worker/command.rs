@@ -8,7 +8,7 @@ use std::{io, thread};
 use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation};
-use rialto_types::id::{ClusterName, InstanceId};
+use rialto_types::id::{ClusterName, InstanceId, ServiceName};
 use rialto_types::local::LocalTable;
 use rialto_types::service::Transport;
 use rialto_types::snapshot::Snapshot;
@@ -72,6 +72,10 @@ pub(crate) enum WorkerCommand {
     /// Report the traffic since the last report.
     ReportTraffic {
         reply: oneshot::Sender<TrafficReport>,
+    },
+    /// Report the services that callers have used since the last such command.
+    TakeUsed {
+        reply: oneshot::Sender<Vec<ServiceName>>,
     },
     /// Report the worker's state for the debug endpoint.
     Inspect {

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rialto_core::health::{self, Health, HealthEvent};
-use rialto_core::{explain, rate};
+use rialto_core::{explain, imports, rate};
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation};
 use rialto_types::finding::{Finding, FindingLevel};
@@ -19,7 +19,8 @@ use super::{GATEWAY, Worker, WorkerCommand};
 use crate::limits;
 use crate::metrics::{PeerLabel, PeerStats, Side};
 use crate::shared::Tables;
-use crate::tunnel::pool::{ConnectionReport, PeerId};
+use crate::traffic;
+use crate::tunnel::pool::ConnectionReport;
 
 impl Worker {
     pub(super) async fn run(self: Rc<Self>, mut commands: mpsc::Receiver<WorkerCommand>) {
@@ -78,6 +79,7 @@ impl Worker {
                 self.summary_due.notify_one();
             }
             WorkerCommand::ReportTraffic { reply } => drop(reply.send(self.report_traffic())),
+            WorkerCommand::TakeUsed { reply } => drop(reply.send(self.shared.demand.take_used())),
             WorkerCommand::Inspect { reply } => drop(reply.try_send(self.inspect())),
             WorkerCommand::Stop { within } => return ControlFlow::Break(within),
         }
@@ -98,11 +100,15 @@ impl Worker {
             let now = std::time::Instant::now();
             self.shared.health.state.borrow_mut().handle_table(snapshot, tables, now);
         }
-        // Routes and policies concern neither peers nor listeners.
+        // Routes and policies concern no listener, and only the tunnels that open on demand.
         if before.snapshot.clusters == snapshot.clusters
             && before.snapshot.services == snapshot.services
+            && before.snapshot.on_demand() == snapshot.on_demand()
             && std::sync::Arc::ptr_eq(&before.local, local)
         {
+            if self.shared.demand.is_on_demand() {
+                self.update_tunnels();
+            }
             if tables.edge.is_some() {
                 self.listeners.borrow_mut().reconcile(&self.shared, self.group.index);
                 self.has_stale_findings.set(true);
@@ -113,18 +119,28 @@ impl Worker {
         let relays = others().filter(|entry| entry.relay).map(|entry| entry.name.clone());
         let is_relay = snapshot.clusters.get(&local.cluster).is_some_and(|own| own.relay);
         self.shared.pool.set_relays(relays.collect(), is_relay);
-        let peers: BTreeMap<PeerId, _> = others()
-            .flat_map(|entry| {
-                entry.gateways.iter().map(|gateway| {
-                    let cluster = entry.name.clone();
-                    (PeerId::new(cluster, gateway.id.clone()), gateway.clone())
-                })
-            })
-            .collect();
         self.shared.health.state.borrow_mut().handle_snapshot(snapshot);
-        self.shared.pool.set_peers(&peers);
+        self.update_tunnels();
         self.reconcile_listeners();
         self.publish_summary();
+    }
+
+    /// A relay, and a gateway that cannot be dialled, keep tunnels to all clusters.
+    fn update_tunnels(&self) {
+        let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
+        let is_relay = snapshot.clusters.get(&local.cluster).is_some_and(|own| own.relay);
+        let needs_all =
+            !self.is_edge && (is_relay || self.shared.pool.endpoint().is_outbound_only());
+        self.shared.demand.update_clusters(&snapshot, &local.cluster, needs_all);
+        self.shared.update_peers();
+    }
+
+    fn close_idle_tunnels(&self, now: std::time::Instant) {
+        let timeout = self.shared.tables.with(|it| Some(it.snapshot.on_demand()?.idle_timeout));
+        let timeout = imports::tunnel_idle_timeout(timeout.unwrap_or(Duration::MAX));
+        if self.shared.demand.sweep(timeout, now) && self.shared.demand.is_on_demand() {
+            self.update_tunnels();
+        }
     }
 
     /// Opens and closes listeners, and updates the findings.
@@ -163,6 +179,7 @@ impl Worker {
         if reset_if_due(&mut timers.summary, limits::SUMMARY_INTERVAL) {
             self.publish_summary();
             self.export_stats(&connections);
+            self.close_idle_tunnels(now);
             if self.has_stale_findings.get() {
                 self.update_findings();
             }
@@ -197,7 +214,12 @@ impl Worker {
     fn report_traffic(&self) -> rialto_types::traffic::TrafficReport {
         let connections = self.shared.pool.connections();
         let totals = &self.shared.metrics.traffic;
-        self.shared.telemetry.traffic.take_report(&connections, totals, std::time::Instant::now())
+        let now = std::time::Instant::now();
+        let mut report = self.shared.telemetry.traffic.take_report(&connections, totals, now);
+        if self.shared.tables.with(|it| it.snapshot.on_demand().is_some()) {
+            traffic::add_failed_links(&mut report, self.shared.pool.unreachable_peers());
+        }
+        report
     }
 
     fn publish_summary(&self) {

@@ -134,7 +134,7 @@ impl ClusterFixture {
         let mut entries = vec![
             cluster(&self.east, "east"),
             cluster(&self.west, "west"),
-            SnapshotEntry::Names(NamesEntry { cluster: east(), namespaces: None }),
+            SnapshotEntry::Names(NamesEntry::new(east(), None)),
         ];
         entries.extend(self.services.iter().map(|home| SnapshotEntry::Service(home.entry())));
         let delta = Delta {

@@ -12,6 +12,7 @@ use rialto_types::local::LocalTable;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::imports::renew_imports;
 use super::{
     AgentLink, Config, ConfigHandler, SubscriptionStatus, TableConfig, watch_snapshot, watch_table,
 };
@@ -66,6 +67,8 @@ impl JoinedComponent {
             Config { bridges: bridges.clone(), dir: data_dir.clone(), agent: link.clone() };
         let snapshots = watch_snapshot(snapshot, receiver.clone(), self.snapshot_status);
         tasks.spawn(snapshots.map(|()| "the snapshot subscription"));
+        let renewing = renew_imports(bridges.clone(), receiver.clone());
+        tasks.spawn(renewing.map(|()| "the renewal of imports"));
         let table = TableConfig {
             channel: local.clone(),
             identity: identity.clone(),

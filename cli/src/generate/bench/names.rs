@@ -34,8 +34,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let id = SpiffeId::component(issuer.domain(), Role::Dns, &"one".parse()?);
     store_identity(&arguments.folder, &issuer, &id, &bundle, cluster.clone())?;
 
-    let mut entries =
-        vec![SnapshotEntry::Names(NamesEntry { cluster: cluster.clone(), namespaces: None })];
+    let mut entries = vec![SnapshotEntry::Names(NamesEntry::new(cluster.clone(), None))];
     for number in 0..arguments.services {
         let [high, low] = number.to_be_bytes();
         let mut service = service(&format!("svc-{number}"), &cluster)?;

@@ -64,7 +64,7 @@ fn snapshot(headless: Option<Vec<HeadlessEndpoint>>, traits: ImportProperties) -
         clusters,
         conflicts: Vec::new(),
     };
-    let names = NamesEntry { cluster: parse("north"), namespaces: None };
+    let names = NamesEntry::new(parse("north"), None);
     let entries = [
         SnapshotEntry::Names(names),
         SnapshotEntry::Service(service),

@@ -4,10 +4,10 @@ use super::*;
 use crate::grpc::delta_entry;
 
 fn names() -> Entry {
-    delta_entry(&snapshot::SnapshotEntry::Names(snapshot::NamesEntry {
-        cluster: "east".parse().expect("valid"),
-        namespaces: None,
-    }))
+    delta_entry(&snapshot::SnapshotEntry::Names(snapshot::NamesEntry::new(
+        "east".parse().expect("valid"),
+        None,
+    )))
 }
 
 fn raw(name: &str, bytes: &'static [u8]) -> Entry {

@@ -1,0 +1,122 @@
+//! Imports the services that clients look up, in a cluster that imports on request.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared};
+use rialto_core::answer;
+use rialto_types::id::ServiceName;
+use rialto_types::snapshot::Snapshot;
+use rialto_wire::control_plane::ControlPlaneNodes;
+use rialto_wire::subscribe::request_import;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
+
+use crate::limits;
+use crate::zone::DnsZone;
+
+/// Resolves to whether the zone can now say what the service's name is.
+type PendingImport = Shared<BoxFuture<'static, bool>>;
+
+/// What the server's threads share about imports.
+#[derive(Debug)]
+pub(crate) struct Importer {
+    zone: Arc<DnsZone>,
+    pub(crate) control_plane: OnceLock<ControlPlaneNodes>,
+    state: Mutex<ImportState>,
+    /// Counts how often the used services were taken.
+    round: AtomicU64,
+    waiting_queries: Semaphore,
+}
+
+#[derive(Debug, Default)]
+struct ImportState {
+    used: BTreeSet<ServiceName>,
+    pending: BTreeMap<ServiceName, PendingImport>,
+    /// The services that the control plane does not know, and until when that is believed.
+    unknown: BTreeMap<ServiceName, Instant>,
+}
+
+impl Importer {
+    pub(crate) fn new(zone: Arc<DnsZone>) -> Self {
+        Self {
+            zone,
+            control_plane: OnceLock::new(),
+            state: Mutex::default(),
+            round: AtomicU64::new(0),
+            waiting_queries: Semaphore::new(limits::DNS_IMPORT_QUERIES_MAX),
+        }
+    }
+
+    /// Whether a query must wait. A service that has just arrived may lack its gateways yet.
+    pub(crate) fn is_needed(&self, snapshot: &Snapshot, service: &ServiceName) -> bool {
+        let state = self.lock();
+        let is_unknown = state.unknown.get(service).is_some_and(|until| Instant::now() < *until);
+        state.pending.contains_key(service)
+            || !(is_unknown || answer::is_resolvable(snapshot, service))
+    }
+
+    /// Records a lookup. `last_round` belongs to a cached answer, which then takes the lock only
+    /// once in each round.
+    pub(crate) fn record_use(&self, service: &ServiceName, last_round: &mut Option<u64>) {
+        let round = self.round.load(Ordering::Relaxed);
+        if last_round.replace(round) != Some(round) {
+            self.lock().used.insert(service.clone());
+        }
+    }
+
+    pub(crate) fn take_used(&self) -> BTreeSet<ServiceName> {
+        let mut state = self.lock();
+        self.round.fetch_add(1, Ordering::Relaxed);
+        std::mem::take(&mut state.used)
+    }
+
+    /// Waits for the service's import, which concurrent queries share. Returns `false` if it has
+    /// failed, or if too many queries wait.
+    pub(crate) async fn import(self: &Arc<Self>, service: ServiceName) -> bool {
+        let Ok(_permit) = self.waiting_queries.try_acquire() else { return false };
+        let start = || {
+            // A task of its own also ends if the queries' connections close.
+            let task = tokio::spawn(Arc::clone(self).fetch(service.clone()));
+            task.map(|result| result.unwrap_or(false)).boxed().shared()
+        };
+        let pending = self.lock().pending.entry(service.clone()).or_insert_with(start).clone();
+        pending.await
+    }
+
+    async fn fetch(self: Arc<Self>, service: ServiceName) -> bool {
+        let is_known = timeout(limits::IMPORT_WAIT_MAX, self.request(&service)).await;
+        let is_known = is_known.ok().flatten();
+        let mut state = self.lock();
+        state.pending.remove(&service);
+        if is_known == Some(false) {
+            if state.unknown.len() >= limits::DNS_UNKNOWN_SERVICES_MAX {
+                state.unknown.clear();
+            }
+            state.unknown.insert(service, Instant::now() + limits::DNS_UNKNOWN_SERVICE_TIME);
+        }
+        is_known.is_some()
+    }
+
+    /// Whether the service exists; `None` if the control plane cannot tell.
+    async fn request(&self, service: &ServiceName) -> Option<bool> {
+        let is_known = request_import(self.control_plane.get()?, service).await;
+        let failed = |problem: &_| tracing::debug!(%service, %problem, "cannot import a service");
+        if !is_known.inspect_err(failed).ok()? {
+            return Some(false);
+        }
+        loop {
+            let changed = self.zone.snapshot_changed.notified();
+            if answer::is_resolvable(self.zone.current().snapshot.as_deref()?, service) {
+                return Some(true);
+            }
+            changed.await;
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, ImportState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,110 @@
+//! The services that a worker's callers use, and the clusters that it needs tunnels to for them.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use rialto_core::imports;
+use rialto_types::cluster::GatewayAddress;
+use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::snapshot::Snapshot;
+use rustc_hash::FxHashMap;
+
+use crate::tunnel::pool::PeerId;
+
+/// Calls are tracked in every import mode, because the mode may change while they are open.
+#[derive(Default)]
+pub(crate) struct DemandTracker {
+    services: RefCell<FxHashMap<ServiceName, ServiceUse>>,
+    /// The clusters that need tunnels; `None` for all.
+    clusters: RefCell<Option<BTreeSet<ClusterName>>>,
+}
+
+struct ServiceUse {
+    /// Set by each call, and cleared by each sweep. An open call holds a reference.
+    was_called: Rc<Cell<bool>>,
+    last_use: Instant,
+    is_unreported: bool,
+}
+
+/// Keeps a service in use for as long as it lives.
+pub(crate) struct OpenCall {
+    _was_called: Rc<Cell<bool>>,
+}
+
+impl DemandTracker {
+    /// Records the start of a call. The flag says that it needs tunnels to further clusters.
+    pub(super) fn begin(&self, snapshot: &Snapshot, service: &ServiceName) -> (OpenCall, bool) {
+        let mut services = self.services.borrow_mut();
+        if let Some(known) = services.get(service) {
+            known.was_called.set(true);
+            return (OpenCall { _was_called: Rc::clone(&known.was_called) }, false);
+        }
+        let was_called = Rc::new(Cell::new(true));
+        let call = OpenCall { _was_called: Rc::clone(&was_called) };
+        let first = ServiceUse { was_called, last_use: Instant::now(), is_unreported: true };
+        services.insert(service.clone(), first);
+        let has_grown = self.clusters.borrow_mut().as_mut().is_some_and(|clusters| {
+            let before = clusters.len();
+            clusters.extend(imports::serving_clusters(snapshot, service).cloned());
+            clusters.len() > before
+        });
+        (call, has_grown)
+    }
+
+    /// Forgets the services that are idle, and returns whether there were any.
+    pub(crate) fn sweep(&self, idle_timeout: Duration, now: Instant) -> bool {
+        let mut services = self.services.borrow_mut();
+        let before = services.len();
+        services.retain(|_, it| {
+            if it.was_called.take() || Rc::strong_count(&it.was_called) > 1 {
+                (it.last_use, it.is_unreported) = (now, true);
+            }
+            now < it.last_use + idle_timeout
+        });
+        services.len() < before
+    }
+
+    /// The services that were in use since the last call of this.
+    pub(crate) fn take_used(&self) -> Vec<ServiceName> {
+        let mut services = self.services.borrow_mut();
+        let used = services.iter_mut().filter_map(|(service, it)| {
+            std::mem::take(&mut it.is_unreported).then(|| service.clone())
+        });
+        used.collect()
+    }
+
+    /// Derives the needed clusters anew. A gateway that others reach only on its own connections
+    /// `needs_all`.
+    pub(crate) fn update_clusters(&self, snapshot: &Snapshot, own: &ClusterName, needs_all: bool) {
+        let clusters = (snapshot.on_demand().is_some() && !needs_all).then(|| {
+            let mut clusters = imports::standing_clusters(snapshot, own);
+            for service in self.services.borrow().keys() {
+                clusters.extend(imports::serving_clusters(snapshot, service).cloned());
+            }
+            clusters
+        });
+        self.clusters.replace(clusters);
+    }
+
+    /// Whether tunnels open on first use.
+    pub(crate) fn is_on_demand(&self) -> bool {
+        self.clusters.borrow().is_some()
+    }
+
+    /// The gateways of the needed clusters.
+    pub(super) fn peers(
+        &self,
+        snapshot: &Snapshot,
+        own: &ClusterName,
+    ) -> BTreeMap<PeerId, GatewayAddress> {
+        let clusters = self.clusters.borrow();
+        let is_needed = |name| name != own && clusters.as_ref().is_none_or(|it| it.contains(name));
+        let needed = snapshot.clusters.values().filter(|entry| is_needed(&entry.name));
+        let gateways = needed.flat_map(|entry| entry.gateways.iter().map(move |it| (entry, it)));
+        gateways
+            .map(|(entry, it)| (PeerId::new(entry.name.clone(), it.id.clone()), it.clone()))
+            .collect()
+    }
+}
