@@ -46,7 +46,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
   test-clients test-clients-fast test-networks test-registries test-stateful \
   test-soak simulate test-api test-sso test-sso-debug \
   test-throughput test-overload test-rust test-page bench bench-page bench-access \
-  bench-kubernetes bench-routes screenshots check build ui \
+  bench-kubernetes bench-routes bench-scale screenshots check build ui \
   check-format check-rust check-page check-scripts page deb test-deb image-root \
   setup-demo setup-test setup-python
 
@@ -155,6 +155,12 @@ bench-kubernetes: ## benchmark an agent against a large cluster: KUBEBOX=PATH
 
 bench-routes: $(BUILD_UNLESS_GIVEN) ## time route changes and an agent's restart with 2,000 services and routes: KUBEBOX=PATH
 	RIALTO=$(RIALTO) bench/routes.sh $(ARGS)
+
+# In a network namespace of its own, every port is free and nothing outside can be reached.
+bench-scale: ## run three control plane nodes with 200 clusters, 1,000 gateways and 10,000 services
+	$(CARGO) bench $(WORKSPACE) --bench scale --no-run
+	unshare --net --map-root-user sh -c 'ip link set lo up && ulimit -n "$$(ulimit -Hn)" && \
+	  $(CARGO) bench $(WORKSPACE) --offline --bench scale -- $(ARGS)'
 
 screenshots: build ## take the screenshots in docs/ from a demo
 	RIALTO_BIN=$(CURDIR)/$(RIALTO) $(NPM) run screenshots

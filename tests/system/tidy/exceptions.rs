@@ -9,6 +9,8 @@ pub(super) const LONG_FUNCTIONS: &[(&str, &str)] =
 
 /// Test and benchmark files that may sleep.
 pub(super) const WAITS: &[(&str, &str)] = &[
+    ("bench/scale/measure.rs", "the pause between changes is part of the load"),
+    ("bench/scale/stand_in.rs", "a stand-in backs off as a real component does"),
     ("bench/tools/src/bin/grpc-watch/fan_out.rs", "the pause between rounds is part of the load"),
     ("bench/tools/src/bin/http-load/burst.rs", "the pause between rounds is part of the load"),
     ("gateway/src/http/exchange/tests.rs", "a silence of one millisecond is what is tested"),
