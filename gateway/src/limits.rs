@@ -283,6 +283,9 @@ pub(crate) const TLS_V1_CONNECTION_RENEWAL_BYTES: usize = 4 * 1024 * 1024;
 pub(crate) const TLS_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The retransmission timeout of a path through a proxy or relay, in round trips of those pings.
 pub(crate) const TLS_INDIRECT_RTO_ROUND_TRIPS: u32 = 2;
+/// The least such timeout through a relay. A relayed connection is one stream, which falls silent
+/// while a lost packet is repeated. A dead leg has its own liveness check, and resets that stream.
+pub(crate) const TLS_RELAYED_RTO_MIN: Duration = Duration::from_secs(5);
 /// Unread chunks of a stream are merged up to this size, so tiny ones do not waste memory.
 pub(crate) const TLS_MERGED_BYTES_MAX: usize = 4 * 1024;
 /// Bytes of one stream that wait to be sent: a few reads of its source.

@@ -181,3 +181,19 @@ def test_calls_resume_within_two_seconds_of_a_flush(sites: Sites, direction: int
 def flush_connection_tracking(sites: Sites) -> None:
     for site in (sites.left, sites.right):
         site.router.shell("conntrack --flush")
+
+
+@pytest.mark.slow
+def test_a_relayed_download_survives_a_slow_link_that_drops_packets(
+    sites: Sites, tmp_path: Path
+) -> None:
+    url, size = f"{sites.right.url_of(sites.left)}/download", 3_000_000
+    for device in ("wan", "lan"):
+        bottleneck = "tbf rate 2mbit burst 10k latency 400ms"
+        sites.left.router.shell(f"tc qdisc add dev {device} root {bottleneck}")
+    try:
+        for _ in range(4):
+            sites.right.curl("--range", f"0-{size - 1}", "--output", str(tmp_path / "part"), url)
+            assert (tmp_path / "part").stat().st_size == size
+    finally:
+        sites.left.router.shell("tc qdisc delete dev wan root; tc qdisc delete dev lan root")

@@ -55,7 +55,13 @@ impl TlsSocket {
             Self::Direct(stream) | Self::Proxied(stream) => TcpStats::from_socket(stream),
             Self::Relayed(stream) => {
                 let round_trip = stream.send.round_trip();
-                Some(TcpStats { round_trip, round_trip_min: round_trip, ..TcpStats::default() })
+                let rto = limits::TLS_RELAYED_RTO_MIN;
+                Some(TcpStats {
+                    round_trip,
+                    round_trip_min: round_trip,
+                    rto,
+                    ..TcpStats::default()
+                })
             }
         }
     }
