@@ -2,12 +2,30 @@
 
 use std::collections::BTreeSet;
 
-use rialto_types::cluster::GatewayAddress;
-use rialto_types::id::ClusterName;
+use rialto_types::cluster::{GatewayAddress, SubscriberStatus};
+use rialto_types::id::{ClusterName, InstanceId, Role};
 use rialto_types::traffic::LinkRates;
 
 /// A cluster and its gateways.
 pub(crate) type ClusterGateways<'a> = (&'a ClusterName, &'a [GatewayAddress]);
+
+/// An edge's connections carry only its own calls, so they do not connect its cluster.
+pub(crate) struct EdgeProcesses<'a>(BTreeSet<(&'a ClusterName, &'a InstanceId)>);
+
+impl<'a> EdgeProcesses<'a> {
+    /// An edge that has the ID of a gateway of its cluster cannot be told from it.
+    pub(crate) fn new(subscribers: impl Iterator<Item = &'a SubscriberStatus> + Clone) -> Self {
+        let with_role = |role: Role| -> BTreeSet<_> {
+            let subscribers = subscribers.clone().filter(|it| it.role == role);
+            subscribers.map(|it| (&it.cluster, &it.id)).collect()
+        };
+        Self(&with_role(Role::Edge) - &with_role(Role::Gateway))
+    }
+
+    pub(crate) fn owns(&self, link: &LinkRates) -> bool {
+        self.0.contains(&(&link.from, &link.from_gateway))
+    }
+}
 
 /// How to connect two clusters that have no connection.
 pub(crate) fn connection_fix(left: ClusterGateways<'_>, right: ClusterGateways<'_>) -> String {

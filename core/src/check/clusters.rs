@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::connectivity::{addresses, connection_fix, relays, relays_text};
+use crate::connectivity::{EdgeProcesses, addresses, connection_fix, relays, relays_text};
 use crate::limits;
 use crate::liveness::{GatewayPresence, GatewaysByCluster};
 use crate::view::clock_skew;
@@ -127,7 +127,8 @@ pub(super) fn check_connectivity(
 ) -> Vec<CheckOutcome> {
     let clusters = parse_statuses(documents);
     let live = |name: &ClusterName| live_gateways(&clusters[name]);
-    let by_pair = links_by_pair(traffic);
+    let edges = edge_processes(&clusters);
+    let by_pair = links_by_pair(traffic, &edges);
     let on_demand = on_demand_clusters(documents);
     let mut findings = Vec::new();
     let mut connected_pairs = 0;
@@ -209,7 +210,8 @@ pub(super) fn disconnected_pairs(
     }
     let mut clusters = parse_statuses(documents);
     clusters.retain(|_, cluster| !live_gateways(cluster).is_empty());
-    let (by_pair, on_demand) = (links_by_pair(traffic), on_demand_clusters(documents));
+    let edges = edge_processes(&clusters);
+    let (by_pair, on_demand) = (links_by_pair(traffic, &edges), on_demand_clusters(documents));
     let disconnected = pairs(&clusters).filter(|pair| match by_pair.get(pair) {
         Some(links) => links.iter().all(|link| link.connections == 0),
         None => !on_demand.contains(pair.0) || !on_demand.contains(pair.1),
@@ -223,12 +225,17 @@ fn live_gateways(cluster: &ClusterStatus) -> BTreeSet<InstanceId> {
     live.map(|part| part.id.clone()).collect()
 }
 
-/// The links in both directions, by the pair of clusters in the order of their names.
-fn links_by_pair(
-    traffic: Option<&TrafficSummary>,
-) -> BTreeMap<(&ClusterName, &ClusterName), Vec<&LinkRates>> {
+fn edge_processes(clusters: &ClusterStatuses) -> EdgeProcesses<'_> {
+    EdgeProcesses::new(clusters.values().flat_map(|cluster| &cluster.subscribers))
+}
+
+/// The gateways' links in both directions, by the pair of clusters in the order of their names.
+fn links_by_pair<'a>(
+    traffic: Option<&'a TrafficSummary>,
+    edges: &EdgeProcesses<'_>,
+) -> BTreeMap<(&'a ClusterName, &'a ClusterName), Vec<&'a LinkRates>> {
     let mut by_pair: BTreeMap<_, Vec<&LinkRates>> = BTreeMap::new();
-    for link in traffic.into_iter().flat_map(|it| &it.links) {
+    for link in traffic.into_iter().flat_map(|it| &it.links).filter(|it| !edges.owns(it)) {
         let (from, to) = (&link.from, &link.to);
         by_pair.entry((from.min(to), from.max(to))).or_default().push(link);
     }

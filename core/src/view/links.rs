@@ -58,7 +58,9 @@ impl FederationView {
     /// other.
     pub(super) fn disconnected_pairs(&self) -> Vec<ClusterPair<'_>> {
         let mut is_connected: BTreeMap<ClusterPair<'_>, bool> = BTreeMap::new();
-        for LinkRates { from, to, connections, .. } in &self.stats.links {
+        let edges = connectivity::EdgeProcesses::new(self.liveness.subscribers.iter());
+        let links = self.stats.links.iter().filter(|link| !edges.owns(link));
+        for LinkRates { from, to, connections, .. } in links {
             *is_connected.entry((from.min(to), from.max(to))).or_default() |= *connections > 0;
         }
         let reporting = self.reporting_clusters();

@@ -149,3 +149,28 @@ fn an_unreachable_gateway_is_reported_with_its_address() {
     "#]]
     .assert_eq(&render(&check_connectivity(&documents, Some(&traffic(links)))));
 }
+
+#[test]
+fn an_edge_does_not_connect_its_cluster() {
+    let mut documents = ["east", "west"].map(|name| cluster(name, "10.0.0.1:9443", Value::Null));
+    let subscribers = &mut documents[0].status.as_mut().expect("a status")["subscribers"];
+    let contact = json!({"state": "Connected", "ageMs": 10});
+    let edge = json!({"cluster": "east", "role": "edge", "id": "edge", "contact": contact});
+    subscribers.as_array_mut().expect("a list").push(edge);
+    let traffic = traffic(json!([link("east", "edge", "west", 2)]));
+    let outcomes = check_connectivity(&documents, Some(&traffic));
+    assert_eq!(outcomes.iter().map(|it| it.level).collect::<Vec<_>>(), [Level::Failed]);
+}
+
+#[test]
+fn clusters_that_import_on_demand_need_a_connection_only_after_a_dial() {
+    let mut documents = ["east", "west"].map(|name| cluster(name, "10.0.0.1:9443", Value::Null));
+    documents.iter_mut().for_each(|it| it.spec = json!({"imports": {"mode": "Requested"}}));
+    let levels = |links: Value| {
+        let outcomes = check_connectivity(&documents, Some(&traffic(links)));
+        outcomes.iter().map(|it| it.level).collect::<Vec<_>>()
+    };
+    assert_eq!(levels(json!([])), []);
+    assert_eq!(levels(json!([link("east", "gw", "west", 2)])), [Level::Good]);
+    assert_eq!(levels(json!([link("east", "gw", "west", 0)])), [Level::Failed]);
+}
