@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.federation import NAMESPACE, Federation, resource
-from harness.processes import wait_for
+from harness.federation import NAMESPACE, Federation, resource, write
+from harness.processes import running, wait_for
 from networks.sites import HUB, PORT, Namespace, Site, behind_nat, behind_proxy, internet
 
 OUTBOUND_ONLY = {"listen": "0.0.0.0:9443", "outboundOnly": True}
@@ -197,3 +197,15 @@ def test_a_relayed_download_survives_a_slow_link_that_drops_packets(
             assert (tmp_path / "part").stat().st_size == size
     finally:
         sites.left.router.shell("tc qdisc delete dev wan root; tc qdisc delete dev lan root")
+
+
+@pytest.mark.slow
+def test_check_names_a_component_that_lacks_the_proxy(sites: Sites) -> None:
+    site = sites.proxied
+    host = site.cluster.host
+    config = site.config["dns"] | {"id": "forgotten", "dataFolder": str(site.home / "forgotten")}
+    config |= {"listen": [f"{host}:5354"], "admin": f"{host}:9914"}
+    path = write(site.home / "forgotten.yaml", config)
+    command = site.network.command(sites.federation.binary, "dns", "--config", path)
+    with running(command, site.home / "forgotten.log"):
+        wait_for("the failure", lambda: "it needs RIALTO_PROXY too" in sites.check())

@@ -64,6 +64,7 @@ pub async fn watch_snapshot<R: ConfigHandler>(
     let journal = Arc::new(Mutex::new(Journal::new(&config.dir, "snapshot")));
     let mut assembly = restore(&journal, &*receiver, &state).await;
     let mut backoff = Backoff::default();
+    let started = tokio::time::Instant::now();
     loop {
         let mut session = SnapshotSession {
             journal: &journal,
@@ -75,7 +76,15 @@ pub async fn watch_snapshot<R: ConfigHandler>(
         };
         let Err(ended) = session.run(config.bridges.channel(), &mut assembly).await;
         assembly.discard_pending();
-        tracing::info!(reason = %ended, "snapshot stream is down; serving the last good snapshot");
+        let SubscriptionStatus { revision, last_seen, .. } = *state.borrow();
+        match revision {
+            Some(_) => tracing::info!(reason = %ended, "snapshot stream is down; serving the last \
+                good snapshot"),
+            None => tracing::warn!(reason = %ended, "snapshot stream is down, and has sent none"),
+        }
+        if last_seen.is_none() && started.elapsed() > limits::LEASE {
+            config.agent.control_plane_failure.send_replace(Some(ended.to_string()));
+        }
         state.send_modify(|state| {
             state.connected = false;
             state.problem = Some(ended.to_string());
@@ -144,6 +153,7 @@ impl<R: ConfigHandler> SnapshotSession<'_, R> {
         assembly: &mut Assembler,
     ) -> Result<Infallible, SubscriptionError> {
         let (sender, mut incoming) = open_stream(channel, assembly).await?;
+        self.agent.control_plane_failure.send_replace(None);
         let mut beat = HeartbeatTimer::default();
         let mut takes_traffic = false;
         let mut bridge_reads = Format::FIRST;

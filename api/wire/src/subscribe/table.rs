@@ -9,7 +9,7 @@ use crate::limits;
 use prost::Message;
 use rialto_types::edge::EdgeTable;
 use rialto_types::error::Chain;
-use rialto_types::finding::Finding;
+use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::format::Format;
 use rialto_types::local::LocalTable;
 use tokio::sync::{mpsc, watch};
@@ -49,11 +49,21 @@ pub struct TableConfig {
 pub struct AgentLink {
     /// Since when there is no connection.
     down_since: watch::Sender<Option<Instant>>,
+    /// Why the component has never reached the control plane, which then does not know it. Only
+    /// the agent can report that.
+    pub(super) control_plane_failure: watch::Sender<Option<String>>,
     /// The agent's last heartbeat, with its control plane addresses and CAs.
     heartbeat: watch::Sender<Heartbeat>,
 }
 
 impl AgentLink {
+    fn control_plane_finding(&self) -> Option<Finding> {
+        let reason = self.control_plane_failure.borrow().clone()?;
+        let text = format!("it has not reached the control plane since it started: {reason}");
+        let fix = "let it connect as its agent does; behind a proxy, it needs RIALTO_PROXY too";
+        Some(Finding::new("control plane", FindingLevel::Failed, text).with_fix(fix).truncated())
+    }
+
     /// Whether the agent has been unreachable for longer than a restart takes.
     pub fn is_lost(&self) -> bool {
         self.down_since.borrow().is_some_and(|since| since.elapsed() >= limits::AGENT_LOST_AFTER)
@@ -250,7 +260,8 @@ impl<R: ConfigHandler> TableSession<'_, R> {
                     if due == HeartbeatTick::TimedOut {
                         return Err(SubscriptionError::Idle { peer: PEER });
                     }
-                    let warnings = self.config.identity.findings(identity::now());
+                    let mut warnings = self.config.identity.findings(identity::now());
+                    warnings.extend(self.config.link.control_plane_finding());
                     reporter.heartbeat(&sender, warnings).await?;
                     continue;
                 }
