@@ -56,12 +56,16 @@ mod join;
 use in_cluster::{InCluster, acquire_identity};
 use join::Rejoin;
 
+/// Checks the files that the agent cannot start without.
+pub async fn check_files(config: &Config) -> anyhow::Result<()> {
+    let Some(registration) = &config.discovery.registration else { return Ok(()) };
+    crate::discovery::registration::server::check_files(registration).await
+}
+
 /// Runs an agent until `stop`.
 pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     config.check()?;
-    if let Some(registration) = &config.discovery.registration {
-        crate::discovery::registration::server::check_files(registration).await?;
-    }
+    check_files(&config).await?;
     let listeners = AgentListeners::bind(&config)?;
     let admin_listener = TcpListener::bind(config.admin)
         .await

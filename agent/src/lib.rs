@@ -36,4 +36,4 @@ pub mod refused_exports;
 pub mod resolver;
 
 pub use config::Config;
-pub use control::run;
+pub use control::{check_files, run};

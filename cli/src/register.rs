@@ -187,7 +187,9 @@ fn failure(error: Error) -> CliError {
             failure
         }
         Error::Token(_) => CliError::usage(error.to_string()),
-        Error::Unreachable(_) => CliError::new(Exit::Unreachable, error.to_string())
-            .with_hint("compare `--agent` with the agent's `discovery.registration.listen`"),
+        Error::Unreachable(_) => CliError::new(Exit::Unreachable, error.to_string()).with_hint(
+            "compare `--agent` with the agent's `discovery.registration.listen`; a private \
+                 CA needs `--ca-file`",
+        ),
     }
 }

@@ -44,6 +44,11 @@ pub struct Instance {
 }
 
 impl Instance {
+    /// The value of one of Rialto's metadata keys, which may be written in any case.
+    pub fn mark(&self, key: &str) -> Option<&String> {
+        self.metadata.iter().find(|(own, _)| own.eq_ignore_ascii_case(key)).map(|(_, value)| value)
+    }
+
     /// Who published this entry, if an agent did. Such an entry is never read as a service.
     pub fn owner(&self) -> Option<&str> {
         self.metadata.get(OWNER_KEY).map(String::as_str)

@@ -135,7 +135,7 @@ impl Translator<'_> {
 
     /// Whether one of the instances asks for an export.
     fn is_marked(&mut self, instances: &[&Instance]) -> bool {
-        let values = instances.iter().filter_map(|it| it.metadata.get(EXPORT_KEY));
+        let values = instances.iter().filter_map(|it| it.mark(EXPORT_KEY));
         let values: BTreeSet<String> = values.map(|it| it.trim().to_ascii_lowercase()).collect();
         for value in values.iter().filter(|value| value.parse::<bool>().is_err()) {
             let value = quote(value);
@@ -183,7 +183,7 @@ impl Translator<'_> {
         let stated =
             self.stated(NAMESPACE_KEY, expected, |text| text.parse().ok().filter(is_allowed));
         // The source's namespace has other policies than the one that all instances ask for.
-        if stated.is_none() && instances.iter().all(|it| it.metadata.contains_key(NAMESPACE_KEY)) {
+        if stated.is_none() && instances.iter().all(|it| it.mark(NAMESPACE_KEY).is_some()) {
             return None;
         }
         Some(ServiceName::new(stated.unwrap_or_else(|| config.namespace.clone()), name))
@@ -198,7 +198,7 @@ impl Translator<'_> {
         parse: impl Fn(&str) -> Option<T>,
     ) -> Option<T> {
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-        for text in self.instances.iter().filter_map(|instance| instance.metadata.get(key)) {
+        for text in self.instances.iter().filter_map(|instance| instance.mark(key)) {
             *counts.entry(text.trim()).or_default() += 1;
         }
         let without = self.instances.len() - counts.values().sum::<usize>();

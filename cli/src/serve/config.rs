@@ -131,5 +131,9 @@ pub(super) fn print_check(path: &Path, config: &impl ComponentConfig) -> anyhow:
         std::fs::File::open(file)
             .with_context(|| format!("`{field}`: `{}` cannot be read", file.display()))?;
     }
+    if let Some(agent) = config.agent() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        runtime.block_on(rialto_agent::check_files(agent))?;
+    }
     print::text(&text).map_err(|failure| anyhow!(failure.render()))
 }

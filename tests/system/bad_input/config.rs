@@ -83,6 +83,15 @@ fn config_and_registry_can_be_validated_without_starting() {
     assert_eq!(code, Some(1), "{logged}");
     assert!(logged.contains("`discovery.sources[0].consul.tokenFile`: `/missing`"), "{logged}");
 
+    let token = path("short.token");
+    fs::write(&token, "short").expect("the folder takes a file");
+    let registration = serde_json::json!({"tokens": [{"tokenFile": token, "namespaces": ["a"]}]});
+    fs::write(&with_source, format!("{text}discovery: {{registration: {registration}}}\n"))
+        .expect("the folder takes a file");
+    let (code, logged) = run("agent", &with_source, &["--check"]);
+    assert_eq!(code, Some(1), "{logged}");
+    assert!(logged.contains("has fewer than 16 characters"), "{logged}");
+
     fs::write(&registry, "services:\n- {namespace: a, name: b, ports: [{port: x}]}\n")
         .expect("the folder takes a file");
     let (code, logged) = run("agent", &settings, &["--check"]);

@@ -87,9 +87,9 @@ pub(super) fn parse_nodes(body: &[u8]) -> anyhow::Result<Listing> {
 /// A tag `KEY=VALUE` counts as metadata, and so does the bare tag `rialto-export`.
 fn instance(service: Service, node_address: &str, is_down: bool) -> Instance {
     let tags = service.tags.iter().flatten();
-    let pairs = tags.filter_map(|tag| match tag.as_str() {
-        EXPORT_KEY => Some((EXPORT_KEY, "true")),
-        other => other.split_once('='),
+    let pairs = tags.filter_map(|tag| match tag.eq_ignore_ascii_case(EXPORT_KEY) {
+        true => Some((EXPORT_KEY, "true")),
+        false => tag.split_once('='),
     });
     let pairs = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
     let metadata = pairs.chain(service.meta.unwrap_or_default()).collect();

@@ -149,14 +149,19 @@ async fn read_options(body: Incoming) -> Result<RegistrationOptions, Problem> {
     let bytes = Limited::new(body, limit).collect().await.map_err(|_| {
         Problem::new(Code::BodyTooLarge, format!("the body broke off or exceeds {limit} bytes"))
     })?;
-    let unparsable = |why: String| {
-        Problem::new(Code::Unparsable, format!("the body cannot be read: {why}"))
+    let refusal = |code: Code, why: String| {
+        Problem::new(code, format!("the body cannot be read: {why}"))
             .with_hint("send a JSON object with `ttl`, `servicePort`, `protocol` or `export`")
     };
+    let unparsable = |why: String| refusal(Code::Unparsable, why);
     let body = text::decode(bytes.to_bytes().to_vec()).map_err(|it| unparsable(it.to_string()))?;
     if body.trim().is_empty() {
         return Ok(RegistrationOptions::default());
     }
     let json: Value = serde_json::from_str(&body).map_err(|error| unparsable(error.to_string()))?;
-    serde_path_to_error::deserialize(json).map_err(|error| unparsable(error.to_string()))
+    if !json.is_object() {
+        return Err(unparsable("it is not an object".into()));
+    }
+    serde_path_to_error::deserialize(json)
+        .map_err(|error| refusal(Code::Invalid, error.to_string()))
 }

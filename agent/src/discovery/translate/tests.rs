@@ -109,7 +109,7 @@ fn marks_are_read_in_any_case_and_an_unknown_one_is_reported() {
     "#]]
     .assert_eq(&translated(
         "",
-        "a 80 rialto-export=True rialto-protocol=HTTP\nb 80 rialto-export=yes",
+        "a 80 Rialto-Export=True RIALTO-PROTOCOL=HTTP\nb 80 rialto-export=yes",
     ));
 }
 
