@@ -33,6 +33,7 @@ fn tunnels_stay_open_to_relays_and_failover_targets_and_open_for_every_target_of
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "a test needs some instant to start from")]
 fn imports_expire_only_after_all_components_were_connected_for_a_lease() {
     let overdue: [ClusterName; 1] = ["west".parse().expect("a name")];
     let (mut guard, mut tracker) = (ExpiryGuard::default(), LivenessTracker::default());
