@@ -4,7 +4,7 @@
     RIALTO_BIN=target/release/rialto bench/dns.py [--seconds N] [--rounds N]
 
 Needs Debian's `dnsperf`, `unbound` and `knot`. Servers and load have a core each. Prints CPU
-microseconds per query, medians of the rounds, and the ratio to the best peer; adds the medians to
+microseconds per query, medians of the rounds, and the ratio to the best peer; adds each round to
 the file FIGURES, if it is set.
 """
 import argparse
@@ -14,6 +14,7 @@ import shutil
 import signal
 import socket
 import statistics
+import struct
 import subprocess
 import sys
 import tempfile
@@ -22,6 +23,7 @@ import time
 ZONE = "clusterset.local"
 SERVICES, HEADLESS = 1000, (10, 100, 1000)
 LOAD_CORE, SERVER_CORE = "0", "1"
+LARGE = ["large"]
 
 
 def services():
@@ -94,7 +96,27 @@ def cpu_s(process):
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
+def load_large(port: int, questions: str, seconds: float) -> tuple[int, str]:
+    """One SRV query after the other over TCP. dnsperf reads no response of more than 16 KiB."""
+    with open(questions, encoding="ascii") as file:
+        labels = file.read().split()[0].split(".")
+    name = b"".join(bytes([len(label)]) + label.encode() for label in labels)
+    query = struct.pack("!6H", 1, 0x100, 1, 0, 0, 0) + name + struct.pack("!BHH", 0, 33, 1)
+    count, end = 0, time.monotonic() + seconds
+    with socket.create_connection(("127.0.0.1", port), 5) as connection:
+        responses = connection.makefile("rb")
+        while time.monotonic() < end:
+            connection.sendall(struct.pack("!H", len(query)) + query)
+            response = responses.read(int.from_bytes(responses.read(2), "big"))
+            if code := response[3] & 0xF:
+                return 0, f"response code {code}"
+            count += 1
+    return count, "NOERROR"
+
+
 def load(port, questions, seconds, options):
+    if options == LARGE:
+        return load_large(port, questions, seconds)
     command = ["taskset", "-c", LOAD_CORE, "dnsperf", "-s", "127.0.0.1", "-p", str(port),
                "-d", questions, "-l", str(seconds), "-c", "8", "-q", "200", *options]
     output = subprocess.run(command, capture_output=True, text=True, check=False).stdout
@@ -134,6 +156,7 @@ def main():
         sys.exit(f"missing: {' '.join(missing)}; run: apt-get install dnsperf unbound knot")
     rialto = os.path.abspath(os.environ.get("RIALTO_BIN", "target/release/rialto"))
 
+    os.sched_setaffinity(0, {int(LOAD_CORE)})
     with tempfile.TemporaryDirectory(prefix="rialto-dns-") as work:
         ask = lambda name, text: write(f"{work}/{name}.txt", text)
         many = lambda count, kind: ask(f"{kind}-{count}", f"many-{count}.bench.svc.{ZONE} {kind}\n")
@@ -141,14 +164,16 @@ def main():
         # By UDP as a client without EDNS, and whole by TCP.
         cases += [(f"{kind}, {count} endpoints, {how}", many(count, kind), options)
                   for count in HEADLESS for kind in ("A", "SRV")
-                  for how, options in (("UDP", []), ("TCP", ["-m", "tcp"]))]
+                  for how, options in (("UDP", []), ("TCP", LARGE if (kind, count) == ("SRV", 1000) else ["-m", "tcp"]))]
         results = {}
         candidates = list(servers(rialto, work))
         for turn in range(arguments.rounds):
             for name, command, port in candidates[::-1 if turn % 2 else 1]:
                 known = cases[:1] if name == "unbound" else cases
                 for case, cost, rate, codes in measure(command, port, known, arguments.seconds):
-                    results.setdefault(case, {}).setdefault(name, []).append(cost)
+                    # Knot fails where all records together exceed 64 KiB; Rialto sends 256 of them.
+                    if "NOERROR" in codes:
+                        results.setdefault(case, {}).setdefault(name, []).append(cost)
                     print(f"{case:32} {name:8} {cost:8.2f} us {rate:10.0f}/s  {codes}", file=sys.stderr)
 
     print("| CPU microseconds per query | Rialto | unbound | Knot | to the best peer |")
@@ -156,8 +181,8 @@ def main():
     figures = open(os.environ.get("FIGURES", os.devnull), "a", encoding="utf-8")
     for case, found in results.items():
         median = {name: statistics.median(costs) for name, costs in found.items()}
-        figures.writelines(f"dns\t{name}\t{case}\t{cost}\n" for name, cost in median.items())
-        best = min(cost for name, cost in median.items() if name != "rialto")
+        figures.writelines(f"dns\t{name}\t{case}\t{cost}\n" for name, costs in found.items() for cost in costs)
+        best = min((cost for name, cost in median.items() if name != "rialto"), default=float("nan"))
         cell = lambda name: f"{median[name]:.1f}" if name in median else ""
         print(f"| {case} | {cell('rialto')} | {cell('unbound')} | {cell('knot')} |"
               f" {median['rialto'] / best:.2f} |")

@@ -5,7 +5,7 @@
 
 Needs Debian's `haproxy`, `nginx-light`, `nghttp2-client` and `openssl`. Each pair has a core, load
 and origin the other one. Prints CPU microseconds per request, medians of the rounds, and the ratio to
-HAProxy, and to Envoy where it is installed or ENVOY_BIN names it; adds the medians to the file
+HAProxy, and to Envoy where it is installed or ENVOY_BIN names it; adds each round to the file
 FIGURES, if it is set.
 """
 import argparse
@@ -150,7 +150,7 @@ def main():
     medians = {name: statistics.median(costs) for name, costs in found.items()}
     ratios = (f"{medians['rialto'] / cost:.2f} of {name}" for name, cost in medians.items() if name != "rialto")
     print(f"HTTP/2: {medians['rialto']:.1f} us a request, {', '.join(ratios)}")
-    udp.note("http2", "cpu_us", medians)
+    udp.note("http2", "cpu_us", found)
 
 
 if __name__ == "__main__":

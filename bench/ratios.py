@@ -1,14 +1,24 @@
 #!/usr/bin/env python3
-"""One table of Rialto beside the best peer of the same run: ratios.py FIGURES.tsv RESULT.json...
+"""One table of Rialto beside a reference from the same run: ratios.py FIGURES.tsv RESULT.json...
 
-A line of FIGURES.tsv has case, name, key and value; the results are the benchmark kit's.
+A line of FIGURES.tsv has case, name, key and the value of one repetition; the results are the
+benchmark kit's. Each ratio is Rialto's figure divided by the reference's.
 """
 
 import json
+import statistics
 import sys
+from collections import defaultdict
 from dataclasses import dataclass
+from pathlib import Path
 
-Medians = dict[str, dict[str, dict[str, float]]]
+# The values of all repetitions, by case and key, and then by what was measured.
+Samples = dict[tuple[str, str], dict[str, list[float]]]
+
+TCP, HTTP = "rialto-tcp", "rialto-http"
+HTTP_PEERS = ("haproxy-h2", "envoy-h2", "nginx-l7")
+# The kit's long path has 20 ms.
+ROUND_TRIP = ("the round trip", 20.0)
 
 
 @dataclass(frozen=True)
@@ -19,93 +29,148 @@ class Figure:
     case: str
     variant: str
     key: str
-    goal: str = ""
-    more_is_better: bool = False
+    # For the ratio. More is better if it begins with `>`.
+    goal: str = "<"
     # The peers that do the same; all, if none is named.
     among: tuple[str, ...] = ()
-    # What it is compared with, where that is no peer.
-    unit: float = 0.0
+    # A reference that is not measured.
+    fixed: tuple[str, float] | None = None
 
 
-# The kit's long path has 20 ms.
-ROUND_TRIP_MS = 20.0
-FIGURES: list[Figure] = [
-    Figure("short path, TCP: CPU per request", "twohop", "rialto-tcp", "cpu_s_per_1M", "<= 0.55"),
-    Figure("short path, HTTP: CPU per request", "twohop", "rialto-http", "cpu_s_per_1M", "<= 0.8", among=("haproxy-h2",)),
-    Figure("short path, bulk: CPU per GiB", "twohop", "rialto-tcp", "bulk_cpu_s_per_gib", "<= 1.1"),
-    Figure("new HTTP connections a second", "twohop", "rialto-http", "conn_per_s", ">= 1.0", True, ("haproxy-h2",)),
-    Figure("memory of the loaded pair", "twohop", "rialto-tcp", "rss_loaded_mb", "<= 1.0"),
-    Figure("two workers: CPU per request", "twohop", "rialto-two", "cpu_s_per_1M", "<= 1.1", among=("rialto-tcp",)),
-    Figure("policies for everything, HTTP: CPU per request", "twohop", "rialto-policies", "cpu_s_per_1M", "<= 1.15", among=("rialto-http",)),
-    Figure("lossy path, one download: Mbit/s", "wan-bbr", "rialto-tcp", "bulk1_mbit_s", ">= 1.3", True),
-    Figure("the same, peers with Cubic", "wan-cubic", "rialto-tcp", "bulk1_mbit_s", "", True),
-    Figure("small requests beside it, p50, ms", "wan-bbr", "rialto-tcp", "mixed_p50_ms", "<= 1.3", unit=ROUND_TRIP_MS),
-    Figure("small requests beside it, p99, ms", "wan-bbr", "rialto-tcp", "mixed_p99_ms", "<= 1.7", unit=ROUND_TRIP_MS),
-    Figure("lone small requests, p99.9, ms", "wan-bbr", "rialto-tcp", "r300_p999_ms", "<= 1.5", unit=ROUND_TRIP_MS),
-    Figure("100 new HTTP connections at once, p99, ms", "wan-bbr", "rialto-http", "burst_p99_ms", "<= 1.7", unit=ROUND_TRIP_MS),
-    Figure("gateway killed: longest pause, ms", "failover", "rialto-http", "fast_kill_gap_ms"),
-    Figure("gateway cut off: longest pause, ms", "failover", "rialto-http", "fast_cut_gap_ms"),
-    Figure("HTTP/2: CPU us per request", "http2", "rialto", "cpu_us", "<= 1.0"),
-    Figure("edge, HTTP/1.1: CPU us per request", "edge", "rialto", "http1_cpu_us", "<= 1.0", among=("haproxy",)),
-    Figure("the same, beside the other peers", "edge", "rialto", "http1_cpu_us", among=("nginx", "envoy")),
-    Figure("edge, HTTP/2: CPU us per request", "edge", "rialto", "http2_cpu_us", "<= 1.0", among=("haproxy",)),
-    Figure("the same, beside the other peers", "edge", "rialto", "http2_cpu_us", among=("nginx", "envoy")),
-    Figure("edge: CPU us per new TLS connection", "edge", "rialto", "conn_cpu_us"),
-    Figure("edge: memory after the load, MB", "edge", "rialto", "rss_loaded_mb"),
-    Figure("UDP, 100 bytes: datagrams a CPU second", "udp", "rialto", "100 bytes", ">= 0.5", True),
-    Figure("UDP, 1,200 bytes: datagrams a CPU second", "udp", "rialto", "1200 bytes", ">= 0.5", True),
-    Figure("DNS, an address: CPU us per query", "dns", "rialto", "A, 1,000 names", "<= 1.0"),
-    Figure("DNS, SRV with 100 endpoints: CPU us per query", "dns", "rialto", "SRV, 100 endpoints, TCP", "<= 2"),
-    Figure("replicated writes a second, 64 clients", "etcd", "rialto", "put64_rps", ">= 2", True, ("etcd-3",)),
-    Figure("the last of 1,000 watchers, us", "etcd", "rialto", "watch1000_last_p50_us", "<= 0.7", among=("etcd-3",)),
-    Figure("a change among 10,000 services, live on all, us", "control", "among 10000", "live_us", "<= 2", among=("among 10",)),
-    Figure("a member's memory with 10,000 services, MiB", "control", "among 10000", "memory_mib", "<= 1", unit=120.0),
+def short(text: str, variant: str, key: str, goal: str = "<") -> Figure:
+    return Figure(text, "twohop", variant, key, goal, HTTP_PEERS if variant == HTTP else ())
+
+
+def latency(text: str, variant: str, key: str, goal: str) -> Figure:
+    return Figure(f"20 ms: {text}, ms", "wan-bbr", variant, key, goal, fixed=ROUND_TRIP)
+
+
+def edge(text: str, key: str, goal: str = "<") -> Figure:
+    return Figure(f"edge: {text}", "edge", "rialto", key, goal, ("haproxy",))
+
+
+def dns(key: str, goal: str = "<") -> Figure:
+    return Figure(f"DNS, {key}: CPU µs per query", "dns", "rialto", key, goal)
+
+
+FIGURES = [
+    short("HTTP/1.1: CPU µs per request", HTTP, "cpu_s_per_1M", "<= 0.8"),
+    short("HTTP/1.1: instructions per request", HTTP, "instructions_per_request"),
+    short("HTTP/1.1: system calls per request", HTTP, "syscalls_per_request"),
+    short("HTTP/1.1: allocations per request", HTTP, "allocations_per_request"),
+    Figure("HTTP/2: CPU µs per request", "http2", "rialto", "cpu_us", "<= 0.9"),
+    short("TCP: CPU µs per request", TCP, "cpu_s_per_1M", "<= 0.5"),
+    short("TCP: instructions per request", TCP, "instructions_per_request"),
+    short("TCP: system calls per request", TCP, "syscalls_per_request"),
+    short("TCP: allocations per request", TCP, "allocations_per_request"),
+    short("bulk: CPU s per GiB", TCP, "bulk_cpu_s_per_gib", "<= 1.1"),
+    short("new HTTP connections a second", HTTP, "conn_per_s", ">= 1.2"),
+    short("memory of the loaded pair, MB", TCP, "rss_loaded_mb", "<= 0.8"),
+    Figure("two workers: CPU µs", "twohop", "rialto-two", "cpu_s_per_1M", "<= 1.1", (TCP,)),
+    Figure("all policies: CPU µs", "twohop", "rialto-policies", "cpu_s_per_1M", "<= 1.15", (HTTP,)),
+    Figure("20 ms: one download, Mbit/s", "wan-bbr", TCP, "bulk1_mbit_s", ">= 0.97"),
+    Figure("20 ms, peer with Cubic: one download, Mbit/s", "wan-cubic", TCP, "bulk1_mbit_s", ">"),
+    Figure("20 ms: CPU s per GiB", "wan-bbr", TCP, "bulk1_cpu_s_per_gib", "<= 1.3"),
+    Figure("100 ms: one download, Mbit/s", "wan-far", TCP, "bulk1_mbit_s", ">= 1.4"),
+    latency("small requests beside a download, p50", TCP, "mixed_p50_ms", "<= 1.3"),
+    latency("small requests beside a download, p99", TCP, "mixed_p99_ms", "<= 1.7"),
+    latency("small requests alone, p99.9", TCP, "r300_p999_ms", "<= 1.5"),
+    latency("100 new HTTP connections at once, p99", HTTP, "burst_p99_ms", "<= 1.7"),
+    latency("100 new TCP connections at once, p99", TCP, "burst_p99_ms", "<= 1.7"),
+    Figure("a gateway is killed: longest pause, ms", "failover", HTTP, "fast_kill_gap_ms"),
+    Figure("a gateway is cut off: longest pause, ms", "failover", HTTP, "fast_cut_gap_ms"),
+    edge("HTTP/1.1, CPU µs per request", "http1_cpu_us", "<= 1.0"),
+    edge("HTTP/2, CPU µs per request", "http2_cpu_us", "<= 1.0"),
+    edge("CPU µs per new TLS connection", "conn_cpu_us"),
+    edge("memory after the load, MB", "rss_loaded_mb"),
+    Figure("UDP, 100 bytes: datagrams per CPU second", "udp", "rialto", "100 bytes", ">= 0.5"),
+    Figure("UDP, 1,200 bytes: datagrams per CPU second", "udp", "rialto", "1200 bytes", ">= 0.5"),
+    dns("A, 1,000 names", "<= 1.0"),
+    dns("SRV, 100 endpoints, TCP", "<= 2"),
+    dns("SRV, 1000 endpoints, TCP"),
+    Figure("writes a second, 64 clients", "etcd", "rialto", "put64_rps", ">= 2", ("etcd-3",)),
+    Figure(
+        "last of 1,000 watchers, µs",
+        "etcd",
+        "rialto",
+        "watch1000_last_p50_us",
+        "<= 0.8",
+        ("etcd-3",),
+    ),
+    Figure(
+        "a change among 10,000 services, µs",
+        "control",
+        "among 10000",
+        "live_us",
+        "<= 2",
+        ("among 10",),
+    ),
+    Figure(
+        "a node with 10,000 services, MiB",
+        "control",
+        "among 10000",
+        "memory_mib",
+        "<= 1",
+        fixed=("the goal", 120.0),
+    ),
 ]
 
 
-def read(figures: str, results: list[str]) -> Medians:
-    medians: Medians = {}
+def read(figures: Path, results: list[Path]) -> Samples:
+    samples: Samples = defaultdict(lambda: defaultdict(list))
     for result in results:
-        with open(result, encoding="utf-8") as file:
-            medians |= json.load(file)["median"]
-    with open(figures, encoding="utf-8") as file:
-        for line in file:
-            case, name, key, value = line.rstrip("\n").split("\t")
-            medians.setdefault(case, {}).setdefault(name, {})[key] = float(value)
-    return medians
+        for case, by_name in json.loads(result.read_text())["raw"].items():
+            for name, rows in by_name.items():
+                for key, value in (item for row in rows for item in row.items()):
+                    if isinstance(value, int | float) and value >= 0:
+                        samples[case, key][name].append(value)
+    for line in figures.read_text().splitlines():
+        case, name, key, value = line.split("\t")
+        samples[case, key][name].append(float(value))
+    return samples
 
 
-def best(rows: dict[str, dict[str, float]], figure: Figure) -> tuple[str, float] | None:
-    """The best peer of a case, `direct` aside: it has no gateway."""
-    peers = {
-        name: row[figure.key]
-        for name, row in rows.items()
-        if (name in figure.among if figure.among else not name.startswith("rialto") and name != "direct")
-        and row.get(figure.key, 0) > 0
-    }
-    if not peers:
+def reference(figure: Figure, by_name: dict[str, list[float]]) -> tuple[str, list[float]] | None:
+    """The peer with the best median. `direct` has no gateway, and a zero was not measured."""
+    if figure.fixed:
+        return figure.fixed[0], [figure.fixed[1]]
+    names = figure.among or [it for it in by_name if not it.startswith(("rialto", "direct"))]
+    peers = [(it, by_name[it]) for it in names if by_name.get(it) and min(by_name[it]) > 0]
+    best = max if figure.goal.startswith(">") else min
+    return best(peers, key=lambda peer: statistics.median(peer[1])) if peers else None
+
+
+def ratios(ours: list[float], theirs: list[float]) -> list[float]:
+    """Compares within each repetition, so that a drift in the machine's speed cancels out."""
+    if len(ours) != len(theirs):
+        theirs = [statistics.median(theirs)] * len(ours)
+    return [one / other for one, other in zip(ours, theirs, strict=True)]
+
+
+def number(values: list[float]) -> str:
+    median = statistics.median(values)
+    return f"{median:,.0f}" if median >= 100 else f"{median:.3g}"
+
+
+def row(figure: Figure, samples: Samples) -> str | None:
+    by_name = samples.get((figure.case, figure.key), {})
+    if not (ours := by_name.get(figure.variant)):
         return None
-    choose = max if figure.more_is_better else min
-    name = choose(peers, key=lambda peer: peers[peer])
-    return name, peers[name]
-
-
-def row(figure: Figure, medians: Medians) -> str | None:
-    rows = medians.get(figure.case, {})
-    ours, peer = rows.get(figure.variant, {}).get(figure.key), best(rows, figure)
-    if ours is None or (peer is None and not figure.unit):
-        return None
-    told = f"{peer[1]:,.4g} ({peer[0]})" if peer else ""
-    ratio = ours / (figure.unit or (peer[1] if peer else 1))
-    return f"| {figure.text} | {ours:,.4g} | {told} | {ratio:.2f} | {figure.goal} |"
+    cells = [figure.text, number(ours), "", "", ""]
+    if found := reference(figure, by_name):
+        each = ratios(ours, found[1])
+        spread = f"{min(each):.2f} to {max(each):.2f}" if len(each) > 1 else ""
+        cells[2:] = [f"{number(found[1])} ({found[0]})", f"{statistics.median(each):.2f}", spread]
+    goal = figure.goal if "=" in figure.goal else ""
+    return f"| {' | '.join([*cells, goal])} |"
 
 
 def main() -> None:
-    medians = read(sys.argv[1], sys.argv[2:])
-    print("\n| figure | Rialto | best peer | ratio | hoped for |\n| --- | ---: | ---: | ---: | ---: |")
-    for line in filter(None, (row(figure, medians) for figure in FIGURES)):
+    samples = read(Path(sys.argv[1]), [Path(it) for it in sys.argv[2:]])
+    print("\n| figure | Rialto | reference | Rialto ÷ reference | range | goal |")
+    print("| --- | ---: | ---: | ---: | ---: | ---: |")
+    for line in filter(None, (row(figure, samples) for figure in FIGURES)):
         print(line)
-    print(f"\nThe long path's ratios are to its round trip of {ROUND_TRIP_MS:.0f} ms, that of memory to what is hoped for.")
 
 
 if __name__ == "__main__":

@@ -7,7 +7,7 @@ here="$(cd "$(dirname "$0")" && pwd)"
 export RIALTO_BIN="${RIALTO_BIN:-$here/../target/release/rialto}"
 results="${RESULTS:-$(mktemp -d)}"
 export FIGURES="$results/figures.tsv"
-cases=",${CASES:-twohop,wan-bbr,wan-cubic,failover,edge,http2,udp,dns,control},"
+cases=",${CASES:-twohop,wan-bbr,wan-far,wan-cubic,failover,edge,http2,udp,dns,control},"
 reps="${REPS:-5}"
 mkdir -p "$results"
 : > "$FIGURES"
@@ -37,7 +37,7 @@ kit() { # RESULT CASES REPS OPTIONS...
 few=$(((reps + 1) / 2))
 kit short "$(asked twohop)" "$reps" --extra rialto-two="$here/launch.sh":two \
   --extra rialto-policies="$here/launch.sh":policies "$@"
-kit long "$(asked wan-bbr)" "$reps" "$@"
+kit long "$(asked wan-bbr wan-far)" "$reps" "$@"
 # Cases that tell little new: what peers make of loss with Cubic, and who notices a lost gateway.
 kit more "$(asked wan-cubic failover)" "$few" "$@"
 kit edge "$(asked edge)" "$reps" "$@"

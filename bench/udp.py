@@ -122,10 +122,10 @@ def measure(commands, count, sizes, arguments):
             yield size, arrived / spent, 1 - arrived / sent
 
 
-def note(case, key, medians):
+def note(case, key, rounds):
     """For the table of all benchmarks."""
     with open(os.environ.get("FIGURES", os.devnull), "a", encoding="ascii") as file:
-        file.writelines(f"{case}\t{name}\t{key}\t{value}\n" for name, value in medians.items())
+        file.writelines(f"{case}\t{name}\t{key}\t{value}\n" for name, values in rounds.items() for value in values)
 
 
 def main():
@@ -153,7 +153,7 @@ def main():
     for size in (100, 1200):
         ours, peer = (statistics.median(found[size, name]) for name in ("rialto", "nginx"))
         print(f"UDP, {size} bytes: {ours:.0f} a CPU second, {ours / peer:.2f} of nginx")
-        note("udp", f"{size} bytes", {"rialto": ours, "nginx": peer})
+        note("udp", f"{size} bytes", {name: found[size, name] for name in ("rialto", "nginx")})
 
 
 if __name__ == "__main__":

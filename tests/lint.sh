@@ -5,7 +5,7 @@ cd "$(dirname "$0")/.."
 
 # These files are older than their language's linter. Do not add to the list.
 exempt=(
-  bench/{dns,http2,neighbours,ratios,udp}.py
+  bench/{dns,http2,neighbours,udp}.py
   tests/telemetry/expressions.py
   tests/overload.py
   tests/interop/{register,websocket}.py

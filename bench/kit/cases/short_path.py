@@ -3,7 +3,7 @@
 import time
 from pathlib import Path
 
-from kit import network, peers, tools
+from kit import counters, network, peers, tools
 from kit.network import DESTINATION, ORIGIN_PORT, SERVICE, SOURCE, VETH_DESTINATION
 from kit.options import Effort, Options
 from kit.peers import Peer, Target
@@ -14,6 +14,7 @@ from kit.tools import WARM_UP_SECONDS, http_load
 from kit.usage import CpuMeter, memory_mb
 
 SETTLE_SECONDS = 0.4
+COUNTED_SECONDS = 1.0
 
 
 def one_hop(options: Options, work: Path, quiet: Quiet) -> Rows:
@@ -65,7 +66,15 @@ def _measure(target: Target, namespace: str | None, effort: Effort, rate: int) -
     time.sleep(SETTLE_SECONDS)
     row |= _new_connections(target, namespace, effort.conn)
     time.sleep(SETTLE_SECONDS)
-    return row | {"rss_loaded_mb": memory_mb(target.pids) if target.pids else None}
+    row["rss_loaded_mb"] = memory_mb(target.pids) if target.pids else None
+    return row | _events_per_request(target, namespace)
+
+
+def _events_per_request(target: Target, namespace: str | None) -> Row:
+    with counters.counting(target.pids) as counts:
+        load = http_load(namespace, "closed", target.address, 64, COUNTED_SECONDS)
+    requests = load.get("done", 0) * (COUNTED_SECONDS + WARM_UP_SECONDS) / COUNTED_SECONDS
+    return {f"{name}_per_request": per(count, requests, 1) for name, count in counts.items()}
 
 
 def _without_warm_up(cpu: CpuMeter, measured_seconds: float) -> float:

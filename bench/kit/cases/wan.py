@@ -1,8 +1,9 @@
-"""wan-cubic and wan-bbr: a pair of gateways across a link with delay and loss."""
+"""wan-cubic, wan-bbr and wan-far: a pair of gateways across a link with delay and loss."""
 
 import os
 import time
 from pathlib import Path
+from typing import NamedTuple
 
 from kit import network, peers, tools
 from kit.network import DESTINATION, ORIGIN_PORT, SOURCE, WAN_DESTINATION, WAN_SOURCE
@@ -19,26 +20,38 @@ LINK_MBIT = 1000
 FIRST_SEED = 1_000_003
 
 
-def run(congestion_control: str, options: Options, work: Path, quiet: Quiet) -> Rows:
+class LongPath(NamedTuple):
+    case: str
+    congestion_control: str
+    round_trip_ms: str = os.environ.get("FB_RTT_MS", "20")
+    loss_percent: str = os.environ.get("FB_LOSS", "0.5")
+    queue_kib: str = os.environ.get("FB_QUEUE_KIB", "4096")
+
+
+CUBIC, BBR = LongPath("wan-cubic", "cubic"), LongPath("wan-bbr", "bbr")
+FAR = LongPath("wan-far", "bbr", "100", "0.1", "12288")
+
+
+def run(path: LongPath, options: Options, work: Path, quiet: Quiet) -> Rows:
     rows: Rows = {}
+    congestion_control = path.congestion_control
     subjects = [None, *options.wan[congestion_control]]
     with network.two_namespaces(congestion_control), Group(work) as servers:
         tools.start_origin(servers, f"0.0.0.0:{ORIGIN_PORT}", DESTINATION)
         for repetition, peer in alternating(subjects, options.effort.reps):
             quiet.wait()
             with Group(work) as group:
-                _start_link(group, FIRST_SEED + repetition)
+                _start_link(group, path, FIRST_SEED + repetition)
                 with peers.pair(work, peer, WAN_DESTINATION) as target:
                     row = _measure(group, target, options.effort)
-            record(rows, f"wan-{congestion_control}", peer.name if peer else "direct", row)
+            record(rows, path.case, peer.name if peer else "direct", row)
             time.sleep(0.3)
     return rows
 
 
-def _start_link(group: Group, seed: int) -> None:
+def _start_link(group: Group, path: LongPath, seed: int) -> None:
     ends = [SOURCE, WAN_SOURCE, DESTINATION, WAN_DESTINATION]
-    delay_ms = int(os.environ.get("FB_RTT_MS", "20")) // 2
-    loss, queue = os.environ.get("FB_LOSS", "0.5"), os.environ.get("FB_QUEUE_KIB", "4096")
+    delay_ms, loss, queue = int(path.round_trip_ms) // 2, path.loss_percent, path.queue_kib
     link = tools.command("link-emulator", *ends, delay_ms, loss, LINK_MBIT, queue, seed)
     group.start("link", link, LOAD_CORE)
     time.sleep(0.4)
