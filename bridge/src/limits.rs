@@ -21,6 +21,9 @@ pub(crate) const REST_WATCHES_MAX: usize = 1_000;
 /// most once per `VIEW_AGE_MIN`.
 pub(crate) const VIEW_AGE_MAX: Duration = Duration::from_secs(1);
 pub(crate) const VIEW_AGE_MIN: Duration = Duration::from_millis(100);
+/// The longest pause between the builds of that data that nobody has asked for. It must be shorter
+/// than `TRAFFIC_IDLE_TIMEOUT`, or the other nodes' statistics are fetched anew each time.
+pub(crate) const VIEW_PAUSE_MAX: Duration = Duration::from_secs(20);
 /// Plans and rehearsals that a node computes at once. Each occupies a core, and further ones wait.
 pub(crate) const PLANS_CONCURRENT_MAX: usize = 2;
 /// Objects in one plan: about as many documents as fit in a request body.

@@ -12,7 +12,7 @@ mod scoped;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
@@ -62,12 +62,14 @@ pub(crate) struct Views {
 struct ViewFrame {
     federation: Arc<FederationView>,
     created: Instant,
+    build_time: Duration,
     rendered: Mutex<BTreeMap<ViewQuery, Arc<RenderedView>>>,
 }
 
 impl ViewFrame {
     fn new(federation: Arc<FederationView>) -> Self {
-        Self { federation, created: Instant::now(), rendered: Mutex::default() }
+        let (created, build_time) = (Instant::now(), Duration::ZERO);
+        Self { federation, created, build_time, rendered: Mutex::default() }
     }
 
     fn get_or_render(
@@ -252,8 +254,9 @@ impl Views {
             tokio::join!(self.node.gather_liveness(), self.traffic.fetch_window(&self.node.store));
         let views = self.clone();
         let made = run_blocking(move || {
-            let picture = views.build_federation_view(gathered, window);
-            let frame = Arc::new(ViewFrame::new(Arc::new(picture)));
+            let began = Instant::now();
+            let frame = ViewFrame::new(Arc::new(views.build_federation_view(gathered, window)));
+            let frame = Arc::new(ViewFrame { build_time: began.elapsed(), ..frame });
             // Cache the frame here, in case the requester has gone.
             *cached = Some(frame.clone());
             frame
@@ -293,7 +296,7 @@ impl Views {
     }
 
     fn is_fresh(&self, frame: &ViewFrame, freshness: Freshness) -> bool {
-        let age = frame.created.elapsed();
+        let age = frame.created.elapsed().saturating_sub(frame.build_time);
         if frame.federation.revision() == self.node.store.read().revision() {
             return age < limits::VIEW_AGE_MAX;
         }
@@ -318,11 +321,12 @@ impl Views {
     /// Builds frames even without requests, to record when each health level last changed.
     pub(crate) async fn track_health_levels(self: &Arc<Self>) {
         loop {
-            self.get_or_build_frame(Freshness::Recent).await;
+            let work = self.get_or_build_frame(Freshness::Recent).await.build_time;
             self.scoped.evict_idle();
             let state = self.node.store.copy();
             self.node.liveness.lock().retain_clusters(|name| state.cluster(name).is_some());
-            tokio::time::sleep(limits::HEARTBEAT_INTERVAL).await;
+            let pause = (work * limits::CHECK_DUTY_DIVISOR).min(limits::VIEW_PAUSE_MAX);
+            tokio::time::sleep(pause.max(limits::HEARTBEAT_INTERVAL)).await;
         }
     }
 }

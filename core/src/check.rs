@@ -13,7 +13,7 @@ use rialto_types::view::services::ServiceRow;
 
 use crate::compile::problems;
 use crate::liveness::LivenessReport;
-use crate::state::State;
+use crate::state::{State, service};
 use crate::status;
 use crate::view::FederationView;
 
@@ -62,13 +62,17 @@ impl StoredObjects {
         let documents = |kind| {
             state.keys(kind, None).filter_map(|key| problems::with_problems(state, &key)).collect()
         };
-        let (mut clusters, mut services): (Vec<Document>, Vec<Document>) =
-            (documents(Kind::Cluster), documents(Kind::Service));
+        let mut clusters: Vec<Document> = documents(Kind::Cluster);
         for (document, view) in clusters.iter_mut().zip(state.clusters()) {
             let status = status::cluster(state, liveness, view.name);
             document.status = status.and_then(|status| serde_json::to_value(status).ok());
         }
-        services.iter_mut().for_each(|document| status::add_health(document, liveness));
+        let services = state.services().filter_map(|name| {
+            let mut status = state.status_without_addresses(name)?;
+            liveness.add_health(name, &mut status);
+            Some(service::document(name, &status))
+        });
+        let services = services.collect();
         let rules = Kind::with_problem_status().flat_map(documents).collect();
         Self { clusters, services, rules, statements: statements::check_statements(state) }
     }

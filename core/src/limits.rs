@@ -275,12 +275,12 @@ pub(crate) const DNS_RECORDS_MAX: usize = 256;
 /// Steps that are retained: five minutes, enough for a live dashboard. Prometheus has longer
 /// history.
 pub(crate) const TRAFFIC_STEPS: usize = 150;
-/// Entries that a node retains per gateway, at about 120 bytes each: 436 in each of 150 steps.
-/// Beyond this, the oldest steps are dropped.
+/// Entries and links that a node retains per gateway, at about 250 bytes each: 436 in each of 150
+/// steps. Beyond this, the oldest steps are dropped.
 pub(crate) const TRAFFIC_RING_ENTRIES_MAX: usize = 65_536;
-/// Entries that a node retains for all gateways that report to it, and again for each other node:
-/// about 120 MB. Beyond this, the gateway with the most entries loses its oldest steps.
-pub(crate) const TRAFFIC_MEMBER_ENTRIES_MAX: usize = 1_000_000;
+/// The same for all gateways that report to a node, and again for each other node: about 125 MB.
+/// Beyond this, the gateway with the most entries loses its oldest steps.
+pub(crate) const TRAFFIC_MEMBER_ENTRIES_MAX: usize = 500_000;
 /// Gateways whose metrics one node retains; further ones are ignored.
 pub(crate) const TRAFFIC_GATEWAYS_MAX: usize = 4_096;
 /// Flows in one API response.

@@ -71,9 +71,8 @@ impl StatusApi for DiagnosticsService {
         failing.retain(|row| visibility.sees_services_in(&row.namespace));
         let status = self.federation_status(&state, &gathered);
         let now = now();
-        let query = TrafficQuery::default();
         let group_size = self.config.group.as_ref().map(|group| group.peers.len() + 1);
-        let over = query.window()?;
+        let over = TrafficQuery::default().window()?;
         let items = run_blocking(move || {
             let mut seen = CheckInput {
                 status,
@@ -81,7 +80,7 @@ impl StatusApi for DiagnosticsService {
                     .is_some()
                     .then(|| StoredObjects::from_state(&state, &gathered.merged)),
                 upgrade,
-                traffic: Some(visibility.window(&window).query(&query, over)),
+                traffic: Some(visibility.window(&window).links_only(over)),
                 failing_services: failing,
                 internal: InternalStatus { group_size, ..internal_status(&state, gathered) },
             };

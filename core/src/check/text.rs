@@ -66,7 +66,7 @@ pub fn endpoint_count(inside: &ServiceInCluster) -> Option<(u32, u32)> {
 
 /// Parses a document's status. `None` if it is absent or a newer control plane changed its shape.
 pub fn parse_status<T: DeserializeOwned>(item: &Document) -> Option<T> {
-    serde_json::from_value(item.status.clone()?).ok()
+    T::deserialize(item.status.as_ref()?).ok()
 }
 
 /// `east gateway gw-1`, or `east edge one of shop/public`

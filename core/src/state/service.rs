@@ -21,11 +21,20 @@ use super::{ApplyError, Effect, State, service_key, vip};
 impl State {
     /// A service's status, merged from all clusters, without endpoint health.
     pub fn service_status(&self, service: &ServiceName) -> Option<ServiceStatus> {
+        let mut status = self.status_without_addresses(service)?;
+        if !status.headless && status.clusters.values().any(|it| it.exported) {
+            let addresses = self.vips.keys().map(|it| (it.clone(), self.virtual_ips(service, it)));
+            status.virtual_ips = addresses.filter(|(_, it)| !it.is_empty()).collect();
+        }
+        Some(status)
+    }
+
+    /// Leaves out the virtual IPs, which cost a lookup for each cluster.
+    pub(crate) fn status_without_addresses(&self, service: &ServiceName) -> Option<ServiceStatus> {
         if !self.holders.contains_key(service) {
             return None;
         }
         let (holders, definition) = self.clusters_and_definition(service);
-        let exported = holders.values().any(Option::is_some);
         let clusters = holders.into_iter().map(|(cluster, exported_by)| {
             let exported = exported_by.is_some();
             let origin = self.service_origin(service, cluster).cloned();
@@ -34,19 +43,11 @@ impl State {
         });
         let clusters = clusters.collect();
         let mut conflicts = definition.conflict_texts();
-        let mut virtual_ips = BTreeMap::new();
-        for cluster in self.vips.keys() {
-            if self.is_waiting_for_vip(service, cluster) {
-                conflicts.push(vip::exhausted_message(cluster));
-            }
-            if self.gateway_ports.get(cluster).is_some_and(|table| table.lacks_port(service)) {
-                conflicts.push(vip::ports_exhausted_message(cluster));
-            }
-            let addresses = self.virtual_ips(service, cluster);
-            if !addresses.is_empty() && exported && !definition.headless {
-                virtual_ips.insert(cluster.clone(), addresses);
-            }
-        }
+        let crowded = self.vips.iter().filter(|(_, table)| table.waiting().next().is_some());
+        let crowded = crowded.filter(|(cluster, _)| self.is_waiting_for_vip(service, cluster));
+        conflicts.extend(crowded.map(|(cluster, _)| vip::exhausted_message(cluster)));
+        let crowded = self.gateway_ports.iter().filter(|(_, table)| table.lacks_port(service));
+        conflicts.extend(crowded.map(|(cluster, _)| vip::ports_exhausted_message(cluster)));
         Some(ServiceStatus {
             dns_name: dns_name(service),
             aliases: self.aliases(service),
@@ -56,7 +57,7 @@ impl State {
             client_affinity: definition.client_affinity(),
             ports: definition.all_ports(),
             clusters,
-            virtual_ips,
+            virtual_ips: BTreeMap::new(),
             conflicts,
             refused_exports: self.refused_exports(service),
             guardrails: self.guardrail_names(&service.namespace),
@@ -73,10 +74,9 @@ impl State {
         if let Some(reported) = self.reported_vips(cluster) {
             return reported.get(key).cloned().unwrap_or_default();
         }
-        match (self.vips.get(cluster), self.cluster_spec(cluster)) {
-            (Some(table), Some(spec)) => table.addresses(key, spec),
-            (None, _) | (_, None) => Vec::new(),
-        }
+        let number = self.vips.get(cluster).and_then(|table| table.number(key));
+        let addresses = |number| Some(vip::addresses(number, self.cluster_spec(cluster)?));
+        number.and_then(addresses).unwrap_or_default()
     }
 
     /// Maps each service port to the port on which a cluster's gateways listen for it. Empty if
@@ -134,10 +134,7 @@ impl State {
     }
 
     pub(super) fn service_document(&self, service: &ServiceName) -> Option<Document> {
-        let status = self.service_status(service)?;
-        let status = serde_json::to_value(status).expect("a status has text keys only");
-        let metadata = Metadata::new(Some(service.namespace.clone()), service.name.clone());
-        Some(Resource { metadata, spec: Spec::Service(ServiceSpec {}) }.to_document(Some(status)))
+        Some(document(service, &self.service_status(service)?))
     }
 
     /// All services that exist in any cluster.
@@ -366,6 +363,12 @@ impl State {
         }
         is_changed
     }
+}
+
+pub(crate) fn document(service: &ServiceName, status: &ServiceStatus) -> Document {
+    let status = serde_json::to_value(status).expect("a status has text keys only");
+    let metadata = Metadata::new(Some(service.namespace.clone()), service.name.clone());
+    Resource { metadata, spec: Spec::Service(ServiceSpec {}) }.to_document(Some(status))
 }
 
 fn export_key(service: &ServiceName) -> Key {

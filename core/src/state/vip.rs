@@ -21,6 +21,14 @@ pub fn capacity(spec: &ClusterSpec) -> u64 {
     (1u64 << host_bits4.min(host_bits6).min(63)) - 2
 }
 
+/// The addresses that a number stands for, IPv4 first.
+pub(super) fn addresses(number: u64, spec: &ClusterSpec) -> Vec<IpAddr> {
+    let low = u32::try_from(number).expect("a number is below the IPv4 range's size");
+    let v4 = Ipv4Addr::from_bits(spec.vip_range.network().to_bits() + low);
+    let v6 = Ipv6Addr::from_bits(spec.vip_range6.network().to_bits() + u128::from(number));
+    vec![v4.into(), v6.into()]
+}
+
 pub(crate) fn exhausted_message(cluster: &ClusterName) -> String {
     format!(
         "cluster {cluster} has no free virtual IP: remove services, or join the cluster again \
@@ -75,15 +83,6 @@ struct Binding {
 }
 
 impl Allocator<VipKey> {
-    /// The addresses of a service or an endpoint, IPv4 first.
-    pub(super) fn addresses(&self, key: &VipKey, spec: &ClusterSpec) -> Vec<IpAddr> {
-        let Some(number) = self.number(key) else { return Vec::new() };
-        let low = u32::try_from(number).expect("a number is below the IPv4 range's size");
-        let v4 = Ipv4Addr::from_bits(spec.vip_range.network().to_bits() + low);
-        let v6 = Ipv6Addr::from_bits(spec.vip_range6.network().to_bits() + u128::from(number));
-        vec![v4.into(), v6.into()]
-    }
-
     /// Whether the service or one of its endpoints is bound, quarantined or waiting.
     pub(super) fn has_service(&self, service: &ServiceName) -> bool {
         !self.keys_from(&VipKey::service(service), |key| key.service == *service).is_empty()
@@ -171,7 +170,7 @@ impl TryFrom<String> for PortKey {
 }
 
 impl<K: Ord + Clone> Allocator<K> {
-    fn number(&self, key: &K) -> Option<u64> {
+    pub(super) fn number(&self, key: &K) -> Option<u64> {
         let binding = self.bindings.get(key)?;
         binding.released_at.is_none().then_some(binding.number)
     }

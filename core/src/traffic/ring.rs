@@ -49,6 +49,8 @@ pub(super) struct Interval {
     clock_origin: Instant,
     pub(super) span: Duration,
     pub(super) entries: Box<[SparseCounts]>,
+    /// The sum of the entries, if there are any.
+    pub(super) total: Option<SparseCounts>,
     pub(super) links: Box<[LinkReport]>,
 }
 
@@ -104,7 +106,29 @@ impl Interval {
     ) -> Self {
         let entries = self.entries.iter().filter(|it| it.key.as_deref().is_some_and(&keeps_entry));
         let links = self.links.iter().filter(|link| keeps_link(link));
-        Self { entries: entries.cloned().collect(), links: links.cloned().collect(), ..*self }
+        let entries: Box<[SparseCounts]> = entries.cloned().collect();
+        Self { total: total_of(&entries), entries, links: links.cloned().collect(), ..*self }
+    }
+
+    /// One interval with the counts of all, which are ordered newest first. It has no links.
+    pub(super) fn sum<'a>(intervals: impl Iterator<Item = &'a Self> + Clone) -> Option<Self> {
+        let newest = intervals.clone().next()?;
+        // A store shares equal keys, so their addresses identify them.
+        let mut sums = BTreeMap::new();
+        for entry in intervals.clone().flat_map(|interval| &interval.entries) {
+            let new = || (entry.key.clone(), TrafficCounts::default());
+            let (_, sum) = sums.entry(entry.key.as_ref().map(Arc::as_ptr)).or_insert_with(new);
+            sum.merge(&entry.counts());
+        }
+        let entries: Box<[SparseCounts]> =
+            sums.into_values().map(|(key, sum)| SparseCounts::new(key, &sum)).collect();
+        let span = intervals.map(|interval| interval.span).sum();
+        Some(Self { span, total: total_of(&entries), entries, links: Box::default(), ..*newest })
+    }
+
+    /// What counts against the limits of a store.
+    fn size(&self) -> usize {
+        self.entries.len() + self.links.len()
     }
 }
 
@@ -243,15 +267,15 @@ impl IntervalRing {
     }
 
     fn push(&mut self, interval: Interval) {
-        self.entry_count += interval.entries.len();
+        self.entry_count += interval.size();
         self.intervals.push_back(Arc::new(interval));
     }
 
     /// Drops the oldest interval and returns the number of entries freed.
     fn pop(&mut self) -> usize {
         let Some(oldest) = self.intervals.pop_front() else { return 0 };
-        self.entry_count -= oldest.entries.len();
-        oldest.entries.len()
+        self.entry_count -= oldest.size();
+        oldest.size()
     }
 
     /// Estimates each epoch's clock origin from its least delayed report. Uses only the stored
@@ -300,6 +324,7 @@ impl Interval {
             end: Duration::from_millis(report.end_ms),
             clock_origin: zero,
             span: Duration::from_millis(report.span_ms),
+            total: total_of(&entries),
             entries: entries.into(),
             links: report.links.into(),
         }
@@ -358,6 +383,12 @@ impl SparseCounts {
             unanswered: dense(&self.unanswered),
         }
     }
+}
+
+fn total_of(entries: &[SparseCounts]) -> Option<SparseCounts> {
+    let mut total = TrafficCounts::default();
+    entries.iter().for_each(|entry| total.merge(&entry.counts()));
+    (!entries.is_empty()).then(|| SparseCounts::new(None, &total))
 }
 
 fn sparse(histogram: &Histogram) -> Box<[(u8, u64)]> {

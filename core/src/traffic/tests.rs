@@ -555,3 +555,23 @@ fn history_can_be_limited_to_namespaces() {
     assert!(requests(&["books", "toys"]).contains("{service=~\"(books|toys)/.+\"}"));
     assert!(requests(&[]).contains("{service=~\"()/.+\"}"), "no service matches");
 }
+
+#[test]
+fn the_shortcuts_of_the_views_give_the_same_rates_and_series() {
+    let mut world = World::new(&["east/one", "east/two", "north/one"]);
+    for step in 0..20 {
+        world.pass(&[("east/one", 10, 1), ("east/two", step, 0), ("north/one", 3, 0)]);
+    }
+    for _ in 0..5 {
+        world.pass(&[("east/one", 20, 2), ("east/two", 14, 0)]);
+    }
+    let window = world.window();
+    assert_eq!(window.total_series(), window.series(|_| true));
+    let by_cluster = |flow: &FlowSelector<'_>| Some(flow.from.clone());
+    for over in [2, 30, 300].map(Duration::from_secs) {
+        assert_eq!(
+            window.summed(over).rates_by(over, by_cluster),
+            window.rates_by(over, by_cluster)
+        );
+    }
+}

@@ -126,6 +126,21 @@ impl MetricsWindow {
         Self { gateways: gateways.collect(), gaps, end_age: self.end_age, hidden_overflow_age }
     }
 
+    /// A copy that gives the same rates over `over`, for a fraction of the work: each reporting
+    /// gateway has one interval. It is fit for nothing else.
+    pub(crate) fn summed(&self, over: Duration) -> Self {
+        let sum = |window: &GatewayWindow| {
+            let recent = window.intervals.iter().rev().filter(|aged| aged.age < over);
+            let sum = Interval::sum(recent.map(|aged| &*aged.interval));
+            let intervals = match sum.filter(|_| window.is_reporting()) {
+                Some(sum) => vec![AgedInterval { age: window.age(), interval: Arc::new(sum) }],
+                None => window.intervals.clone(),
+            };
+            GatewayWindow { gateway: window.gateway.clone(), intervals, ..*window }
+        };
+        Self { gateways: self.gateways.iter().map(sum).collect(), gaps: Vec::new(), ..*self }
+    }
+
     /// Whether calls to a visible service may be among the counts that `restricted` removed.
     pub(crate) fn hides_overflow(&self, over: Duration) -> bool {
         self.hidden_overflow_age.is_some_and(|age| age < over)
@@ -258,9 +273,25 @@ impl MetricsWindow {
 
     /// The last five minutes of the selected flows, in equal steps.
     pub fn series(&self, filter: impl Fn(&FlowSelector<'_>) -> bool) -> Series {
+        self.series_of(|window, aged| window.totals(aged, &filter))
+    }
+
+    /// The series of all flows.
+    pub(crate) fn total_series(&self) -> Series {
+        self.series_of(|_, aged| {
+            let mut totals = CountTotals::default();
+            totals.add(aged.interval.total.as_ref()?);
+            Some(totals)
+        })
+    }
+
+    fn series_of(
+        &self,
+        totals: impl Fn(&GatewayWindow, &AgedInterval) -> Option<CountTotals>,
+    ) -> Series {
         let mut steps = vec![SeriesStep::default(); limits::TRAFFIC_STEPS];
         for window in &self.gateways {
-            window.add_to_steps(&mut steps, self.end_age, &filter);
+            window.add_to_steps(&mut steps, self.end_age, |aged| totals(window, aged));
         }
         let step_ms = millis(limits::TRAFFIC_INTERVAL);
         let mut series = Series { step_ms, end_age_ms: millis(self.end_age), ..Series::default() };
@@ -278,6 +309,19 @@ impl MetricsWindow {
     /// Gateway-to-gateway links, as measured by the source gateways that are currently reporting.
     pub fn links(&self, over: Duration) -> Vec<LinkRates> {
         self.reporting_gateways().flat_map(|window| window.links(over)).collect()
+    }
+
+    /// A summary without flows or series, for the checks of connectivity.
+    pub fn links_only(&self, over: Duration) -> TrafficSummary {
+        TrafficSummary {
+            over_ms: millis(over),
+            total: None,
+            flows: Vec::new(),
+            omitted: 0,
+            series: Series::default(),
+            links: self.links(over),
+            gaps: self.gaps.clone(),
+        }
     }
 
     /// Builds the API's response to a query, with rates over `over` and the busiest flows first.
@@ -370,7 +414,7 @@ impl GatewayWindow {
         &self,
         steps: &mut [SeriesStep],
         end: Duration,
-        filter: &impl Fn(&FlowSelector<'_>) -> bool,
+        totals: impl Fn(&AgedInterval) -> Option<CountTotals>,
     ) {
         let mut covered = vec![0.0; steps.len()];
         let mut parts: Vec<(usize, f64, usize)> = Vec::with_capacity(2 * self.intervals.len());
@@ -380,8 +424,7 @@ impl GatewayWindow {
                 parts.push((step, seconds, index));
             }
         }
-        let by_key: Vec<Option<CountTotals>> =
-            self.intervals.iter().map(|aged| self.totals(aged, filter)).collect();
+        let by_key: Vec<Option<CountTotals>> = self.intervals.iter().map(totals).collect();
         let has_flows = by_key.iter().any(Option::is_some);
         let half = limits::TRAFFIC_INTERVAL.as_secs_f64() / 2.0;
         for (number, step) in steps.iter_mut().enumerate() {

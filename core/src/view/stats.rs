@@ -59,24 +59,25 @@ impl ViewMetrics {
 
     pub(super) fn aggregate(window: Arc<MetricsWindow>, catalog: &Catalog, over: Duration) -> Self {
         let names = NameInterner::new(catalog);
-        let called = window.rates_by(over, |flow| names.service(flow.service));
-        let routed = window.rates_by(over, |flow| {
+        let summed = window.summed(over);
+        let called = summed.rates_by(over, |flow| names.service(flow.service));
+        let routed = summed.rates_by(over, |flow| {
             names.service(flow.backend.filter(|backend| Some(*backend) != flow.service))
         });
-        let remote = window.rates_by(over, |flow| {
+        let remote = summed.rates_by(over, |flow| {
             let leaves = flow.to.is_some_and(|to| to != flow.from);
             names.service(flow.service.filter(|_| leaves))
         });
-        let served = window.rates_by(over, |flow| names.cluster(flow.to));
-        let flows = window.rates_by(over, |flow| {
+        let served = summed.rates_by(over, |flow| names.cluster(flow.to));
+        let flows = summed.rates_by(over, |flow| {
             let service = names.service(flow.backend.or(flow.service))?;
             let from = names.cluster(Some(flow.from))?;
             Some((from, service, names.cluster(flow.to), names.intern_caller(flow.caller)))
         });
         let callers = names.callers();
         // A gateway's unlabelled overflow counts could belong to any service.
-        let rest = window.rates_by(over, |flow| flow.service.is_none().then_some(()));
-        let total = window.rates(over, |_| true);
+        let rest = summed.rates_by(over, |flow| flow.service.is_none().then_some(()));
+        let total = summed.rates(over, |_| true);
         let flow = |((from, service, to, caller), rates): (FlowIds, Option<Rates>)| FlowStats {
             from: names.clusters[from].clone(),
             service: names.services[service].clone(),
@@ -92,7 +93,7 @@ impl ViewMetrics {
                 && !window.hides_overflow(over)
                 && window.gaps().is_empty(),
             total,
-            series: window.series(|_| true),
+            series: window.total_series(),
             by_service: resolve_names(&names.services, called),
             by_backend: resolve_names(&names.services, routed),
             remote_rps: resolve_names(&names.services, remote)

@@ -92,7 +92,10 @@ fn the_first_and_last_address_of_a_range_are_never_allocated() {
     for at in 0..20 {
         table.allocate(&service(at), capacity, now);
     }
-    let given: Vec<IpAddr> = (0..20).flat_map(|at| table.addresses(&service(at), &spec)).collect();
+    let given: Vec<IpAddr> = (0..20)
+        .filter_map(|at| table.number(&service(at)))
+        .flat_map(|it| addresses(it, &spec))
+        .collect();
     let v4: Vec<&IpAddr> = given.iter().filter(|address| address.is_ipv4()).collect();
     assert_eq!(v4.len(), 14);
     assert_eq!(v4[0].to_string(), "10.9.0.1");
