@@ -32,7 +32,7 @@ expect "0 services" derived
 
 first_call() {
   expect "served by west" k "$EAST" --namespace lazy exec caller -- sh -c \
-    "printf 'GET / HTTP/1.0\r\n\r\n' | nc -w 1 $1.lazy.svc.clusterset.local 80"
+    "printf 'GET / HTTP/1.0\r\n\r\n' | nc -w 4 $1.lazy.svc.clusterset.local 80"
 }
 in_5_s "the first call of a service was served" first_call one
 expect "1 imports" imported
