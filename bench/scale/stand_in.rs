@@ -49,6 +49,8 @@ pub(crate) struct Observations {
     /// Set when all services are exported, so that clusters can request them.
     may_import: watch::Sender<bool>,
     importing_clusters: AtomicUsize,
+    /// Why the last stream ended.
+    last_error: Mutex<String>,
 }
 
 /// Counts a stream as connected for as long as it lives.
@@ -71,8 +73,13 @@ impl Observations {
     }
 
     pub(crate) async fn wait_until_connected(&self, streams: usize) -> anyhow::Result<()> {
-        wait_for("the stand-ins", async || (self.connected_streams() == streams).then_some(()))
-            .await
+        let are_connected = async || (self.connected_streams() == streams).then_some(());
+        let waited = wait_for("the stand-ins", are_connected).await;
+        waited.with_context(|| self.last_error.lock().expect("no panic").clone())
+    }
+
+    fn record_error(&self, error: &anyhow::Error) {
+        *self.last_error.lock().expect("no panic") = format!("the last failure: {error:#}");
     }
 
     pub(crate) async fn request_imports(&self, clusters: usize) -> anyhow::Result<()> {
@@ -87,6 +94,8 @@ pub(crate) struct StandInCluster {
     plan: Arc<Plan>,
     number: usize,
     agent: Identity,
+    /// The name of the agent's join token.
+    joined_by: String,
     observations: Arc<Observations>,
 }
 
@@ -116,7 +125,8 @@ impl StandInCluster {
         let token = token::decode(&control_plane.add_cluster(number).await?)?;
         let (enrolled, _) = enroll::redeem(&token, &"agent".parse()?, "").await?;
         let agent = Identity::new(enrolled.svid, enrolled.bundle);
-        Ok(Self { plan: Arc::clone(plan), number, agent, observations: Arc::clone(observations) })
+        let (plan, observations) = (Arc::clone(plan), Arc::clone(observations));
+        Ok(Self { plan, number, agent, joined_by: token.name.to_string(), observations })
     }
 
     pub(crate) async fn spawn(self, tasks: &mut JoinSet<anyhow::Result<()>>) -> anyhow::Result<()> {
@@ -135,7 +145,8 @@ impl StandInCluster {
         tasks.spawn(async move {
             let mut backoff = Backoff::default();
             loop {
-                let _ = self.run_session(agent.clone(), &mut backoff).await;
+                let Err(error) = self.run_session(agent.clone(), &mut backoff).await;
+                self.observations.record_error(&error);
                 sleep(backoff.next(rand::random())).await;
             }
         });
@@ -179,7 +190,7 @@ impl StandInCluster {
         let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
         let send = async |message| sender.send(AgentMessage { message: Some(message) }).await;
         let (id, format, version) = ("agent".into(), Format::CURRENT.into(), VERSION.into());
-        let joined_by = String::new();
+        let joined_by = self.joined_by.clone();
         send(FromAgent::Hello(AgentHello {
             epoch: 1,
             revision: 1,
@@ -227,7 +238,8 @@ impl StandInCluster {
             Subscriber { channel, revision: None, hashes: BTreeMap::new(), traffic };
         let mut backoff = Backoff::default();
         loop {
-            let _ = self.subscribe(&mut subscriber, &mut backoff).await;
+            let Err(error) = self.subscribe(&mut subscriber, &mut backoff).await;
+            self.observations.record_error(&error);
             sleep(backoff.next(rand::random())).await;
         }
     }
