@@ -218,8 +218,8 @@ impl TrafficCounters {
     }
 }
 
-/// Adds a link without connections for each peer that is needed and unreachable. Where tunnels open
-/// on demand, the control plane could not tell it from one that nobody calls.
+/// Adds a link without connections for each peer that is needed and unreachable. For an edge, and
+/// where tunnels open on demand, the control plane does not know which links to expect.
 pub(crate) fn add_failed_links(report: &mut TrafficReport, unreachable: Vec<PeerId>) {
     let is_new = |peer: &PeerId| {
         !report.links.iter().any(|it| it.cluster == peer.cluster && it.gateway == peer.gateway)

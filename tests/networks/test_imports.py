@@ -82,15 +82,21 @@ def test_the_first_lookup_imports_a_service_and_the_first_call_opens_its_tunnel(
 
 
 @pytest.mark.slow
-def test_an_unused_import_expires_but_not_one_with_an_idle_connection(estate: Estate) -> None:
-    estate.books.cluster.add_service("db", 8080, ["tcp"], estate.books.cluster.host)
+@pytest.mark.parametrize("protocol", ["tcp", "http"])
+def test_an_unused_import_expires_but_not_one_with_an_idle_connection(
+    estate: Estate, protocol: str
+) -> None:
+    estate.books.cluster.add_service("db", 8080, [protocol], estate.books.cluster.host)
     estate.books.cluster.publish()
     address = wait_for("the new service", lambda: estate.dig("db", "+short"))
     with socket.create_connection((address, 8080)) as connection:
+        request = b"GET / HTTP/1.1\r\nHost: db\r\n\r\n"
+        connection.sendall(request)
+        assert connection.recv(1024).endswith(b"books\n")
         assert estate.first_call("films") == "films"
         wait_for("the expiry of films", lambda: "films" not in estate.imported())
         assert "db" in estate.imported()
-        connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
+        connection.sendall(request)
         assert connection.recv(1024).startswith(b"HTTP/1.1 200")
     wait_for("the tunnel to close", lambda: not estate.shop.connections_to(estate.films))
     assert "no gateway of" not in estate.check()
@@ -118,7 +124,7 @@ def test_check_reports_a_tunnel_that_is_needed_and_cannot_be_opened(estate: Esta
 
         def is_reported() -> bool:
             assert estate.first_call("books") != "books"
-            return "no gateway of books is connected to one of shop" in estate.check()
+            return "allow UDP or TCP from shop to books" in estate.check()
 
         wait_for("the failure in `check`", is_reported)
     finally:

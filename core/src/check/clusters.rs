@@ -169,13 +169,11 @@ pub(super) fn check_connectivity(
             }
             continue;
         }
-        let text = format!("no gateway of {left} is connected to one of {right}");
-        let fix =
-            connection_fix((left, &clusters[left].gateways), (right, &clusters[right].gateways));
-        let subject = format!("link {left}/{right}");
-        let finding = CheckOutcome::new(BETWEEN, Level::Failed, text);
-        findings.push(finding.with_subject(subject).with_fix(fix));
+        let tried = by_pair.get(&(left, right)).and_then(|links| links.first());
+        let tried = tried.filter(|_| is_optional(left) && is_optional(right));
+        findings.push(disconnected(&clusters, (left, right), tried.copied()));
     }
+    findings.extend(isolated_edges(traffic, &edges));
     for (by, pairs) in relayed {
         let text = format!("{by}: {}", abbreviate(&pairs, limits::CHECK_NAMES_MAX));
         findings.push(CheckOutcome::new(BETWEEN, Level::Good, text));
@@ -186,6 +184,48 @@ pub(super) fn check_connectivity(
         findings.push(CheckOutcome::new(BETWEEN, Level::Good, format!("{pairs} connected")));
     }
     findings
+}
+
+/// `tried` is a failed dial between two clusters that open tunnels on demand. Only the caller dials
+/// there.
+fn disconnected(
+    clusters: &ClusterStatuses,
+    (left, right): (&ClusterName, &ClusterName),
+    tried: Option<&LinkRates>,
+) -> CheckOutcome {
+    let gateways = |name: &ClusterName| &clusters[name].gateways[..];
+    let is_dialled = |name| !gateways(name).iter().any(|it| it.is_outbound_only());
+    let fix = match tried.filter(|link| is_dialled(&link.to)) {
+        Some(LinkRates { from, to, .. }) => {
+            format!("allow UDP or TCP from {from} to {to} at {}", addresses(gateways(to)))
+        }
+        None => connection_fix((left, gateways(left)), (right, gateways(right))),
+    };
+    let text = format!("no gateway of {left} is connected to one of {right}");
+    let finding = CheckOutcome::new(BETWEEN, Level::Failed, text);
+    finding.with_subject(format!("link {left}/{right}")).with_fix(fix)
+}
+
+/// Warns about each edge that has dialled a cluster, and has reached none of its gateways.
+fn isolated_edges(
+    traffic: Option<&TrafficSummary>,
+    edges: &EdgeProcesses<'_>,
+) -> Vec<CheckOutcome> {
+    let mut reached: BTreeMap<_, BTreeMap<&ClusterName, bool>> = BTreeMap::new();
+    for link in traffic.into_iter().flat_map(|it| &it.links).filter(|it| edges.owns(it)) {
+        let of_edge = reached.entry((&link.from, &link.from_gateway)).or_default();
+        *of_edge.entry(&link.to).or_default() |= link.connections > 0;
+    }
+    let warnings = reached.into_iter().filter_map(|((cluster, id), reached)| {
+        let missing = reached.into_iter().filter(|(_, is_reached)| !is_reached);
+        let missing: Vec<String> = missing.map(|(name, _)| name.to_string()).collect();
+        let names = (!missing.is_empty()).then(|| abbreviate(&missing, limits::CHECK_NAMES_MAX))?;
+        let text = format!("edge {id} of {cluster} is connected to no gateway of {names}");
+        let fix = "let it dial as its cluster's gateways do; behind a proxy, it needs RIALTO_PROXY";
+        let finding = CheckOutcome::new(BETWEEN, Level::Warning, text);
+        Some(finding.with_subject(format!("edge {cluster}/{id}")).with_fix(fix))
+    });
+    warnings.collect()
 }
 
 fn isolated_gateway(

@@ -48,6 +48,8 @@ impl Worker {
         shared.flows.spawn(async move {
             let _guard = guard;
             let Self { shared, http, detector, .. } = &*worker;
+            // A pooled client looks up no name before its next request, however late that comes.
+            let _call = shared.begin_call(&client.service);
             // Only in Kubernetes: pods come and go constantly, while a static file lists its
             // callers in advance.
             if worker.capture == CaptureMode::Ports {

@@ -216,7 +216,7 @@ impl Worker {
         let totals = &self.shared.metrics.traffic;
         let now = std::time::Instant::now();
         let mut report = self.shared.telemetry.traffic.take_report(&connections, totals, now);
-        if self.shared.tables.with(|it| it.snapshot.on_demand().is_some()) {
+        if self.is_edge || self.shared.tables.with(|it| it.snapshot.on_demand().is_some()) {
             traffic::add_failed_links(&mut report, self.shared.pool.unreachable_peers());
         }
         report

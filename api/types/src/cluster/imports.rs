@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::id::ServiceName;
-use crate::validate::{FieldError, check_count, check_duration, invalid};
+use crate::validate::{FieldError, check_count, invalid};
 use crate::{duration, limits};
 
 /// Limits the services in a cluster's configuration. In every mode but `All`, the cluster's
@@ -59,13 +59,13 @@ impl ImportSettings {
     }
 
     pub(super) fn check(&self) -> Result<(), FieldError> {
-        const FIELD: &str = "spec.imports.idleTimeout";
         check_count("spec.imports.always", self.always.len(), 0, limits::IMPORTS_ALWAYS_MAX)?;
-        if self.idle_timeout < limits::IMPORT_IDLE_TIMEOUT_MIN {
-            let least = duration::format(limits::IMPORT_IDLE_TIMEOUT_MIN);
-            return invalid(FIELD, format!("must be at least {least}, because clients cache DNS"));
+        let range = [limits::IMPORT_IDLE_TIMEOUT_MIN, limits::IMPORT_IDLE_TIMEOUT_MAX];
+        if (range[0]..=range[1]).contains(&self.idle_timeout) {
+            return Ok(());
         }
-        check_duration(FIELD, self.idle_timeout, limits::IMPORT_IDLE_TIMEOUT_MAX)
+        let [least, most] = range.map(duration::format);
+        invalid("spec.imports.idleTimeout", format!("must be between {least} and {most}"))
     }
 }
 

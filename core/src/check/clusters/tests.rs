@@ -151,15 +151,20 @@ fn an_unreachable_gateway_is_reported_with_its_address() {
 }
 
 #[test]
-fn an_edge_does_not_connect_its_cluster() {
+fn an_edge_and_its_cluster_need_connections_of_their_own() {
     let mut documents = ["east", "west"].map(|name| cluster(name, "10.0.0.1:9443", Value::Null));
     let subscribers = &mut documents[0].status.as_mut().expect("a status")["subscribers"];
     let contact = json!({"state": "Connected", "ageMs": 10});
     let edge = json!({"cluster": "east", "role": "edge", "id": "edge", "contact": contact});
     subscribers.as_array_mut().expect("a list").push(edge);
-    let traffic = traffic(json!([link("east", "edge", "west", 2)]));
-    let outcomes = check_connectivity(&documents, Some(&traffic));
-    assert_eq!(outcomes.iter().map(|it| it.level).collect::<Vec<_>>(), [Level::Failed]);
+    let levels = |of_edge: u32, of_gateway: u32| {
+        let links = [("edge", of_edge), ("gw", of_gateway)];
+        let links = links.map(|(from, connections)| link("east", from, "west", connections));
+        let outcomes = check_connectivity(&documents, Some(&traffic(json!(links))));
+        outcomes.iter().map(|it| it.level).collect::<Vec<_>>()
+    };
+    assert_eq!(levels(2, 0), [Level::Failed]);
+    assert_eq!(levels(0, 2), [Level::Warning, Level::Good]);
 }
 
 #[test]
