@@ -157,6 +157,9 @@ pub(crate) const TUNNEL_MTU_MAX: u16 = 1_472;
 pub(crate) const TUNNEL_TICK: Duration = Duration::from_millis(100);
 /// A quarter of `PEER_SILENCE_MIN`, so three probes must be lost before a peer counts as dead.
 pub(crate) const TUNNEL_KEEP_ALIVE: Duration = Duration::from_millis(250);
+/// A congested QUIC connection may be silent for this many times its queueing delay longer. That
+/// leaves time for the peer's second and third probe.
+pub(crate) const TUNNEL_SILENCE_QUEUE_DELAYS: u32 = 12;
 /// QUIC's own idle timeout. Only a backstop for the liveness check, which accounts for time in
 /// which this process was suspended.
 pub(crate) const TUNNEL_IDLE_TIMEOUT_MS: u32 = 10_000;

@@ -174,8 +174,12 @@ fn probe_timeout(round_trip: Duration) -> Duration {
     2 * round_trip + ACK_DELAY_MAX
 }
 
-fn idle_timeout(round_trip: Duration) -> Duration {
-    limits::PEER_SILENCE_MIN.max(limits::PEER_SILENCE_PTOS * probe_timeout(round_trip))
+/// A full queue on the path adds time. A peer whose congestion window is used up sends nothing but
+/// its probes, at doubling intervals, and the queue may drop the first ones.
+fn idle_timeout(round_trip: Duration, round_trip_min: Duration) -> Duration {
+    let probes = limits::PEER_SILENCE_PTOS * probe_timeout(round_trip);
+    let queueing = limits::TUNNEL_SILENCE_QUEUE_DELAYS * round_trip.saturating_sub(round_trip_min);
+    limits::PEER_SILENCE_MIN.max(probes + queueing)
 }
 
 fn to_connection_lost(error: &ConnectionError) -> ConnectionLost {

@@ -426,8 +426,8 @@ impl DriverState {
     }
 }
 
-/// Closes the connection if nothing was received for max(1 s, 3 probe timeouts). Otherwise resizes
-/// the windows for the path and the memory budget.
+/// Closes the connection if nothing was received for its idle timeout. Otherwise resizes the
+/// windows for the path and the memory budget.
 fn tick_connection(entry: &SharedConnection, now: Instant) {
     let mut state = entry.lock();
     if !state.is_connected() || state.lost().is_some() {
@@ -435,7 +435,7 @@ fn tick_connection(entry: &SharedConnection, now: Instant) {
     }
     let stats = state.connection.stats();
     let idle_time = state.liveness.update(stats.udp_rx.datagrams, now);
-    if idle_time >= idle_timeout(stats.path.rtt) {
+    if idle_time >= idle_timeout(stats.path.rtt, stats.path.min_rtt) {
         drop(state);
         entry.close(CLOSE_IDLE, b"nothing received", ConnectionLost::IdleTimeout(idle_time), now);
         return;
