@@ -35,8 +35,6 @@ struct CallCounts {
 impl Caller {
     /// Calls each service once, which must succeed, and then all in turn until dropped.
     pub(crate) async fn start(plan: &Plan) -> anyhow::Result<Self> {
-        let mut tasks = JoinSet::new();
-        tasks.spawn(serve_origin(TcpListener::bind((Ipv4Addr::UNSPECIFIED, ORIGIN_PORT)).await?));
         let services = plan.real_services();
         let mut first_calls = Vec::new();
         for service in services.clone() {
@@ -46,6 +44,7 @@ impl Caller {
         }
         let counts = Arc::new(CallCounts::default());
         let counted = Arc::clone(&counts);
+        let mut tasks = JoinSet::new();
         tasks.spawn(async move {
             let mut tick = interval(CALL_INTERVAL);
             tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -95,6 +94,12 @@ async fn resolve(name: &str) -> anyhow::Result<Ipv4Addr> {
     let length = socket.recv(&mut response).await?;
     ensure!(response[7] == 1, "{name} has no address; response code {}", response[3] & 0xf);
     Ok(Ipv4Addr::from(*response[..length].last_chunk().context("a short response")?))
+}
+
+/// Starts the origin. It must listen before the agent checks its endpoints' health.
+pub(crate) async fn start_origin() -> anyhow::Result<()> {
+    tokio::spawn(serve_origin(TcpListener::bind((Ipv4Addr::UNSPECIFIED, ORIGIN_PORT)).await?));
+    Ok(())
 }
 
 /// Responds once on each connection, so that the gateway keeps none to its many endpoints.

@@ -22,11 +22,12 @@ const PAUSE_BETWEEN_READS: Duration = Duration::from_millis(1_100);
 const READS: usize = 5;
 
 pub(crate) struct Federation {
+    /// Dropped first, so that no call fails when the servers are killed at the end.
+    pub(crate) caller: Caller,
     pub(crate) plan: Arc<Plan>,
     pub(crate) control_plane: ControlPlane,
     pub(crate) real: RealClusters,
     pub(crate) observations: Arc<Observations>,
-    pub(crate) caller: Caller,
 }
 
 impl Federation {

@@ -73,6 +73,7 @@ async fn start(
     let began = Instant::now();
     let launcher = process::Launcher { binary: arguments.rialto.clone(), directory };
     let control_plane = ControlPlane::start(launcher.clone()).await?;
+    caller::start_origin().await?;
     let real = RealClusters::start(&launcher, &control_plane, &plan).await?;
     let observations = Arc::new(Observations::default());
     for cluster in plan.stand_in_clusters() {
@@ -83,7 +84,7 @@ async fn start(
     observations.request_imports(plan.stand_in_clusters().len()).await?;
     say(&format!("{plan}\nset up in {:.0} s", began.elapsed().as_secs_f64()))?;
     let caller = Caller::start(&plan).await?;
-    Ok(Federation { plan, control_plane, real, observations, caller })
+    Ok(Federation { caller, plan, control_plane, real, observations })
 }
 
 fn say(line: &str) -> anyhow::Result<()> {
