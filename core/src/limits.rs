@@ -275,10 +275,10 @@ pub(crate) const DNS_RECORDS_MAX: usize = 256;
 /// Steps that are retained: five minutes, enough for a live dashboard. Prometheus has longer
 /// history.
 pub(crate) const TRAFFIC_STEPS: usize = 150;
-/// Entries and links that a node retains per gateway, at about 250 bytes each: 436 in each of 150
+/// Entries and links that a node retains per gateway, at about 60 bytes each: 436 in each of 150
 /// steps. Beyond this, the oldest steps are dropped.
 pub(crate) const TRAFFIC_RING_ENTRIES_MAX: usize = 65_536;
-/// The same for all gateways that report to a node, and again for each other node: about 125 MB.
+/// The same for all gateways that report to a node, and again for each other node: about 30 MB.
 /// Beyond this, the gateway with the most entries loses its oldest steps.
 pub(crate) const TRAFFIC_MEMBER_ENTRIES_MAX: usize = 500_000;
 /// Gateways whose metrics one node retains; further ones are ignored.

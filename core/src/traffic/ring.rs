@@ -6,12 +6,10 @@ use std::time::{Duration, Instant};
 
 use crate::limits;
 use crate::saturate::millis;
-use rialto_types::error::Code;
-use rialto_types::traffic::{
-    BUCKETS, Histogram, LinkReport, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport,
-};
+use rialto_types::traffic::{TrafficCounts, TrafficKey, TrafficRecord, TrafficReport};
 
 use super::GatewayKey;
+use super::packed::{LinkPath, PackedCounts, PackedLink};
 
 /// How long reports are kept.
 pub(super) const RETENTION: Duration = Duration::from_millis(
@@ -48,26 +46,17 @@ pub(super) struct Interval {
     /// The local instant at which the gateway's clock read zero, assuming this report had no delay.
     clock_origin: Instant,
     pub(super) span: Duration,
-    pub(super) entries: Box<[SparseCounts]>,
+    pub(super) entries: Box<[IntervalEntry]>,
     /// The sum of the entries, if there are any.
-    pub(super) total: Option<SparseCounts>,
-    pub(super) links: Box<[LinkReport]>,
+    pub(super) total: Option<PackedCounts>,
+    pub(super) links: Box<[PackedLink]>,
 }
 
-/// Counts with sparse histograms, because most buckets are empty.
 #[derive(Debug, Clone)]
-pub(super) struct SparseCounts {
+pub(super) struct IntervalEntry {
     /// `None` for the gateway's unlabelled overflow bucket.
     pub(super) key: Option<Arc<TrafficKey>>,
-    pub(super) requests: u64,
-    pub(super) errors: u64,
-    pub(super) refused: u64,
-    pub(super) refused_by: Box<[(Code, u64)]>,
-    pub(super) bytes_from_client: u64,
-    pub(super) bytes_to_client: u64,
-    client_errors: u64,
-    pub(super) latency: Box<[(u8, u64)]>,
-    unanswered: Box<[(u8, u64)]>,
+    pub(super) counts: PackedCounts,
 }
 
 /// A report as one node forwards it to another. It carries an age because their clocks differ.
@@ -102,11 +91,11 @@ impl Interval {
     pub(super) fn filtered(
         &self,
         keeps_entry: impl Fn(&TrafficKey) -> bool,
-        keeps_link: impl Fn(&LinkReport) -> bool,
+        keeps_link: impl Fn(&LinkPath) -> bool,
     ) -> Self {
         let entries = self.entries.iter().filter(|it| it.key.as_deref().is_some_and(&keeps_entry));
-        let links = self.links.iter().filter(|link| keeps_link(link));
-        let entries: Box<[SparseCounts]> = entries.cloned().collect();
+        let links = self.links.iter().filter(|link| keeps_link(&link.path));
+        let entries: Box<[IntervalEntry]> = entries.cloned().collect();
         Self { total: total_of(&entries), entries, links: links.cloned().collect(), ..*self }
     }
 
@@ -118,10 +107,10 @@ impl Interval {
         for entry in intervals.clone().flat_map(|interval| &interval.entries) {
             let new = || (entry.key.clone(), TrafficCounts::default());
             let (_, sum) = sums.entry(entry.key.as_ref().map(Arc::as_ptr)).or_insert_with(new);
-            sum.merge(&entry.counts());
+            entry.counts.add_to(sum);
         }
-        let entries: Box<[SparseCounts]> =
-            sums.into_values().map(|(key, sum)| SparseCounts::new(key, &sum)).collect();
+        let entries: Box<[IntervalEntry]> =
+            sums.into_values().map(|(key, sum)| IntervalEntry::new(key, &sum)).collect();
         let span = intervals.map(|interval| interval.span).sum();
         Some(Self { span, total: total_of(&entries), entries, links: Box::default(), ..*newest })
     }
@@ -210,7 +199,9 @@ impl MetricsStore {
         let ring = self.rings.entry(gateway).or_default();
         let zero = ring.check_order(report.epoch, Duration::from_millis(report.end_ms), ended)?;
         self.position += 1;
-        ring.push(Interval::new(report, self.position, zero, &mut self.keys));
+        let previous = ring.intervals.back().map(Arc::as_ref);
+        let interval = Interval::new(report, self.position, zero, &mut self.keys, previous);
+        ring.push(interval);
         while ring.entry_count > limits::TRAFFIC_RING_ENTRIES_MAX {
             ring.pop();
         }
@@ -302,21 +293,20 @@ impl Interval {
         position: u64,
         zero: Instant,
         keys: &mut BTreeSet<Arc<TrafficKey>>,
+        previous: Option<&Self>,
     ) -> Self {
-        let mut entries: Vec<SparseCounts> = Vec::with_capacity(report.entries.len() + 1);
-        for TrafficRecord { key, counts } in report.entries {
-            let key = match keys.get(&key) {
-                Some(known) => Arc::clone(known),
-                None => {
-                    let key = Arc::new(key);
-                    keys.insert(Arc::clone(&key));
-                    key
-                }
-            };
-            entries.push(SparseCounts::new(Some(key), &counts));
+        let has_other = !report.other.is_empty();
+        let mut entries = Vec::with_capacity(report.entries.len() + usize::from(has_other));
+        for (at, TrafficRecord { key, counts }) in report.entries.into_iter().enumerate() {
+            let key = intern(keys, key, previous.and_then(|it| it.entries.get(at)));
+            entries.push(IntervalEntry::new(Some(key), &counts));
         }
-        if !report.other.is_empty() {
-            entries.push(SparseCounts::new(None, &report.other));
+        let mut links = Vec::with_capacity(report.links.len());
+        for (at, link) in report.links.into_iter().enumerate() {
+            links.push(PackedLink::new(link, previous.and_then(|it| it.links.get(at))));
+        }
+        if has_other {
+            entries.push(IntervalEntry::new(None, &report.other));
         }
         Self {
             position,
@@ -326,7 +316,7 @@ impl Interval {
             span: Duration::from_millis(report.span_ms),
             total: total_of(&entries),
             entries: entries.into(),
-            links: report.links.into(),
+            links: links.into(),
         }
     }
 
@@ -335,11 +325,11 @@ impl Interval {
             epoch: self.epoch,
             end_ms: millis(self.end),
             span_ms: millis(self.span),
-            links: self.links.to_vec(),
+            links: self.links.iter().map(PackedLink::unpack).collect(),
             ..TrafficReport::default()
         };
         for entry in &self.entries {
-            let counts = entry.counts();
+            let counts = entry.counts.unpack();
             match &entry.key {
                 Some(key) => report.entries.push(TrafficRecord { key: (**key).clone(), counts }),
                 None => report.other = counts,
@@ -354,52 +344,29 @@ impl Interval {
     }
 }
 
-impl SparseCounts {
+impl IntervalEntry {
     fn new(key: Option<Arc<TrafficKey>>, counts: &TrafficCounts) -> Self {
-        Self {
-            key,
-            requests: counts.requests,
-            errors: counts.errors,
-            refused: counts.refused,
-            refused_by: counts.refused_by.iter().map(|(code, count)| (*code, *count)).collect(),
-            bytes_from_client: counts.bytes_from_client,
-            bytes_to_client: counts.bytes_to_client,
-            client_errors: counts.client_errors,
-            latency: sparse(&counts.latency),
-            unanswered: sparse(&counts.unanswered),
-        }
-    }
-
-    pub(super) fn counts(&self) -> TrafficCounts {
-        TrafficCounts {
-            requests: self.requests,
-            errors: self.errors,
-            refused: self.refused,
-            refused_by: self.refused_by.iter().copied().collect(),
-            bytes_from_client: self.bytes_from_client,
-            bytes_to_client: self.bytes_to_client,
-            client_errors: self.client_errors,
-            latency: dense(&self.latency),
-            unanswered: dense(&self.unanswered),
-        }
+        Self { key, counts: PackedCounts::new(counts) }
     }
 }
 
-fn total_of(entries: &[SparseCounts]) -> Option<SparseCounts> {
+fn total_of(entries: &[IntervalEntry]) -> Option<PackedCounts> {
     let mut total = TrafficCounts::default();
-    entries.iter().for_each(|entry| total.merge(&entry.counts()));
-    (!entries.is_empty()).then(|| SparseCounts::new(None, &total))
+    entries.iter().for_each(|entry| entry.counts.add_to(&mut total));
+    (!entries.is_empty()).then(|| PackedCounts::new(&total))
 }
 
-fn sparse(histogram: &Histogram) -> Box<[(u8, u64)]> {
-    let index = |bucket| u8::try_from(bucket).expect("fewer buckets than that");
-    histogram.nonempty_buckets().map(|(bucket, count)| (index(bucket), count)).collect()
-}
-
-fn dense(filled: &[(u8, u64)]) -> Histogram {
-    let mut counts = [0; BUCKETS];
-    for (bucket, count) in filled {
-        counts[usize::from(*bucket)] = *count;
+/// Returns the stored copy of a key. `previous` is at the same place in the gateway's last report.
+fn intern(
+    keys: &mut BTreeSet<Arc<TrafficKey>>,
+    key: TrafficKey,
+    previous: Option<&IntervalEntry>,
+) -> Arc<TrafficKey> {
+    let repeated = previous.and_then(|it| it.key.as_ref()).filter(|known| ***known == key);
+    if let Some(known) = repeated.or_else(|| keys.get(&key)) {
+        return Arc::clone(known);
     }
-    Histogram::from_counts(counts)
+    let key = Arc::new(key);
+    keys.insert(Arc::clone(&key));
+    key
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rialto_types::traffic::{BUCKETS, Rates, quantile_ms};
 
-use super::ring::SparseCounts;
+use super::packed::{Counter, PackedCounts};
 
 /// The counts of one gateway, over one interval or several.
 #[derive(Debug, Clone)]
@@ -23,13 +23,17 @@ impl Default for CountTotals {
 }
 
 impl CountTotals {
-    pub(super) fn add(&mut self, counts: &SparseCounts) {
-        self.requests += counts.requests as f64;
-        self.errors += counts.errors as f64;
-        self.refused += counts.refused as f64;
-        self.bytes += counts.bytes_from_client as f64 + counts.bytes_to_client as f64;
-        for (bucket, count) in &counts.latency {
-            self.latency[usize::from(*bucket)] += *count as f64;
+    pub(super) fn add(&mut self, counts: &PackedCounts) {
+        for (counter, count) in counts.counters() {
+            let total = match counter {
+                Counter::Requests => &mut self.requests,
+                Counter::Errors => &mut self.errors,
+                Counter::Refused => &mut self.refused,
+                Counter::BytesFromClient | Counter::BytesToClient => &mut self.bytes,
+                Counter::Latency(bucket) => &mut self.latency[bucket],
+                Counter::RefusedBy(_) | Counter::ClientErrors | Counter::Unanswered(_) => continue,
+            };
+            *total += count as f64;
         }
     }
 

@@ -9,11 +9,12 @@ use crate::saturate::millis;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, InstanceId, Namespace};
 use rialto_types::traffic::{
-    BUCKETS, FlowRates, Histogram, LinkRates, LinkReport, Rates, ReportingGap, Series,
-    TrafficCounts, TrafficQuery, TrafficSummary, quantile_ms,
+    BUCKETS, FlowRates, Histogram, LinkRates, Rates, ReportingGap, Series, TrafficCounts,
+    TrafficQuery, TrafficSummary, quantile_ms,
 };
 
-use super::ring::{Interval, MetricsStore, RETENTION, SparseCounts};
+use super::packed::{Counter, PackedLink};
+use super::ring::{Interval, IntervalEntry, MetricsStore, RETENTION};
 use super::tally::{CountTotals, RateSum, round_ratio, to_thousandths};
 use super::{FlowSelector, GatewayKey};
 
@@ -126,13 +127,14 @@ impl MetricsWindow {
         Self { gateways: gateways.collect(), gaps, end_age: self.end_age, hidden_overflow_age }
     }
 
-    /// A copy that gives the same rates over `over`, for a fraction of the work: each reporting
-    /// gateway has one interval. It is fit for nothing else.
+    /// A copy that gives the same rates over `over`, for a fraction of the work: each gateway
+    /// has one interval. It is fit for nothing else.
     pub(crate) fn summed(&self, over: Duration) -> Self {
         let sum = |window: &GatewayWindow| {
-            let recent = window.intervals.iter().rev().filter(|aged| aged.age < over);
-            let sum = Interval::sum(recent.map(|aged| &*aged.interval));
-            let intervals = match sum.filter(|_| window.is_reporting()) {
+            // All flows that a silent gateway has ever reported are unknown.
+            let is_counted = |aged: &&AgedInterval| aged.age < over || !window.is_reporting();
+            let counted = window.intervals.iter().rev().filter(is_counted);
+            let intervals = match Interval::sum(counted.map(|aged| &*aged.interval)) {
                 Some(sum) => vec![AgedInterval { age: window.age(), interval: Arc::new(sum) }],
                 None => window.intervals.clone(),
             };
@@ -187,7 +189,7 @@ impl MetricsWindow {
                 covered += aged.interval.span;
                 for entry in &aged.interval.entries {
                     if let Some(key) = key(&window.flow(entry)) {
-                        by_key.entry(key).or_default().add(entry);
+                        by_key.entry(key).or_default().add(&entry.counts);
                     }
                 }
             }
@@ -221,10 +223,11 @@ impl MetricsWindow {
             for aged in window.intervals_within(over) {
                 covered += aged.interval.span;
                 for entry in &aged.interval.entries {
-                    for (code, count) in &entry.refused_by {
+                    for (counter, count) in entry.counts.counters() {
+                        let Counter::RefusedBy(code) = counter else { continue };
                         let Some(key) = key(&window.flow(entry)) else { continue };
-                        let sum = sums.entry((key, *code)).or_default();
-                        *sum = sum.saturating_add(*count);
+                        let sum = sums.entry((key, code)).or_default();
+                        *sum = sum.saturating_add(count);
                     }
                 }
             }
@@ -383,7 +386,7 @@ impl GatewayWindow {
         self.intervals.iter().rev().take_while(move |aged| aged.age < over)
     }
 
-    fn flow<'a>(&'a self, entry: &'a SparseCounts) -> FlowSelector<'a> {
+    fn flow<'a>(&'a self, entry: &'a IntervalEntry) -> FlowSelector<'a> {
         let key = entry.key.as_deref();
         FlowSelector {
             from: &self.gateway.cluster,
@@ -404,7 +407,7 @@ impl GatewayWindow {
         for entry in &aged.interval.entries {
             let flow = self.flow(entry);
             if filter(&flow) {
-                visit(&flow, aged.age, entry.counts());
+                visit(&flow, aged.age, entry.counts.unpack());
             }
         }
     }
@@ -453,7 +456,7 @@ impl GatewayWindow {
     ) -> Option<CountTotals> {
         let mut totals: Option<CountTotals> = None;
         for entry in aged.interval.entries.iter().filter(|entry| filter(&self.flow(entry))) {
-            totals.get_or_insert_default().add(entry);
+            totals.get_or_insert_default().add(&entry.counts);
         }
         totals
     }
@@ -464,27 +467,29 @@ impl GatewayWindow {
         for aged in self.intervals_within(over) {
             covered += aged.interval.span;
             for link in &aged.interval.links {
-                let (sent, lost) = packets.entry((&link.cluster, &link.gateway)).or_default();
+                let (sent, lost) =
+                    packets.entry((&link.path.cluster, &link.path.gateway)).or_default();
                 *sent = sent.saturating_add(link.packets_sent);
                 *lost = lost.saturating_add(link.packets_lost);
             }
         }
         let Some(last) = self.intervals.last() else { return Vec::new() };
-        let rates = |link: &LinkReport| {
-            let summed = packets.get(&(&link.cluster, &link.gateway)).copied();
+        let rates = |link: &PackedLink| {
+            let path = &*link.path;
+            let summed = packets.get(&(&path.cluster, &path.gateway)).copied();
             let (sent, lost) = summed.unwrap_or((link.packets_sent, link.packets_lost));
-            let is_up = link.connections > 0;
+            let is_up = path.connections > 0;
             LinkRates {
                 from: self.gateway.cluster.clone(),
                 from_gateway: self.gateway.id.clone(),
-                to: link.cluster.clone(),
-                to_gateway: link.gateway.clone(),
-                connections: link.connections,
+                to: path.cluster.clone(),
+                to_gateway: path.gateway.clone(),
+                connections: path.connections,
                 round_trip_ms: is_up.then_some(link.round_trip_us as f64 / 1_000.0),
                 loss_share: (sent > 0).then(|| round_ratio((lost as f64 / sent as f64).min(1.0))),
                 packets_per_second: to_thousandths(sent as f64 / covered.as_secs_f64().max(0.001)),
-                carried: link.carried,
-                relay: link.relay.clone(),
+                carried: path.carried,
+                relay: path.relay.clone(),
                 age_ms: millis(last.age),
             }
         };

@@ -31,6 +31,10 @@ impl Histogram {
         &self.counts
     }
 
+    pub fn counts_mut(&mut self) -> &mut [u64; BUCKETS] {
+        &mut self.counts
+    }
+
     pub fn bucket_of(latency: Duration) -> usize {
         let us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
         Self::BOUNDS_US.partition_point(|bound| *bound < us)
