@@ -86,7 +86,7 @@ impl Members {
         let calls = self.all().into_iter().map(async |known| {
             let reads = match MemberId::new(known.raft_id) {
                 Some(member) if member == self.own_id => Some(Format::CURRENT),
-                Some(member) => self.fetch_liveness(member).await.map(|reply| reply.format.into()),
+                Some(member) => self.probe(member).await,
                 None => None,
             };
             MemberFormat { id: known.name, reads }
@@ -151,7 +151,7 @@ impl Members {
         for (known, report) in join_all(calls).await {
             match report {
                 Some(report) => reports.push(report),
-                None if self.is_newly_unreachable(&known) => {
+                None if self.mark_unreachable(&known) <= limits::LEASE => {
                     gathered.warnings.push(format!("node {} does not respond", known.name));
                 }
                 None => {}
@@ -197,22 +197,28 @@ impl Members {
         shared.insert((began, Arc::new(self.gather_liveness(own()).await))).clone()
     }
 
-    async fn fetch_liveness(&self, member: MemberId) -> Option<ObservedReply> {
+    async fn observe(&self, member: MemberId, request: ObservedRequest) -> Option<ObservedReply> {
         let mut client = self.client(member)?;
-        reply_within(limits::MEMBER_RPC_TIMEOUT, client.observed(ObservedRequest {})).await
+        let reply = reply_within(limits::MEMBER_RPC_TIMEOUT, client.observed(request)).await?;
+        lock(&self.unreachable_since).remove(&member);
+        Some(reply)
+    }
+
+    /// Returns the newest format that the node reads, if it responds.
+    async fn probe(&self, member: MemberId) -> Option<Format> {
+        let reply = self.observe(member, ObservedRequest { omit_report: true }).await?;
+        Some(reply.format.into())
     }
 
     async fn fetch_report(&self, member: MemberId) -> Option<LivenessReport> {
-        let report = serde_json::from_slice(&self.fetch_liveness(member).await?.observed).ok()?;
-        lock(&self.unreachable_since).remove(&member);
-        Some(report)
+        let reply = self.observe(member, ObservedRequest { omit_report: false }).await?;
+        serde_json::from_slice(&reply.observed).ok()
     }
 
-    fn is_newly_unreachable(&self, known: &Member) -> bool {
-        let Some(member) = MemberId::new(known.raft_id) else { return true };
-        let mut unreachable = lock(&self.unreachable_since);
-        let since = *unreachable.entry(member).or_insert_with(Instant::now);
-        since.elapsed() <= limits::LEASE
+    /// Returns how long the node has been unreachable.
+    fn mark_unreachable(&self, known: &Member) -> Duration {
+        let Some(member) = MemberId::new(known.raft_id) else { return Duration::ZERO };
+        lock(&self.unreachable_since).entry(member).or_insert_with(Instant::now).elapsed()
     }
 
     /// Relays an `explain` request to gateways subscribed at other nodes. The first response wins.
@@ -286,7 +292,12 @@ impl Members {
     pub async fn poll_reachability(self: Arc<Self>) {
         loop {
             tokio::time::sleep(limits::HEARTBEAT_INTERVAL).await;
-            self.gather_liveness(LivenessReport::default()).await;
+            let probes = self.others().into_iter().map(async |(member, known)| {
+                if self.probe(member).await.is_none() {
+                    self.mark_unreachable(&known);
+                }
+            });
+            join_all(probes).await;
         }
     }
 }

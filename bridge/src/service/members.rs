@@ -51,8 +51,11 @@ impl Members for MembersService {
         request: Request<ObservedRequest>,
     ) -> Result<Response<ObservedReply>, Status> {
         authenticate_member(&request)?;
-        let report = self.node.local_liveness();
-        let observed = serde_json::to_vec(&report).expect("text keys only").into();
+        let observed = match request.get_ref().omit_report {
+            true => Vec::new(),
+            false => serde_json::to_vec(&self.node.local_liveness()).expect("text keys only"),
+        };
+        let observed = observed.into();
         Ok(Response::new(ObservedReply { observed, format: Format::CURRENT.into() }))
     }
 

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 pub struct LivenessReport {
     pub member: Option<MemberReport>,
     pub subscribers: Vec<SubscriberStatus>,
+    /// Sorted by cluster.
     pub agents: Vec<AgentReport>,
     /// Empty if the node runs an older release.
     pub left: Vec<GracefulExit>,
@@ -160,8 +161,9 @@ impl LivenessReport {
 
     /// Adds the agents' latest endpoint counts to a service's status. The report must be merged.
     pub fn add_health(&self, service: &ServiceName, status: &mut ServiceStatus) {
-        for agent in &self.agents {
-            let Some(cluster) = status.clusters.get_mut(&agent.cluster) else { continue };
+        for (name, cluster) in &mut status.clusters {
+            let Ok(at) = self.agents.binary_search_by(|it| it.cluster.cmp(name)) else { continue };
+            let agent = &self.agents[at];
             let Some(age_ms) = agent.health_age_ms else { continue };
             let rest = &agent.health[agent.health.partition_point(|it| it.service < *service)..];
             let of_service = rest.iter().take_while(|summary| summary.service == *service);
