@@ -7,13 +7,14 @@ use rialto_types::api::FederationStatus;
 use rialto_types::check::{CheckLevel as Level, CheckOutcome};
 use rialto_types::id::Timestamp;
 use rialto_types::object::{Document, Kind};
+use rialto_types::service::ServiceStatus;
 use rialto_types::traffic::TrafficSummary;
 use rialto_types::upgrade::Upgrade;
 use rialto_types::view::services::ServiceRow;
 
 use crate::compile::problems;
 use crate::liveness::LivenessReport;
-use crate::state::{State, service};
+use crate::state::State;
 use crate::status;
 use crate::view::FederationView;
 
@@ -50,11 +51,26 @@ pub struct CheckInput {
 #[derive(Debug, Clone, Default)]
 pub struct StoredObjects {
     pub clusters: Vec<Document>,
-    pub services: Vec<Document>,
+    pub services: Vec<CheckedService>,
     /// Routes, policies, exports, aliases and external services.
     pub rules: Vec<Document>,
     /// The outcomes about what clusters state, which no document shows.
     pub statements: Vec<CheckOutcome>,
+}
+
+/// A service with its endpoint health.
+#[derive(Debug, Clone)]
+pub struct CheckedService {
+    /// `NAMESPACE/NAME`
+    name: String,
+    status: ServiceStatus,
+}
+
+impl CheckedService {
+    /// `None` if the document has no status of a service.
+    pub fn from_document(document: &Document) -> Option<Self> {
+        Some(Self { name: text::object_name(document), status: text::parse_status(document)? })
+    }
 }
 
 impl StoredObjects {
@@ -70,7 +86,7 @@ impl StoredObjects {
         let services = state.services().filter_map(|name| {
             let mut status = state.status_without_addresses(name)?;
             liveness.add_health(name, &mut status);
-            Some(service::document(name, &status))
+            Some(CheckedService { name: name.to_string(), status })
         });
         let services = services.collect();
         let rules = Kind::with_problem_status().flat_map(documents).collect();

@@ -1,6 +1,6 @@
 //! `check`: lists problems in groups, with their fixes. The rules are in `core::check`.
 
-use rialto_core::check::{CheckInput, StoredObjects, text};
+use rialto_core::check::{CheckInput, CheckedService, StoredObjects, text};
 use rialto_types::check::{CheckLevel, CheckOutcome};
 use rialto_types::error::Code;
 use rialto_types::object::{Category, Kind};
@@ -75,9 +75,10 @@ async fn check_locally(client: &RestClient) -> Result<Vec<CheckOutcome>, Error> 
 }
 
 async fn fetch_objects(client: &RestClient) -> Result<StoredObjects, Error> {
+    let services = client.list(Kind::Service, None).await?.items;
     let mut stored = StoredObjects {
         clusters: client.list(Kind::Cluster, None).await?.items,
-        services: client.list(Kind::Service, None).await?.items,
+        services: services.iter().filter_map(CheckedService::from_document).collect(),
         ..StoredObjects::default()
     };
     // The releases that need this path have no kinds for names.

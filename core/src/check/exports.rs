@@ -3,18 +3,18 @@
 use rialto_types::cluster::ClusterStatus;
 use rialto_types::error::Code;
 use rialto_types::object::Document;
-use rialto_types::service::ServiceStatus;
 
-use super::text::{self, parse_status};
-use super::{CheckOutcome, Level};
+use super::text::parse_status;
+use super::{CheckOutcome, CheckedService, Level};
 
 const EXPORTS: &str = "export grants";
 
-pub(super) fn check_exports(clusters: &[Document], services: &[Document]) -> Vec<CheckOutcome> {
+pub(super) fn check_exports(
+    clusters: &[Document],
+    services: &[CheckedService],
+) -> Vec<CheckOutcome> {
     let mut findings: Vec<CheckOutcome> = check_default(clusters).into_iter().collect();
-    for service in services {
-        let Some(status) = parse_status::<ServiceStatus>(service) else { continue };
-        let name = text::object_name(service);
+    for CheckedService { name, status } in services {
         for (cluster, refusal) in status.refused_exports.iter().zip(status.refusals()) {
             let fix = format!(
                 "bind the role `exporter` to `agent:{cluster}` in the service's workspace, or stop \

@@ -7,23 +7,24 @@ use rialto_types::object::{Document, Kind};
 use rialto_types::service::ServiceStatus;
 
 use super::rules::of_kind;
-use super::text::{self, parse_status};
-use super::{CheckOutcome, Level};
+use super::{CheckOutcome, CheckedService, Level, text};
 
 const EXTERNAL: &str = "external services";
 
-pub(super) fn check_external(objects: &[Document], services: &[Document]) -> Vec<CheckOutcome> {
+pub(super) fn check_external(
+    objects: &[Document],
+    services: &[CheckedService],
+) -> Vec<CheckOutcome> {
     let externals = of_kind::<ExternalServiceSpec>(objects, Kind::ExternalService);
     if externals.is_empty() {
         return Vec::new();
     }
-    let by_name: BTreeMap<String, &Document> =
-        services.iter().map(|service| (text::object_name(service), service)).collect();
+    let by_name: BTreeMap<&str, &ServiceStatus> =
+        services.iter().map(|service| (service.name.as_str(), &service.status)).collect();
     let mut findings = Vec::new();
     for (document, spec) in &externals {
-        let service = by_name.get(&spec.service.to_string());
-        let status = service.and_then(|service| parse_status::<ServiceStatus>(service));
-        let reporting = status.map(|status| status.clusters).unwrap_or_default();
+        let status = by_name.get(spec.service.to_string().as_str());
+        let reporting = status.map(|status| status.clusters.clone()).unwrap_or_default();
         let others = reporting.keys().filter(|cluster| !spec.clusters.contains(cluster));
         findings.extend(others.map(|cluster| {
             let (object, service) = (document.subject(), &spec.service);

@@ -4,28 +4,27 @@ use std::collections::BTreeMap;
 
 use rialto_types::error::Code;
 use rialto_types::id::ClusterName;
-use rialto_types::object::Document;
 use rialto_types::service::ServiceStatus;
 use rialto_types::view::{self, services::ServiceRow};
 
-use super::text::{self, endpoint_count, parse_status};
-use super::{CheckOutcome, Level};
+use super::text::{self, endpoint_count};
+use super::{CheckOutcome, CheckedService, Level};
 use crate::liveness::{GatewayPresence, GatewaysByCluster};
 
 const SERVICES: &str = "services";
 
 pub(super) fn check_services(
-    services: &[Document],
+    services: &[CheckedService],
     failing: &[ServiceRow],
     gateways: &GatewaysByCluster,
 ) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
+    let failing: BTreeMap<String, &ServiceRow> =
+        failing.iter().map(|row| (format!("{}/{}", row.namespace, row.name), row)).collect();
     let mut exported = 0;
     let mut unknown: BTreeMap<ClusterName, usize> = BTreeMap::new();
     let mut without_gateway: BTreeMap<ClusterName, GatewayImpact> = BTreeMap::new();
-    for service in services {
-        let Some(status) = parse_status::<ServiceStatus>(service) else { continue };
-        let name = text::object_name(service);
+    for CheckedService { name, status } in services {
         let first_new = findings.len();
         for conflict in &status.conflicts {
             let finding =
@@ -33,7 +32,7 @@ pub(super) fn check_services(
             let fix = "give its ports the same definition in every cluster";
             findings.push(finding.with_code(Code::DefinitionConflict).with_fix(fix));
         }
-        let serving = ExportHealth::from_status(&status, gateways);
+        let serving = ExportHealth::from_status(status, gateways);
         let is_pinned = status.stateful.pinning.is_some();
         exported += usize::from(!serving.is_empty());
         for cluster in &serving.unknown {
@@ -44,11 +43,11 @@ pub(super) fn check_services(
             impact.services += 1;
             impact.unserved += usize::from(is_pinned || !serving.may_be_served());
         }
-        findings.extend(serving.check(&name, is_pinned));
+        findings.extend(serving.check(name, is_pinned));
         // With no healthy endpoint, failing requests need no finding of their own.
-        let row = failing.iter().find(|row| format!("{}/{}", row.namespace, row.name) == name);
+        let row = failing.get(name);
         let is_dead = serving.healthy.is_empty() && !serving.dead.is_empty();
-        findings.extend(row.filter(|_| !is_dead).and_then(|row| failing_requests(&name, row)));
+        findings.extend(row.filter(|_| !is_dead).and_then(|row| failing_requests(name, row)));
         for finding in &mut findings[first_new..] {
             finding.subject = Some(format!("service {name}"));
         }

@@ -3,12 +3,10 @@
 
 use rialto_types::error::Code;
 use rialto_types::id::ClusterName;
-use rialto_types::object::Document;
 use rialto_types::service::ServiceStatus;
 use rialto_types::stateful::ClusterPinning;
 
-use super::text::{self, parse_status};
-use super::{CheckOutcome, Level};
+use super::{CheckOutcome, CheckedService, Level, text};
 use crate::limits;
 use crate::liveness::{GatewayPresence, GatewaysByCluster};
 use crate::view::text::abbreviate;
@@ -22,13 +20,14 @@ pub(super) struct Reachability<'a> {
     pub(super) disconnected: &'a [(ClusterName, ClusterName)],
 }
 
-pub(super) fn check_stateful(services: &[Document], paths: &Reachability<'_>) -> Vec<CheckOutcome> {
+pub(super) fn check_stateful(
+    services: &[CheckedService],
+    paths: &Reachability<'_>,
+) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
-    for service in services {
-        let Some(status) = parse_status::<ServiceStatus>(service) else { continue };
-        let name = text::object_name(service);
-        let outcomes = check_pinning(&name, &status, paths).into_iter();
-        let outcomes = outcomes.chain(check_endpoints(&name, &status));
+    for CheckedService { name, status } in services {
+        let outcomes = check_pinning(name, status, paths).into_iter();
+        let outcomes = outcomes.chain(check_endpoints(name, status));
         findings.extend(outcomes.map(|it| it.with_subject(format!("service {name}"))));
     }
     findings

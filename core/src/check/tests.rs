@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::rules::check_rules;
 use super::services::check_services;
-use super::{CheckInput, CheckOutcome, Level, StoredObjects, components, text};
+use super::{CheckInput, CheckOutcome, CheckedService, Level, StoredObjects, components, text};
 use crate::liveness::{GatewayPresence, GatewaysByCluster};
 
 pub(super) fn render(checks: &[CheckOutcome]) -> String {
@@ -54,12 +54,12 @@ fn document(kind: Kind, name: &str, spec: Value, status: Value) -> Document {
     serde_json::from_value(value).expect("a document")
 }
 
-fn service(name: &str, healthy: u32, conflicts: &[&str]) -> Document {
+fn service(name: &str, healthy: u32, conflicts: &[&str]) -> CheckedService {
     service_in(name, &[("east", Some(healthy))], conflicts)
 }
 
 /// Healthy endpoints in each cluster, as far as they are known.
-fn service_in(name: &str, clusters: &[(&str, Option<u32>)], conflicts: &[&str]) -> Document {
+fn service_in(name: &str, clusters: &[(&str, Option<u32>)], conflicts: &[&str]) -> CheckedService {
     let inside = clusters.iter().map(|(cluster, healthy)| {
         let port = |healthy| json!({ "port": 80, "healthy": healthy, "total": 2, "ageMs": 10 });
         let endpoints: Vec<Value> = healthy.iter().map(port).collect();
@@ -73,7 +73,7 @@ fn service_in(name: &str, clusters: &[(&str, Option<u32>)], conflicts: &[&str]) 
         "virtualIps": {},
         "conflicts": conflicts,
     });
-    document(Kind::Service, name, json!({}), status)
+    CheckedService::from_document(&document(Kind::Service, name, json!({}), status)).expect("valid")
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn services_without_a_connected_gateway_are_not_healthy() {
         service_in("details", &[("east", Some(2)), ("west", Some(2))], &[]),
         service_in("ratings", &[("east", Some(2))], &[]),
     ];
-    let check = |services: &[Document], east| {
+    let check = |services: &[CheckedService], east| {
         let gateways = GatewaysByCluster::from([("east".parse().expect("a name"), east)]);
         reported(&check_services(services, &[], &gateways))
     };

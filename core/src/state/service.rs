@@ -365,7 +365,7 @@ impl State {
     }
 }
 
-pub(crate) fn document(service: &ServiceName, status: &ServiceStatus) -> Document {
+fn document(service: &ServiceName, status: &ServiceStatus) -> Document {
     let status = serde_json::to_value(status).expect("a status has text keys only");
     let metadata = Metadata::new(Some(service.namespace.clone()), service.name.clone());
     Resource { metadata, spec: Spec::Service(ServiceSpec {}) }.to_document(Some(status))
