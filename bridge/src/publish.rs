@@ -38,6 +38,8 @@ struct EncodedEntry {
     newest: Entry,
     /// Older formats that get a different encoding, or no entry at all.
     older: BTreeMap<Format, Option<Entry>>,
+    /// Set if the entry is the same in all clusters, which then share its encoding.
+    shared: Option<Arc<snapshot::SnapshotEntry>>,
 }
 
 impl EncodedEntry {
@@ -45,7 +47,21 @@ impl EncodedEntry {
         let older = Format::older_than(entry.format());
         let older =
             older.map(|format| (format, entry.for_reader(format).as_ref().map(delta_entry)));
-        Self { newest: delta_entry(entry), older: older.collect() }
+        Self { newest: delta_entry(entry), older: older.collect(), shared: None }
+    }
+
+    fn from_source(source: EntrySource) -> Self {
+        match source {
+            EntrySource::Entry(entry) => {
+                Self { shared: Some(Arc::clone(&entry)), ..Self::new(&entry) }
+            }
+            EntrySource::Service(..) | EntrySource::Import(_) => Self::new(&source.to_entry()),
+        }
+    }
+
+    fn is_from(&self, source: &EntrySource) -> bool {
+        let (Some(own), EntrySource::Entry(other)) = (&self.shared, source) else { return false };
+        Arc::ptr_eq(own, other)
     }
 
     fn for_reader(&self, format: Format) -> Option<&Entry> {
@@ -78,10 +94,13 @@ impl PublishedSnapshot {
     ) -> Self {
         let revision = common.revision();
         let encoded = |name: &Arc<str>, source: EntrySource| {
-            let entry = EncodedEntry::new(&source.to_entry());
-            let mut existing = others.iter().map(|other| &other.entries).chain([&before.entries]);
-            let is_same = |existing: &&Arc<EncodedEntry>| existing.newest.hash == entry.newest.hash;
-            let same = existing.find_map(|existing| existing.get(name).filter(is_same));
+            let snapshots = others.iter().map(|other| &other.entries).chain([&before.entries]);
+            let mut existing = snapshots.filter_map(|entries| entries.get(name));
+            if let Some(known) = existing.clone().find(|known| known.is_from(&source)) {
+                return known.clone();
+            }
+            let entry = EncodedEntry::from_source(source);
+            let same = existing.find(|known| known.newest.hash == entry.newest.hash);
             same.cloned().unwrap_or_else(|| Arc::new(entry))
         };
         let Some(changes) = common.changes_since(&before.compilation, cluster) else {
