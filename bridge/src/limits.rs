@@ -173,6 +173,9 @@ pub(crate) const RAFT_UNCOMMITTED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 pub(crate) const RAFT_COMMITTED_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// Entries applied between two snapshots; a restart replays at most this many.
 pub(crate) const RAFT_SNAPSHOT_INTERVAL_ENTRIES: u64 = 10_000;
+/// Changed objects between two snapshots, times the number of clusters, because each cluster may
+/// need addresses for a changed service. A restart replays this much in about a second.
+pub(crate) const RAFT_REPLAY_WORK_MAX: usize = 1_000_000;
 /// Bytes of commands between two snapshots. Every node holds them all in memory.
 pub(crate) const RAFT_SNAPSHOT_INTERVAL_BYTES: usize = 64 * 1024 * 1024;
 /// Entries and bytes kept before a snapshot, so that a briefly offline node needs no snapshot.

@@ -4,7 +4,7 @@
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use rialto_core::state::command::CommandDecodeError;
-use rialto_core::state::{Action, Command, State, Success, codec};
+use rialto_core::state::{Action, ApplyResult, Command, State, Success, codec};
 use rialto_types::api::{ObjectChange, WriteResponse};
 use rialto_types::cluster::JoinTokenSpec;
 use rialto_types::error::{Chain, Code, Problem};
@@ -13,6 +13,7 @@ use rialto_types::id::Revision;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+use crate::limits;
 use crate::raft::{BoxError, StateMachine};
 
 /// The result of a command, as the leader sends it to the proposing node.
@@ -53,6 +54,8 @@ pub struct StoreWriter {
     /// snapshot keeps it from starting. Also set after a key rotation, so that a restart does not
     /// use replaced keys.
     needs_snapshot: bool,
+    /// What a restart would cost to replay; see [`limits::RAFT_REPLAY_WORK_MAX`].
+    replay_work: usize,
 }
 
 impl Store {
@@ -67,7 +70,8 @@ impl Store {
             newest_entry: newest_entry.subscribe(),
             format: format.subscribe(),
         };
-        (store, StoreWriter { state, revision, newest_entry, format, needs_snapshot: false })
+        let (needs_snapshot, replay_work) = (false, 0);
+        (store, StoreWriter { state, revision, newest_entry, format, needs_snapshot, replay_work })
     }
 
     /// The newest format in the snapshot and the log. Storing this format prevents no further
@@ -109,7 +113,10 @@ impl StateMachine for StoreWriter {
                 let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
                 let format = command.action.format().min(written);
                 let agreed = state.agreed_format();
-                let outcome = apply(&mut state, index, command);
+                let is_write = is_write(&command.action);
+                let applied = state.apply(index, command);
+                self.replay_work += applied.changed.len() * state.cluster_count();
+                let outcome = CommandOutcome::new(applied, is_write);
                 if !matches!(outcome, CommandOutcome::Refused(_)) {
                     self.record_format(format);
                 }
@@ -131,7 +138,11 @@ impl StateMachine for StoreWriter {
     }
 
     fn take_snapshot_request(&mut self) -> bool {
-        std::mem::take(&mut self.needs_snapshot)
+        let is_due = self.needs_snapshot || self.replay_work >= limits::RAFT_REPLAY_WORK_MAX;
+        if is_due {
+            (self.needs_snapshot, self.replay_work) = (false, 0);
+        }
+        is_due
     }
 
     fn restore(&mut self, _index: u64, state: &[u8]) -> Result<(), BoxError> {
@@ -161,9 +172,10 @@ impl StoreWriter {
     }
 }
 
-fn apply(state: &mut State, index: u64, command: Command) -> CommandOutcome {
-    let is_write = matches!(
-        command.action,
+/// Whether the proposer expects the written object.
+fn is_write(action: &Action) -> bool {
+    matches!(
+        action,
         Action::Put(_)
             | Action::Delete { .. }
             | Action::TakeOver(_)
@@ -177,23 +189,25 @@ fn apply(state: &mut State, index: u64, command: Command) -> CommandOutcome {
             | Action::SteerRollout { .. }
             | Action::SetDrained { .. }
             | Action::CreateApiToken { .. }
-    );
-    let applied = state.apply(index, command);
-    let revision = applied.revision;
-    match &applied.outcome {
-        Err(refused) if refused.needs_full_report() => CommandOutcome::NeedsFull,
-        Err(refused) => CommandOutcome::Refused(Box::new(Problem::from(refused))),
-        Ok(Success::Redeemed(spec)) => CommandOutcome::Redeemed(spec.clone()),
-        Ok(Success::Reverted(changes)) => {
-            CommandOutcome::Reverted { revision, changes: changes.clone() }
-        }
-        Ok(Success::Written(_) | Success::Accepted) if is_write => {
-            match applied.into_write_response() {
-                Ok(written) => CommandOutcome::Written(Box::new(written)),
-                Err(refused) => CommandOutcome::Refused(Box::new(Problem::from(refused))),
+    )
+}
+
+impl CommandOutcome {
+    fn new(applied: ApplyResult, is_write: bool) -> Self {
+        let revision = applied.revision;
+        match &applied.outcome {
+            Err(refused) if refused.needs_full_report() => Self::NeedsFull,
+            Err(refused) => Self::Refused(Box::new(Problem::from(refused))),
+            Ok(Success::Redeemed(spec)) => Self::Redeemed(spec.clone()),
+            Ok(Success::Reverted(changes)) => Self::Reverted { revision, changes: changes.clone() },
+            Ok(Success::Written(_) | Success::Accepted) if is_write => {
+                match applied.into_write_response() {
+                    Ok(written) => Self::Written(Box::new(written)),
+                    Err(refused) => Self::Refused(Box::new(Problem::from(refused))),
+                }
             }
+            Ok(Success::Written(_) | Success::Accepted) => Self::Accepted { revision },
         }
-        Ok(Success::Written(_) | Success::Accepted) => CommandOutcome::Accepted { revision },
     }
 }
 

@@ -1,6 +1,8 @@
 use std::path::{Path, PathBuf};
 
-use rialto_core::state::trust::Member;
+use rialto_core::state::Precondition;
+use rialto_core::state::command::Put;
+use rialto_core::state::trust::{Member, SealedCa};
 use rialto_types::id::Timestamp;
 
 use super::*;
@@ -40,6 +42,26 @@ fn an_annotation_that_an_earlier_release_proposed_does_not_raise_the_stored_form
     machine.apply(1, &encoded).expect("a command of the first release");
     assert_eq!(store.read().history(1).items[0].summary, "created Workspace shop");
     assert_eq!(store.format(), Format::FIRST);
+}
+
+#[test]
+fn a_snapshot_is_requested_once_the_log_would_be_slow_to_replay() {
+    let (_store, mut machine) = Store::new();
+    // Two clusters are created: one object for one cluster, then one for two.
+    machine.replay_work = limits::RAFT_REPLAY_WORK_MAX - 3;
+    let mut requests = Vec::new();
+    for (index, name) in (1..).zip(["east", "west", "north"]) {
+        let spec = serde_json::json!({ "kind": "Cluster", "spec": {} });
+        let resource = serde_json::json!({ "metadata": { "name": name }, "spec": spec });
+        let resource = serde_json::from_value(resource).expect("a cluster");
+        let issuer = SealedCa { sealed_key: "key".into(), certificate: "ca".into(), seal: None };
+        let put = Put { resource, precondition: Precondition::None, fresh_issuer: Some(issuer) };
+        let (now, action) = (Timestamp::default(), Action::Put(Box::new(put)));
+        let command = Command { now, actor: "test".into(), reason: None, action };
+        machine.apply(index, &command.encode()).expect("a command of this release");
+        requests.push(machine.take_snapshot_request());
+    }
+    assert_eq!(requests, [false, true, false]);
 }
 
 #[test]

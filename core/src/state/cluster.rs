@@ -111,6 +111,10 @@ impl State {
         self.clusters.keys().filter_map(|name| self.cluster(name))
     }
 
+    pub fn cluster_count(&self) -> usize {
+        self.clusters.len()
+    }
+
     pub(super) fn cluster_spec(&self, name: &ClusterName) -> Option<&ClusterSpec> {
         let Spec::Cluster(spec) = &self.objects.get(&cluster_key(name))?.spec else { return None };
         Some(spec)

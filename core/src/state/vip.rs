@@ -85,7 +85,10 @@ struct Binding {
 impl Allocator<VipKey> {
     /// Whether the service or one of its endpoints is bound, quarantined or waiting.
     pub(super) fn has_service(&self, service: &ServiceName) -> bool {
-        !self.keys_from(&VipKey::service(service), |key| key.service == *service).is_empty()
+        let first = VipKey::service(service);
+        let bound = self.bindings.starting_at(&first).next().map(|(key, _)| key);
+        let waiting = self.starved.range(&first..).next();
+        bound.into_iter().chain(waiting).any(|key| key.service == *service)
     }
 
     /// Binds the `wanted` endpoints and releases the service's others. Returns whether anything
