@@ -113,14 +113,19 @@ impl EventLoop {
         if self.inputs.external.wait_for(Option::is_some).await.is_err() {
             return;
         }
+        let mut published = Instant::now();
+        let mut results_due = None;
         loop {
             tokio::select! {
                 event = provider.next() => self.handle_registry(event),
                 Ok(()) = self.inputs.external.changed() => self.apply_registry(),
-                checked = self.inputs.check_results.recv() => match checked {
-                    Some(checked) => self.handle_check(checked),
-                    None => return,
-                },
+                checked = self.inputs.check_results.recv() => {
+                    let Some(checked) = checked else { return };
+                    self.handle_check(checked);
+                    results_due = Some(published + limits::CHECK_RESULTS_INTERVAL);
+                    continue;
+                }
+                () = sleep_until(results_due) => {}
                 event = self.inputs.gateway_events.recv() => match event {
                     Some(event) => self.handle_gateway(event).await,
                     None => return,
@@ -134,11 +139,8 @@ impl EventLoop {
                     self.sync_gateways().await;
                 }
             }
-            // Batch pending results into the same update.
-            while let Ok(checked) = self.inputs.check_results.try_recv() {
-                self.handle_check(checked);
-            }
             self.publish();
+            (published, results_due) = (Instant::now(), None);
         }
     }
 

@@ -37,6 +37,9 @@ pub(crate) const AGENT_EVENTS_MAX: usize = 1_024;
 pub(crate) const CHECKS_CONCURRENT_MAX: usize = 256;
 /// The offset between first health checks, which keeps them from running in bursts.
 pub(crate) const CHECK_SPACING: Duration = Duration::from_millis(4);
+/// Results of health checks are published this long after the previous update, at the earliest.
+/// Each update costs the agent, its gateways and their peers a pass over all services.
+pub(crate) const CHECK_RESULTS_INTERVAL: Duration = Duration::from_millis(100);
 /// The health check interval. With two failures, a dead endpoint is removed within 5 s; the
 /// gateways' outlier detection is faster still.
 pub(crate) const CHECK_INTERVAL_DEFAULT: Duration = Duration::from_secs(2);
