@@ -21,8 +21,7 @@ pub(crate) const REST_WATCHES_MAX: usize = 1_000;
 /// most once per `VIEW_AGE_MIN`.
 pub(crate) const VIEW_AGE_MAX: Duration = Duration::from_secs(1);
 pub(crate) const VIEW_AGE_MIN: Duration = Duration::from_millis(100);
-/// The longest pause between the builds of that data that nobody has asked for. It must be shorter
-/// than `TRAFFIC_IDLE_TIMEOUT`, or the other nodes' statistics are fetched anew each time.
+/// The longest pause between the builds of that data that nobody has asked for.
 pub(crate) const VIEW_PAUSE_MAX: Duration = Duration::from_secs(20);
 /// Plans and rehearsals that a node computes at once. Each occupies a core, and further ones wait.
 pub(crate) const PLANS_CONCURRENT_MAX: usize = 2;
@@ -135,8 +134,6 @@ pub(crate) const STATUS_PAUSE_FACTOR: u32 = 9;
 pub(crate) const TRAFFIC_PAGE_BYTES: usize = 1024 * 1024;
 /// Pages fetched in a row. The rest is fetched two seconds later.
 pub(crate) const TRAFFIC_PAGES_MAX: usize = 64;
-/// Statistics from other nodes are dropped after this long without a query, to save memory.
-pub(crate) const TRAFFIC_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 // raft
 

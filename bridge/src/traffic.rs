@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!  gateway ── report ──▶ own rings ◀── fetch since a position ── other nodes
-//!  user ── query ──▶ poller (every 2 s, while queries arrive) ──▶ a replica of each other node
-//!                    own rings and replicas ── merge ──▶ time window
+//!  poller (every 2 s) ──▶ a replica of each other node
+//!  query ──▶ own rings and replicas ── merge ──▶ time window
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,8 +21,9 @@ use rialto_types::id::{InstanceId, SpiffeId};
 use rialto_types::traffic::{self, TrafficReport};
 use rialto_wire::grpc::{TrafficInterval, TrafficReply, TrafficRequest};
 use rialto_wire::identity::now;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 
+use crate::blocking::run_blocking;
 use crate::members::Members;
 use crate::mutex::lock;
 use crate::raft::MemberId;
@@ -35,8 +36,6 @@ pub(crate) struct TrafficStore {
     epoch: u64,
     own: Mutex<MetricsStore>,
     replicas: Mutex<BTreeMap<MemberId, TrafficReplica>>,
-    queried: Notify,
-    last_query: Mutex<Option<Instant>>,
     last_poll: watch::Sender<Option<Instant>>,
 }
 
@@ -77,8 +76,6 @@ impl TrafficStore {
             epoch: now().unix_ms,
             own: Mutex::new(MetricsStore::new(Instant::now())),
             replicas: Mutex::default(),
-            queried: Notify::new(),
-            last_query: Mutex::default(),
             last_poll: watch::Sender::default(),
         }
     }
@@ -129,13 +126,11 @@ impl TrafficStore {
                 |id: &InstanceId| GatewayKey { cluster: cluster.name.clone(), id: id.clone() };
             expected.extend(cluster.gateways.iter().map(|gateway| key(&gateway.id)));
         }
-        self.merge_window(expected, Instant::now())
+        self.merge_window(expected).await
     }
 
     /// Waits until the replicas are fresh. A node that does not respond in time leaves a gap.
     async fn wait_for_replicas(&self) {
-        *lock(&self.last_query) = Some(Instant::now());
-        self.queried.notify_one();
         let mut gathered = self.last_poll.subscribe();
         let is_fresh =
             |at: &Option<Instant>| at.is_some_and(|at| at.elapsed() < 2 * limits::TRAFFIC_INTERVAL);
@@ -145,42 +140,34 @@ impl TrafficStore {
         }
     }
 
-    /// Merges the statistics of all nodes.
-    fn merge_window(&self, expected: BTreeSet<GatewayKey>, now: Instant) -> MetricsWindow {
-        let replicas = lock(&self.replicas);
-        let own = lock(&self.own);
-        let silent = replicas.values().filter(|replica| replica.is_unreachable).map(|replica| {
-            UnreachableNode {
-                node: replica.name.clone(),
-                silent_for: replica.last_response.map(|at| now.saturating_duration_since(at)),
+    /// Merges the statistics of all nodes. It works on copies, so that reports need not wait.
+    async fn merge_window(&self, expected: BTreeSet<GatewayKey>) -> MetricsWindow {
+        let mut stores = vec![lock(&self.own).clone()];
+        let mut unreachable = Vec::new();
+        for replica in lock(&self.replicas).values() {
+            stores.push(replica.rings.clone());
+            if replica.is_unreachable {
+                let silent_for = replica.last_response.map(|at| at.elapsed());
+                unreachable.push(UnreachableNode { node: replica.name.clone(), silent_for });
             }
-        });
-        let silent = silent.collect();
-        let others = replicas.values().map(|replica| &replica.rings);
-        let rings: Vec<&MetricsStore> = std::iter::once(&*own).chain(others).collect();
-        MetricsWindow::merge(&WindowSources { stores: &rings, expected, unreachable: silent }, now)
+        }
+        let now = Instant::now();
+        run_blocking(move || {
+            let stores: Vec<&MetricsStore> = stores.iter().collect();
+            MetricsWindow::merge(&WindowSources { stores: &stores, expected, unreachable }, now)
+        })
+        .await
     }
 
-    /// Polls the other nodes for as long as this node receives queries.
+    /// Polls the other nodes until dropped. The health levels need their reports even if no user
+    /// asks, and a query would have to wait for a backlog.
     pub(crate) async fn run_poller(&self, members: &Members) {
         loop {
-            if !self.has_recent_query() {
-                let queried =
-                    tokio::time::timeout(limits::TRAFFIC_IDLE_TIMEOUT, self.queried.notified());
-                if queried.await.is_err() {
-                    lock(&self.replicas).clear();
-                    continue;
-                }
-            }
             let started = Instant::now();
             self.poll_all(members).await;
             self.last_poll.send_replace(Some(started));
             tokio::time::sleep(limits::TRAFFIC_INTERVAL.saturating_sub(started.elapsed())).await;
         }
-    }
-
-    fn has_recent_query(&self) -> bool {
-        lock(&self.last_query).is_some_and(|at| at.elapsed() < 3 * limits::TRAFFIC_INTERVAL)
     }
 
     async fn poll_all(&self, members: &Members) {

@@ -28,7 +28,6 @@ use rialto_types::cluster::ContactState;
 use rialto_types::object::{Kind, RoleKind};
 use rialto_types::rbac::UserInfo;
 use rialto_types::traffic::ReportingGap;
-use rialto_types::view::services::ServiceRow;
 use rialto_types::view::{ViewQuery, ViewResponse};
 use rialto_wire::diff;
 use rialto_wire::identity::now;
@@ -313,9 +312,9 @@ impl Views {
         cached.clone()
     }
 
-    /// The services whose callers see failures.
-    pub(crate) async fn failing_services(self: &Arc<Self>) -> Vec<ServiceRow> {
-        self.get_or_build_frame(Freshness::Current).await.federation.failing_services()
+    /// The federation as the views show it now, for all users.
+    pub(crate) async fn federation(self: &Arc<Self>) -> Arc<FederationView> {
+        self.get_or_build_frame(Freshness::Current).await.federation.clone()
     }
 
     /// Builds frames even without requests, to record when each health level last changed.

@@ -12,6 +12,7 @@
 mod history;
 mod liveness;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use rialto_types::id::{ClusterName, Namespace, Revision};
@@ -124,11 +125,11 @@ impl Visibility {
     }
 
     /// The traffic to visible services, whoever calls them, and the links between visible clusters.
-    pub fn window(&self, window: &MetricsWindow) -> MetricsWindow {
-        let Some(namespaces) = self.namespaces() else { return window.clone() };
+    pub fn window<'a>(&self, window: &'a MetricsWindow) -> Cow<'a, MetricsWindow> {
+        let Some(namespaces) = self.namespaces() else { return Cow::Borrowed(window) };
         let clusters = self.whole.clusters().map(|cluster| cluster.name);
         let clusters = clusters.filter(|cluster| self.sees_cluster(cluster));
-        window.restricted(namespaces, &clusters.collect())
+        Cow::Owned(window.restricted(namespaces, &clusters.collect()))
     }
 
     fn may_read(&self, key: &Key) -> bool {

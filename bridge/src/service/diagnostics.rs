@@ -62,25 +62,24 @@ impl StatusApi for DiagnosticsService {
     async fn check(&self, user: &UserInfo) -> ApiResult<CheckReport> {
         // Fails without a quorum.
         let upgrade = self.node.upgrade_status().await.ok();
-        let ((visibility, gathered), window, mut failing) = tokio::join!(
-            self.gather_liveness(user),
-            self.subscribers.traffic.fetch_window(&self.node.store),
-            self.views.failing_services()
-        );
+        let ((visibility, gathered), federation) =
+            tokio::join!(self.gather_liveness(user), self.views.federation());
         let state = visibility.state();
-        failing.retain(|row| visibility.sees_services_in(&row.namespace));
         let status = self.federation_status(&state, &gathered);
         let now = now();
         let group_size = self.config.group.as_ref().map(|group| group.peers.len() + 1);
         let over = TrafficQuery::default().window()?;
         let items = run_blocking(move || {
+            let mut failing = federation.failing_services();
+            failing.retain(|row| visibility.sees_services_in(&row.namespace));
+            let window = federation.metrics_window();
             let mut seen = CheckInput {
                 status,
                 stored: upgrade
                     .is_some()
                     .then(|| StoredObjects::from_state(&state, &gathered.merged)),
                 upgrade,
-                traffic: Some(visibility.window(&window).links_only(over)),
+                traffic: window.map(|it| visibility.window(it).links_only(over)),
                 failing_services: failing,
                 internal: InternalStatus { group_size, ..internal_status(&state, gathered) },
             };

@@ -78,13 +78,12 @@ fn an_invalid_report_is_not_stored() {
     assert!(matches!(again, Err(PushError::Refused(ReportRejected::OutOfOrder))));
 }
 
-#[test]
-fn an_unreachable_node_is_reported() {
+#[tokio::test]
+async fn an_unreachable_node_is_reported() {
     let traffic = TrafficStore::new();
-    let now = Instant::now();
     let member = MemberId::new(2).expect("not zero");
     lock(&traffic.replicas).insert(member, mirror());
-    let window = traffic.merge_window(BTreeSet::new(), now);
+    let window = traffic.merge_window(BTreeSet::new()).await;
     let gaps: Vec<_> = window.gaps().iter().map(|gap| gap.text.as_str()).collect();
     assert_eq!(gaps, ["node b has not responded: metrics of its gateways are missing"]);
 }

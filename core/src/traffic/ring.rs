@@ -155,22 +155,22 @@ impl MetricsStore {
     /// The reports after `position`, in order of arrival, up to about `bytes_max` bytes.
     pub fn reports_since(&self, position: u64, bytes_max: usize, now: Instant) -> ReportPage {
         let newer = self.rings.iter().flat_map(|(gateway, ring)| {
-            let origins = ring.clock_origins();
             let newer = ring.intervals.iter().rev();
             let newer = newer.take_while(|interval| interval.position > position);
-            newer.map(move |stored| (stored.position, gateway, origins.end_of(stored), stored))
+            newer.map(move |stored| (stored.position, gateway, ring, stored))
         });
         let mut newer: Vec<_> = newer.collect();
         newer.sort_unstable_by_key(|(position, ..)| *position);
         let mut page = ReportPage { reports: Vec::new(), position, more: false };
         let mut bytes = 0;
-        for (position, gateway, end, interval) in newer {
+        for (position, gateway, ring, interval) in newer {
             if bytes >= bytes_max {
                 page.more = true;
                 break;
             }
             bytes += interval.estimated_bytes();
             page.position = position;
+            let end = ring.clock_origins().end_of(interval);
             let age = end.map(|end| now.saturating_duration_since(end)).unwrap_or_default();
             let gateway = gateway.clone();
             let report = interval.to_report();

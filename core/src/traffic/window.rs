@@ -84,8 +84,10 @@ impl MetricsWindow {
         for (gateway, mut intervals) in merged {
             intervals.sort_by_key(|aged| std::cmp::Reverse(aged.age));
             // A gateway that moved between nodes may have sent the same report to both.
-            let mut seen = BTreeSet::new();
-            intervals.retain(|aged| seen.insert((aged.interval.epoch, aged.interval.end)));
+            if sources.stores.iter().filter(|it| it.rings.contains_key(gateway)).count() > 1 {
+                let mut seen = BTreeSet::new();
+                intervals.retain(|aged| seen.insert((aged.interval.epoch, aged.interval.end)));
+            }
             let is_expected = sources.expected.contains(gateway);
             if !intervals.is_empty() {
                 gateways.push(GatewayWindow { gateway: gateway.clone(), intervals, is_expected });

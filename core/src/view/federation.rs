@@ -20,6 +20,7 @@ use super::level::{self, ClusterCell, is_connected};
 use super::stats::ServedCalls;
 use super::{ViewLiveness, ViewMetrics, text};
 use crate::liveness::{AgentReport, GatewayPresence, GatewaysByCluster};
+use crate::traffic::MetricsWindow;
 use crate::visibility::Visibility;
 
 /// The data from which all views are derived.
@@ -109,7 +110,7 @@ impl FederationView {
             members: self.liveness.members.clone(),
             gaps: self.liveness.gaps.clone(),
         };
-        let window = self.stats.window.as_ref().map(|window| Arc::new(visibility.window(window)));
+        let window = self.metrics_window().map(|it| Arc::new(visibility.window(it).into_owned()));
         let stats = window.map(|window| ViewMetrics::new(window, &catalog)).unwrap_or_default();
         // A gateway that the user cannot see still serves their services.
         Self::with_gateways(catalog, liveness, stats, self.gateways.clone(), self.now)
@@ -149,6 +150,11 @@ impl FederationView {
 
     pub fn revision(&self) -> Revision {
         self.catalog.revision
+    }
+
+    /// The gateways' metrics from which the rates were computed.
+    pub fn metrics_window(&self) -> Option<&MetricsWindow> {
+        self.stats.window.as_deref()
     }
 
     /// The services whose callers see failures.
