@@ -37,6 +37,9 @@ const PROBE_GROWTH: f64 = 1.15;
 const OWN_QUEUE: f64 = 0.6;
 /// Loss rate in one round that counts as congestion, regardless of the queue.
 const HEAVY_LOSS: f64 = 0.05;
+/// A sender that fills less of its window had nothing more to send, even if the transport does not
+/// say so. A pacer with late timers fills more.
+const IDLE_FILL: f64 = 0.125;
 
 #[derive(Debug, Clone)]
 pub(crate) struct CongestionController {
@@ -123,7 +126,7 @@ impl RoundStats {
 
     /// An application-limited round says nothing about the path's capacity.
     fn is_app_limited(&self) -> bool {
-        self.app_limited > self.acked / 2.0
+        self.app_limited > self.acked / 2.0 || self.fill < IDLE_FILL
     }
 }
 

@@ -31,6 +31,22 @@ fn late_transport_timers_cost_little_throughput() {
 }
 
 #[test]
+fn a_trickle_of_requests_does_not_shrink_the_window() {
+    let mut now = Instant::now();
+    let mut controller = CongestionController::new(1_472, 1, now);
+    let initial = controller.window();
+    for _ in 0..50 {
+        let sent = now;
+        controller.on_sent(sent);
+        now += Duration::from_millis(100);
+        // The transport does not always notice that the sender has nothing more to send.
+        controller.on_acked(10_000, false, sent);
+        controller.on_acks_end(0, now);
+    }
+    assert_eq!(controller.window(), initial);
+}
+
+#[test]
 fn two_flows_with_our_controller_share_the_link_evenly() {
     for queue in [DEEP, SHALLOW] {
         let seen = run(link(queue), &[ours, ours], 20);
