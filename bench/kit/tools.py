@@ -58,7 +58,8 @@ def start_origin(group: Group, listen: str, namespace: str | None) -> None:
 def becomes_ready(target: str, namespace: str | None, seconds: float = 8) -> bool:
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
-        load = http_load(namespace, "closed", target, 1, 0.05, "GET", "/1k")
+        # Longer than any emulated round trip.
+        load = http_load(namespace, "closed", target, 1, 0.15, "GET", "/1k")
         if load.get("done") and load.get("bad_status") == 0:
             return True
         time.sleep(0.15)
