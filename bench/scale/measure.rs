@@ -61,7 +61,8 @@ impl Federation {
 
     fn report_memory(&self) -> anyhow::Result<()> {
         let text = |process: &Process| {
-            process.memory().map(|(now, peak)| format!("{now:.0} (peak {peak:.0})"))
+            let [now, peak, files] = process.memory()?;
+            anyhow::Ok(format!("{now:.0} (peak {peak:.0}, program files {files:.0})"))
         };
         let nodes: anyhow::Result<Vec<String>> =
             self.control_plane.nodes.iter().flatten().map(text).collect();

@@ -35,14 +35,15 @@ impl Launcher {
 }
 
 impl Process {
-    /// The resident memory now and at its peak, in MiB.
-    pub(crate) fn memory(&self) -> anyhow::Result<(f64, f64)> {
+    /// The resident memory in MiB: now, at its peak, and the part that is mapped program files.
+    pub(crate) fn memory(&self) -> anyhow::Result<[f64; 3]> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.0.id()))?;
         let field = |name: &str| {
             let line = status.lines().find_map(|line| line.strip_prefix(name))?;
             Some(line.split_whitespace().next()?.parse::<f64>().ok()? / 1024.0)
         };
-        field("VmRSS:").zip(field("VmHWM:")).context("the process has ended")
+        let field = |name| field(name).context("the process has ended");
+        Ok([field("VmRSS:")?, field("VmHWM:")?, field("RssFile:")?])
     }
 
     pub(crate) fn cpu_seconds(&self) -> anyhow::Result<f64> {
