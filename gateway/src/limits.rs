@@ -194,17 +194,21 @@ pub(crate) const TUNNEL_SOCKET_BUFFER_BYTES: usize = 8 * 1024 * 1024;
 pub(crate) const TUNNEL_SEND_WINDOW_BYTES: u64 = 1024 * 1024;
 /// The same on a long path: 1 Gbit/s at 100 ms, doubled for retransmissions.
 pub(crate) const TUNNEL_SEND_WINDOW_BYTES_MAX: u64 = 24 * 1024 * 1024;
-/// Bytes that one stream may have in flight or unread: 1 Gbit/s at 28 ms. `quinn-proto` closes the
+/// Bytes that one stream may have in flight or unread: 1 Gbit/s at 115 ms. `quinn-proto` closes the
 /// connection if unread data has more than 1,024 gaps. Data that was read leaves no gaps, so that
-/// takes a stalled reader and the loss of every second packet out of 2,048.
-pub(crate) const TUNNEL_STREAM_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
+/// takes a reader that stalls at full speed while every eleventh packet is lost.
+pub(crate) const TUNNEL_STREAM_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
+/// The same for a version 1 peer, which fills it for every stalled reader.
+pub(crate) const TUNNEL_V1_STREAM_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
+/// How long after a handshake with such a peer all new connections get that window.
+pub(crate) const TUNNEL_V1_PEER_REMEMBERED: Duration = Duration::from_secs(600);
 /// Out-of-order bytes buffered across all streams of a connection. A lost packet is retransmitted
 /// after one or two round trips: 1 Gbit/s at 200 ms.
 pub(crate) const TUNNEL_REORDER_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Minimum QUIC connection-level receive window. Per-stream credit keeps it from filling.
 pub(crate) const TUNNEL_CONNECTION_WINDOW_BYTES: usize = 256 * 1024 * 1024;
 /// The same for a version 1 peer, which has no such credit. The memory budget may add to it.
-pub(crate) const TUNNEL_V1_CONNECTION_WINDOW_BYTES: u32 = TUNNEL_STREAM_WINDOW_BYTES;
+pub(crate) const TUNNEL_V1_CONNECTION_WINDOW_BYTES: u32 = TUNNEL_V1_STREAM_WINDOW_BYTES;
 /// A version 1 stream can count as stalled only after this much was read; any socket accepts that.
 pub(crate) const TUNNEL_V1_STALL_BYTES_MIN: u64 = 16 * 1024;
 /// A reader may always take this much of a stream at once: one full write to its socket.

@@ -139,6 +139,11 @@ impl TunnelConnection {
         }
     }
 
+    /// Whether the peer may send stalled readers more than a new connection would allow.
+    fn has_oversized_window(&self) -> bool {
+        matches!(&self.0, ByTransport::Quic(connection) if connection.has_oversized_window())
+    }
+
     pub fn id(&self) -> ConnectionId {
         dispatch!(&self.0, connection => connection.id)
     }

@@ -34,6 +34,7 @@ mod state;
 mod steer;
 mod stray;
 mod stream;
+mod stream_window;
 mod timer;
 mod windows;
 
@@ -79,6 +80,13 @@ impl QuicConnection {
         let load = Arc::default();
         let connection = Arc::new(Self { id, shared, peer_certificates, load });
         super::TunnelConnection(ByTransport::Quic(connection))
+    }
+
+    /// Whether a version 1 peer got the stream window that is meant for version 2.
+    pub(super) fn has_oversized_window(&self) -> bool {
+        let windows = &self.shared.lock().windows;
+        !windows.has_credit_stream()
+            && windows.stream_window > limits::TUNNEL_V1_STREAM_WINDOW_BYTES
     }
 
     pub(super) fn remote_address(&self) -> SocketAddr {

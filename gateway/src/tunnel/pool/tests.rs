@@ -5,9 +5,9 @@ use tokio::task::LocalSet;
 use super::preference::PathSample;
 use super::*;
 use crate::tests::{until, until_async};
-use crate::tunnel::TransportMode;
 use crate::tunnel::header::{self, FirstHeader, OpenHeader, OpenResponse, StreamMode};
 use crate::tunnel::tests::{Authority, endpoint};
+use crate::tunnel::{TransportMode, TunnelEndpoint, TunnelOptions, TunnelVersion};
 
 mod outbound_only;
 
@@ -46,10 +46,19 @@ impl Gateway {
         admits: fn(&str) -> bool,
         siblings: Option<SharedConnections>,
     ) -> Self {
-        let id = peer(cluster, gateway);
+        let tls = authority.tls(&format!("{gateway}.{cluster}.rialto"));
+        Self::start_on(endpoint(transports, &tls), peer(cluster, gateway), admits, siblings)
+    }
+
+    fn start_on(
+        endpoint: TunnelEndpoint,
+        id: PeerId,
+        admits: fn(&str) -> bool,
+        siblings: Option<SharedConnections>,
+    ) -> Self {
         let (sender, events) = channel(1_024);
         let pool = TunnelPool::start(
-            endpoint(transports, &authority.tls(&format!("{gateway}.{cluster}.rialto"))),
+            endpoint,
             id.gateway.clone(),
             siblings,
             Box::new(move |certificates| {
@@ -514,6 +523,33 @@ async fn a_quic_connection_that_had_many_streams_is_replaced_when_it_is_idle() {
         east.up(1).await;
         connection.load().retired().await;
         assert!(east.pool.is_connected(&west.id));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_connection_with_too_large_a_window_for_an_older_peer_is_replaced() {
+    once(async {
+        for is_dialled in [true, false] {
+            let authority = Authority::new();
+            let mut east = Gateway::start(TransportMode::Quic, &authority, "east", "e1");
+            let mut options = TunnelOptions::new(([127, 0, 0, 1], 0).into());
+            (options.transports, options.quic.version_max) =
+                (TransportMode::Quic, TunnelVersion::V1);
+            let old = TunnelEndpoint::bind(&options, &authority.tls("w1.west.rialto"));
+            let west = Gateway::start_on(old.expect("binds"), peer("west", "w1"), |_| true, None);
+            match is_dialled {
+                true => east.dial(&west),
+                false => west.dial(&east),
+            }
+            east.until(down).await;
+            until("connections with the small window", || {
+                let peers = east.pool.inner.peers.borrow();
+                let all = peers.get(&west.id).map_or(&[][..], |it| &it.connections);
+                all.len() == 2 && all.iter().all(|it| !it.connection.has_oversized_window())
+            })
+            .await;
+        }
     })
     .await;
 }

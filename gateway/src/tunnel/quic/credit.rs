@@ -145,7 +145,7 @@ impl QuicState {
         let busy = self.streams.values().filter(|slot| {
             slot.reader.is_none() && slot.bytes_read >= limits::TUNNEL_V1_STALL_BYTES_MIN
         });
-        let stalled = busy.count() * limits::TUNNEL_STREAM_WINDOW_BYTES as usize;
+        let stalled = busy.count() * self.windows.stream_window as usize;
         let shared = &mut self.windows.v1_window;
         let total = self.connection.stats().udp_rx.bytes;
         let received = u128::from(total - std::mem::replace(&mut shared.received, total));

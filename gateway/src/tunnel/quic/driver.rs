@@ -27,6 +27,7 @@ use super::duplicate::{DuplicateQueue, TransmitSize};
 use super::socket::{QuicSocket, ReceiveBuffers, SendStatus};
 use super::state::{QuicState, SharedConnection, TransmitQueue};
 use super::stray::{ConnectionIdKey, StrayDatagrams};
+use super::stream_window::StreamWindows;
 use super::timer::PreciseTimer;
 use super::windows::QuicWindows;
 use super::{CLOSE_IDLE, CLOSE_NORMAL, QuicOptions, idle_timeout};
@@ -39,6 +40,7 @@ pub(super) struct EndpointShared {
     pub(super) socket: QuicSocket,
     pub(super) queue: Arc<TransmitQueue>,
     pub(super) table: Mutex<ConnectionTable>,
+    pub(super) stream_windows: StreamWindows,
 }
 
 /// All connections, and the `quinn-proto` endpoint that routes datagrams to them.
@@ -82,10 +84,11 @@ impl ConnectionTable {
         &mut self,
         handle: ConnectionHandle,
         connection: quinn_proto::Connection,
+        stream_window: u32,
         queue: &Arc<TransmitQueue>,
         now: Instant,
     ) -> Arc<SharedConnection> {
-        let windows = QuicWindows::new(&self.budget, self.send_window_bytes);
+        let windows = QuicWindows::new(&self.budget, self.send_window_bytes, stream_window);
         let entry =
             Arc::new(SharedConnection::new(connection, handle, windows, Arc::clone(queue), now));
         if self.connections.len() <= handle.0 {

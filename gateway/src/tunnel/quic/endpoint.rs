@@ -16,6 +16,7 @@ use super::socket::QuicSocket;
 use super::state::{ConnectionGuard, TransmitQueue};
 use super::steer::WorkerSocket;
 use super::stray::{self, ConnectionIdKey};
+use super::stream_window::StreamWindows;
 use super::{CLOSE_NORMAL, PROTOCOLS, QuicConnection, congestion, to_connection_lost};
 use crate::tunnel::ConnectionLost;
 
@@ -72,7 +73,6 @@ pub enum DialError {
 #[derive(Debug)]
 pub(super) struct SocketEndpoint {
     handle: EndpointHandle,
-    client: quinn_proto::ClientConfig,
 }
 
 impl SocketEndpoint {
@@ -84,30 +84,29 @@ impl SocketEndpoint {
     ) -> Result<Self, BindError> {
         let socket_error = |source| BindError::Socket { address: options.listen, source };
         let socket = worker.clone_socket().and_then(QuicSocket::new).map_err(socket_error)?;
-        let transport = Arc::new(transport_config(options));
         let ids = options.secret.connection_id_key().for_worker(worker.steering);
         let tls = tls.with_protocols(PROTOCOLS.up_to(options.version_max));
         let crypto = QuicServerConfig::try_from(tls.server).map_err(|_| BindError::Tls)?;
         let mut server = quinn_proto::ServerConfig::with_crypto(Arc::new(crypto));
-        server.transport_config(Arc::clone(&transport));
         server.max_incoming(limits::TUNNEL_HANDSHAKES_MAX);
         let endpoint = quinn_proto::Endpoint::new(
             Arc::new(endpoint_config(options, ids)),
-            Some(Arc::new(server)),
+            Some(Arc::new(server.clone())),
             !socket.may_fragment(),
             None,
         );
         let crypto = QuicClientConfig::try_from(tls.client).map_err(|_| BindError::Tls)?;
         let mut client = quinn_proto::ClientConfig::new(Arc::new(crypto));
-        client.transport_config(transport);
         let steering = worker.steering;
         client.initial_dst_cid_provider(Arc::new(move || steering.initial_id()));
         let queue = Arc::new(TransmitQueue::default());
         let table = Mutex::new(ConnectionTable::new(endpoint, options));
-        let shared = Arc::new(EndpointShared { socket, queue, table });
+        let transport = || transport_config(options);
+        let stream_windows = StreamWindows::new(&client, &server, transport, options.version_max);
+        let shared = Arc::new(EndpointShared { socket, queue, table, stream_windows });
         let handle = EndpointHandle::new(Arc::clone(&shared));
         tokio::spawn(QuicDriver::new(shared, ids, options).map_err(socket_error)?);
-        Ok(Self { handle, client })
+        Ok(Self { handle })
     }
 
     pub(super) fn local_address(&self) -> io::Result<SocketAddr> {
@@ -125,17 +124,22 @@ impl SocketEndpoint {
             .ok_or_else(|| start_error("the tunnel listens on IPv4 only".into()))?;
         let shared = {
             let now = super::now();
+            let config = self.handle.0.stream_windows.choose(now);
             let mut table = self.handle.0.table.lock();
             let (connection, state) = table
                 .endpoint
-                .connect(now, self.client.clone(), remote, server_name)
+                .connect(now, config.client.clone(), remote, server_name)
                 .map_err(|error| start_error(error.to_string()))?;
-            ConnectionGuard(table.insert(connection, state, &self.handle.0.queue, now))
+            ConnectionGuard(table.insert(
+                connection,
+                state,
+                config.bytes,
+                &self.handle.0.queue,
+                now,
+            ))
         };
-        match shared.connected().await {
-            Ok(()) => Ok(QuicConnection::start(shared)),
-            Err(source) => Err(DialError::Handshake { address, source }),
-        }
+        let connected = self.handle.finish_handshake(shared).await;
+        connected.map_err(|source| DialError::Handshake { address, source })
     }
 
     /// Waits for the next incoming connection. Returns `None` once the endpoint is closed.
@@ -197,6 +201,17 @@ impl EndpointHandle {
         shared.table.lock().handles += 1;
         Self(shared)
     }
+
+    async fn finish_handshake(
+        &self,
+        shared: ConnectionGuard,
+    ) -> Result<crate::tunnel::TunnelConnection, ConnectionLost> {
+        shared.connected().await?;
+        if !shared.lock().windows.has_credit_stream() {
+            self.0.stream_windows.record_v1_handshake(super::now());
+        }
+        Ok(QuicConnection::start(shared))
+    }
 }
 
 impl Clone for EndpointHandle {
@@ -250,19 +265,20 @@ impl QuicIncoming {
 
     pub async fn handshake(mut self) -> Result<crate::tunnel::TunnelConnection, ConnectionLost> {
         let shared = self.accept()?;
-        shared.connected().await?;
-        Ok(QuicConnection::start(shared))
+        self.handle.finish_handshake(shared).await
     }
 
     fn accept(&mut self) -> Result<ConnectionGuard, ConnectionLost> {
         let incoming = self.incoming.take().expect("it is there until it is decided on");
-        let EndpointShared { socket, queue, table } = &*self.handle.0;
+        let EndpointShared { socket, queue, table, stream_windows } = &*self.handle.0;
         let now = super::now();
+        let config = stream_windows.choose(now);
         let mut response = Vec::new();
         let mut table = table.lock();
-        match table.endpoint.accept(incoming, now, &mut response, None) {
+        match table.endpoint.accept(incoming, now, &mut response, Some(Arc::clone(&config.server)))
+        {
             Ok((connection, state)) => {
-                Ok(ConnectionGuard(table.insert(connection, state, queue, now)))
+                Ok(ConnectionGuard(table.insert(connection, state, config.bytes, queue, now)))
             }
             Err(error) => {
                 if let Some(transmit) = error.response {
@@ -305,7 +321,6 @@ fn transport_config(options: &QuicOptions) -> TransportConfig {
         .max_concurrent_bidi_streams(limits::TUNNEL_STREAMS_MAX.into())
         // One for credit and one for messages.
         .max_concurrent_uni_streams(2u32.into())
-        .stream_receive_window(limits::TUNNEL_STREAM_WINDOW_BYTES.into())
         // Raised once the handshake has negotiated the version. It cannot be lowered.
         .receive_window(limits::TUNNEL_V1_CONNECTION_WINDOW_BYTES.into())
         .send_window(options.send_window_bytes)

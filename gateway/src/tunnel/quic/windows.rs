@@ -20,6 +20,8 @@ pub(super) struct QuicWindows {
     /// The current limit on unacknowledged bytes, and its configured minimum.
     pub(super) send_window: u64,
     pub(super) send_window_min: u64,
+    /// QUIC's own receive window of each stream.
+    pub(super) stream_window: u32,
     /// Only in version 1.
     pub(super) v1_window: QuicV1Window,
 }
@@ -42,13 +44,14 @@ pub(super) struct QuicV1Window {
 }
 
 impl QuicWindows {
-    pub(super) fn new(budget: &MemoryBudget, send_window: u64) -> Self {
+    pub(super) fn new(budget: &MemoryBudget, send_window: u64, stream_window: u32) -> Self {
         Self {
             flow_control: FlowControl::new(TunnelVersion::V1, budget),
             budget: budget.clone(),
             credit_stream: None,
             send_window,
             send_window_min: send_window,
+            stream_window,
             v1_window: QuicV1Window {
                 reservation: budget.reserve(0),
                 received: 0,
