@@ -200,8 +200,9 @@ pub(crate) const TUNNEL_SEND_WINDOW_BYTES_MAX: u64 = 24 * 1024 * 1024;
 pub(crate) const TUNNEL_STREAM_WINDOW_BYTES: u32 = 16 * 1024 * 1024;
 /// The same for a version 1 peer, which fills it for every stalled reader.
 pub(crate) const TUNNEL_V1_STREAM_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
-/// How long after a handshake with such a peer all new connections get that window.
-pub(crate) const TUNNEL_V1_PEER_REMEMBERED: Duration = Duration::from_secs(600);
+/// How long after a dial to such a peer further dials offer that window. Short, because an upgraded
+/// peer may come back at the same address.
+pub(crate) const TUNNEL_V1_PEER_REMEMBERED: Duration = Duration::from_secs(10);
 /// Out-of-order bytes buffered across all streams of a connection. A lost packet is retransmitted
 /// after one or two round trips: 1 Gbit/s at 200 ms.
 pub(crate) const TUNNEL_REORDER_BYTES_MAX: usize = 64 * 1024 * 1024;

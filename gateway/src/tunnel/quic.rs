@@ -82,11 +82,15 @@ impl QuicConnection {
         super::TunnelConnection(ByTransport::Quic(connection))
     }
 
+    /// QUIC's own receive window of each stream.
+    pub(super) fn stream_window(&self) -> u32 {
+        self.shared.lock().windows.stream_window
+    }
+
     /// Whether a version 1 peer got the stream window that is meant for version 2.
     pub(super) fn has_oversized_window(&self) -> bool {
-        let windows = &self.shared.lock().windows;
-        !windows.has_credit_stream()
-            && windows.stream_window > limits::TUNNEL_V1_STREAM_WINDOW_BYTES
+        self.stream_window() > limits::TUNNEL_V1_STREAM_WINDOW_BYTES
+            && !self.shared.lock().windows.has_credit_stream()
     }
 
     pub(super) fn remote_address(&self) -> SocketAddr {

@@ -140,8 +140,8 @@ impl TunnelPool {
     /// Serves the connection until it is lost, or retired and empty.
     async fn serve(self, peer: PeerId, connection: TunnelConnection, channels: ControlChannels) {
         let ControlChannels { control, messages, reader, renew, status } = channels;
-        if connection.has_oversized_window() {
-            self.request_replacement(&peer, &connection, renew.as_deref());
+        if let Some(renew) = renew.as_deref().filter(|_| connection.has_oversized_window()) {
+            renew.notify_one();
         }
         let reading =
             self.read_messages(&peer, &connection, reader, renew.as_deref(), status.as_ref());
@@ -165,21 +165,6 @@ impl TunnelPool {
         }
         self.remove_connection(&peer, &connection, Some(&reason));
         self.emit(PoolEvent::Down { peer, connection: connection.id(), reason });
-    }
-
-    /// Makes the dialling side, which has `renew`, open another connection in place of this one.
-    fn request_replacement(
-        &self,
-        peer: &PeerId,
-        connection: &TunnelConnection,
-        renew: Option<&Notify>,
-    ) {
-        if let Some(renew) = renew {
-            renew.notify_one();
-        } else if let Some(entry) = self.inner.peers.borrow_mut().get_mut(peer) {
-            entry.retire_if(|pooled| pooled.connection.id() == connection.id());
-            self.inner.upkeep_due.notify_one();
-        }
     }
 
     /// Without a `reason`, the connection is still open for the flows that it has.

@@ -7,7 +7,7 @@ use super::*;
 use crate::tests::{until, until_async};
 use crate::tunnel::header::{self, FirstHeader, OpenHeader, OpenResponse, StreamMode};
 use crate::tunnel::tests::{Authority, endpoint};
-use crate::tunnel::{TransportMode, TunnelEndpoint, TunnelOptions, TunnelVersion};
+use crate::tunnel::{ByTransport, TransportMode, TunnelEndpoint, TunnelOptions, TunnelVersion};
 
 mod outbound_only;
 
@@ -528,25 +528,27 @@ async fn a_quic_connection_that_had_many_streams_is_replaced_when_it_is_idle() {
 }
 
 #[tokio::test]
-async fn a_connection_with_too_large_a_window_for_an_older_peer_is_replaced() {
+async fn only_a_peer_of_version_2_keeps_the_large_stream_window() {
     once(async {
-        for is_dialled in [true, false] {
+        let versions = [(TunnelVersion::V1, 4 << 20), (TunnelVersion::V2, 16 << 20)];
+        for ((version, window), is_dialled) in versions.iter().flat_map(|it| [(it, true), (it, false)]) {
             let authority = Authority::new();
-            let mut east = Gateway::start(TransportMode::Quic, &authority, "east", "e1");
+            let east = Gateway::start(TransportMode::Quic, &authority, "east", "e1");
             let mut options = TunnelOptions::new(([127, 0, 0, 1], 0).into());
-            (options.transports, options.quic.version_max) =
-                (TransportMode::Quic, TunnelVersion::V1);
-            let old = TunnelEndpoint::bind(&options, &authority.tls("w1.west.rialto"));
-            let west = Gateway::start_on(old.expect("binds"), peer("west", "w1"), |_| true, None);
+            (options.transports, options.quic.version_max) = (TransportMode::Quic, *version);
+            let west = TunnelEndpoint::bind(&options, &authority.tls("w1.west.rialto"));
+            let west = Gateway::start_on(west.expect("binds"), peer("west", "w1"), |_| true, None);
             match is_dialled {
                 true => east.dial(&west),
                 false => west.dial(&east),
             }
-            east.until(down).await;
-            until("connections with the small window", || {
+            let has_window = |pooled: &PeerConnection| {
+                matches!(&pooled.connection.0, ByTransport::Quic(it) if it.stream_window() == *window)
+            };
+            until("two connections with the expected window", || {
                 let peers = east.pool.inner.peers.borrow();
                 let all = peers.get(&west.id).map_or(&[][..], |it| &it.connections);
-                all.len() == 2 && all.iter().all(|it| !it.connection.has_oversized_window())
+                all.len() == 2 && all.iter().all(has_window)
             })
             .await;
         }

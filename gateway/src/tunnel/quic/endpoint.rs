@@ -16,7 +16,7 @@ use super::socket::QuicSocket;
 use super::state::{ConnectionGuard, TransmitQueue};
 use super::steer::WorkerSocket;
 use super::stray::{self, ConnectionIdKey};
-use super::stream_window::StreamWindows;
+use super::stream_window::{self, StreamWindows};
 use super::{CLOSE_NORMAL, PROTOCOLS, QuicConnection, congestion, to_connection_lost};
 use crate::tunnel::ConnectionLost;
 
@@ -97,12 +97,13 @@ impl SocketEndpoint {
         );
         let crypto = QuicClientConfig::try_from(tls.client).map_err(|_| BindError::Tls)?;
         let mut client = quinn_proto::ClientConfig::new(Arc::new(crypto));
-        let steering = worker.steering;
-        client.initial_dst_cid_provider(Arc::new(move || steering.initial_id()));
+        let (steering, version_max) = (worker.steering, options.version_max);
+        let initial_id = move || stream_window::initial_id(steering, version_max);
+        client.initial_dst_cid_provider(Arc::new(initial_id));
         let queue = Arc::new(TransmitQueue::default());
         let table = Mutex::new(ConnectionTable::new(endpoint, options));
         let transport = || transport_config(options);
-        let stream_windows = StreamWindows::new(&client, &server, transport, options.version_max);
+        let stream_windows = StreamWindows::new(&client, &server, transport, version_max);
         let shared = Arc::new(EndpointShared { socket, queue, table, stream_windows });
         let handle = EndpointHandle::new(Arc::clone(&shared));
         tokio::spawn(QuicDriver::new(shared, ids, options).map_err(socket_error)?);
@@ -124,7 +125,7 @@ impl SocketEndpoint {
             .ok_or_else(|| start_error("the tunnel listens on IPv4 only".into()))?;
         let shared = {
             let now = super::now();
-            let config = self.handle.0.stream_windows.choose(now);
+            let config = self.handle.0.stream_windows.for_dial(address, now);
             let mut table = self.handle.0.table.lock();
             let (connection, state) = table
                 .endpoint
@@ -138,8 +139,11 @@ impl SocketEndpoint {
                 now,
             ))
         };
-        let connected = self.handle.finish_handshake(shared).await;
-        connected.map_err(|source| DialError::Handshake { address, source })
+        shared.connected().await.map_err(|source| DialError::Handshake { address, source })?;
+        if !shared.lock().windows.has_credit_stream() {
+            self.handle.0.stream_windows.record_v1_peer(address, super::now());
+        }
+        Ok(QuicConnection::start(shared))
     }
 
     /// Waits for the next incoming connection. Returns `None` once the endpoint is closed.
@@ -201,17 +205,6 @@ impl EndpointHandle {
         shared.table.lock().handles += 1;
         Self(shared)
     }
-
-    async fn finish_handshake(
-        &self,
-        shared: ConnectionGuard,
-    ) -> Result<crate::tunnel::TunnelConnection, ConnectionLost> {
-        shared.connected().await?;
-        if !shared.lock().windows.has_credit_stream() {
-            self.0.stream_windows.record_v1_handshake(super::now());
-        }
-        Ok(QuicConnection::start(shared))
-    }
 }
 
 impl Clone for EndpointHandle {
@@ -265,14 +258,15 @@ impl QuicIncoming {
 
     pub async fn handshake(mut self) -> Result<crate::tunnel::TunnelConnection, ConnectionLost> {
         let shared = self.accept()?;
-        self.handle.finish_handshake(shared).await
+        shared.connected().await?;
+        Ok(QuicConnection::start(shared))
     }
 
     fn accept(&mut self) -> Result<ConnectionGuard, ConnectionLost> {
         let incoming = self.incoming.take().expect("it is there until it is decided on");
         let EndpointShared { socket, queue, table, stream_windows } = &*self.handle.0;
         let now = super::now();
-        let config = stream_windows.choose(now);
+        let config = stream_windows.for_incoming(incoming.orig_dst_cid());
         let mut response = Vec::new();
         let mut table = table.lock();
         match table.endpoint.accept(incoming, now, &mut response, Some(Arc::clone(&config.server)))
