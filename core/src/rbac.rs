@@ -15,6 +15,7 @@ mod revert;
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 
 use rialto_types::api::ObjectChange;
 use rialto_types::error::{Code, Problem};
@@ -23,7 +24,7 @@ use rialto_types::object::{BuiltInRole, Key, Kind, Permission, Resource, RoleKin
 use rialto_types::rbac::{Location, Scope, UserInfo, Verb};
 use rialto_types::tenancy::{ApiTokenSpec, RoleBindingSpec};
 
-use crate::state::{Reference, State};
+use crate::state::{Reference, State, built_in_permissions};
 
 pub use crate::state::{covers, role_permissions};
 pub use location::location_of;
@@ -35,7 +36,7 @@ pub struct Grant {
     pub scope: Scope,
     /// The RoleBinding or ApiToken; `None` for the administrator's token.
     pub source: Option<Key>,
-    pub permissions: BTreeSet<Permission>,
+    pub permissions: Arc<BTreeSet<Permission>>,
 }
 
 impl Grant {
@@ -53,7 +54,7 @@ impl Grant {
 
     fn of_admin_token() -> Self {
         let role = BuiltInRole::Administrator;
-        let permissions = role.permissions().collect();
+        let permissions = built_in_permissions(role);
         Self { role: role.name(), scope: Scope::Federation, source: None, permissions }
     }
 

@@ -82,6 +82,7 @@ use objects::Objects;
 pub(crate) use restrict::{HIDDEN_NAMESPACES, StateFilter};
 pub(crate) use rialto_types::spec::Reference;
 use sessions::{RevokedByActor, RevokedSessions};
+pub(crate) use tenancy::built_in_permissions;
 use trust::{FederationRecord, Member};
 
 /// Everything that the control plane replicates through Raft. Clones are copy-on-write.

@@ -29,7 +29,7 @@ impl Reviewer<'_> {
                 continue;
             };
             let held: BTreeSet<Permission> =
-                grants.iter().flat_map(|grant| &grant.permissions).copied().collect();
+                grants.iter().flat_map(|grant| &*grant.permissions).copied().collect();
             if roles.iter().any(|role| role.is_subset(&held)) {
                 let subject = subject.to_string();
                 grantors.push(Grantor { subject, role: by.role.clone(), scope: by.scope.clone() });

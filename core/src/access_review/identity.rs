@@ -44,7 +44,7 @@ impl Reviewer<'_> {
         let patterns = workspaces.iter().flat_map(|name| self.state.namespaces_of(name));
         let patterns = patterns.filter(|pattern| shows_namespaces && !pattern.is_exact());
         let namespace_patterns = patterns.map(ToString::to_string).collect();
-        let permissions = permissions.into_iter().collect();
+        let permissions = permissions.iter().copied().collect();
         GrantInfo { role, scope, source, permissions, workspaces, namespaces, namespace_patterns }
     }
 

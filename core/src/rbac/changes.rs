@@ -6,6 +6,8 @@
 //! - A role, a binding or a token may contain only permissions that its author holds there.
 //! - Changing a workspace extends the grants in it, so its author must hold those everywhere.
 
+use std::sync::Arc;
+
 use rialto_types::cluster::JoinTokenSpec;
 use rialto_types::error::Problem;
 use rialto_types::object::{BuiltInRole, Key, Kind, Permission, Resource, RoleKind, Spec};
@@ -13,7 +15,7 @@ use rialto_types::rbac::{Location, Scope, Subject, Verb};
 use rialto_types::tenancy::{ApiTokenSpec, RoleBindingSpec};
 
 use super::{Grant, Permissions, covers, location_of, role_permissions};
-use crate::state::{Precondition, Reference, State};
+use crate::state::{Precondition, Reference, State, built_in_permissions};
 
 impl Permissions {
     /// Authorizes writing `after` as the object `key`, or deleting the object if there is none.
@@ -61,7 +63,8 @@ impl Permissions {
         let scopes = tenant.into_iter().chain([Reference::Workspace(key.name.clone())]);
         let grants =
             scopes.flat_map(|it| state.referrers(&it)).filter_map(|it| Grant::of(state, it));
-        self.check_holds(state, grants.flat_map(|grant| grant.permissions), &Scope::Federation)
+        let granted = grants.flat_map(|grant| Arc::unwrap_or_clone(grant.permissions));
+        self.check_holds(state, granted, &Scope::Federation)
     }
 
     /// Rejects a spec that would give anybody more than this user has.
@@ -89,9 +92,9 @@ impl Permissions {
             return Ok(());
         };
         // A role that does not exist yet could get any permission later.
-        let all = || BuiltInRole::Administrator.permissions().collect();
+        let all = || built_in_permissions(BuiltInRole::Administrator);
         let granted = role_permissions(state, role).unwrap_or_else(all);
-        self.check_holds(state, granted.into_iter(), scope)
+        self.check_holds(state, granted.iter().copied(), scope)
     }
 
     fn check_holds(

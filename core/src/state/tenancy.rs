@@ -1,6 +1,7 @@
 //! What scopes and roles contain, and the rules for tenants, roles and API tokens.
 
 use std::collections::BTreeSet;
+use std::sync::{Arc, LazyLock};
 
 use rialto_types::id::{ResourceName, Timestamp};
 use rialto_types::object::{BuiltInRole, Key, Kind, Metadata, Permission, Resource, Spec};
@@ -27,13 +28,21 @@ pub fn covers(state: &State, scope: &Scope, location: &Location) -> bool {
 }
 
 /// The permissions of a built-in or stored role; `None` if there is no such role.
-pub fn role_permissions(state: &State, name: &ResourceName) -> Option<BTreeSet<Permission>> {
+pub fn role_permissions(state: &State, name: &ResourceName) -> Option<Arc<BTreeSet<Permission>>> {
     if let Some(role) = BuiltInRole::named(name) {
-        return Some(role.permissions().collect());
+        return Some(built_in_permissions(role));
     }
     let key = Key { kind: Kind::Role, namespace: None, name: name.clone() };
     let Spec::Role(spec) = &state.resource(&key)?.spec else { return None };
-    Some(spec.permissions().collect())
+    Some(Arc::new(spec.permissions().collect()))
+}
+
+/// Computed once, because every request and every event of a watch is authorized with them.
+pub(crate) fn built_in_permissions(role: BuiltInRole) -> Arc<BTreeSet<Permission>> {
+    static ROLES: LazyLock<Vec<(BuiltInRole, Arc<BTreeSet<Permission>>)>> = LazyLock::new(|| {
+        BuiltInRole::ALL.map(|role| (role, Arc::new(role.permissions().collect()))).into()
+    });
+    Arc::clone(&ROLES.iter().find(|(known, _)| *known == role).expect("every role is listed").1)
 }
 
 impl State {
