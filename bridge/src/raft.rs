@@ -74,6 +74,11 @@ pub trait StateMachine: Send {
     /// An error means that this node cannot read a command that others can, and must stop.
     fn apply(&mut self, index: u64, command: &[u8]) -> Result<Vec<u8>, BoxError>;
 
+    /// Like `apply`, for a command whose result nobody on this node waits for.
+    fn apply_without_result(&mut self, index: u64, command: &[u8]) -> Result<(), BoxError> {
+        self.apply(index, command).map(drop)
+    }
+
     fn snapshot(&self) -> Vec<u8>;
 
     /// Whether a command applied since the last call requires an immediate snapshot.

@@ -104,32 +104,12 @@ impl Store {
 
 impl StateMachine for StoreWriter {
     fn apply(&mut self, index: u64, command: &[u8]) -> Result<Vec<u8>, BoxError> {
-        // What the proposer wrote counts: an earlier release may not know that a value is special.
-        let written = command.first().map_or(Format::FIRST, |byte| u32::from(*byte).into());
-        let outcome = match Command::decode(command) {
-            Ok(command) => {
-                let replaces_keys =
-                    matches!(command.action, Action::Rotate { .. } | Action::Reseal(_));
-                let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
-                let format = command.action.format().min(written);
-                let agreed = state.agreed_format();
-                let is_write = is_write(&command.action);
-                let applied = state.apply(index, command);
-                self.replay_work += applied.changed.len() * state.cluster_count();
-                let outcome = CommandOutcome::new(applied, is_write);
-                if !matches!(outcome, CommandOutcome::Refused(_)) {
-                    self.record_format(format);
-                }
-                self.needs_snapshot |= replaces_keys || state.agreed_format() > agreed;
-                outcome
-            }
-            Err(error @ CommandDecodeError::Newer(_)) => return Err(error.into()),
-            Err(error @ (CommandDecodeError::Empty | CommandDecodeError::Body(_))) => {
-                let problem = Problem::new(Code::Internal, Chain(&error).to_string());
-                CommandOutcome::Refused(Box::new(problem))
-            }
-        };
+        let outcome = self.execute(index, command)?;
         Ok(serde_json::to_vec(&outcome).expect("an outcome has text keys only"))
+    }
+
+    fn apply_without_result(&mut self, index: u64, command: &[u8]) -> Result<(), BoxError> {
+        self.execute(index, command).map(drop)
     }
 
     fn snapshot(&self) -> Vec<u8> {
@@ -159,8 +139,39 @@ impl StateMachine for StoreWriter {
 }
 
 impl StoreWriter {
+    fn execute(&mut self, index: u64, command: &[u8]) -> Result<CommandOutcome, BoxError> {
+        // What the proposer wrote counts: an earlier release may not know that a value is special.
+        let written = command.first().map_or(Format::FIRST, |byte| u32::from(*byte).into());
+        let outcome = match Command::decode(command) {
+            Ok(command) => {
+                let replaces_keys =
+                    matches!(command.action, Action::Rotate { .. } | Action::Reseal(_));
+                let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+                let format = command.action.format().min(written);
+                let agreed = state.agreed_format();
+                let is_write = is_write(&command.action);
+                let applied = state.apply(index, command);
+                self.replay_work += applied.changed.len() * state.cluster_count();
+                let outcome = CommandOutcome::new(applied, is_write);
+                if !matches!(outcome, CommandOutcome::Refused(_)) {
+                    self.record_format(format);
+                }
+                self.needs_snapshot |= replaces_keys || state.agreed_format() > agreed;
+                outcome
+            }
+            Err(error @ CommandDecodeError::Newer(_)) => return Err(error.into()),
+            Err(error @ (CommandDecodeError::Empty | CommandDecodeError::Body(_))) => {
+                let problem = Problem::new(Code::Internal, Chain(&error).to_string());
+                CommandOutcome::Refused(Box::new(problem))
+            }
+        };
+        Ok(outcome)
+    }
+
     fn record_format(&self, format: Format) {
-        self.format.send_modify(|current| *current = format.max(*current));
+        if format > *self.format.borrow() {
+            self.format.send_replace(format);
+        }
     }
 
     fn notify_watchers(&self) {

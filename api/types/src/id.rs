@@ -75,8 +75,8 @@ macro_rules! text_id {
         $name:ident, $what:literal, $expected:expr, $valid:expr $(, $pattern:expr)?
     ) => {
         $(#[$doc])*
-        #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
-        #[serde(try_from = "String", into = "String")]
+        #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, JsonSchema)]
+        #[serde(try_from = "String")]
         #[schemars(with = "String" $(, extend("pattern" = $pattern))?)]
         pub struct $name(Arc<str>);
 
@@ -100,6 +100,12 @@ macro_rules! text_id {
         }
 
         serde_as_text!($name);
+
+        impl Serialize for $name {
+            fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.serialize_str(&self.0)
+            }
+        }
 
         impl Borrow<str> for $name {
             fn borrow(&self) -> &str {

@@ -3,7 +3,9 @@
 
 use std::io;
 
-use crate::limits::{RAFT_SNAPSHOT_INTERVAL_BYTES, RAFT_TRAILING_BYTES, RAFT_TRAILING_ENTRIES};
+use crate::limits::{
+    RAFT_APPEND_BYTES_MAX, RAFT_SNAPSHOT_INTERVAL_BYTES, RAFT_TRAILING_BYTES, RAFT_TRAILING_ENTRIES,
+};
 use bytes::Bytes;
 use raft::eraftpb::ConfState;
 use tokio::sync::oneshot;
@@ -13,7 +15,9 @@ use super::disk::Disk;
 use super::log::{
     self, InitialState, LogBatch, LogPosition, Membership, Recovered, SnapshotMark, Wal,
 };
-use super::node::{Committed, CommittedKind, OutgoingRaftMessage, RaftNode, ReadyBatch, StepError};
+use super::node::{
+    Committed, CommittedKind, OutgoingRaftMessage, RaftNode, ReadyBatch, RequestId, StepError,
+};
 use super::requests::{PendingRequests, ProposalOutcome, ProposalReply};
 use super::snapshot::{self, RaftSnapshot};
 use super::storage::{DurableState, SnapshotInfo};
@@ -88,11 +92,20 @@ pub(super) struct Replica {
     machine: Box<dyn StateMachine>,
     peers: Box<dyn Peers>,
     requests: PendingRequests,
+    batch: ProposalBatch,
     applied: u64,
     snapshot_interval: u64,
     bytes_since_snapshot: usize,
     /// A received snapshot whose message raft is about to process.
     pending_snapshot: Option<PendingSnapshot>,
+}
+
+/// Proposals that raft has not been given yet. They wait until the previous batch is committed,
+/// or until the next tick, so that concurrent writers share each member's flush.
+#[derive(Default)]
+struct ProposalBatch {
+    proposals: Vec<(RequestId, Bytes, ProposalReply)>,
+    bytes: u64,
 }
 
 struct PendingSnapshot {
@@ -142,6 +155,7 @@ impl Replica {
             id,
             node,
             requests: PendingRequests::new(id, log.owner().boot_count),
+            batch: ProposalBatch::default(),
             log,
             disk,
             machine,
@@ -158,6 +172,7 @@ impl Replica {
     }
 
     pub(super) fn tick(&mut self) -> Result<(), FatalError> {
+        self.propose_batch();
         self.node.tick();
         self.requests.tick();
         // Raft does not need a durable commit index, but it lets a node that restarts without a
@@ -186,7 +201,10 @@ impl Replica {
             RaftEvent::SnapshotSent { member, delivered } => {
                 self.node.report_snapshot(member, delivered);
             }
-            RaftEvent::TransferLeadership => self.node.transfer_leadership(),
+            RaftEvent::TransferLeadership => {
+                self.propose_batch();
+                self.node.transfer_leadership();
+            }
             RaftEvent::Stop => {}
         }
         Ok(())
@@ -199,7 +217,7 @@ impl Replica {
             self.node.read_index(id);
         }
         let applied_before = self.applied;
-        while let Some(mut output) = self.node.take_ready() {
+        while let Some(mut output) = self.next_ready() {
             let mut dropped = self.send(std::mem::take(&mut output.messages));
             for (id, index) in std::mem::take(&mut output.reads) {
                 self.requests.confirm_reads(id, index);
@@ -220,6 +238,13 @@ impl Replica {
             self.take_snapshot()?;
         }
         Ok(())
+    }
+
+    fn next_ready(&mut self) -> Option<ReadyBatch> {
+        if !self.node.is_replicating() {
+            self.propose_batch();
+        }
+        self.node.take_ready()
     }
 
     pub(super) fn status(&self) -> RaftStatus {
@@ -254,10 +279,23 @@ impl Replica {
         reply: oneshot::Sender<Result<super::AppliedEntry, Error>>,
     ) {
         let id = self.requests.next_id();
-        let reply = ProposalReply::Command(reply);
-        match self.node.propose(id, command) {
-            Ok(index) => self.requests.track_proposal(index, self.node.term(), id, reply),
-            Err(error) => reply.fail(error),
+        self.batch.bytes += command.len() as u64;
+        self.batch.proposals.push((id, command, ProposalReply::Command(reply)));
+        if self.batch.bytes >= RAFT_APPEND_BYTES_MAX {
+            self.propose_batch();
+        }
+    }
+
+    fn propose_batch(&mut self) {
+        let ProposalBatch { proposals, .. } = std::mem::take(&mut self.batch);
+        let commands = proposals.iter().map(|(id, command, _)| (*id, command.clone()));
+        match self.node.propose(commands) {
+            Ok(first) => {
+                for (index, (id, _, reply)) in (first..).zip(proposals) {
+                    self.requests.track_proposal(index, self.node.term(), id, reply);
+                }
+            }
+            Err(error) => proposals.into_iter().for_each(|(_, _, reply)| reply.fail(error.clone())),
         }
     }
 
@@ -266,6 +304,7 @@ impl Replica {
         change: &MembershipChange,
         reply: oneshot::Sender<Result<u64, MembershipError>>,
     ) {
+        self.propose_batch();
         let id = self.requests.next_id();
         let error = match self.node.propose_membership(id, change) {
             Ok(index) => {
@@ -353,7 +392,11 @@ impl Replica {
                 CommittedKind::Noop => ProposalOutcome::Applied(Bytes::new()),
                 CommittedKind::Command(command) => {
                     self.bytes_since_snapshot += command.len();
-                    let applied = self.machine.apply(index, &command);
+                    let applied = if self.requests.waits_for(index) {
+                        self.machine.apply(index, &command)
+                    } else {
+                        self.machine.apply_without_result(index, &command).map(|()| Vec::new())
+                    };
                     ProposalOutcome::Applied(
                         applied.map_err(|source| FatalError::Apply { index, source })?.into(),
                     )

@@ -162,13 +162,39 @@ impl RaftNode {
         self.raw.step(message).map_err(|_| StepError::UnknownMember(from))
     }
 
-    /// Returns the index that the command will have if it is committed under this leader.
-    pub(super) fn propose(&mut self, id: RequestId, command: Bytes) -> Result<u64, Error> {
+    /// Whether this node accepts proposals, and has entries that a quorum has not stored yet.
+    pub(super) fn is_replicating(&self) -> bool {
+        let raft = &self.raw.raft;
+        self.is_leader()
+            && raft.lead_transferee.is_none()
+            && raft.raft_log.committed < raft.raft_log.last_index()
+    }
+
+    /// Appends the commands together, so that each follower gets them in one message. Returns the
+    /// index that the first will have if it is committed under this leader.
+    pub(super) fn propose(
+        &mut self,
+        commands: impl Iterator<Item = (RequestId, Bytes)>,
+    ) -> Result<u64, Error> {
         if !self.is_leader() || self.raw.raft.lead_transferee.is_some() {
             return Err(self.not_leader());
         }
-        self.raw.propose(id.to_bytes(), command.into()).map_err(|_| Error::Overloaded)?;
-        Ok(self.raw.raft.raft_log.last_index())
+        let first = self.raw.raft.raft_log.last_index() + 1;
+        let entries = commands.map(|(id, data)| Entry {
+            context: id.to_bytes().into(),
+            data,
+            ..Entry::default()
+        });
+        let proposal = Message {
+            msg_type: MessageType::MsgPropose,
+            from: self.member.get(),
+            entries: entries.collect(),
+            ..Message::default()
+        };
+        if !proposal.entries.is_empty() {
+            self.raw.raft.step(proposal).map_err(|_| Error::Overloaded)?;
+        }
+        Ok(first)
     }
 
     pub(super) fn propose_membership(

@@ -86,6 +86,10 @@ impl PendingRequests {
         }
     }
 
+    pub(super) fn waits_for(&self, index: u64) -> bool {
+        self.proposals.contains_key(&index)
+    }
+
     /// Completes the proposal that waits for `index`, or fails it if another entry was applied
     /// there.
     pub(super) fn complete_proposal(

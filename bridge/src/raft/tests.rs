@@ -46,9 +46,10 @@ fn acknowledged_writes_reach_every_member() {
 }
 
 #[test]
-fn a_batch_of_proposals_shares_one_flush() {
+fn a_batch_of_proposals_shares_one_flush_on_every_member() {
     let mut cluster = Cluster::of_three();
-    let before = cluster.disks[&1].sync_count();
+    let flushes = |cluster: &Cluster| [1, 2, 3].map(|it| cluster.disks[&it].sync_count());
+    let before = flushes(&cluster);
     let mut answers = Vec::new();
     for number in 0..50 {
         let (reply, answer) = tokio::sync::oneshot::channel();
@@ -57,8 +58,27 @@ fn a_batch_of_proposals_shares_one_flush() {
     }
     cluster.settle(1);
     cluster.deliver();
+    for (number, answer) in answers.iter_mut().enumerate() {
+        let applied = answer.try_recv().expect("an answer").expect("a leader");
+        assert_eq!(applied.result, format!("w{number} at {}", applied.index));
+    }
+    assert_eq!(flushes(&cluster), before.map(|count| count + 1));
+}
+
+#[test]
+fn proposals_that_arrive_during_a_commit_share_the_next_flush() {
+    let mut cluster = Cluster::of_three();
+    let before = cluster.disks[&1].sync_count();
+    let mut answers = Vec::new();
+    for number in 0..50 {
+        let (reply, answer) = tokio::sync::oneshot::channel();
+        cluster.event(1, RaftEvent::Propose { command: format!("w{number}").into(), reply });
+        cluster.settle(1);
+        answers.push(answer);
+    }
+    cluster.deliver();
     assert!(answers.iter_mut().all(|answer| answer.try_recv().is_ok_and(|end| end.is_ok())));
-    assert_eq!(cluster.disks[&1].sync_count() - before, 1);
+    assert_eq!(cluster.disks[&1].sync_count() - before, 2);
 }
 
 #[test]

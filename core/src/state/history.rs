@@ -18,6 +18,8 @@ pub(super) struct HistoryLog {
     #[serde(with = "listed")]
     changes: Map<Revision, HistoryEntry>,
     changes_bytes: usize,
+    #[serde(skip)]
+    change_sizes: ChangeSizes,
     /// Changes that cannot be reverted: reports, tokens and membership. A separate ring keeps a
     /// noisy agent from evicting what `revert` needs. Before the eighth format, also the events.
     #[serde(with = "listed")]
@@ -41,15 +43,29 @@ pub(super) struct HistoryLog {
     events_floor: Option<Revision>,
 }
 
+/// The encoded size of each change since the state was decoded, so that evicting a change does not
+/// encode it again. A cache; ignored by `PartialEq`.
+#[derive(Debug, Clone, Default)]
+struct ChangeSizes(Map<Revision, usize>);
+
+impl PartialEq for ChangeSizes {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
 impl HistoryLog {
     pub(super) fn record_change(&mut self, entry: HistoryEntry) {
-        self.changes_bytes += encoded_len(&entry);
+        let size = encoded_len(&entry);
+        self.changes_bytes += size;
+        self.change_sizes.0.insert(entry.revision, size);
         self.changes.insert(entry.revision, entry);
         while self.changes.len() > limits::HISTORY_ENTRIES_MAX
             || self.changes_bytes > limits::HISTORY_BYTES_MAX
         {
             let evicted = pop_first(&mut self.changes).expect("above a bound");
-            self.changes_bytes -= encoded_len(&evicted.1);
+            let cached = self.change_sizes.0.remove(&evicted.0);
+            self.changes_bytes -= cached.map_or_else(|| encoded_len(&evicted.1), |it| it.1);
             self.floor = evicted.0;
         }
     }

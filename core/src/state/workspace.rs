@@ -123,7 +123,9 @@ impl State {
             let mut enclosing = pattern.enclosing().filter(|other| other != pattern);
             let reason = if !seen.insert(pattern) {
                 format!("`{pattern}` is named twice")
-            } else if let Some(other) = enclosing.find(|other| wide.contains(other)) {
+            } else if !wide.is_empty()
+                && let Some(other) = enclosing.find(|other| wide.contains(other))
+            {
                 format!("`{other}` already includes `{pattern}`; remove one of the two")
             } else if let Some((other, owner)) = self.overlap(pattern, &key) {
                 let workspace = owner.name.clone();
