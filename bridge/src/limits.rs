@@ -132,7 +132,10 @@ pub(crate) const STATUS_PAUSE_FACTOR: u32 = 9;
 
 /// Bytes in one page of statistics sent to another node, not counting its last interval.
 pub(crate) const TRAFFIC_PAGE_BYTES: usize = 1024 * 1024;
-/// Pages fetched in a row. The rest is fetched two seconds later.
+/// How often a node fetches the others' new reports. Decoding two seconds of a thousand gateways'
+/// reports at once would delay a change that is published meanwhile.
+pub(crate) const TRAFFIC_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Pages fetched in a row. The rest is fetched by the next poll.
 pub(crate) const TRAFFIC_PAGES_MAX: usize = 64;
 
 // raft
@@ -248,3 +251,8 @@ pub(crate) const IMPORT_SERVED_WAIT_MAX: Duration = Duration::from_secs(3);
 pub(crate) const IMPORT_SERVED_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long Kubernetes takes to route a new Service: kube-proxy writes its rules once a second.
 pub(crate) const IMPORT_PLATFORM_DELAY: Duration = Duration::from_millis(1_500);
+
+// REST watches
+
+/// Encoded events that watches share: the changes of a few thousand objects.
+pub(crate) const WATCH_CACHE_BYTES_MAX: usize = 1024 * 1024;

@@ -105,7 +105,10 @@ impl Services {
                 node: self.node.clone(),
                 traffic: self.subscribers.traffic.clone(),
             }),
-            resources: Arc::new(ResourceService { node: self.node.clone() }),
+            resources: Arc::new(ResourceService {
+                node: self.node.clone(),
+                watch_cache: Arc::default(),
+            }),
             traffic: Arc::new(SteeringService { node: self.node.clone() }),
             plans: self.plans.clone(),
             rollouts: self.rollouts.clone(),

@@ -63,6 +63,7 @@ pub use suggest::SuggestApi;
 pub use tokens::TokenApi;
 pub use traffic::{ActionWrites, TrafficApi};
 pub use views::{LiveEvent, RenderedView, Topic, ViewApi};
+pub use watch::WatchBatch;
 pub use web_ui::{UnpackError, WebUi};
 
 /// The control plane's side of the API. Each handler extracts the backend that it needs.

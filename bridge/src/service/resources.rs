@@ -14,14 +14,14 @@ use rialto_core::statement_sync;
 use rialto_core::visibility::Visibility;
 use rialto_types::access_review::HistoryFilter;
 use rialto_types::api::{
-    DocumentList, History, HistoryEntry, ObjectChange, Precondition, WatchEvent, WriteResponse,
+    DocumentList, History, HistoryEntry, ObjectChange, Precondition, WriteResponse,
 };
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::rbac::UserInfo;
 use rialto_wire::identity::now;
-use rialto_wire::rest::{ApiResult, PageRequest, ResourceApi, WriteContext};
+use rialto_wire::rest::{ApiResult, PageRequest, ResourceApi, WatchBatch, WriteContext};
 
 use super::status::{self, StatusBuilder};
 use super::watch;
@@ -34,6 +34,7 @@ use crate::store::CommandOutcome;
 #[derive(Debug)]
 pub(super) struct ResourceService {
     pub(super) node: Arc<Node>,
+    pub(super) watch_cache: Arc<watch::BatchCache>,
 }
 
 impl ResourceService {
@@ -46,7 +47,10 @@ impl ResourceService {
         let key = resource.key();
         let checked = self.node.check_change(user, &key, Some(&resource))?;
         let precondition = combine_preconditions(&key, precondition, checked)?;
-        let fresh_issuer = fresh_issuer(&self.node, &self.node.store.copy(), &key)?;
+        let fresh_issuer = match key.kind == Kind::Cluster {
+            true => fresh_issuer(&self.node, &self.node.store.copy(), &key)?,
+            false => None,
+        };
         Ok(Box::new(Put { resource, precondition, fresh_issuer }))
     }
 }
@@ -177,10 +181,11 @@ impl ResourceApi for ResourceService {
         kind: Kind,
         namespace: Option<Namespace>,
         since: Option<Revision>,
-    ) -> ApiResult<BoxStream<'static, WatchEvent>> {
+    ) -> ApiResult<BoxStream<'static, WatchBatch>> {
         self.node.read_barrier().await?;
         let permit = self.node.metrics.acquire_watch()?;
-        let events = watch::events(self.node.clone(), user.clone(), kind, namespace, since);
+        let (node, cache) = (self.node.clone(), self.watch_cache.clone());
+        let events = watch::batches(node, cache, user.clone(), kind, namespace, since);
         let events = events.take_until(self.node.shutdown.rest.clone().cancelled_owned());
         Ok(events
             .map(move |event| {

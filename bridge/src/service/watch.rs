@@ -15,14 +15,21 @@ use rialto_types::api::WatchEvent;
 use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::{Key, Kind, Permission};
 use rialto_types::rbac::{UserInfo, Verb};
+use rialto_wire::rest::WatchBatch;
 use tokio::sync::watch;
 
 use super::status::{self, StatusBuilder};
 use crate::node::Node;
 
+mod cache;
+
+pub(super) use cache::BatchCache;
+use cache::WatchPosition;
+
 /// The filter and position of one watch.
 struct WatchCursor {
     node: Arc<Node>,
+    cache: Arc<BatchCache>,
     revisions: watch::Receiver<Revision>,
     user: UserInfo,
     kind: Kind,
@@ -40,17 +47,19 @@ struct WatchFilter<'a> {
     permissions: Permissions,
 }
 
-pub(super) fn events(
+pub(super) fn batches(
     node: Arc<Node>,
+    cache: Arc<BatchCache>,
     user: UserInfo,
     kind: Kind,
     namespace: Option<Namespace>,
     since: Option<Revision>,
-) -> BoxStream<'static, WatchEvent> {
+) -> BoxStream<'static, WatchBatch> {
     let mut revisions = node.store.watch();
     revisions.mark_changed();
     let position = WatchCursor {
         node,
+        cache,
         revisions,
         user,
         kind,
@@ -61,23 +70,45 @@ pub(super) fn events(
     let batches = futures::stream::unfold(position, async |mut position| {
         position.revisions.changed().await.ok()?;
         position.revisions.borrow_and_update();
-        let mut batch = position.next_batch();
-        position.add_status(&mut batch).await;
-        Some((futures::stream::iter(batch), position))
+        let batch = match position.next_cached() {
+            Some(batch) => batch,
+            // Boxed, so that a waiting watch stays small.
+            None => Box::pin(position.next_batch()).await,
+        };
+        Some((batch, position))
     });
-    batches.flatten().boxed()
+    batches.boxed()
 }
 
 impl WatchCursor {
-    fn next_batch(&mut self) -> Vec<WatchEvent> {
+    fn filter(&self, state: &State) -> WatchFilter<'_> {
+        let permissions = Permissions::of(state, &self.user);
+        WatchFilter { kind: self.kind, namespace: self.namespace.as_ref(), permissions }
+    }
+
+    /// The next batch, if another watch has encoded it already.
+    fn next_cached(&mut self) -> Option<WatchBatch> {
+        let state = self.node.store.read();
+        let from = self.filter(&state).shared_position(self.sent_revision)?;
+        let batch = self.cache.get(&from, state.revision())?;
+        (self.sent_revision, self.sent_state) = (Some(state.revision()), None);
+        Some(batch)
+    }
+
+    async fn next_batch(&mut self) -> WatchBatch {
         let state = self.node.store.copy();
-        let sent = self.sent_revision.replace(state.revision());
-        let permissions = Permissions::of(&state, &self.user);
-        let filter =
-            WatchFilter { kind: self.kind, namespace: self.namespace.as_ref(), permissions };
-        let events = filter.events(&state, sent, self.sent_state.as_ref());
+        let revision = state.revision();
+        let sent = self.sent_revision.replace(revision);
+        let filter = self.filter(&state);
+        let mut events = filter.events(&state, sent, self.sent_state.as_ref());
+        let shared = filter.shared_position(sent);
         self.sent_state = (!filter.reads_all()).then_some(state);
-        events
+        self.add_status(&mut events).await;
+        let batch = WatchBatch::encode(&events);
+        if let Some(from) = shared {
+            self.cache.insert(from, revision, &batch);
+        }
+        batch
     }
 
     async fn add_status(&self, batch: &mut [WatchEvent]) {
@@ -97,6 +128,12 @@ impl WatchCursor {
 impl WatchFilter<'_> {
     fn reads_all(&self) -> bool {
         self.permissions.holds_everywhere(Permission::new(Verb::Read, self.kind))
+    }
+
+    /// `None` if the events depend on the user, as a filtered list and a live status do.
+    fn shared_position(&self, sent: Option<Revision>) -> Option<WatchPosition> {
+        let sent = sent.filter(|_| self.reads_all() && !status::has_live_status(self.kind))?;
+        Some((self.kind, self.namespace.cloned(), sent))
     }
 
     /// The events after `sent`, whose state is `before` unless the watch resumes. An object that

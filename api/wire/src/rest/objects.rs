@@ -15,7 +15,7 @@ use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use rialto_types::access_review::HistoryFilter;
 use rialto_types::api::{
-    DocumentList, History, HistoryEntry, Precondition, RevertResult, WatchEvent, WriteResponse,
+    DocumentList, History, HistoryEntry, Precondition, RevertResult, WriteResponse,
 };
 use rialto_types::command;
 use rialto_types::error::{Code, Problem};
@@ -87,7 +87,7 @@ pub trait ResourceApi: Debug + Send + Sync {
         kind: Kind,
         namespace: Option<Namespace>,
         since: Option<Revision>,
-    ) -> ApiResult<BoxStream<'static, WatchEvent>>;
+    ) -> ApiResult<BoxStream<'static, watch::WatchBatch>>;
 
     /// The newest `count` entries that the user may see, and that match the filter.
     async fn history(

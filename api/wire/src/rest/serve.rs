@@ -89,6 +89,10 @@ impl RestServer {
         if !self.evict_if_full() {
             return tracing::debug!("all REST connections are in use by authenticated clients");
         }
+        // Otherwise an event of a watch waits until the one before it is acknowledged.
+        if let Err(error) = stream.set_nodelay(true) {
+            tracing::debug!(%error, "socket option not set");
+        }
         let acceptor = self.acceptor.clone();
         let peer = RestPeer { address: address.ip(), is_encrypted: acceptor.is_some() };
         let router = self.router.clone();

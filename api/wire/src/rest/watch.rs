@@ -3,14 +3,20 @@
 //! Only a bookmark has an id, its revision, and everything up to it has been sent. Resuming from a
 //! single object's revision could miss earlier events.
 
+use std::convert::Infallible;
+use std::task::Poll;
+
 use crate::limits;
+use axum::body::{Body, Bytes};
 use axum::http::HeaderMap;
-use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, StreamExt};
 use rialto_types::api::WatchEvent;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::Revision;
+use serde::Serialize;
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::response::ApiResult;
 
@@ -31,21 +37,52 @@ pub(super) fn last_event_id(headers: &HeaderMap) -> ApiResult<Option<Revision>> 
     })
 }
 
-pub(super) fn sse_response(events: impl Stream<Item = WatchEvent> + Send + 'static) -> Response {
-    let keep_alive = KeepAlive::new().interval(limits::REST_WATCH_KEEPALIVE);
-    Sse::new(events.map(|event| encode(&event))).keep_alive(keep_alive).into_response()
+/// Encoded events. Clones share the bytes, so a change is encoded once for all its watchers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WatchBatch(Bytes);
+
+impl WatchBatch {
+    pub fn encode(events: &[WatchEvent]) -> Self {
+        let mut text = Vec::new();
+        for event in events {
+            match event {
+                WatchEvent::Put(document) => write_event("put", document, &mut text),
+                WatchEvent::Delete(key) => write_event("delete", key, &mut text),
+                WatchEvent::Bookmark(revision) => {
+                    write_event("bookmark", revision, &mut text);
+                    text.extend(format!("id: {revision}\n").bytes());
+                }
+                WatchEvent::Reset(revision) => write_event("reset", revision, &mut text),
+            }
+            text.push(b'\n');
+        }
+        Self(text.into())
+    }
+
+    pub fn size(&self) -> usize {
+        self.0.len()
+    }
 }
 
-fn encode(event: &WatchEvent) -> Result<Event, axum::Error> {
-    match event {
-        WatchEvent::Put(document) => Event::default().event("put").json_data(document),
-        WatchEvent::Delete(key) => Event::default().event("delete").json_data(key),
-        WatchEvent::Bookmark(revision) => {
-            let event = Event::default().event("bookmark").json_data(revision)?;
-            Ok(event.id(revision.to_string()))
-        }
-        WatchEvent::Reset(revision) => Event::default().event("reset").json_data(revision),
-    }
+/// Compact JSON has no line breaks, so one `data` line holds it.
+fn write_event(name: &str, data: &impl Serialize, text: &mut Vec<u8>) {
+    text.extend(format!("event: {name}\ndata: ").bytes());
+    serde_json::to_writer(&mut *text, data).expect("an event has text keys only");
+    text.push(b'\n');
+}
+
+/// Sends the batches, and a comment at intervals so that proxies keep the connection open.
+pub(super) fn sse_response(batches: impl Stream<Item = WatchBatch> + Send + 'static) -> Response {
+    let period = limits::REST_WATCH_KEEPALIVE;
+    let mut keep_alive = interval_at(Instant::now() + period, period);
+    keep_alive.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut batches = batches.boxed();
+    let chunks = futures::stream::poll_fn(move |context| match batches.poll_next_unpin(context) {
+        Poll::Ready(batch) => Poll::Ready(batch.map(|batch| batch.0)),
+        Poll::Pending => keep_alive.poll_tick(context).map(|_| Some(Bytes::from_static(b":\n\n"))),
+    });
+    let headers = [(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-cache")];
+    (headers, Body::from_stream(chunks.map(Ok::<_, Infallible>))).into_response()
 }
 
 #[cfg(test)]

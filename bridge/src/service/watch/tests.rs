@@ -93,3 +93,32 @@ fn an_object_that_leaves_a_users_scope_is_deleted_for_them() {
     assert!(matches!(resumed[0], WatchEvent::Reset(_)), "{resumed:?}");
     assert_eq!(names(&resumed), ["ann"]);
 }
+
+#[test]
+fn a_cached_batch_is_only_for_the_same_position_and_the_latest_revision() {
+    let cache = BatchCache::default();
+    let at = |index| Revision::new(1, index);
+    let batch = |index| WatchBatch::encode(&[WatchEvent::Bookmark(at(index))]);
+    let from = (Kind::Workspace, None, at(1));
+    cache.insert(from.clone(), at(3), &batch(3));
+    // From a watch that was slow to encode it.
+    cache.insert(from.clone(), at(2), &batch(2));
+    assert_eq!(cache.get(&from, at(3)), Some(batch(3)));
+    assert_eq!(cache.get(&from, at(2)), None);
+    assert_eq!(cache.get(&from, at(4)), None);
+    assert_eq!(cache.get(&(Kind::Workspace, None, at(2)), at(3)), None);
+    assert_eq!(cache.get(&(Kind::Role, None, at(1)), at(3)), None);
+}
+
+#[test]
+fn batches_that_depend_on_the_user_are_not_shared() {
+    let is_shared = |user: &UserInfo, kind| {
+        let permissions = Permissions::of(&State::default(), user);
+        let filter = WatchFilter { kind, namespace: None, permissions };
+        filter.shared_position(Some(Revision::new(1, 1))).is_some()
+    };
+    let admin = UserInfo::admin();
+    assert!(is_shared(&admin, Kind::Workspace));
+    assert!(!is_shared(&admin, Kind::Service));
+    assert!(!is_shared(&UserInfo { actor: "user:guest".into(), ..admin }, Kind::Workspace));
+}
