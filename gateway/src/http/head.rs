@@ -37,6 +37,12 @@ impl ByteRange {
         Self { start: narrow(start), end: narrow(start + part.len()) }
     }
 
+    /// Removes this range from the end of `prefix`, which begins where the head does. `None` if it
+    /// does not end there.
+    fn strip_from(self, prefix: &[u8]) -> Option<&[u8]> {
+        (prefix.len() == self.end as usize).then(|| &prefix[..self.start as usize])
+    }
+
     fn get(self, whole: &[u8]) -> &[u8] {
         &whole[self.start as usize..self.end as usize]
     }
@@ -143,6 +149,15 @@ impl Default for HeaderLimits {
     fn default() -> Self {
         Self::from(&config::HttpConfig::default())
     }
+}
+
+/// The number of bytes before the first ASCII control character.
+pub(crate) fn count_printable(bytes: &[u8]) -> usize {
+    // Without an early exit, the compiler tests a whole block with one vector instruction.
+    let is_plain =
+        |block: &&[u8; 8]| block.iter().fold(true, |all, it| all & !it.is_ascii_control());
+    let skipped = 8 * bytes.as_chunks().0.iter().take_while(is_plain).count();
+    skipped + bytes[skipped..].iter().take_while(|byte| !byte.is_ascii_control()).count()
 }
 
 type HeaderSlot<'a> = MaybeUninit<httparse::Header<'a>>;

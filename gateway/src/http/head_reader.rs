@@ -5,7 +5,7 @@ use bytes::{Buf, Bytes, BytesMut};
 
 use super::error::CodecError;
 use super::head::neutral::Flags;
-use super::head::{HeaderLimit, HeaderLimits};
+use super::head::{HeaderLimit, HeaderLimits, count_printable};
 
 /// Reads one head. A head within a single chunk is returned as a slice; only a head that spans
 /// chunks is copied.
@@ -141,11 +141,7 @@ impl HeadReader {
 
     fn count_plain_bytes(&self, rest: &[u8]) -> usize {
         let remaining = self.limit().bytes.saturating_sub(self.scanned);
-        let rest = &rest[..rest.len().min(remaining)];
-        // Without an early exit, the compiler tests a whole block with one vector instruction.
-        let is_plain = |block: &&[u8; 8]| block.iter().fold(true, |all, &it| all & !is_special(it));
-        let skipped = 8 * rest.as_chunks().0.iter().take_while(is_plain).count();
-        skipped + rest[skipped..].iter().take_while(|&&byte| !is_special(byte)).count()
+        count_printable(&rest[..rest.len().min(remaining)])
     }
 
     fn step(&mut self, byte: u8) -> Result<ScanStep, CodecError> {
@@ -174,7 +170,7 @@ impl HeadReader {
             (_, b'\n') => return Err(CodecError::BareLineFeed),
             (_, 0) => return Err(CodecError::Nul),
             (_, b'\t') => self.state = HeadState::Line,
-            (_, byte) if is_special(byte) => return Err(CodecError::ControlCharacter),
+            (_, byte) if byte.is_ascii_control() => return Err(CodecError::ControlCharacter),
             (HeadState::HeaderStart, _) => {
                 self.begin_header()?;
                 self.state = HeadState::Line;
@@ -191,10 +187,6 @@ impl HeadReader {
         self.buffer.extend_from_slice(&tail);
         self.buffer.split().freeze()
     }
-}
-
-fn is_special(byte: u8) -> bool {
-    byte < 0x20 || byte == 0x7f
 }
 
 #[cfg(test)]

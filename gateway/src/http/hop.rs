@@ -12,7 +12,7 @@
 //!   and its identity comes from its certificate, never from a header that it wrote. Only an edge
 //!   replaces them; see `forwarded`.
 
-use bytes::{BufMut, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use rialto_types::route::HeaderModifier;
 
 use super::forwarded;
@@ -29,6 +29,42 @@ pub(crate) struct RequestChanges<'a> {
     pub(crate) headers: Option<&'a HeaderModifier>,
     /// An edge's forwarding headers. If there are any, they replace all reserved headers.
     pub(crate) forwarded: &'a [(&'a str, &'a [u8])],
+}
+
+/// Like [`write_request`], but shares the received bytes if they are already what it would write.
+pub(crate) fn encode_request(
+    request: &RequestHead,
+    default_host: &[u8],
+    changes: &RequestChanges<'_>,
+) -> Bytes {
+    if let RequestChanges { path: None, host: None, headers: None, forwarded: [] } = changes
+        && is_canonical_request(request)
+    {
+        return request.bytes().clone();
+    }
+    let mut out = BytesMut::new();
+    write_request(request, default_host, changes, &mut out);
+    out.freeze()
+}
+
+fn is_canonical_request(request: &RequestHead) -> bool {
+    let Some(line) = request.headers().start_line_if_canonical() else { return false };
+    let has_plain_start = match Flags::parse(line) {
+        Some(flags) => !flags.is_last,
+        None => request.version() == HttpVersion::Http11,
+    };
+    // The parser allows only single spaces, and the target is forwarded unless it is absolute.
+    let target = line.iter().skip(1).skip_while(|byte| **byte != b' ').nth(1);
+    has_plain_start && target == Some(&b'/') && request.host().is_some()
+}
+
+/// Whether [`write_response`] would reproduce the head, for a connection that stays open.
+pub(crate) fn is_canonical_response(response: &ResponseHead) -> bool {
+    const PREFIX_BYTES: usize = b"HTTP/1.1 200 ".len();
+    let has_plain_start = |line: &[u8]| line.len() == PREFIX_BYTES + response.reason().len() + 2;
+    response.version() == HttpVersion::Http11
+        && !matches!(response.status(), ..200 | 204)
+        && response.headers().start_line_if_canonical().is_some_and(has_plain_start)
 }
 
 /// Encodes the request in the form in which it arrived, with an origin-form target. `default_host`

@@ -7,7 +7,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::limits;
-use bytes::BytesMut;
 use rialto_core::authorize::CallerInfo;
 use rialto_core::choose::{self, affinity::EndpointId};
 use rialto_core::refusal::Rejection;
@@ -161,9 +160,9 @@ impl InboundHttpStream<'_> {
 
     async fn serve_head(&mut self, mut flow: FlowInfo, head: &RequestHead) -> StreamAction {
         let Self { http, open, source, sink, alarm, limits, .. } = self;
-        let mut bytes = BytesMut::new();
-        hop::write_request(head, &default_host(head, open), &RequestChanges::default(), &mut bytes);
-        let mut request = ProxyRequest::new(source, bytes.freeze(), head.framing());
+        let bytes =
+            hop::encode_request(head, &default_host(head, open), &RequestChanges::default());
+        let mut request = ProxyRequest::new(source, bytes, head.framing());
         propagation::inject(&flow, &mut request);
         let mut options = RequestOptions::new(head, *limits);
         options.keep_alive &= open.mode.is_reusable();

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use rialto_core::choose::{self, RouteFilters};
 use rialto_core::retry::{Retries, RetryKind};
 use rialto_wire::identity;
@@ -55,10 +55,8 @@ impl<'a> RoutedRequest<'a> {
             return Err(RequestAbort::Route(response));
         }
         let default_host = default_host(original, downstream.service);
-        let mut bytes = BytesMut::new();
         let filters = changes.map(|it| request_changes(&it, original)).unwrap_or_default();
-        hop::write_request(original, default_host.as_bytes(), &filters, &mut bytes);
-        let bytes = bytes.freeze();
+        let bytes = hop::encode_request(original, default_host.as_bytes(), &filters);
         let filtered = changes
             .filter(RouteFilters::modifies_request)
             .map(|_| RequestHead::parse(bytes.clone()))

@@ -98,7 +98,15 @@ pub(super) fn encode_response_head(
     if head.version() == HttpVersion::Http2 && client_version == HttpVersion::Http2 {
         let has_body = client_framing != Framing::None;
         let flags = Flags { has_body, is_last: connection == ClientConnection::Close };
+        if changes.is_none() && Flags::parse(head.bytes()) == Some(flags) {
+            return head.bytes().clone().into();
+        }
         hop::write_neutral_response(head, flags, changes, &mut bytes);
+    } else if changes.is_none()
+        && connection == ClientConnection::KeepAlive
+        && hop::is_canonical_response(head)
+    {
+        return head.bytes().clone().into();
     } else {
         hop::write_response(head, client_framing, connection, changes, &mut bytes);
     }

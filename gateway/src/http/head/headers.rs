@@ -107,6 +107,28 @@ impl HeaderList {
         MethodOverride::from_headers(self.end_to_end())
     }
 
+    /// The start line with its CRLF, if encoding the headers would reproduce the rest of the head:
+    /// every hop forwards each of them, and each is written as `name: value`.
+    pub(crate) fn start_line_if_canonical(&self) -> Option<&[u8]> {
+        let mut rest = self.head.strip_suffix(b"\r\n")?;
+        for header in self.list.iter().rev() {
+            match header.kind {
+                HeaderKind::EndToEnd
+                | HeaderKind::Host
+                | HeaderKind::ContentLength
+                | HeaderKind::TraceParent => {}
+                HeaderKind::HopByHop
+                | HeaderKind::TransferEncoding
+                | HeaderKind::Expect
+                | HeaderKind::Connection
+                | HeaderKind::Upgrade => return None,
+            }
+            rest = header.value.strip_from(rest.strip_suffix(b"\r\n")?)?;
+            rest = header.name.strip_from(rest.strip_suffix(b": ")?)?;
+        }
+        Some(rest)
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.list.len()
     }

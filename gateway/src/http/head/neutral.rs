@@ -9,6 +9,7 @@
 
 use bytes::{BufMut, BytesMut};
 
+use super::count_printable;
 use crate::http::error::CodecError;
 
 const MARK: u8 = 0x10;
@@ -41,7 +42,9 @@ impl Flags {
 /// Splits off the first line, which must end with CR LF and have no control character but tabs.
 pub(crate) fn split_line(bytes: &[u8]) -> Result<(&[u8], &[u8]), CodecError> {
     let is_control = |byte: &u8| (*byte < b' ' && *byte != b'\t') || *byte == 0x7f;
-    let end = bytes.iter().position(is_control).ok_or(CodecError::Truncated)?;
+    let skipped = count_printable(bytes);
+    let end =
+        skipped + bytes[skipped..].iter().position(is_control).ok_or(CodecError::Truncated)?;
     let rest = bytes[end..].strip_prefix(b"\r\n").ok_or(CodecError::HeaderValue)?;
     Ok((&bytes[..end], rest))
 }

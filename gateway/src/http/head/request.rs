@@ -101,6 +101,11 @@ impl RequestHead {
         })
     }
 
+    /// The head as received.
+    pub(crate) fn bytes(&self) -> &Bytes {
+        &self.head
+    }
+
     /// The size of the head as received.
     pub(crate) fn size(&self) -> usize {
         self.head.len()

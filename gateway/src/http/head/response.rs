@@ -68,7 +68,7 @@ impl ResponseHead {
     }
 
     /// The head as received.
-    pub(crate) fn bytes(&self) -> &[u8] {
+    pub(crate) fn bytes(&self) -> &Bytes {
         &self.head
     }
 

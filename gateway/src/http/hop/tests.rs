@@ -111,6 +111,37 @@ fn chunked_responses_to_http10_clients_lose_transfer_encoding() {
     );
 }
 
+#[test]
+fn a_head_is_forwarded_as_received_only_if_encoding_would_not_change_it() {
+    let start_lines = "GET / HTTP/1.1|GET /a?b HTTP/1.1|GET /? HTTP/1.1|GET / HTTP/1.0|\
+        GET / HTTP/1.2|GET  / HTTP/1.1|GET /  HTTP/1.1|GET http://b/ HTTP/1.1|OPTIONS * HTTP/1.1|\
+        \x10GET /|\x11PUT /a?b|\x12GET /|\x10GET http://b/|HTTP/1.1 200 OK|HTTP/1.1 200|\
+        HTTP/1.1 200 |HTTP/1.1  200 OK|HTTP/1.0 200 OK|HTTP/1.1 204 None|HTTP/1.1 100 Go|\x10200";
+    let headers = "Host: a|Host:a |X: y|X:  y|X:\ty|X : y|X: y\t|X:|X: |X: y: z|Content-Length: 5|\
+        Transfer-Encoding: chunked|Connection: x|TE: trailers|Expect: 100-continue|Upgrade: h2c";
+    let pairs = headers.split('|').flat_map(|one| headers.split('|').map(move |two| (one, two)));
+    let (mut requests, mut responses) = (0, 0);
+    for start in start_lines.split('|') {
+        for (one, two) in pairs.clone() {
+            let bytes = Bytes::from(format!("{start}\r\n{one}\r\n{two}\r\n\r\n"));
+            let mut out = BytesMut::new();
+            if let Some(head) = RequestHead::parse(bytes.clone()).ok().filter(is_canonical_request)
+            {
+                write_request(&head, b"default", &RequestChanges::default(), &mut out);
+                assert_eq!(out, head.bytes());
+                requests += 1;
+            } else if let Some(head) = ResponseHead::parse(bytes).ok().filter(is_canonical_response)
+            {
+                let connection = ClientConnection::KeepAlive;
+                write_response(&head, head.framing(false), connection, None, &mut out);
+                assert_eq!(out, head.bytes());
+                responses += 1;
+            }
+        }
+    }
+    assert!(requests > 30 && responses > 20, "{requests} requests, {responses} responses");
+}
+
 fn check_request(input: &str, expect: &str) {
     let mut out = BytesMut::new();
     write_request(&request(input), b"reviews.books", &RequestChanges::default(), &mut out);
