@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  sender                                                  receiver
-//!  is bulk on A, next to others ── MigrationHeader on B ─> holds B's stream until A's ends
+//!  wants to leave connection A  ── MigrationHeader on B ─> holds B's stream until A's ends
 //!  keeps writing to A           <─ Accepted on B ────────
 //!  finishes A's stream, writes to B's                      reads A's to its end, then B's
 //! ```

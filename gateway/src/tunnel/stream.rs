@@ -36,6 +36,7 @@ pub struct SendStream {
     /// Yields the stream that replaces `inner` in a pending migration.
     next: Option<oneshot::Receiver<SendStream>>,
     has_migrated: bool,
+    sends_datagrams: bool,
 }
 
 type SendInner = ByTransport<quic::QuicSendStream, tls::TlsSendStream>;
@@ -43,7 +44,14 @@ type SendInner = ByTransport<quic::QuicSendStream, tls::TlsSendStream>;
 impl SendStream {
     pub(super) fn new(inner: SendInner, load: &Arc<ConnectionLoad>) -> Self {
         let bulk = BulkDetector::new(Instant::now());
-        Self { inner, half: load.open_half(), bulk, next: None, has_migrated: false }
+        Self {
+            inner,
+            half: load.open_half(),
+            bulk,
+            next: None,
+            has_migrated: false,
+            sends_datagrams: false,
+        }
     }
 
     /// Whether the stream has migrated to another connection.
@@ -72,11 +80,17 @@ impl SendStream {
         poll
     }
 
-    /// Requests a migration if this half is bulk or has just stopped being bulk.
+    /// Requests a migration if this half is bulk, has just stopped being bulk, or is on a retired
+    /// connection.
     fn request_migration(&mut self) {
         let is_bulk = self.bulk.is_bulk();
         let was_bulk = self.half.set_bulk(is_bulk);
-        if (is_bulk || was_bulk) && self.next.is_none() {
+        let is_due = match self.half.load().is_retired() {
+            // After a move to QUIC, the peer would drop datagrams that overtake the old stream.
+            true => !self.sends_datagrams,
+            false => is_bulk || was_bulk,
+        };
+        if is_due && self.next.is_none() {
             let id = dispatch!(&self.inner, stream => stream.id());
             self.next = self.half.load().migrations.request(id, is_bulk);
         }
@@ -124,6 +138,7 @@ impl SendStream {
     /// Sends an unreliable datagram for this stream's flow. Returns `false` if the transport has no
     /// datagrams or this one is too large.
     pub(super) fn send_datagram(&mut self, datagram: &[u8]) -> bool {
+        self.sends_datagrams = true;
         match &mut self.inner {
             ByTransport::Quic(stream) => stream.send_datagram(datagram),
             ByTransport::Tls(_) => false,

@@ -1,5 +1,6 @@
 //! Rebalances flows across the connections to one peer gateway. Bulk flows migrate away from small
-//! ones, and migrate back when they are no longer bulk.
+//! ones, and migrate back when they are no longer bulk. Busy flows also follow a switch of the
+//! transport.
 
 use rialto_types::error::Chain;
 use tokio::sync::mpsc;
@@ -51,7 +52,8 @@ impl TunnelPool {
     }
 }
 
-/// Finds a connection on which bulk and small flows interfere less than on the current one.
+/// Finds a connection on which bulk and small flows interfere less than on the current one, or one
+/// of the transport that has replaced it.
 fn better_connection(
     peer: &PeerState,
     request: &MigrationRequest,
@@ -59,10 +61,15 @@ fn better_connection(
     let entry =
         peer.connections.iter().find(|entry| entry.connection.id() == request.connection)?;
     let remote = entry.remote?;
+    let current = entry.connection.transport();
+    let transport = match entry.connection.load().is_retired() {
+        true => peer.best_connection()?.connection.transport(),
+        false => current,
+    };
     let is_eligible = |other: &&PeerConnection| {
         other.is_usable()
             && other.relay == entry.relay
-            && other.connection.transport() == entry.connection.transport()
+            && other.connection.transport() == transport
             && other.remote.is_some_and(|other| other.worker == remote.worker)
     };
     let conflicts = |load: &ConnectionLoad| match request.is_bulk {
@@ -74,7 +81,7 @@ fn better_connection(
     let others = peer.connections.iter().filter(is_eligible).map(|other| &other.connection);
     let best = others.min_by_key(|other| conflicts(other.load()))?;
     let migration = MigrationHeader { connection: remote.connection, stream: request.stream };
-    (conflicts(best.load()) < here).then(|| (best.clone(), migration))
+    (transport != current || conflicts(best.load()) < here).then(|| (best.clone(), migration))
 }
 
 /// Migrates the flow to `connection` if the peer accepts.

@@ -697,6 +697,40 @@ async fn on_a_short_path_new_flows_use_tcp_and_existing_flows_continue() {
 }
 
 #[tokio::test]
+async fn a_busy_flow_follows_a_switch_to_tcp_without_loss_or_duplication() {
+    once(async {
+        let authority = Authority::new();
+        let mut west = Gateway::start(TransportMode::Auto, &authority, "west", "w1");
+        let mut east = Gateway::start(TransportMode::Auto, &authority, "east", "e1");
+        east.dial(&west);
+        east.up(1).await;
+        let mut flow = open_flow(&east, &mut west).await;
+        let OpenedStream { send, recv, connection } = &mut flow.outbound;
+        assert_eq!(connection.transport(), TransportKind::Quic);
+        be_outbound(&east);
+        until_async("only TCP for new flows", async || {
+            [&east, &west].iter().all(|gateway| {
+                let peers = gateway.pool.inner.peers.borrow();
+                let mut all = peers.values().flat_map(|peer| &peer.connections);
+                all.all(|it| !it.is_usable() || it.connection.transport() == TransportKind::Tcp)
+            })
+        })
+        .await;
+        for (send, recv) in [(&mut flow.inbound.0, recv), (send, &mut flow.inbound.1)] {
+            let both = async { tokio::join!(send_until_moved(send), read_numbers(recv)) };
+            let (sent, received) = tokio::select! {
+                both = both => both,
+                () = take_rests(&mut east) => unreachable!("they go on coming"),
+                () = take_rests(&mut west) => unreachable!("they go on coming"),
+            };
+            assert_eq!(received, sent);
+        }
+        connection.closed().await;
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_failed_tcp_dial_to_an_older_gateway_keeps_its_quic_connections() {
     once(async {
         let authority = Authority::new();
