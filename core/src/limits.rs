@@ -338,9 +338,13 @@ pub(crate) const WINDOW_BYTES_MIN: usize = 16 * 1024;
 /// The smallest window while the budget has room: smaller ones cost many credit frames.
 pub(crate) const WINDOW_STEADY_BYTES: usize = 64 * 1024;
 /// The largest window on a short path, where more only falls out of the cache, and on any path:
-/// 1 Gbit/s at 30 ms with room for retransmissions.
+/// 1 Gbit/s at 100 ms with room for retransmissions.
 pub(crate) const WINDOW_SHORT_PATH_BYTES_MAX: usize = 1024 * 1024;
-pub(crate) const WINDOW_BYTES_MAX: usize = 16 * 1024 * 1024;
+pub(crate) const WINDOW_BYTES_MAX: usize = 48 * 1024 * 1024;
+/// Credit is granted at least this often, because what is read but not granted is lost to the path.
+pub(crate) const WINDOW_GRANT_BYTES_MAX: usize = 1024 * 1024;
+/// A reader may seem to take this much without reading: Linux's usual largest receive buffer.
+pub(crate) const WINDOW_UNPROVEN_BYTES: usize = 6 * 1024 * 1024;
 /// The fastest link that windows are sized for: 10 Gbit/s.
 pub(crate) const WINDOW_LINK_BYTES_PER_US: usize = 1_250;
 /// A window holds what the reader takes in so many round trips: one for the data, one for credit

@@ -5,7 +5,7 @@
 //!
 //! | threshold | what may grow below it |
 //! | --- | --- |
-//! | 1/4 | spare credit of connections |
+//! | 1/4 | spare credit of connections; the large window of a fast download |
 //! | 3/8 | any window or buffer |
 //! | 5/8 | windows of readers that have kept up |
 //! | 7/8 | windows that a whole connection shares |

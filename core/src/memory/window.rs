@@ -96,7 +96,9 @@ impl ReceiveWindow {
 
     /// How many bytes the reader should take at once, so that credit flows while it writes.
     pub fn read_size(&self) -> usize {
-        (self.size / 4).max(limits::WINDOW_BYTES_MIN).min(self.size / 2)
+        (self.size / 4)
+            .clamp(limits::WINDOW_BYTES_MIN, limits::WINDOW_GRANT_BYTES_MAX)
+            .min(self.size / 2)
     }
 
     /// Resizes the window for the reader, the path and the budget. Returns the credit to grant.
@@ -104,12 +106,23 @@ impl ReceiveWindow {
         let wanted = self.update_target_size(path, now).min(path.window_for_streak(self.streak));
         let earned =
             usage.buffer_limit(Priority::High).min(self.streak / limits::WINDOW_STREAK_DIVISOR);
-        let allowed = usage.buffer_limit(Priority::Normal).max(earned);
+        let allowed = usage.buffer_limit(Priority::Normal).max(earned).max(self.bulk_limit(usage));
         self.size = wanted.max(limits::WINDOW_STEADY_BYTES).min(allowed).max(self.minimum);
         let grant = (self.consumed + self.size as u64).saturating_sub(self.limit);
         self.limit += grant;
         self.next_update = self.consumed + self.read_size() as u64;
         usize::try_from(grant).unwrap_or(usize::MAX)
+    }
+
+    /// A reader that has taken more than socket buffers hold is really fast. While the budget is
+    /// mostly free, it may have the window that one download needs on a long path with loss.
+    fn bulk_limit(&self, usage: MemoryUsage) -> usize {
+        let others =
+            MemoryUsage { used: usage.used.saturating_sub(self.reserved_bytes()), ..usage };
+        let proven = self.streak.saturating_sub(limits::WINDOW_UNPROVEN_BYTES);
+        // The last third stays for the spare credit that new streams borrow.
+        let share = others.free(Priority::Low) / 3 * 2;
+        share.min(proven.saturating_mul(limits::WINDOW_ROUND_TRIPS))
     }
 
     /// The sender took credit from the connection's spare credit.

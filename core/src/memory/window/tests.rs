@@ -124,6 +124,15 @@ fn readers_that_stall_at_full_speed_stay_within_the_budget() {
 }
 
 #[test]
+fn one_download_over_100_ms_gets_three_round_trips_of_a_gigabit_link() {
+    let mut gateway = Gateway::new(100_000);
+    assert!(gateway.stall_after(100 * MIB).size > 3 * 12_500_000);
+    // Two such readers that stall leave spare credit for new streams.
+    gateway.stall_after(100 * MIB);
+    assert!(gateway.path.spare_credit(0, gateway.usage) > 512 * KIB, "{:?}", gateway.usage);
+}
+
+#[test]
 fn a_moved_flow_keeps_its_window() {
     let mut gateway = Gateway::new(20_000);
     let previous = gateway.stall_after(20 * MIB);
