@@ -164,8 +164,9 @@ pub(crate) const TUNNEL_SILENCE_QUEUE_DELAYS: u32 = 12;
 /// which this process was suspended.
 pub(crate) const TUNNEL_IDLE_TIMEOUT_MS: u32 = 10_000;
 /// RFC 9002 6.2.2 recommends 333 ms for an unknown path. Rialto's paths are shorter, and a lost
-/// first packet is retransmitted after three times this value.
-pub(crate) const TUNNEL_INITIAL_ROUND_TRIP: Duration = Duration::from_millis(100);
+/// first packet is retransmitted after three times this value. That must be well within
+/// `TRANSPORT_HEAD_START`, or one lost packet would make UDP look blocked.
+pub(crate) const TUNNEL_INITIAL_ROUND_TRIP: Duration = Duration::from_millis(50);
 /// Paths with a shorter RTT keep the small send window; a large one only wastes CPU cache.
 pub(crate) const TUNNEL_SHORT_PATH: Duration = Duration::from_millis(3);
 /// Closer deadlines use a high-resolution timer, because the runtime's has 1 ms granularity.
@@ -346,8 +347,10 @@ pub(crate) const TRANSPORT_RETRY_MAX: Duration = Duration::from_secs(60);
 
 /// Initial congestion window: enough for a burst of a hundred new flows.
 pub(crate) const CONGESTION_INITIAL_WINDOW_PACKETS: u32 = 200;
-/// Target queueing delay. With less, 1 ms timers would leave the link idle at times.
-pub(crate) const CONGESTION_QUEUE_TARGET: Duration = Duration::from_micros(1_500);
+/// The target queueing delay is an eighth of the round trip, within these limits. It keeps the link
+/// busy while a timer is late or a host is slow to acknowledge.
+pub(crate) const CONGESTION_QUEUE_TARGET_MIN: Duration = Duration::from_micros(1_500);
+pub(crate) const CONGESTION_QUEUE_TARGET_MAX: Duration = Duration::from_millis(4);
 /// Smaller delays are attributed to the hosts, not to a queue.
 pub(crate) const CONGESTION_QUEUE_THRESHOLD: Duration = Duration::from_millis(2);
 /// Intervals between RTT probes: normally, after a probe suggested competing traffic, and while

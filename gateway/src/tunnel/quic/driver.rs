@@ -213,7 +213,7 @@ impl DriverState {
         self.handle_timeouts(table, now);
         let is_full = self.send(shared, table, now) == SendStatus::Full;
         let next_read = self.batching.next_read(now);
-        let has_received = next_read.is_none() && self.receive(shared, table, now, context);
+        let has_received = next_read.is_none() && self.receive(shared, table, context);
         if table.handles == 0 && table.is_empty() {
             return Poll::Ready(());
         }
@@ -339,7 +339,6 @@ impl DriverState {
         &mut self,
         shared: &EndpointShared,
         table: &mut ConnectionTable,
-        now: Instant,
         context: &mut Context<'_>,
     ) -> bool {
         let mut has_received = false;
@@ -351,6 +350,9 @@ impl DriverState {
                 break;
             };
             has_received = true;
+            // With a time from before the read, a round trip would seem shorter than the path. The
+            // congestion controller keeps the minimum, and its window would stay too small.
+            let now = super::now();
             for message in 0..count {
                 self.handle_message(message, shared, table, now);
             }
@@ -367,7 +369,7 @@ impl DriverState {
             table.accept_wakers.wake();
         }
         if is_empty {
-            self.batching.handle_drained(now);
+            self.batching.handle_drained(super::now());
         }
         true
     }
