@@ -48,7 +48,8 @@ pub enum AttemptFailure {
     NotConnected,
     /// The gateway neither accepted nor refused in time, or the connection to it broke first.
     NotAccepted,
-    /// The connection broke after the request was accepted and before a response began.
+    /// The connection broke after the request was accepted and before a response began, or after a
+    /// TCP connection sent early data.
     Reset,
     /// The per-try timeout expired before a response began.
     TimedOut,

@@ -112,6 +112,10 @@ pub struct TunnelConfig {
     pub mtu_max: u16,
     #[serde(default = "send_window_default")]
     pub send_window_bytes: u64,
+    /// Sends a TCP client's first bytes before the destination gateway has accepted. That saves a
+    /// round trip, but the connection cannot fail over if that gateway dies or stalls meanwhile.
+    #[serde(default)]
+    pub early_data: bool,
 }
 
 /// How connections of local workloads reach the gateway.

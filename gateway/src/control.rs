@@ -133,6 +133,7 @@ impl Gateway {
         let directory = Some(config.data_folder.join("jwks"));
         let keys = Arc::new(KeyStore::new(config.jwks.clone(), directory, Arc::clone(&metrics)));
         let setup = WorkerOptions {
+            sends_early_data: config.tunnel.early_data,
             group: WorkerGroup::default(),
             gateway: id.clone(),
             identity: identity.clone(),

@@ -235,6 +235,8 @@ pub(crate) const BULK_BYTES: u32 = 256 * 1024;
 pub(crate) const BULK_TIME: Duration = Duration::from_millis(100);
 /// Queued migration requests. Flows that find the queue full try again after `BULK_TIME`.
 pub(crate) const MIGRATIONS_PENDING_MAX: usize = 64;
+/// A TCP client's bytes that are sent before the peer has accepted: half of a new stream's window.
+pub(crate) const EARLY_DATA_BYTES_MAX: usize = 16 * 1024;
 /// Flows that a peer may have open on one connection.
 pub(crate) const TUNNEL_STREAMS_MAX: u32 = 4_096;
 /// Capacity that a connection's stream table keeps when it has no flows.

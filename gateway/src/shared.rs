@@ -40,6 +40,8 @@ pub(crate) struct WorkerState {
     pub(crate) scratch: ScratchBuffer,
     pub(crate) udp_batcher: UdpBatcher,
     pub(crate) tokens: TokenVerifier,
+    /// The setting `tunnel.earlyData`.
+    pub(crate) sends_early_data: bool,
 }
 
 /// The worker's buffers for what it records about each flow.

@@ -3,6 +3,7 @@
 //!
 //! No payload is sent until the destination accepts, so a flow that times out can be retried
 //! elsewhere without anything having been delivered. The client's bytes wait in the kernel.
+//! `early_data` is the optional exception.
 
 use std::net::SocketAddr;
 
@@ -23,6 +24,7 @@ use crate::socket::configure;
 
 mod copy;
 pub(crate) mod detection;
+mod early_data;
 pub(crate) mod inbound;
 pub(crate) mod outbound;
 mod server_name;

@@ -120,6 +120,7 @@ impl Worker {
                 telemetry,
                 udp_batcher: batches,
                 tokens: TokenVerifier::new(options.keys),
+                sends_early_data: options.sends_early_data,
             });
             let on_accept = Rc::new(callback(worker, Self::serve_client));
             let for_udp = Rc::clone(&shared);

@@ -387,17 +387,20 @@ impl PeerAttempt<'_> {
             && TargetSelector { shared, tables, query }.choose(&tried).is_ok()
     }
 
-    /// Waits until the peer accepts a TCP connection or a UDP flow.
+    /// Waits until the peer accepts a TCP connection or a UDP flow. A flow keeps waiting for a slow
+    /// peer unless it `may_fail_over`.
     pub(crate) async fn wait_accepted(
         &self,
         recv: &mut RecvStream,
         connection: &TunnelConnection,
+        may_fail_over: impl Fn() -> bool,
     ) -> Result<(), AttemptError> {
         let timed_out = async {
             let started = Instant::now();
             loop {
                 connection.response_overdue().await;
-                if self.on_accept_timeout() || started.elapsed() >= limits::FLOW_OPEN_TIME_MAX {
+                let fails_over = self.on_accept_timeout() && may_fail_over();
+                if fails_over || started.elapsed() >= limits::FLOW_OPEN_TIME_MAX {
                     return;
                 }
             }

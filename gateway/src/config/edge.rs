@@ -112,6 +112,7 @@ impl EdgeConfig {
                 advertise_tcp: None,
                 mtu_max,
                 send_window_bytes,
+                early_data: false,
             },
             workers: self.workers,
             memory_budget_bytes: self.memory_budget_bytes,

@@ -139,6 +139,7 @@ async fn start(dir: &Path) -> (Running, CancellationToken) {
         agent: None,
         udp: crate::config::UdpLimits::default(),
         tunnel: TunnelConfig {
+            early_data: false,
             outbound_only: false,
             listen: (Ipv4Addr::LOCALHOST, 0).into(),
             advertise: None,

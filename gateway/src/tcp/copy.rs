@@ -48,13 +48,13 @@ pub(crate) struct RelayMeter<'a> {
 }
 
 #[derive(Clone, Copy)]
-enum Direction {
+pub(super) enum Direction {
     Read,
     Written,
 }
 
 impl RelayMeter<'_> {
-    fn count(&self, direction: Direction, bytes: usize) {
+    pub(super) fn count(&self, direction: Direction, bytes: usize) {
         let (read, written) = match direction {
             Direction::Read => (bytes as u64, 0),
             Direction::Written => (0, bytes as u64),

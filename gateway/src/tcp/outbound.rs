@@ -5,10 +5,10 @@ use rialto_core::retry::{Retries, RetryKind};
 use rialto_types::error::Code;
 use tokio::net::TcpStream;
 
-use super::copy::{self, RelayBytes, RelayMeter, TcpRelayError};
+use super::copy::{self, Direction, RelayBytes, RelayMeter, TcpRelayError};
 use super::detection::{Detection, ServerStream};
 use super::server_name::TlsPreread;
-use super::{RelayResult, connect};
+use super::{RelayResult, connect, early_data};
 use crate::access_log::EdgeRecord;
 use crate::call::outbound::{Outbound, PeerAttempt, PeerProtocol};
 use crate::call::select::TargetQuery;
@@ -108,6 +108,14 @@ struct OutboundTcp<'a> {
 }
 
 impl OutboundTcp<'_> {
+    /// Only if the bytes in the client's socket are known to be the first that the endpoint gets.
+    fn may_send_early(&self) -> bool {
+        self.shared.sends_early_data
+            && self.tls.is_none()
+            && self.detection.is_none()
+            && !self.hello.is_postgres
+    }
+
     async fn may_be_http(&self, server: Option<ServerStream<'_>>) -> bool {
         let Some(detection) = self.detection else { return false };
         detection.may_be_http(self.shared, &self.stream, server).await
@@ -158,9 +166,14 @@ impl PeerProtocol for OutboundTcp<'_> {
         &mut self,
         attempt: &PeerAttempt<'_>,
     ) -> Result<Self::Done, AttemptError> {
-        let opened = attempt.open(StreamMode::Tcp, None).await?;
-        let OpenedStream { mut send, mut recv, connection } = opened;
-        attempt.wait_accepted(&mut recv, &connection).await?;
+        let mut opened = attempt.open(StreamMode::Tcp, None).await?;
+        let early_bytes = if self.may_send_early() {
+            Box::pin(early_data::send_until_accepted(attempt, &self.stream, &mut opened)).await?
+        } else {
+            attempt.wait_accepted(&mut opened.recv, &opened.connection, || true).await?;
+            0
+        };
+        let OpenedStream { mut send, mut recv, .. } = opened;
         if self.may_be_http(Some(ServerStream::Peer(&mut recv))).await {
             return Ok(None);
         }
@@ -170,6 +183,10 @@ impl PeerProtocol for OutboundTcp<'_> {
         let counter = attempt.flow.traffic_counter(&self.shared.telemetry.traffic);
         let traffic = Some(&*counter);
         let meter = RelayMeter { bytes: self.bytes, traffic, idle_max: None, throttle: None };
+        meter.count(Direction::Read, early_bytes);
+        if let Err(error) = early_data::consume(&mut self.stream, early_bytes).await {
+            return Ok(Some(Err(TcpRelayError::Client(error))));
+        }
         let scratch = &self.shared.scratch;
         let client = (&mut self.stream, self.tls, TcpRelayError::Client as _);
         let relayed = copy::relay_tunnel(scratch, client, &mut send, &mut recv, &meter);

@@ -25,7 +25,7 @@ pub(super) struct TlsPreread {
     /// expects the server to speak first.
     pub(super) server_name: Option<String>,
     /// The gateway accepted a PostgreSQL SSLRequest, and has to replay it to the server.
-    is_postgres: bool,
+    pub(super) is_postgres: bool,
 }
 
 impl TlsPreread {

@@ -149,6 +149,6 @@ async fn open_peer_flow(
     if sender.send_first(&state.replay).await.is_err() {
         return Err(AttemptError::new(AttemptFailure::NotAccepted, "broken"));
     }
-    attempt.wait_accepted(&mut recv, &connection).await?;
+    attempt.wait_accepted(&mut recv, &connection, || true).await?;
     Ok(UdpTunnelStream::new(sender, recv))
 }

@@ -126,6 +126,7 @@ pub(crate) struct WorkerOptions {
     pub(crate) gateway: InstanceId,
     pub(crate) identity: Identity,
     pub(crate) tunnel: TunnelOptions,
+    pub(crate) sends_early_data: bool,
     pub(crate) capture: CaptureMode,
     pub(crate) http: crate::config::HttpConfig,
     pub(crate) cluster: ClusterName,

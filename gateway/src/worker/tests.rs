@@ -35,6 +35,7 @@ use crate::tunnel::{TransportMode, TunnelOptions, bind_worker_sockets};
 mod breaker;
 mod datagrams;
 mod detection;
+mod early_data;
 pub(crate) mod edge;
 mod edge_peer;
 mod http3;
@@ -536,6 +537,7 @@ pub(crate) struct World {
     /// Additional snapshot entries.
     pub(crate) entries: Vec<SnapshotEntry>,
     transports: TransportMode,
+    sends_early_data: bool,
     pub(crate) http: crate::config::HttpConfig,
     pub(crate) jwks: JwksConfig,
 }
@@ -616,6 +618,7 @@ impl World {
             tracers: BTreeMap::new(),
             entries: Vec::new(),
             transports: TransportMode::default(),
+            sends_early_data: false,
             http: crate::config::HttpConfig::default(),
             jwks: JwksConfig { allowed_origins: Vec::new(), ca_file: None },
         }
@@ -711,6 +714,7 @@ impl World {
                 access_log: AccessLog::disabled(),
                 tracer: self.tracers.get(cluster).map(Tracer::for_worker),
                 udp: self.udp,
+                sends_early_data: self.sends_early_data,
                 capture: CaptureMode::Bind,
                 http: self.http,
                 keys: Arc::clone(&keys),

@@ -20,6 +20,9 @@ tunnel:
   {{- if .Values.gateway.advertise }}{{ fail "gateway.advertise: nobody dials a gateway with gateway.outboundOnly; remove one of the two" }}{{ end }}
   outboundOnly: true
   {{- end }}
+  {{- if .Values.gateway.earlyData }}
+  earlyData: true
+  {{- end }}
 {{- with .Values.gateway.workers }}
 workers: {{ . }}
 {{- end }}

@@ -1,0 +1,59 @@
+//! Sends a client's first bytes before the destination gateway has accepted its connection.
+//!
+//! The bytes are only peeked, and stay in the client's socket until the acceptance. After a
+//! refusal, the next attempt therefore finds them there. After any other failure they may have been
+//! delivered, so the connection is not retried.
+
+use std::cell::Cell;
+use std::io;
+
+use bytes::Bytes;
+use rialto_core::refusal::Rejection;
+use rialto_core::retry::AttemptFailure;
+use rialto_types::error::Code;
+use tokio::io::AsyncReadExt as _;
+use tokio::net::TcpStream;
+
+use crate::call::AttemptError;
+use crate::call::outbound::PeerAttempt;
+use crate::limits;
+use crate::socket::peek_until;
+use crate::tunnel::pool::OpenedStream;
+
+/// Waits for the acceptance, and returns how many of the client's bytes were sent meanwhile.
+pub(super) async fn send_until_accepted(
+    attempt: &PeerAttempt<'_>,
+    client: &TcpStream,
+    OpenedStream { send, recv, connection }: &mut OpenedStream,
+) -> Result<usize, AttemptError> {
+    let sent = Cell::new(0);
+    let send_first = async {
+        let copy = |first: &[u8]| (!first.is_empty()).then(|| Bytes::copy_from_slice(first));
+        if let Ok(Some(first)) = peek_until(client, limits::EARLY_DATA_BYTES_MAX, copy).await
+            && let Ok(written) = send.write_chunks(&mut [first]).await
+        {
+            sent.set(written.bytes);
+        }
+        std::future::pending().await
+    };
+    let accepted = tokio::select! {
+        biased;
+        accepted = attempt.wait_accepted(recv, connection, || sent.get() == 0) => accepted,
+        never = send_first => never,
+    };
+    match accepted {
+        Ok(()) => Ok(sent.get()),
+        Err(error) if sent.get() > 0 && error.failure == AttemptFailure::NotAccepted => {
+            let text = "a gateway of the service's cluster did not accept the connection, and may \
+                 have delivered its first bytes; without `tunnel.earlyData` it would be retried";
+            let rejection = Rejection::new(Code::UpstreamFailed, "not_accepted", text);
+            Err(AttemptError::with_rejection(AttemptFailure::Reset, rejection))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Removes the bytes that were sent early from the client's socket.
+pub(super) async fn consume(client: &mut TcpStream, bytes: usize) -> io::Result<()> {
+    client.read_exact(&mut vec![0; bytes]).await.map(drop)
+}
