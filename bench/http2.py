@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 """CPU per request of HTTP/2 at a pair of gateways and at pairs of peers, all with TLS in between.
 
-    RIALTO_BIN=target/release/rialto bench/http2.py [--requests N] [--rounds N]
+    RIALTO_BIN=target/release/rialto bench/http2.py [--requests N] [--rounds N] [--grpc]
 
 Needs Debian's `haproxy`, `nginx-light`, `nghttp2-client` and `openssl`. Each pair has a core, load
 and origin the other one. Prints CPU microseconds per request, medians of the rounds, and the ratio to
 HAProxy, and to Envoy where it is installed or ENVOY_BIN names it; adds each round to the file
-FIGURES, if it is set.
+FIGURES, if it is set. With --grpc, grpc-go is both client and server, which needs Go.
 """
 import argparse
 import json
@@ -18,7 +18,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import udp
 
@@ -110,7 +110,20 @@ def load(requests):
     return int(found[1]) if found else 0
 
 
-def measure(commands, requests):
+def grpc_go(work: str) -> tuple[list, Callable[[int], int]]:
+    """Builds the tests' Go programs. Returns the origin's commands, and the load."""
+    program = f"{work}/grpc-go"
+    source = f"{udp.HERE}/../tests/programs/go"
+    subprocess.run(["go", "build", "-C", source, "-buildvcs=false", "-o", program, "."], check=True)
+
+    def call(requests: int) -> int:
+        command = ["taskset", "-c", udp.LOAD_CORE, program, "grpc-load", NEAR, str(requests)]
+        return int(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
+
+    return [([program, "grpc-server", SINK], None)], call
+
+
+def measure(commands, load, requests):
     with udp.running(commands) as pair:
         for _ in range(50):
             if load(100) == 100:
@@ -128,6 +141,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--requests", type=int, default=50_000)
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--grpc", action="store_true")
     arguments = parser.parse_args()
     missing = [tool for tool in ("haproxy", "nginx", "h2load", "openssl") if not shutil.which(tool)]
     if missing:
@@ -139,18 +153,20 @@ def main():
         pairs["envoy"] = envoy
     found = {name: [] for name in pairs}
     with tempfile.TemporaryDirectory(prefix="rialto-http2-") as work:
-        with udp.running(origin(work), udp.LOAD_CORE):
+        server, client = grpc_go(work) if arguments.grpc else (origin(work), load)
+        with udp.running(server, udp.LOAD_CORE):
             for turn in range(arguments.rounds):
                 for name, commands in pairs.items():
                     folder = f"{work}/{name}-{turn}"
                     os.mkdir(folder)
-                    cost, failed = measure(commands(folder), arguments.requests)
+                    cost, failed = measure(commands(folder), client, arguments.requests)
                     found[name].append(cost)
                     print(f"{name:8} {cost:6.1f} us a request, {failed} failed", file=sys.stderr)
     medians = {name: statistics.median(costs) for name, costs in found.items()}
     ratios = (f"{medians['rialto'] / cost:.2f} of {name}" for name, cost in medians.items() if name != "rialto")
-    print(f"HTTP/2: {medians['rialto']:.1f} us a request, {', '.join(ratios)}")
-    udp.note("http2", "cpu_us", found)
+    title, case = ("gRPC", "grpc") if arguments.grpc else ("HTTP/2", "http2")
+    print(f"{title}: {medians['rialto']:.1f} us a request, {', '.join(ratios)}")
+    udp.note(case, "cpu_us", found)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Starts one gateway of a measured pair from files alone, by the contract of the benchmark kit:
 # FB_ROLE (gwa, gwb), FB_LISTEN, FB_UPSTREAM, FB_UPSTREAM2, FB_CERTS, FB_WORK, FB_VARIANT (tcp, http,
-# two: tcp with two workers, on all cores; policies: http with a policy for everything).
+# two: tcp with two workers, on all cores; policies: http with a policy for everything; early: tcp
+# with `tunnel.earlyData`).
 # The kit's certificates are of a form that our gateways refuse (no `/rialto/gateway/ID`), so a pair
 # of issuers is made beside them; both roles take their identities from there.
 set -euo pipefail
@@ -10,8 +11,10 @@ rialto="${RIALTO_BIN:?names the release binary, target/release/rialto}"
 variant="${FB_VARIANT:-tcp}"
 more=()
 workers=1
+early=
 case "$variant" in
   default) variant=tcp ;;
+  early) variant=tcp early="earlyData: true" ;;
   policies) variant=http more=(--policies) ;;
   two) variant=tcp workers=2; taskset -pc "0-$(($(nproc --all) - 1))" $$ > /dev/null ;;
 esac
@@ -44,6 +47,7 @@ agentSocket: $FB_WORK/agent.sock
 tunnel:
   listen: $tunnel
   carriers: ${RIALTO_BENCH_TRANSPORT:-auto}
+  $early
 capture: $capture
 admin: $admin
 accessLog: ${RIALTO_BENCH_LOG:-off}

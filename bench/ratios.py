@@ -53,12 +53,18 @@ def dns(key: str, goal: str = "<") -> Figure:
     return Figure(f"DNS, {key}: CPU µs per query", "dns", "rialto", key, goal)
 
 
+def watchers(text: str, key: str) -> Figure:
+    title = f"last of 1,000 watchers, {text}, µs"
+    return Figure(title, "etcd", "rialto", key, "<= 0.8", ("etcd-3",))
+
+
 FIGURES = [
     short("HTTP/1.1: CPU µs per request", HTTP, "cpu_s_per_1M", "<= 0.8"),
     short("HTTP/1.1: instructions per request", HTTP, "instructions_per_request"),
     short("HTTP/1.1: system calls per request", HTTP, "syscalls_per_request"),
     short("HTTP/1.1: allocations per request", HTTP, "allocations_per_request"),
     Figure("HTTP/2: CPU µs per request", "http2", "rialto", "cpu_us", "<= 0.9"),
+    Figure("gRPC (grpc-go): CPU µs per call", "grpc", "rialto", "cpu_us"),
     short("TCP: CPU µs per request", TCP, "cpu_s_per_1M", "<= 0.5"),
     short("TCP: instructions per request", TCP, "instructions_per_request"),
     short("TCP: system calls per request", TCP, "syscalls_per_request"),
@@ -77,6 +83,7 @@ FIGURES = [
     latency("small requests alone, p99.9", TCP, "r300_p999_ms", "<= 1.5"),
     latency("100 new HTTP connections at once, p99", HTTP, "burst_p99_ms", "<= 1.7"),
     latency("100 new TCP connections at once, p99", TCP, "burst_p99_ms", "<= 1.7"),
+    latency("the same with `tunnel.earlyData`", "rialto-early", "burst_p99_ms", "<= 1.7"),
     Figure("a gateway is killed: longest pause, ms", "failover", HTTP, "fast_kill_gap_ms"),
     Figure("a gateway is cut off: longest pause, ms", "failover", HTTP, "fast_cut_gap_ms"),
     edge("HTTP/1.1, CPU µs per request", "http1_cpu_us", "<= 1.0"),
@@ -89,14 +96,8 @@ FIGURES = [
     dns("SRV, 100 endpoints, TCP", "<= 2"),
     dns("SRV, 1000 endpoints, TCP"),
     Figure("writes a second, 64 clients", "etcd", "rialto", "put64_rps", ">= 2", ("etcd-3",)),
-    Figure(
-        "last of 1,000 watchers, µs",
-        "etcd",
-        "rialto",
-        "watch1000_last_p50_us",
-        "<= 0.8",
-        ("etcd-3",),
-    ),
+    watchers("a connection each", "connections1000_last_p50_us"),
+    watchers("etcd's on 100 connections", "watch1000_last_p50_us"),
     Figure(
         "a change among 10,000 services, µs",
         "control",

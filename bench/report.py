@@ -73,6 +73,7 @@ COLUMNS = {
         "watch100_last_p50_us": "last of 100 us",
         "watch1000_p50_us": "watch 1000 p50 us",
         "watch1000_last_p50_us": "last of 1000 us",
+        "connections1000_last_p50_us": "last of 1000 connections us",
         "rss_idle_mb": "PSS idle MB/member",
         "rss_loaded_mb": "PSS loaded MB/member",
     },

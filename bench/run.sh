@@ -7,7 +7,7 @@ here="$(cd "$(dirname "$0")" && pwd)"
 export RIALTO_BIN="${RIALTO_BIN:-$here/../target/release/rialto}"
 results="${RESULTS:-$(mktemp -d)}"
 export FIGURES="$results/figures.tsv"
-cases=",${CASES:-twohop,wan-bbr,wan-far,wan-cubic,failover,edge,http2,udp,dns,control},"
+cases=",${CASES:-twohop,wan-bbr,wan-far,wan-cubic,failover,edge,http2,grpc,udp,dns,control},"
 reps="${REPS:-5}"
 mkdir -p "$results"
 : > "$FIGURES"
@@ -37,17 +37,19 @@ kit() { # RESULT CASES REPS OPTIONS...
 few=$(((reps + 1) / 2))
 kit short "$(asked twohop)" "$reps" --extra rialto-two="$here/launch.sh":two \
   --extra rialto-policies="$here/launch.sh":policies "$@"
-kit long "$(asked wan-bbr wan-far)" "$reps" "$@"
+kit long "$(asked wan-bbr)" "$reps" --extra rialto-early="$here/launch.sh":early "$@"
+kit far "$(asked wan-far)" "$reps" "$@"
 # Cases that tell little new: what peers make of loss with Cubic, and who notices a lost gateway.
 kit more "$(asked wan-cubic failover)" "$few" "$@"
 kit edge "$(asked edge)" "$reps" "$@"
 [ -z "$(asked http2)" ] || "$here/http2.py" --rounds "$few"
+[ -z "$(asked grpc)" ] || "$here/http2.py" --rounds "$few" --grpc --requests 20000
 [ -z "${RIALTO_RELEASED:-}" ] || "$here/compare.py" --rounds "$reps"
 [ -z "$(asked udp)" ] || "$here/udp.py" --rounds "$few"
 [ -z "$(asked dns)" ] || "$here/dns.py" --rounds "$few"
 if [ -n "$(asked control)" ]; then
   ! hash etcd etcdctl h2load 2> /dev/null || kit etcd etcd "$few"
-  "$here/control.sh"
+  for _ in $(seq "$few"); do "$here/control.sh"; done
 fi
 shopt -s nullglob
 for result in "$results"/*.json; do "$here/report.py" "$result"; done

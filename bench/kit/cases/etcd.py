@@ -33,8 +33,9 @@ def run(options: Options, work: Path, quiet: Quiet) -> Rows:
             for clients in (1, 64):
                 row |= _puts(leader, work, clients, options.effort.etcd)
                 time.sleep(0.3)
-            for streams_each in (1, 10):
-                row |= _watches(leader, streams_each)
+            row |= _watches(leader, "watch100", WATCH_CONNECTIONS, 1)
+            row |= _watches(leader, "watch1000", WATCH_CONNECTIONS, 10)
+            row |= _watches(leader, "connections1000", 1000, 1)
             row["rss_loaded_mb"] = memory_mb(leader.pids, members)
         record(rows, "etcd", f"etcd-{members}", row)
     for name, server in options.running_watch.items():
@@ -99,11 +100,10 @@ def _puts(leader: Target, work: Path, clients: int, seconds: int) -> Row:
     }
 
 
-def _watches(leader: Target, streams_each: int) -> Row:
-    watch = tools.grpc_watch(leader.address, WATCH_CONNECTIONS, streams_each)
+def _watches(leader: Target, prefix: str, connections: int, streams_each: int) -> Row:
+    watch = tools.grpc_watch(leader.address, connections, streams_each)
     if "error" in watch:
         return {"watch_error": watch["error"]}
-    prefix = f"watch{WATCH_CONNECTIONS * streams_each}"
     return {
         f"{prefix}_p50_us": watch["deliver_p50_us"],
         f"{prefix}_p99_us": watch["deliver_p99_us"],

@@ -58,9 +58,10 @@ def _measure(target: Target, namespace: str | None, effort: Effort, rate: int) -
     if not tools.becomes_ready(target.address, namespace):
         return NOT_READY
     row: Row = {"rss_idle_mb": memory_mb(target.pids) if target.pids else None}
-    row |= _saturation(target, namespace, effort.sat)
-    time.sleep(SETTLE_SECONDS)
+    # The light load comes first, while a pair may still be choosing its transport.
     row |= _fixed_rate(target, namespace, effort.rate, rate)
+    time.sleep(SETTLE_SECONDS)
+    row |= _saturation(target, namespace, effort.sat)
     time.sleep(SETTLE_SECONDS)
     row |= _download(target, namespace, effort.bulk)
     time.sleep(SETTLE_SECONDS)

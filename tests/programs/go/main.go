@@ -2,6 +2,7 @@
 //
 //	programs grpc-server ADDRESS
 //	programs grpc-client ADDRESS PLAN
+//	programs grpc-load ADDRESS CALLS
 //	programs soak-server HOST
 //	programs soak-load SECONDS SEED
 package main
@@ -24,6 +25,8 @@ func run(arguments []string) error {
 		return serveGRPC(arguments[1])
 	case len(arguments) == 3 && arguments[0] == "grpc-client":
 		return runPlan(arguments[1], arguments[2])
+	case len(arguments) == 3 && arguments[0] == "grpc-load":
+		return sendGRPCLoad(arguments[1], arguments[2])
 	case len(arguments) == 2 && arguments[0] == "soak-server":
 		return serveSoak(arguments[1])
 	case len(arguments) == 3 && arguments[0] == "soak-load":
