@@ -349,10 +349,8 @@ pub(crate) const TRANSPORT_RETRY_MAX: Duration = Duration::from_secs(60);
 
 /// Initial congestion window: enough for a burst of a hundred new flows.
 pub(crate) const CONGESTION_INITIAL_WINDOW_PACKETS: u32 = 200;
-/// The target queueing delay is an eighth of the round trip, within these limits. It keeps the link
-/// busy while a timer is late or a host is slow to acknowledge.
-pub(crate) const CONGESTION_QUEUE_TARGET_MIN: Duration = Duration::from_micros(1_500);
-pub(crate) const CONGESTION_QUEUE_TARGET_MAX: Duration = Duration::from_millis(4);
+/// Target queueing delay. With less, 1 ms timers would leave the link idle at times.
+pub(crate) const CONGESTION_QUEUE_TARGET: Duration = Duration::from_micros(1_500);
 /// Smaller delays are attributed to the hosts, not to a queue.
 pub(crate) const CONGESTION_QUEUE_THRESHOLD: Duration = Duration::from_millis(2);
 /// Intervals between RTT probes: normally, after a probe suggested competing traffic, and while

@@ -388,14 +388,7 @@ impl CongestionController {
 
     /// The bandwidth-delay product, including the target queue.
     fn bdp(&self) -> f64 {
-        let min_rtt = self.rtt.min_rtt();
-        let queue = match self.ceiling {
-            // The queue has overflowed, and others need their part of it.
-            Some(_) => limits::CONGESTION_QUEUE_TARGET_MIN,
-            None => (min_rtt / 8)
-                .clamp(limits::CONGESTION_QUEUE_TARGET_MIN, limits::CONGESTION_QUEUE_TARGET_MAX),
-        };
-        self.rate.max_rate() * (min_rtt + queue).as_secs_f64()
+        self.rate.max_rate() * (self.rtt.min_rtt() + limits::CONGESTION_QUEUE_TARGET).as_secs_f64()
     }
 
     /// Xorshift, which is random enough to desynchronize controllers.
