@@ -132,10 +132,7 @@ pub(crate) const STATUS_PAUSE_FACTOR: u32 = 9;
 
 /// Bytes in one page of statistics sent to another node, not counting its last interval.
 pub(crate) const TRAFFIC_PAGE_BYTES: usize = 1024 * 1024;
-/// How often a node fetches the others' new reports. Decoding two seconds of a thousand gateways'
-/// reports at once would delay a change that is published meanwhile.
-pub(crate) const TRAFFIC_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Pages fetched in a row. The rest is fetched by the next poll.
+/// Pages fetched in a row. The rest is fetched two seconds later.
 pub(crate) const TRAFFIC_PAGES_MAX: usize = 64;
 
 // raft

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  gateway ── report ──▶ own rings ◀── fetch since a position ── other nodes
-//!  poller ──▶ a replica of each other node
+//!  poller (every 2 s) ──▶ a replica of each other node
 //!  query ──▶ own rings and replicas ── merge ──▶ time window
 //! ```
 
@@ -166,8 +166,7 @@ impl TrafficStore {
             let started = Instant::now();
             self.poll_all(members).await;
             self.last_poll.send_replace(Some(started));
-            tokio::time::sleep(limits::TRAFFIC_POLL_INTERVAL.saturating_sub(started.elapsed()))
-                .await;
+            tokio::time::sleep(limits::TRAFFIC_INTERVAL.saturating_sub(started.elapsed())).await;
         }
     }
 
