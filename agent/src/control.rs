@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use crate::limits;
 use anyhow::Context;
+use futures::future::BoxFuture;
 use prometheus_client::registry::Registry;
 use rialto_types::cluster::trust_domain;
 use rialto_types::error::Problem;
@@ -63,7 +64,14 @@ pub async fn check_files(config: &Config) -> anyhow::Result<()> {
 }
 
 /// Runs an agent until `stop`.
-pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
+///
+/// Boxed, so that the future is compiled in this package and not again in its caller.
+#[inline(never)]
+pub fn run(config: Config, stop: CancellationToken) -> BoxFuture<'static, anyhow::Result<()>> {
+    Box::pin(bind_and_serve(config, stop))
+}
+
+async fn bind_and_serve(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     config.check()?;
     check_files(&config).await?;
     let listeners = AgentListeners::bind(&config)?;

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use anyhow::Context as _;
+use futures::future::LocalBoxFuture;
 use rialto_core::state::command::{Action, Command};
 use rialto_core::state::trust::Member;
 use rialto_types::cluster::bridge_trust_domain;
@@ -42,7 +43,14 @@ use crate::{dismiss, group, limits, trust, ui};
 
 /// Runs a node until `stop`. Prints its listen addresses to stdout, and the admin token at the
 /// first start.
-pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
+///
+/// Boxed, so that the future is compiled in this package and not again in its caller.
+#[inline(never)]
+pub fn run(config: Config, stop: CancellationToken) -> LocalBoxFuture<'static, anyhow::Result<()>> {
+    Box::pin(bind_and_serve(config, stop))
+}
+
+async fn bind_and_serve(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     config.validate()?;
     if let Some(files) = &config.rest_tls {
         files.read().context("`restTls` does not name a usable certificate")?;

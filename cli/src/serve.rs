@@ -4,7 +4,6 @@ use std::io::IsTerminal as _;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 use rialto_types::id::InstanceId;
 use rialto_wire::identity::crypto;
@@ -238,9 +237,9 @@ async fn run_node(config: NodeConfig, stop: CancellationToken) -> anyhow::Result
     run_and_stop_in_order(
         stop,
         [
-            ("gateway", Box::new(|stop| rialto_gateway::run(gateway, stop).boxed_local())),
-            ("agent", Box::new(|stop| rialto_agent::run(agent, stop).boxed_local())),
-            ("DNS proxy", Box::new(|stop| rialto_dns::run(dns, stop).boxed_local())),
+            ("gateway", Box::new(|stop| rialto_gateway::run(gateway, stop))),
+            ("agent", Box::new(|stop| rialto_agent::run(agent, stop))),
+            ("DNS proxy", Box::new(|stop| rialto_dns::run(dns, stop))),
         ],
     )
     .await

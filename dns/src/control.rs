@@ -11,6 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context;
+use futures::future::LocalBoxFuture;
 use prometheus_client::registry::Registry;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::error::{Code, Problem};
@@ -43,7 +44,14 @@ use crate::zone::DnsZone;
 ///
 /// Names outside the zone are forwarded even before the proxy has an identity, because the agent
 /// that issues it may need this proxy to find the control plane.
-pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
+///
+/// Boxed, so that the future is compiled in this package and not again in its caller.
+#[inline(never)]
+pub fn run(config: Config, stop: CancellationToken) -> LocalBoxFuture<'static, anyhow::Result<()>> {
+    Box::pin(bind_and_serve(config, stop))
+}
+
+async fn bind_and_serve(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     config.check()?;
     let listeners = bind(&config.listen).await?;
     let tls_listeners = bind_tls(&config).await?;

@@ -18,6 +18,7 @@ use std::time::Duration;
 use anyhow::Context;
 use base64::Engine;
 use futures::FutureExt;
+use futures::future::LocalBoxFuture;
 use prometheus_client::registry::Registry;
 use rialto_core::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
@@ -59,13 +60,20 @@ use edge::{EdgeControl, EdgeUpdate};
 use telemetry::Telemetry;
 
 /// Runs a gateway until `stop`, then drains it.
-pub async fn run(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
-    run_started(Gateway::start(config), stop).await
+///
+/// Boxed, so that the future is compiled in this package and not again in its caller.
+#[inline(never)]
+pub fn run(config: Config, stop: CancellationToken) -> LocalBoxFuture<'static, anyhow::Result<()>> {
+    Box::pin(run_started(Gateway::start(config), stop))
 }
 
 /// Runs an edge gateway until `stop`, then drains it.
-pub async fn run_edge(config: EdgeConfig, stop: CancellationToken) -> anyhow::Result<()> {
-    run_started(Gateway::start_edge(config), stop).await
+#[inline(never)]
+pub fn run_edge(
+    config: EdgeConfig,
+    stop: CancellationToken,
+) -> LocalBoxFuture<'static, anyhow::Result<()>> {
+    Box::pin(run_started(Gateway::start_edge(config), stop))
 }
 
 async fn run_started(
