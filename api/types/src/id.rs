@@ -3,9 +3,9 @@
 use std::borrow::Borrow;
 use std::fmt;
 use std::str::FromStr;
-use std::sync::Arc;
 use std::time::Duration;
 
+use ecow::EcoString;
 use jiff::civil::{self, DateTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -68,7 +68,8 @@ macro_rules! serde_as_text {
 
 pub(crate) use serde_as_text;
 
-/// Defines a validated string type. Clones share the text: a gateway clones names per request.
+/// Defines a validated string type. Names are cloned and compared all the time, so up to 15 bytes
+/// are stored inline, and clones share a longer text.
 macro_rules! text_id {
     (
         $(#[$doc:meta])*
@@ -78,7 +79,7 @@ macro_rules! text_id {
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, JsonSchema)]
         #[serde(try_from = "String")]
         #[schemars(with = "String" $(, extend("pattern" = $pattern))?)]
-        pub struct $name(Arc<str>);
+        pub struct $name(EcoString);
 
         impl $name {
             /// The name as text.

@@ -214,24 +214,28 @@ pub(super) fn share(part: f64, whole: f64) -> Option<f64> {
 type FlowIds = (usize, usize, Option<usize>, Option<usize>);
 
 /// Interns names as indices, because a window contains each name thousands of times.
-struct NameInterner<'a> {
-    services: Vec<&'a ServiceName>,
-    clusters: Vec<&'a ClusterName>,
+struct NameInterner {
+    services: Vec<ServiceName>,
+    clusters: Vec<ClusterName>,
     callers: RefCell<BTreeMap<SpiffeId, usize>>,
 }
 
-impl<'a> NameInterner<'a> {
-    fn new(catalog: &'a Catalog) -> Self {
-        let services = catalog.services.keys().collect();
-        Self { services, clusters: catalog.clusters.keys().collect(), callers: RefCell::default() }
+impl NameInterner {
+    fn new(catalog: &Catalog) -> Self {
+        let services = catalog.services.keys().cloned().collect();
+        Self {
+            services,
+            clusters: catalog.clusters.keys().cloned().collect(),
+            callers: RefCell::default(),
+        }
     }
 
     fn service(&self, service: Option<&ServiceName>) -> Option<usize> {
-        self.services.binary_search(&service?).ok()
+        self.services.binary_search(service?).ok()
     }
 
     fn cluster(&self, cluster: Option<&ClusterName>) -> Option<usize> {
-        self.clusters.binary_search(&cluster?).ok()
+        self.clusters.binary_search(cluster?).ok()
     }
 
     fn intern_caller(&self, caller: Option<&SpiffeId>) -> Option<usize> {
@@ -252,7 +256,7 @@ impl<'a> NameInterner<'a> {
 }
 
 fn resolve_names<N: Clone + Ord>(
-    names: &[&N],
+    names: &[N],
     numbered: BTreeMap<usize, Option<Rates>>,
 ) -> BTreeMap<N, Option<Rates>> {
     numbered.into_iter().map(|(number, rates)| (names[number].clone(), rates)).collect()
