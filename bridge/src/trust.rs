@@ -17,7 +17,16 @@ pub(crate) fn domain_of(cluster: Option<&ClusterName>) -> TrustDomain {
 
 /// Every trusted CA of the state; in each trust domain the signing one comes first.
 pub(crate) fn trust_bundle(state: &State) -> TrustBundle {
-    bundle_of(&trusted_issuers(state))
+    let mut bundle = TrustBundle::default();
+    for (cluster, issuer) in trusted_issuers(state) {
+        let domain = &domain_of(cluster);
+        let added =
+            authority::trust_anchor(domain, issuer).map(|anchor| bundle.insert(domain, &anchor));
+        if !matches!(added, Ok(Ok(()))) {
+            tracing::error!(%domain, "the stored CA cannot be used");
+        }
+    }
+    bundle
 }
 
 /// The digest that components of a cluster, or control plane nodes, should report.
@@ -38,22 +47,27 @@ pub(crate) async fn sync_with_state(node: &Node) {
     let identity = node.members.identity();
     let mut revision = node.store.watch();
     let mut changes = identity.watch();
-    let mut trusted = Vec::new();
+    let mut trusted: Vec<(Option<ClusterName>, SealedCa)> = Vec::new();
+    let mut digest = String::new();
     let mut bundle = TrustBundle::default();
     loop {
         let state = node.store.copy();
         if let Err(error) = node.authority.keys().promote(state.sealing_key_id()) {
             tracing::error!(error = %Chain(&error), "the old sealing key cannot be deleted");
         }
-        let issuers = trusted_issuers(&state);
-        if issuers != trusted {
-            (bundle, trusted) = (bundle_of(&issuers), issuers);
+        if !trusted_issuers(&state).eq(trusted.iter().map(|(cluster, ca)| (cluster.as_ref(), ca))) {
+            let issuers = trusted_issuers(&state);
+            trusted = issuers.map(|(cluster, ca)| (cluster.cloned(), ca.clone())).collect();
+            bundle = trust_bundle(&state);
+            digest = expected_digest(&bundle, None);
         }
+        // While a copy exists, each write has to copy what it changes.
+        drop(state);
         // This also runs after a renewal, which may have delivered a stale bundle.
         if !bundle.is_empty() && bundle != *identity.bundle() {
             identity.set_bundle(bundle.clone());
         }
-        identity.set_expected_trust(&expected_digest(&bundle, None));
+        identity.set_expected_trust(&digest);
         tokio::select! {
             changed = revision.changed() => if changed.is_err() { return },
             Ok(()) = changes.changed() => {}
@@ -61,21 +75,7 @@ pub(crate) async fn sync_with_state(node: &Node) {
     }
 }
 
-fn trusted_issuers(state: &State) -> Vec<(TrustDomain, SealedCa)> {
-    let all = state.all_cas().flat_map(|(cluster, authority)| {
-        authority.trusted().map(move |issuer| (domain_of(cluster), issuer.clone()))
-    });
-    all.collect()
-}
-
-fn bundle_of(issuers: &[(TrustDomain, SealedCa)]) -> TrustBundle {
-    let mut bundle = TrustBundle::default();
-    for (domain, issuer) in issuers {
-        let added =
-            authority::trust_anchor(domain, issuer).map(|anchor| bundle.insert(domain, &anchor));
-        if !matches!(added, Ok(Ok(()))) {
-            tracing::error!(%domain, "the stored CA cannot be used");
-        }
-    }
-    bundle
+fn trusted_issuers(state: &State) -> impl Iterator<Item = (Option<&ClusterName>, &SealedCa)> {
+    let all = state.all_cas();
+    all.flat_map(|(cluster, authority)| authority.trusted().map(move |issuer| (cluster, issuer)))
 }

@@ -19,13 +19,12 @@ use std::time::Duration;
 
 use crate::limits;
 use rialto_types::api::{self, HistoryEntry, ObjectChange};
-use rialto_types::cluster::JoinTokenSpec;
 use rialto_types::format::Format;
 use rialto_types::id::{
     ClusterName, Namespace, ResourceName, Revision, ServiceName, Timestamp, VipKey,
 };
 use rialto_types::map::Map;
-use rialto_types::object::{Category, Document, Key, Kind, Resource};
+use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::owner::Owner;
 use serde::{Deserialize, Serialize};
 
@@ -57,6 +56,7 @@ mod protection;
 mod report;
 mod restore;
 mod restrict;
+mod result;
 mod revert;
 pub mod rollout;
 pub(crate) mod service;
@@ -72,6 +72,7 @@ pub use cluster::ClusterView;
 pub use command::{Action, Command, Precondition};
 pub use error::ApplyError;
 pub use report::check_reported_service;
+pub use result::{ApplyResult, ObjectWrite, Success};
 pub use tenancy::{covers, role_permissions};
 
 use copy_on_write::CowArc;
@@ -95,17 +96,17 @@ pub struct State {
     revision: Revision,
     /// The latest timestamp of any command. Never decreases.
     clock: Timestamp,
-    federation: Option<FederationRecord>,
-    members: BTreeMap<u64, Member>,
+    federation: CowArc<Option<FederationRecord>>,
+    members: CowArc<BTreeMap<u64, Member>>,
     /// The highest Raft id of a removed member. Ids are never reused.
     #[serde(default, skip_serializing_if = "is_zero")]
     last_gone: u64,
     objects: Objects,
     clusters: Map<ClusterName, cluster::ClusterRecord>,
-    vips: BTreeMap<ClusterName, CowArc<vip::Allocator<VipKey>>>,
+    vips: CowArc<BTreeMap<ClusterName, CowArc<vip::Allocator<VipKey>>>>,
     /// Only for clusters that allocate their own virtual IPs.
     #[serde(default)]
-    gateway_ports: BTreeMap<ClusterName, CowArc<vip::Allocator<vip::PortKey>>>,
+    gateway_ports: CowArc<BTreeMap<ClusterName, CowArc<vip::Allocator<vip::PortKey>>>>,
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     stateful: Map<ServiceName, stateful::StatefulRecord>,
     /// Only for clusters that import on request.
@@ -140,68 +141,6 @@ pub struct State {
     /// Set only in a restricted copy, which may lack the bindings that decide this.
     #[serde(skip)]
     barred: Option<Arc<export_grants::BarredNamespaces>>,
-}
-
-/// The result of applying a command.
-#[derive(Debug, Clone, PartialEq)]
-pub struct ApplyResult {
-    /// The revision of the change, or the current revision if nothing changed.
-    pub revision: Revision,
-    pub outcome: Result<Success, ApplyError>,
-    /// The objects that changed, derived ones (kind Service) included.
-    pub changed: Vec<Key>,
-    /// Warnings about input that is valid but probably unintended.
-    pub warnings: Vec<String>,
-}
-
-/// What an accepted command returns.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Success {
-    /// One object was written or deleted, or was already in that state.
-    Written(Box<ObjectWrite>),
-    /// This join token was redeemed, which succeeds only once.
-    Redeemed(JoinTokenSpec),
-    /// These objects were reverted.
-    Reverted(Vec<ObjectChange>),
-    /// There is no object to return, as for bootstrap, membership changes and reports.
-    Accepted,
-}
-
-/// A write of one object.
-#[derive(Debug, Clone, PartialEq)]
-pub struct ObjectWrite {
-    pub outcome: api::WriteOutcome,
-    /// Absent if the object was created.
-    pub before: Option<Document>,
-    /// Absent if the object was deleted.
-    pub after: Option<Document>,
-}
-
-impl ApplyResult {
-    /// Converts the result into the API's response to a write of one object.
-    pub fn into_write_response(self) -> Result<api::WriteResponse, ApplyError> {
-        let (outcome, before, after) = match self.outcome? {
-            Success::Written(write) => (write.outcome, write.before, write.after),
-            Success::Reverted(changes) if changes.is_empty() => {
-                (api::WriteOutcome::Unchanged, None, None)
-            }
-            Success::Reverted(_) | Success::Redeemed(_) | Success::Accepted => {
-                (api::WriteOutcome::Changed, None, None)
-            }
-        };
-        let shown = after.as_ref().or(before.as_ref()).and_then(Document::key);
-        let is_other_route = |key: &Key| {
-            key.kind.category() == Category::Route && shown.as_ref().is_some_and(|it| it != key)
-        };
-        Ok(api::WriteResponse {
-            other_routes: self.changed.into_iter().filter(is_other_route).collect(),
-            outcome,
-            revision: self.revision,
-            before,
-            after,
-            warnings: self.warnings,
-        })
-    }
 }
 
 /// The revision and the time at which a command is applied.
@@ -266,7 +205,7 @@ impl State {
         self.applied = revision_index;
         self.advance_clock(command.now);
         let mut epoch = self.revision.epoch;
-        match (&command.action, &self.federation) {
+        match (&command.action, &*self.federation) {
             (Action::Bootstrap(bootstrap), None) => epoch = bootstrap.epoch,
             (Action::Refound(restore), Some(_)) => epoch = restore.epoch.max(epoch + 1),
             _ => {}

@@ -109,8 +109,9 @@ impl<K: Ord, V> Map<K, V> {
     {
         let (leaf, place) = self.find(key);
         let place = place.unwrap_or_else(|place| place);
-        let rest = self.leaves.get(leaf..).unwrap_or_default().iter().flat_map(|leaf| leaf.iter());
-        rest.skip(place).map(|item| (&item.0, &item.1))
+        let first = self.leaves.get(leaf).map_or(&[][..], |leaf| &leaf[place..]);
+        let later = self.leaves.get(leaf + 1..).unwrap_or_default();
+        first.iter().chain(later.iter().flat_map(|leaf| leaf.iter())).map(|item| (&item.0, &item.1))
     }
 
     /// The entry with the greatest key that is less than `key`.
@@ -142,6 +143,8 @@ impl<K: Ord, V> Map<K, V> {
             }
             let (after, before) = match (new.item(), old.item()) {
                 (None, None) => return found,
+                // Reading the keys of the shared items of a leaf would miss the cache for each.
+                same @ (Some(after), Some(before)) if Arc::ptr_eq(after, before) => same,
                 (Some(after), Some(before)) => match after.0.cmp(&before.0) {
                     Ordering::Less => (Some(after), None),
                     Ordering::Equal => (Some(after), Some(before)),

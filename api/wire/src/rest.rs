@@ -85,6 +85,19 @@ pub struct Backends {
     pub views: Arc<dyn ViewApi>,
 }
 
+/// The router's state. axum clones it for every layer of every request.
+#[derive(Debug, Clone)]
+struct SharedBackends(Arc<Backends>);
+
+impl<T: ?Sized> FromRef<SharedBackends> for Arc<T>
+where
+    Self: FromRef<Backends>,
+{
+    fn from_ref(shared: &SharedBackends) -> Self {
+        <Self as FromRef<Backends>>::from_ref(&shared.0)
+    }
+}
+
 /// Builds the API's router, which serves the web UI on all other paths.
 pub fn router(backends: Backends, ui: WebUi) -> Router {
     let guards =
@@ -106,7 +119,7 @@ pub fn router(backends: Backends, ui: WebUi) -> Router {
         })
         .method_not_allowed_fallback(unknown_method)
         .layer(axum::middleware::map_response(security_headers))
-        .with_state(backends)
+        .with_state(SharedBackends(Arc::new(backends)))
 }
 
 /// Sets headers that stop browsers from sniffing the type, sending a referrer, or caching

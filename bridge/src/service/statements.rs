@@ -201,6 +201,7 @@ impl StatementSession {
                     status::convergence(&state, &gathered.merged, revision, warnings).is_complete()
                 });
             }
+            drop(state);
             while let Some(batch) = tracker.poll_batch() {
                 let json = serde_json::to_vec(&batch).expect("text keys only");
                 self.reply(ToAgent::StatementStatuses(json.into())).await;

@@ -16,9 +16,11 @@ type Name = (Option<Namespace>, ResourceName);
 #[serde(from = "Vec<Resource>")]
 pub(super) struct Objects {
     /// Has an entry for every kind.
-    by_kind: BTreeMap<Kind, Map<Name, Resource>>,
+    by_kind: Arc<BTreeMap<Kind, Map<Name, Resource>>>,
     /// A derived index, so that no command has to scan all objects.
     by_reference: Map<Reference, Map<Key, ()>>,
+    /// The patterns in that index that end with `*`, by their stems.
+    wildcards: Map<String, NamespacePattern>,
 }
 
 impl Objects {
@@ -58,6 +60,15 @@ impl Objects {
         reference.and_then(as_pattern).into_iter().flat_map(with_each_key)
     }
 
+    /// The workspaces' patterns with a `*` that contain `pattern`, the widest first.
+    pub(super) fn enclosing(
+        &self,
+        pattern: &NamespacePattern,
+    ) -> impl Iterator<Item = &NamespacePattern> {
+        let stem = pattern.stem();
+        (0..=stem.len()).filter_map(move |end| self.wildcards.get(&stem[..end]))
+    }
+
     /// The join tokens with their expiry times, earliest first.
     pub(super) fn tokens_by_expiry(&self) -> impl Iterator<Item = (Timestamp, &Key)> {
         // Expiry times sort before all other references.
@@ -86,7 +97,7 @@ impl Objects {
         let kinds = self.by_kind.iter();
         let by_kind = kinds.map(|(kind, all)| (*kind, all.filtered(|_, resource| keep(resource))));
         // `referrers` skips the keys of objects that are gone.
-        Self { by_kind: by_kind.collect(), by_reference: self.by_reference.clone() }
+        Self { by_kind: Arc::new(by_kind.collect()), ..self.clone() }
     }
 
     /// Adds an object without indexing its references.
@@ -106,6 +117,9 @@ impl Objects {
         }
         for reference in new.difference(&old) {
             self.by_reference.get_or_default(reference).insert(key.clone(), ());
+            if let Some(pattern) = as_wildcard(reference) {
+                self.wildcards.insert(pattern.stem().into(), pattern.clone());
+            }
         }
     }
 
@@ -119,7 +133,7 @@ impl Objects {
     }
 
     fn of_kind_mut(&mut self, kind: Kind) -> &mut Map<Name, Resource> {
-        self.by_kind.get_mut(&kind).expect("every kind is here")
+        Arc::make_mut(&mut self.by_kind).get_mut(&kind).expect("every kind is here")
     }
 
     fn unindex(&mut self, reference: &Reference, key: &Key) {
@@ -127,8 +141,16 @@ impl Objects {
         keys.remove(key);
         if keys.is_empty() {
             self.by_reference.remove(reference);
+            if let Some(pattern) = as_wildcard(reference) {
+                self.wildcards.remove(pattern.stem());
+            }
         }
     }
+}
+
+fn as_wildcard(reference: &Reference) -> Option<&NamespacePattern> {
+    let Reference::Namespace(pattern) = reference else { return None };
+    (!pattern.is_exact()).then_some(pattern)
 }
 
 fn as_pattern<'a>(
@@ -150,7 +172,11 @@ fn references(resource: &Resource) -> BTreeSet<Reference> {
 impl Default for Objects {
     fn default() -> Self {
         let by_kind = Kind::ALL.into_iter().map(|kind| (kind, Map::default()));
-        Self { by_kind: by_kind.collect(), by_reference: Map::default() }
+        Self {
+            by_kind: Arc::new(by_kind.collect()),
+            by_reference: Map::default(),
+            wildcards: Map::default(),
+        }
     }
 }
 

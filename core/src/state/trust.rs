@@ -157,7 +157,7 @@ impl State {
         }
         let summary = format!("bootstrapped federation {}", bootstrap.federation);
         self.agreed = bootstrap.format;
-        self.federation = Some(FederationRecord {
+        *self.federation = Some(FederationRecord {
             id: bootstrap.federation,
             issuer: bootstrap.issuer,
             admin_token_hash: bootstrap.admin_token_hash,
@@ -171,7 +171,7 @@ impl State {
     /// This also ends all web UI sessions, whose keys are derived from the token.
     pub(super) fn replace_admin_token(&mut self, admin_token_hash: String) -> Effect {
         // No token exists before bootstrap.
-        if let Some(federation) = &mut self.federation {
+        if let Some(federation) = &mut *self.federation {
             federation.admin_token_hash = admin_token_hash;
         }
         Effect::new(Success::Accepted, "replaced the administrator's token".into()).audited()
@@ -238,7 +238,7 @@ impl State {
         self.last_gone = others.fold(self.last_gone, |last, raft_id| last.max(*raft_id));
         self.clear_joined_by();
         let summary = format!("began anew with member {} alone", member.name);
-        self.members = BTreeMap::from([(member.raft_id, member)]);
+        *self.members = BTreeMap::from([(member.raft_id, member)]);
         Effect::new(Success::Accepted, summary).audited()
     }
 

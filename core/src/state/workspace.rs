@@ -148,9 +148,9 @@ impl State {
         if let Some((other, owner)) = narrower.find(|(_, owner)| *owner != own) {
             return Some((other.clone(), owner.clone()));
         }
-        pattern.enclosing().find_map(|wider| {
+        self.objects.enclosing(pattern).find_map(|wider| {
             let owners = self.referrers(&Reference::Namespace(wider.clone()));
-            Some((wider, owners.map(Resource::key).find(|owner| owner != own)?))
+            Some((wider.clone(), owners.map(Resource::key).find(|owner| owner != own)?))
         })
     }
 

@@ -43,8 +43,8 @@ use super::query::{
     ConvergenceQuery, GetQuery, HistoryQuery, ListQuery, ObjectWriteQuery, WriteQuery,
 };
 use super::{
-    Backends, admin, live, objects, rollouts, rotation, session, status, tokens, traffic, views,
-    watch,
+    SharedBackends, admin, live, objects, rollouts, rotation, session, status, tokens, traffic,
+    views, watch,
 };
 use crate::openapi::{ApiOperation, BodySchema, OpenApiBuilder};
 use crate::requirement::Extent::{Anywhere, Cluster, Federation, Namespace};
@@ -55,7 +55,7 @@ mod plan;
 pub(super) struct Route {
     pub(super) path: String,
     pub(super) requirement: Requirement,
-    pub(super) handler: MethodRouter<Backends>,
+    pub(super) handler: MethodRouter<SharedBackends>,
 }
 
 /// Routes under `/api/v1`, with their description.
@@ -67,7 +67,7 @@ pub(super) struct ApiRoutes {
 impl ApiRoutes {
     fn add<T: 'static>(
         &mut self,
-        handler: impl Handler<T, Backends>,
+        handler: impl Handler<T, SharedBackends>,
         requirement: Requirement,
         operation: ApiOperation,
     ) {
