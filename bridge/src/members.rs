@@ -1,6 +1,6 @@
 //! The client for the other control plane nodes: their addresses and the RPCs to them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -23,6 +23,7 @@ use rialto_wire::transport;
 use tonic::transport::Channel;
 
 use crate::authority::SealKey;
+use crate::blocking::run_blocking;
 use crate::mutex::lock;
 use crate::raft::MemberId;
 use crate::store::Store;
@@ -159,9 +160,11 @@ impl Members {
         }
         gathered.members = reports.iter().filter_map(|report| report.member.clone()).collect();
         gathered.warnings.extend(liveness::restart_warnings(&self.all(), &gathered.members));
-        let state = self.store.read();
-        let is_member = |cluster: &ClusterName| state.cluster(cluster).is_some();
-        gathered.merged = liveness::merge(&reports).filter_clusters(is_member);
+        let clusters: BTreeSet<ClusterName> =
+            self.store.read().clusters().map(|it| it.name.clone()).collect();
+        let is_member = move |cluster: &ClusterName| clusters.contains(cluster);
+        gathered.merged =
+            run_blocking(move || liveness::merge(&reports).filter_clusters(is_member)).await;
         gathered
     }
 
@@ -212,7 +215,7 @@ impl Members {
 
     async fn fetch_report(&self, member: MemberId) -> Option<LivenessReport> {
         let reply = self.observe(member, ObservedRequest { omit_report: false }).await?;
-        serde_json::from_slice(&reply.observed).ok()
+        run_blocking(move || serde_json::from_slice(&reply.observed).ok()).await
     }
 
     /// Returns how long the node has been unreachable.

@@ -33,6 +33,7 @@ use rialto_wire::grpc::members_server::MembersServer;
 use rialto_wire::rest::Backends;
 use rialto_wire::transport::PeerIdentity;
 use tokio::sync::watch::Sender;
+use tokio::task::JoinSet;
 use tonic::service::Routes;
 
 use crate::config::Config;
@@ -150,8 +151,12 @@ impl Services {
 
     /// Does the services' background work until dropped.
     pub(crate) async fn run(&self) {
+        // In a task of its own, a change does not wait for the other work.
+        let subscribers = self.subscribers.clone();
+        let mut publisher = JoinSet::new();
+        publisher.spawn(async move { subscribers.publisher.run().await });
         tokio::select! {
-            () = self.subscribers.publisher.run() => {}
+            _ = publisher.join_all() => {}
             () = self.subscribers.traffic.run_poller(&self.node.members) => {}
             () = self.subscribers.quotas.run_allocator(&self.node) => {}
             () = self.views.track_health_levels() => {}
