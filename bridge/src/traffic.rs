@@ -11,11 +11,11 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use crate::limits;
+use bytes::Bytes;
 use futures::future::join_all;
 use rialto_core::state::trust::Member;
 use rialto_core::traffic::{
-    ForwardedReport, GatewayKey, MetricsStore, MetricsWindow, ReportRejected, UnreachableNode,
-    WindowSources,
+    GatewayKey, MetricsStore, MetricsWindow, ReportRejected, UnreachableNode, WindowSources,
 };
 use rialto_types::id::{InstanceId, SpiffeId};
 use rialto_types::traffic::{self, TrafficReport};
@@ -88,7 +88,8 @@ impl TrafficStore {
         now: Instant,
     ) -> Result<(), PushError> {
         let report = TrafficReport::parse(document).map_err(PushError::Invalid)?;
-        lock(&self.own).push(gateway, report, now).map_err(PushError::Refused)
+        let pushed = lock(&self.own).push_with_document(&gateway, report, document, now);
+        pushed.map_err(PushError::Refused)
     }
 
     /// Stores an edge's report, without the entries of any caller but its own.
@@ -111,7 +112,7 @@ impl TrafficStore {
             cluster: item.gateway.cluster.to_string(),
             gateway: item.gateway.id.to_string(),
             age_ms: u64::try_from(item.age.as_millis()).unwrap_or(u64::MAX),
-            report: item.report.to_json().into(),
+            report: Bytes::from_owner(item.document),
         });
         let intervals = intervals.collect();
         TrafficReply { epoch: self.epoch, position: page.position, more: page.more, intervals }
@@ -198,48 +199,48 @@ impl TrafficStore {
                 let Some(replica) = replicas.get(&member) else { return };
                 TrafficRequest { epoch: replica.epoch, position: replica.position }
             };
-            let reply = members.fetch_traffic(member, request).await;
-            let mut replicas = lock(&self.replicas);
-            let Some(replica) = replicas.get_mut(&member) else { return };
-            let Some(reply) = reply else {
-                replica.is_unreachable = true;
-                return;
+            let Some(reply) = members.fetch_traffic(member, request).await else {
+                return self.update_replica(member, |replica| replica.is_unreachable = true);
             };
-            let more = reply.more;
-            replica.apply(reply, Instant::now());
-            if !more {
+            self.store_page(member, &reply, Instant::now()).await;
+            if !reply.more {
                 return;
             }
         }
     }
-}
 
-impl TrafficReplica {
-    fn apply(&mut self, reply: TrafficReply, now: Instant) {
-        self.epoch = reply.epoch;
-        self.position = reply.position;
-        self.last_response = Some(now);
-        self.is_unreachable = false;
-        for interval in reply.intervals {
-            let Some(item) = decode_interval(&interval) else {
-                tracing::debug!(member = %self.name, "a node sent an unreadable traffic report");
+    /// Yields after each report, because a whole page would hold up its thread for too long.
+    async fn store_page(&self, member: MemberId, reply: &TrafficReply, now: Instant) {
+        self.update_replica(member, |replica| {
+            (replica.last_response, replica.is_unreachable) = (Some(now), false);
+        });
+        for interval in &reply.intervals {
+            let Some((gateway, report)) = decode_interval(interval) else {
+                tracing::debug!(%member, "a node sent an unreadable traffic report");
                 continue;
             };
-            // A node that restarted its numbering resends known reports; ignore them.
-            let _ = self.rings.push_forwarded(item, now);
+            let age = Duration::from_millis(interval.age_ms);
+            self.update_replica(member, |replica| {
+                // A node that restarted its numbering resends known reports; ignore them.
+                let _ = replica.rings.push_forwarded(gateway, report, age, now);
+            });
+            tokio::task::yield_now().await;
+        }
+        self.update_replica(member, |replica| {
+            (replica.epoch, replica.position) = (reply.epoch, reply.position);
+        });
+    }
+
+    fn update_replica(&self, member: MemberId, update: impl FnOnce(&mut TrafficReplica)) {
+        if let Some(replica) = lock(&self.replicas).get_mut(&member) {
+            update(replica);
         }
     }
 }
 
-fn decode_interval(interval: &TrafficInterval) -> Option<ForwardedReport> {
-    Some(ForwardedReport {
-        gateway: GatewayKey {
-            cluster: interval.cluster.parse().ok()?,
-            id: interval.gateway.parse().ok()?,
-        },
-        age: Duration::from_millis(interval.age_ms),
-        report: TrafficReport::parse(&interval.report).ok()?,
-    })
+fn decode_interval(interval: &TrafficInterval) -> Option<(GatewayKey, TrafficReport)> {
+    let (cluster, id) = (interval.cluster.parse().ok()?, interval.gateway.parse().ok()?);
+    Some((GatewayKey { cluster, id }, TrafficReport::parse(&interval.report).ok()?))
 }
 
 #[cfg(test)]

@@ -281,6 +281,8 @@ pub(crate) const TRAFFIC_RING_ENTRIES_MAX: usize = 65_536;
 /// The same for all gateways that report to a node, and again for each other node: about 30 MB.
 /// Beyond this, the gateway with the most entries loses its oldest steps.
 pub(crate) const TRAFFIC_MEMBER_ENTRIES_MAX: usize = 500_000;
+/// The largest report that a node also keeps as JSON, one for each gateway: about 100 entries.
+pub(crate) const TRAFFIC_DOCUMENT_BYTES_MAX: usize = 32 * 1024;
 /// Gateways whose metrics one node retains; further ones are ignored.
 pub(crate) const TRAFFIC_GATEWAYS_MAX: usize = 4_096;
 /// Flows in one API response.

@@ -11,6 +11,7 @@
 //! respond are named as gaps, and a step has no value if none of the gateways that carry the
 //! traffic reported. Memory is limited: when the store is full, it drops the oldest data.
 
+mod interval;
 mod packed;
 mod prometheus;
 mod ring;

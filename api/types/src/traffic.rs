@@ -21,6 +21,7 @@ use crate::limits;
 
 mod histogram;
 mod history;
+mod record;
 mod transport;
 
 pub use histogram::{BUCKETS, Histogram, quantile_ms};
@@ -51,7 +52,7 @@ pub struct TrafficReport {
 
 /// What was counted for one caller, service, backend and destination.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(from = "record::FlatRecord")]
 pub struct TrafficRecord {
     #[serde(flatten)]
     pub key: TrafficKey,

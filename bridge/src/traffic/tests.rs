@@ -35,36 +35,39 @@ fn mirror() -> TrafficReplica {
     }
 }
 
-fn requests(rings: &MetricsStore, now: Instant) -> Vec<u64> {
+fn stored(rings: &MetricsStore, now: Instant) -> Vec<TrafficReport> {
     let reported = rings.reports_since(0, usize::MAX, now).reports;
-    reported.iter().map(|reported| reported.report.entries[0].counts.requests).collect()
+    reported.iter().map(|it| TrafficReport::parse(&it.document).expect("a report")).collect()
 }
 
-#[test]
-fn a_mirror_fetches_new_reports_and_resets_when_its_node_restarts() {
+#[tokio::test]
+async fn a_mirror_fetches_new_reports_and_resets_when_its_node_restarts() {
     let start = Instant::now();
     let at = |number: u32| start + limits::TRAFFIC_INTERVAL * number;
+    let (poller, member) = (TrafficStore::new(), MemberId::new(2).expect("not zero"));
+    lock(&poller.replicas).insert(member, mirror());
+    let fetch = async |from: &TrafficStore, now| {
+        let TrafficReplica { epoch, position, .. } = lock(&poller.replicas)[&member];
+        let reply = from.next_page(&TrafficRequest { epoch, position }, now);
+        poller.store_page(member, &reply, now).await;
+        reply.intervals.len()
+    };
+    let mirrored = |now| stored(&lock(&poller.replicas)[&member].rings, now);
     let traffic = TrafficStore { epoch: 10, ..TrafficStore::new() };
-    let mut mirror = mirror();
     for number in 1..=3 {
-        let now = at(number);
-        traffic.push(gateway(), &report(number.into()).to_json(), now).expect("in order");
-        let request = TrafficRequest { epoch: mirror.epoch, position: mirror.position };
-        let reply = traffic.next_page(&request, now);
-        assert_eq!(reply.intervals.len(), 1, "only what is new");
-        mirror.apply(reply, now);
+        traffic.push(gateway(), &report(number.into()).to_json(), at(number)).expect("in order");
+        assert_eq!(fetch(&traffic, at(number)).await, 1, "only what is new");
     }
-    assert_eq!(requests(&mirror.rings, at(3)), [1, 2, 3]);
-    assert!(!mirror.is_unreachable);
+    assert_eq!(mirrored(at(3)), [1, 2, 3].map(report));
+    assert!(!lock(&poller.replicas)[&member].is_unreachable);
 
     // The node restarts: its sequence numbers reset, and the mirrored data stays.
     let traffic = TrafficStore { epoch: 11, ..TrafficStore::new() };
     for number in 3..=4 {
         traffic.push(gateway(), &report(number).to_json(), at(4)).expect("in order");
     }
-    let request = TrafficRequest { epoch: mirror.epoch, position: mirror.position };
-    mirror.apply(traffic.next_page(&request, at(4)), at(4));
-    assert_eq!(requests(&mirror.rings, at(4)), [1, 2, 3, 4]);
+    fetch(&traffic, at(4)).await;
+    assert_eq!(mirrored(at(4)), [1, 2, 3, 4].map(report));
 }
 
 #[test]
@@ -103,8 +106,8 @@ fn an_edge_reports_only_its_own_calls() {
     let traffic = TrafficStore::new();
     let now = Instant::now() + limits::TRAFFIC_INTERVAL;
     traffic.push_from_edge((gateway(), &own), &sent.to_json(), now).expect("in order");
-    let page = lock(&traffic.own).reports_since(0, usize::MAX, now);
-    let entries = page.reports[0].report.entries.iter();
+    let reports = stored(&lock(&traffic.own), now);
+    let entries = reports[0].entries.iter();
     let callers: Vec<_> = entries.map(|entry| entry.key.caller.clone()).collect();
     assert_eq!(callers, [Some(own)]);
 }

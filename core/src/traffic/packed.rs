@@ -1,5 +1,6 @@
 //! The compact forms in which a node retains reports. It holds more than a million of them.
 
+use std::borrow::Borrow;
 use std::sync::Arc;
 
 use rialto_types::error::Code;
@@ -22,12 +23,41 @@ pub(super) enum Counter {
     Unanswered(usize),
 }
 
-/// The counters that are not zero, as variable-length integers. Most take three bytes.
-#[derive(Debug, Clone)]
-pub(super) struct PackedCounts(Box<[u8]>);
+/// Several [`TrafficCounts`] in one allocation, each after its length in two bytes.
+#[derive(Debug, Clone, Default)]
+pub(super) struct PackedList(Box<[u8]>);
 
-impl PackedCounts {
-    pub(super) fn new(counts: &TrafficCounts) -> Self {
+impl PackedList {
+    pub(super) fn new(all: impl IntoIterator<Item = impl Borrow<TrafficCounts>>) -> Self {
+        let mut bytes = Vec::with_capacity(1024);
+        for counts in all {
+            let start = bytes.len();
+            bytes.extend([0, 0]);
+            bytes = PackedCounts::append(counts.borrow(), bytes);
+            let length = u16::try_from(bytes.len() - start - 2).expect("a few hundred counters");
+            bytes[start..start + 2].copy_from_slice(&length.to_le_bytes());
+        }
+        // A copy of the exact size leaves no gaps in the heap, as a shrunk vector would.
+        Self(bytes.as_slice().into())
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = PackedCounts<'_>> + Clone {
+        let mut rest: &[u8] = &self.0;
+        std::iter::from_fn(move || {
+            let (length, after) = rest.split_first_chunk()?;
+            let (counts, after) = after.split_at(u16::from_le_bytes(*length).into());
+            rest = after;
+            Some(PackedCounts(counts))
+        })
+    }
+}
+
+/// The counters that are not zero, as variable-length integers. Most take three bytes.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct PackedCounts<'a>(&'a [u8]);
+
+impl PackedCounts<'_> {
+    fn append(counts: &TrafficCounts, bytes: Vec<u8>) -> Vec<u8> {
         let sums = [
             (Counter::Requests, counts.requests),
             (Counter::Errors, counts.errors),
@@ -45,12 +75,11 @@ impl PackedCounts {
         let append = |bytes: Vec<u8>, counter| {
             postcard::to_extend(&counter, bytes).expect("a vector takes every byte")
         };
-        // A copy of the exact size leaves no gaps in the heap, as a shrunk vector would.
-        Self(counters.fold(Vec::with_capacity(128), append).as_slice().into())
+        counters.fold(bytes, append)
     }
 
-    pub(super) fn counters(&self) -> impl Iterator<Item = (Counter, u64)> {
-        let mut rest: &[u8] = &self.0;
+    pub(super) fn counters(self) -> impl Iterator<Item = (Counter, u64)> {
+        let mut rest = self.0;
         std::iter::from_fn(move || {
             let (counter, after) = postcard::take_from_bytes(rest).ok()?;
             rest = after;
@@ -58,7 +87,7 @@ impl PackedCounts {
         })
     }
 
-    pub(super) fn add_to(&self, sum: &mut TrafficCounts) {
+    pub(super) fn add_to(self, sum: &mut TrafficCounts) {
         for (counter, count) in self.counters() {
             let total = match counter {
                 Counter::Requests => &mut sum.requests,
@@ -75,7 +104,7 @@ impl PackedCounts {
         }
     }
 
-    pub(super) fn unpack(&self) -> TrafficCounts {
+    pub(super) fn unpack(self) -> TrafficCounts {
         let mut counts = TrafficCounts::default();
         self.add_to(&mut counts);
         counts

@@ -5,11 +5,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::limits;
-use crate::saturate::millis;
-use rialto_types::traffic::{TrafficCounts, TrafficKey, TrafficRecord, TrafficReport};
+use rialto_types::traffic::{TrafficKey, TrafficReport};
 
 use super::GatewayKey;
-use super::packed::{LinkPath, PackedCounts, PackedLink};
+use super::interval::Interval;
 
 /// How long reports are kept.
 pub(super) const RETENTION: Duration = Duration::from_millis(
@@ -29,34 +28,25 @@ pub struct MetricsStore {
 /// One gateway's intervals, oldest first.
 #[derive(Debug, Clone, Default)]
 pub(super) struct IntervalRing {
-    pub(super) intervals: VecDeque<Arc<Interval>>,
+    pub(super) intervals: VecDeque<StoredInterval>,
     entry_count: usize,
+    /// The newest report as the gateway sent it, with its position.
+    document: Option<(u64, Arc<[u8]>)>,
 }
 
 /// For each epoch of a gateway, the local instant at which its clock read zero.
 #[derive(Debug, Default)]
 pub(super) struct ClockOrigins(BTreeMap<u64, Instant>);
 
-/// One report in its stored form.
-#[derive(Debug)]
-pub(super) struct Interval {
+/// An interval, with a copy of what is read on every scan of a ring.
+#[derive(Debug, Clone)]
+pub(super) struct StoredInterval {
     position: u64,
-    pub(super) epoch: u64,
-    pub(super) end: Duration,
+    epoch: u64,
+    end: Duration,
     /// The local instant at which the gateway's clock read zero, assuming this report had no delay.
     clock_origin: Instant,
-    pub(super) span: Duration,
-    pub(super) entries: Box<[IntervalEntry]>,
-    /// The sum of the entries, if there are any.
-    pub(super) total: Option<PackedCounts>,
-    pub(super) links: Box<[PackedLink]>,
-}
-
-#[derive(Debug, Clone)]
-pub(super) struct IntervalEntry {
-    /// `None` for the gateway's unlabelled overflow bucket.
-    pub(super) key: Option<Arc<TrafficKey>>,
-    pub(super) counts: PackedCounts,
+    pub(super) interval: Arc<Interval>,
 }
 
 /// A report as one node forwards it to another. It carries an age because their clocks differ.
@@ -65,7 +55,8 @@ pub struct ForwardedReport {
     pub gateway: GatewayKey,
     /// How long ago the interval ended.
     pub age: Duration,
-    pub report: TrafficReport,
+    /// The JSON of a [`TrafficReport`].
+    pub document: Arc<[u8]>,
 }
 
 /// One page of the reports after a position.
@@ -84,41 +75,6 @@ pub enum ReportRejected {
     OutOfOrder,
     #[error("this node already stores the metrics of {} gateways", limits::TRAFFIC_GATEWAYS_MAX)]
     TooManyGateways,
-}
-
-impl Interval {
-    /// A copy with only the entries and links that are accepted.
-    pub(super) fn filtered(
-        &self,
-        keeps_entry: impl Fn(&TrafficKey) -> bool,
-        keeps_link: impl Fn(&LinkPath) -> bool,
-    ) -> Self {
-        let entries = self.entries.iter().filter(|it| it.key.as_deref().is_some_and(&keeps_entry));
-        let links = self.links.iter().filter(|link| keeps_link(&link.path));
-        let entries: Box<[IntervalEntry]> = entries.cloned().collect();
-        Self { total: total_of(&entries), entries, links: links.cloned().collect(), ..*self }
-    }
-
-    /// One interval with the counts of all, which are ordered newest first. It has no links.
-    pub(super) fn sum<'a>(intervals: impl Iterator<Item = &'a Self> + Clone) -> Option<Self> {
-        let newest = intervals.clone().next()?;
-        // A store shares equal keys, so their addresses identify them.
-        let mut sums = BTreeMap::new();
-        for entry in intervals.clone().flat_map(|interval| &interval.entries) {
-            let new = || (entry.key.clone(), TrafficCounts::default());
-            let (_, sum) = sums.entry(entry.key.as_ref().map(Arc::as_ptr)).or_insert_with(new);
-            entry.counts.add_to(sum);
-        }
-        let entries: Box<[IntervalEntry]> =
-            sums.into_values().map(|(key, sum)| IntervalEntry::new(key, &sum)).collect();
-        let span = intervals.map(|interval| interval.span).sum();
-        Some(Self { span, total: total_of(&entries), entries, links: Box::default(), ..*newest })
-    }
-
-    /// What counts against the limits of a store.
-    fn size(&self) -> usize {
-        self.entries.len() + self.links.len()
-    }
 }
 
 impl MetricsStore {
@@ -142,14 +98,32 @@ impl MetricsStore {
         self.insert(gateway, report, now, now)
     }
 
-    /// Stores a report that another node forwarded.
-    pub fn push_forwarded(
+    /// Like [`Self::push`], for a report that was parsed from `document`. The other nodes usually
+    /// fetch it before the gateway's next one, and then it need not be encoded again.
+    pub fn push_with_document(
         &mut self,
-        forwarded: ForwardedReport,
+        gateway: &GatewayKey,
+        report: TrafficReport,
+        document: &[u8],
         now: Instant,
     ) -> Result<(), ReportRejected> {
-        let ended = now.checked_sub(forwarded.age).unwrap_or(now);
-        self.insert(forwarded.gateway, forwarded.report, ended, now)
+        self.push(gateway.clone(), report, now)?;
+        if let Some(ring) = self.rings.get_mut(gateway) {
+            let is_small = document.len() <= limits::TRAFFIC_DOCUMENT_BYTES_MAX;
+            ring.document = is_small.then(|| (self.position, document.into()));
+        }
+        Ok(())
+    }
+
+    /// Stores a report that another node forwarded, whose interval ended `age` ago.
+    pub fn push_forwarded(
+        &mut self,
+        gateway: GatewayKey,
+        report: TrafficReport,
+        age: Duration,
+        now: Instant,
+    ) -> Result<(), ReportRejected> {
+        self.insert(gateway, report, now.checked_sub(age).unwrap_or(now), now)
     }
 
     /// The reports after `position`, in order of arrival, up to about `bytes_max` bytes.
@@ -163,18 +137,21 @@ impl MetricsStore {
         newer.sort_unstable_by_key(|(position, ..)| *position);
         let mut page = ReportPage { reports: Vec::new(), position, more: false };
         let mut bytes = 0;
-        for (position, gateway, ring, interval) in newer {
+        for (position, gateway, ring, stored) in newer {
             if bytes >= bytes_max {
                 page.more = true;
                 break;
             }
-            bytes += interval.estimated_bytes();
+            let document = match &ring.document {
+                Some((at, document)) if *at == position => Arc::clone(document),
+                Some(_) | None => stored.interval.to_report().to_json().into(),
+            };
+            bytes += document.len();
             page.position = position;
-            let end = ring.clock_origins().end_of(interval);
+            let end = ring.clock_origins().end_of(stored);
             let age = end.map(|end| now.saturating_duration_since(end)).unwrap_or_default();
             let gateway = gateway.clone();
-            let report = interval.to_report();
-            page.reports.push(ForwardedReport { gateway, age, report });
+            page.reports.push(ForwardedReport { gateway, age, document });
         }
         if !page.more {
             page.position = self.position;
@@ -197,11 +174,12 @@ impl MetricsStore {
             return Err(ReportRejected::TooManyGateways);
         }
         let ring = self.rings.entry(gateway).or_default();
-        let zero = ring.check_order(report.epoch, Duration::from_millis(report.end_ms), ended)?;
+        let (epoch, end) = (report.epoch, Duration::from_millis(report.end_ms));
+        let clock_origin = ring.check_order(epoch, end, ended)?;
         self.position += 1;
-        let previous = ring.intervals.back().map(Arc::as_ref);
-        let interval = Interval::new(report, self.position, zero, &mut self.keys, previous);
-        ring.push(interval);
+        let previous = ring.intervals.back().map(|stored| &*stored.interval);
+        let interval = Arc::new(Interval::new(report, &mut self.keys, previous));
+        ring.push(StoredInterval { position: self.position, epoch, end, clock_origin, interval });
         while ring.entry_count > limits::TRAFFIC_RING_ENTRIES_MAX {
             ring.pop();
         }
@@ -214,11 +192,11 @@ impl MetricsStore {
         self.last_sweep = now;
         for ring in self.rings.values_mut() {
             let origins = ring.clock_origins();
-            let is_past = |interval: &Interval| {
+            let is_past = |interval: &StoredInterval| {
                 let end = origins.end_of(interval);
                 end.is_none_or(|end| now.saturating_duration_since(end) > RETENTION)
             };
-            while ring.intervals.front().is_some_and(|oldest| is_past(oldest)) {
+            while ring.intervals.front().is_some_and(is_past) {
                 ring.pop();
             }
         }
@@ -257,16 +235,16 @@ impl IntervalRing {
         ended.checked_sub(end).ok_or(ReportRejected::OutOfOrder)
     }
 
-    fn push(&mut self, interval: Interval) {
-        self.entry_count += interval.size();
-        self.intervals.push_back(Arc::new(interval));
+    fn push(&mut self, stored: StoredInterval) {
+        self.entry_count += stored.interval.size();
+        self.intervals.push_back(stored);
     }
 
     /// Drops the oldest interval and returns the number of entries freed.
     fn pop(&mut self) -> usize {
         let Some(oldest) = self.intervals.pop_front() else { return 0 };
-        self.entry_count -= oldest.size();
-        oldest.size()
+        self.entry_count -= oldest.interval.size();
+        oldest.interval.size()
     }
 
     /// Estimates each epoch's clock origin from its least delayed report. Uses only the stored
@@ -282,91 +260,7 @@ impl IntervalRing {
 }
 
 impl ClockOrigins {
-    pub(super) fn end_of(&self, interval: &Interval) -> Option<Instant> {
+    pub(super) fn end_of(&self, interval: &StoredInterval) -> Option<Instant> {
         self.0.get(&interval.epoch)?.checked_add(interval.end)
     }
-}
-
-impl Interval {
-    fn new(
-        report: TrafficReport,
-        position: u64,
-        zero: Instant,
-        keys: &mut BTreeSet<Arc<TrafficKey>>,
-        previous: Option<&Self>,
-    ) -> Self {
-        let has_other = !report.other.is_empty();
-        let mut entries = Vec::with_capacity(report.entries.len() + usize::from(has_other));
-        for (at, TrafficRecord { key, counts }) in report.entries.into_iter().enumerate() {
-            let key = intern(keys, key, previous.and_then(|it| it.entries.get(at)));
-            entries.push(IntervalEntry::new(Some(key), &counts));
-        }
-        let mut links = Vec::with_capacity(report.links.len());
-        for (at, link) in report.links.into_iter().enumerate() {
-            links.push(PackedLink::new(link, previous.and_then(|it| it.links.get(at))));
-        }
-        if has_other {
-            entries.push(IntervalEntry::new(None, &report.other));
-        }
-        Self {
-            position,
-            epoch: report.epoch,
-            end: Duration::from_millis(report.end_ms),
-            clock_origin: zero,
-            span: Duration::from_millis(report.span_ms),
-            total: total_of(&entries),
-            entries: entries.into(),
-            links: links.into(),
-        }
-    }
-
-    fn to_report(&self) -> TrafficReport {
-        let mut report = TrafficReport {
-            epoch: self.epoch,
-            end_ms: millis(self.end),
-            span_ms: millis(self.span),
-            links: self.links.iter().map(PackedLink::unpack).collect(),
-            ..TrafficReport::default()
-        };
-        for entry in &self.entries {
-            let counts = entry.counts.unpack();
-            match &entry.key {
-                Some(key) => report.entries.push(TrafficRecord { key: (**key).clone(), counts }),
-                None => report.other = counts,
-            }
-        }
-        report
-    }
-
-    /// The approximate size of its JSON.
-    fn estimated_bytes(&self) -> usize {
-        100 + 300 * self.entries.len() + 130 * self.links.len()
-    }
-}
-
-impl IntervalEntry {
-    fn new(key: Option<Arc<TrafficKey>>, counts: &TrafficCounts) -> Self {
-        Self { key, counts: PackedCounts::new(counts) }
-    }
-}
-
-fn total_of(entries: &[IntervalEntry]) -> Option<PackedCounts> {
-    let mut total = TrafficCounts::default();
-    entries.iter().for_each(|entry| entry.counts.add_to(&mut total));
-    (!entries.is_empty()).then(|| PackedCounts::new(&total))
-}
-
-/// Returns the stored copy of a key. `previous` is at the same place in the gateway's last report.
-fn intern(
-    keys: &mut BTreeSet<Arc<TrafficKey>>,
-    key: TrafficKey,
-    previous: Option<&IntervalEntry>,
-) -> Arc<TrafficKey> {
-    let repeated = previous.and_then(|it| it.key.as_ref()).filter(|known| ***known == key);
-    if let Some(known) = repeated.or_else(|| keys.get(&key)) {
-        return Arc::clone(known);
-    }
-    let key = Arc::new(key);
-    keys.insert(Arc::clone(&key));
-    key
 }

@@ -23,7 +23,7 @@ impl Default for CountTotals {
 }
 
 impl CountTotals {
-    pub(super) fn add(&mut self, counts: &PackedCounts) {
+    pub(super) fn add(&mut self, counts: PackedCounts<'_>) {
         for (counter, count) in counts.counters() {
             let total = match counter {
                 Counter::Requests => &mut self.requests,

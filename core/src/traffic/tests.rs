@@ -123,6 +123,31 @@ fn texts(gaps: &[ReportingGap]) -> Vec<&str> {
     gaps.iter().map(|gap| gap.text.as_str()).collect()
 }
 
+fn parsed(forwarded: &ForwardedReport) -> TrafficReport {
+    TrafficReport::parse(&forwarded.document).expect("a report")
+}
+
+#[test]
+fn reports_with_changing_keys_are_forwarded_unchanged_and_the_newest_as_it_arrived() {
+    let start = some_time();
+    let mut rings = MetricsStore::new(start);
+    let mut sent = Vec::new();
+    let steps = [("a b", 0), ("a b", 0), ("a b", 3), ("b a", 3), ("", 3), ("", 0), ("a", 0)];
+    for (number, (services, other)) in (1..).zip(steps) {
+        let entries = services.split_whitespace().zip(u64::from(number)..);
+        let entries = entries.map(|(name, requests)| (key(name, "west"), counts(requests, 1)));
+        let other = TrafficCounts { requests: other, ..TrafficCounts::default() };
+        let report = TrafficReport { other, ..report(1, number, entries.collect()) };
+        let document = serde_json::to_vec_pretty(&report).expect("JSON");
+        let now = start + STEP * number;
+        sent.push(report.clone());
+        rings.push_with_document(&gateway("east/one"), report, &document, now).expect("in order");
+        let page = rings.reports_since(0, usize::MAX, now);
+        assert_eq!(page.reports.iter().map(parsed).collect::<Vec<_>>(), sent);
+        assert_eq!(*page.reports[sent.len() - 1].document, document);
+    }
+}
+
 #[test]
 fn counts_of_two_gateways_are_summed() {
     let mut world = World::new(&["east/one", "east/two"]);
@@ -176,7 +201,7 @@ fn rejections_are_listed_by_reason_and_only_for_reporting_gateways() {
     }
     // Another control plane node receives all the data that one has stored.
     let page = world.rings.reports_since(0, usize::MAX, world.now());
-    let first = page.reports[0].report.entries[0].counts.clone();
+    let first = parsed(&page.reports[0]).entries[0].counts.clone();
     assert_eq!(first, refused(4, 2));
 }
 
@@ -321,7 +346,7 @@ fn retention_shrinks_when_the_size_limit_is_exceeded() {
     }
     let page = rings.reports_since(0, usize::MAX, now);
     assert_eq!(page.reports.len(), limits::TRAFFIC_RING_ENTRIES_MAX / 1_024);
-    assert_eq!(page.reports.last().map(|reported| reported.report.end_ms), Some(300_000));
+    assert_eq!(page.reports.last().map(|reported| parsed(reported).end_ms), Some(300_000));
 }
 
 #[test]
@@ -336,6 +361,30 @@ fn hours_of_clock_drift_do_not_mark_a_gateway_as_not_reporting() {
     let window = world.window();
     assert_eq!(texts(window.gaps()), Vec::<&str>::new());
     assert_eq!(newest(&window.series(|_| true), 3), "0.0 0.0 0.0");
+}
+
+#[test]
+fn a_link_keeps_its_packets_when_other_links_come_and_go() {
+    let mut world = World::new(&["east/one"]);
+    let link = |&(peer, packets_sent): &(&str, u64)| LinkReport {
+        cluster: "west".parse().expect("valid"),
+        gateway: peer.parse().expect("valid"),
+        connections: 1,
+        round_trip_us: 1,
+        packets_sent,
+        packets_lost: 0,
+        carried: None,
+        relay: None,
+    };
+    for links in [[("a", 600), ("b", 6)], [("b", 12), ("c", 60)], [("b", 24), ("c", 120)]] {
+        world.step += 1;
+        let links = links.iter().map(link).collect();
+        let report = TrafficReport { links, ..report(1, world.step, Vec::new()) };
+        world.rings.push(gateway("east/one"), report, world.now()).expect("in order");
+    }
+    let links = world.window().links(limits::TRAFFIC_WINDOW_DEFAULT);
+    let rates = links.iter().map(|it| (it.to_gateway.as_str(), it.packets_per_second));
+    assert_eq!(rates.collect::<Vec<_>>(), [("b", 7.0), ("c", 30.0)]);
 }
 
 #[test]
@@ -455,7 +504,8 @@ proptest! {
                     positions[index] = page.position;
                     more = page.more;
                     for reported in page.reports {
-                        mirrors[index].push_forwarded(reported, now).expect("in order");
+                        let report = parsed(&reported);
+                        mirrors[index].push_forwarded(reported.gateway, report, reported.age, now).expect("in order");
                     }
                 }
             }

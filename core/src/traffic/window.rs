@@ -13,10 +13,13 @@ use rialto_types::traffic::{
     TrafficQuery, TrafficSummary, quantile_ms,
 };
 
-use super::packed::{Counter, PackedLink};
-use super::ring::{Interval, IntervalEntry, MetricsStore, RETENTION};
-use super::tally::{CountTotals, RateSum, round_ratio, to_thousandths};
+use super::interval::{Interval, IntervalEntry};
+use super::packed::Counter;
+use super::ring::{MetricsStore, RETENTION};
+use super::tally::{CountTotals, RateSum, to_thousandths};
 use super::{FlowSelector, GatewayKey};
+
+mod links;
 
 #[derive(Debug)]
 pub struct WindowSources<'a> {
@@ -73,9 +76,10 @@ impl MetricsWindow {
         for rings in sources.stores {
             for (gateway, ring) in &rings.rings {
                 let origins = ring.clock_origins();
-                let aged = ring.intervals.iter().filter_map(|interval| {
-                    let age = now.saturating_duration_since(origins.end_of(interval)?);
-                    (age < RETENTION).then(|| AgedInterval { age, interval: Arc::clone(interval) })
+                let aged = ring.intervals.iter().filter_map(|stored| {
+                    let age = now.saturating_duration_since(origins.end_of(stored)?);
+                    (age < RETENTION)
+                        .then(|| AgedInterval { age, interval: Arc::clone(&stored.interval) })
                 });
                 merged.entry(gateway).or_default().extend(aged);
             }
@@ -120,8 +124,7 @@ impl MetricsWindow {
             intervals: window.intervals.iter().map(restrict).collect(),
             is_expected: window.is_expected,
         });
-        let overflows =
-            |aged: &&AgedInterval| aged.interval.entries.iter().any(|it| it.key.is_none());
+        let overflows = |aged: &&AgedInterval| aged.interval.entries().any(|it| it.key.is_none());
         let overflowed = kept().flat_map(|window| &window.intervals).filter(overflows);
         let mut gaps = self.gaps.clone();
         gaps.retain(|gap| gap.cluster.as_ref().is_none_or(|cluster| clusters.contains(cluster)));
@@ -183,15 +186,16 @@ impl MetricsWindow {
         over: Duration,
         key: impl Fn(&FlowSelector<'_>) -> Option<K>,
     ) -> BTreeMap<K, Option<Rates>> {
-        let mut sums: BTreeMap<K, RateSum> = BTreeMap::new();
+        // The sums are boxed, because a B-tree moves its values on each insertion.
+        let mut sums: BTreeMap<K, Box<RateSum>> = BTreeMap::new();
         for window in self.reporting_gateways() {
-            let mut by_key: BTreeMap<K, CountTotals> = BTreeMap::new();
+            let mut by_key: BTreeMap<K, Box<CountTotals>> = BTreeMap::new();
             let mut covered = Duration::ZERO;
             for aged in window.intervals_within(over) {
                 covered += aged.interval.span;
-                for entry in &aged.interval.entries {
+                for entry in aged.interval.entries() {
                     if let Some(key) = key(&window.flow(entry)) {
-                        by_key.entry(key).or_default().add(&entry.counts);
+                        by_key.entry(key).or_default().add(entry.counts);
                     }
                 }
             }
@@ -201,7 +205,7 @@ impl MetricsWindow {
         }
         let mut all: BTreeMap<K, Option<Rates>> = BTreeMap::new();
         for window in self.gateways.iter().filter(|window| window.is_missing()) {
-            let entry = window.intervals.iter().flat_map(|aged| &aged.interval.entries);
+            let entry = window.intervals.iter().flat_map(|aged| aged.interval.entries());
             for key in entry.filter_map(|entry| key(&window.flow(entry))) {
                 all.entry(key).or_insert(None);
             }
@@ -224,7 +228,7 @@ impl MetricsWindow {
             let mut covered = Duration::ZERO;
             for aged in window.intervals_within(over) {
                 covered += aged.interval.span;
-                for entry in &aged.interval.entries {
+                for entry in aged.interval.entries() {
                     for (counter, count) in entry.counts.counters() {
                         let Counter::RefusedBy(code) = counter else { continue };
                         let Some(key) = key(&window.flow(entry)) else { continue };
@@ -285,7 +289,7 @@ impl MetricsWindow {
     pub(crate) fn total_series(&self) -> Series {
         self.series_of(|_, aged| {
             let mut totals = CountTotals::default();
-            totals.add(aged.interval.total.as_ref()?);
+            totals.add(aged.interval.total()?);
             Some(totals)
         })
     }
@@ -388,7 +392,7 @@ impl GatewayWindow {
         self.intervals.iter().rev().take_while(move |aged| aged.age < over)
     }
 
-    fn flow<'a>(&'a self, entry: &'a IntervalEntry) -> FlowSelector<'a> {
+    fn flow<'a>(&'a self, entry: IntervalEntry<'a>) -> FlowSelector<'a> {
         let key = entry.key.as_deref();
         FlowSelector {
             from: &self.gateway.cluster,
@@ -406,7 +410,7 @@ impl GatewayWindow {
         filter: &impl Fn(&FlowSelector<'_>) -> bool,
         visit: &mut impl FnMut(&FlowSelector<'_>, Duration, TrafficCounts),
     ) {
-        for entry in &aged.interval.entries {
+        for entry in aged.interval.entries() {
             let flow = self.flow(entry);
             if filter(&flow) {
                 visit(&flow, aged.age, entry.counts.unpack());
@@ -457,45 +461,10 @@ impl GatewayWindow {
         filter: &impl Fn(&FlowSelector<'_>) -> bool,
     ) -> Option<CountTotals> {
         let mut totals: Option<CountTotals> = None;
-        for entry in aged.interval.entries.iter().filter(|entry| filter(&self.flow(entry))) {
-            totals.get_or_insert_default().add(&entry.counts);
+        for entry in aged.interval.entries().filter(|entry| filter(&self.flow(*entry))) {
+            totals.get_or_insert_default().add(entry.counts);
         }
         totals
-    }
-
-    fn links(&self, over: Duration) -> Vec<LinkRates> {
-        let mut packets: BTreeMap<(&ClusterName, &InstanceId), (u64, u64)> = BTreeMap::new();
-        let mut covered = Duration::ZERO;
-        for aged in self.intervals_within(over) {
-            covered += aged.interval.span;
-            for link in &aged.interval.links {
-                let (sent, lost) =
-                    packets.entry((&link.path.cluster, &link.path.gateway)).or_default();
-                *sent = sent.saturating_add(link.packets_sent);
-                *lost = lost.saturating_add(link.packets_lost);
-            }
-        }
-        let Some(last) = self.intervals.last() else { return Vec::new() };
-        let rates = |link: &PackedLink| {
-            let path = &*link.path;
-            let summed = packets.get(&(&path.cluster, &path.gateway)).copied();
-            let (sent, lost) = summed.unwrap_or((link.packets_sent, link.packets_lost));
-            let is_up = path.connections > 0;
-            LinkRates {
-                from: self.gateway.cluster.clone(),
-                from_gateway: self.gateway.id.clone(),
-                to: path.cluster.clone(),
-                to_gateway: path.gateway.clone(),
-                connections: path.connections,
-                round_trip_ms: is_up.then_some(link.round_trip_us as f64 / 1_000.0),
-                loss_share: (sent > 0).then(|| round_ratio((lost as f64 / sent as f64).min(1.0))),
-                packets_per_second: to_thousandths(sent as f64 / covered.as_secs_f64().max(0.001)),
-                carried: path.carried,
-                relay: path.relay.clone(),
-                age_ms: millis(last.age),
-            }
-        };
-        last.interval.links.iter().map(rates).collect()
     }
 }
 

@@ -204,3 +204,18 @@ fn an_unknown_transport_does_not_invalidate_a_report() {
     let newer = link(r#","carried":{"by":"pigeon","because":"sunshine","since":4}"#);
     assert_eq!(newer.expect("told").to_string(), "other (other)");
 }
+
+#[test]
+fn every_field_of_a_record_is_parsed_and_unknown_ones_are_skipped() {
+    let known = serde_json::json!({
+        "service": "a/b", "backend": "a/c", "cluster": "west", "caller": "spiffe://east/ns/a/sa/d",
+        "requests": 9, "errors": 1, "refused": 3, "clientErrors": 4,
+        "refusedBy": BTreeMap::from([(Code::AccessDenied, 2)]),
+        "bytesFromClient": 5, "bytesToClient": 6, "latency": [[1, 7]], "unanswered": [[2, 8]],
+    });
+    let mut newer = known.clone();
+    newer["later"] = 1.into();
+    newer["refusedBy"]["RIA9999"] = 1.into();
+    let record: TrafficRecord = serde_json::from_value(newer).expect("a record");
+    assert_eq!(serde_json::to_value(record).expect("JSON"), known);
+}

@@ -17,8 +17,10 @@ fn counts_are_unpacked_unchanged() {
         latency: Histogram::from_counts([u64::MAX; BUCKETS]),
         unanswered: Histogram::from_counts(std::array::from_fn(|bucket| bucket as u64)),
     };
-    for counts in [TrafficCounts::default(), full] {
-        let packed = PackedCounts::new(&counts);
+    let all = [full.clone(), TrafficCounts::default(), full];
+    let list = PackedList::new(&all);
+    assert_eq!(list.iter().count(), all.len());
+    for (packed, counts) in list.iter().zip(all) {
         assert_eq!(packed.unpack(), counts);
         let (mut added, mut merged) = (counts.clone(), counts.clone());
         packed.add_to(&mut added);
@@ -31,7 +33,7 @@ fn counts_are_unpacked_unchanged() {
 fn usual_counts_take_a_few_dozen_bytes() {
     let mut counts = TrafficCounts { requests: 20, bytes_to_client: 40_000, ..Default::default() };
     (1..=20).for_each(|millis| counts.latency.record(Duration::from_millis(millis)));
-    assert_eq!(PackedCounts::new(&counts).0.len(), 33);
+    assert_eq!(PackedList::new([counts]).0.len(), 35);
 }
 
 #[test]
