@@ -8,7 +8,7 @@
 //!
 //! - **Failover**: a call that was certainly not delivered always goes to another endpoint, gateway
 //!   or cluster. The payload of a connection is sent only after it was accepted, so connections
-//!   also fail over after silence.
+//!   also fail over after silence, unless they have sent early data.
 //! - **Retry**: a request that may have been delivered is sent again only if its method is
 //!   idempotent, or if its route names the status that it got (Gateway API, HTTPRouteRetry). Once
 //!   a service has worked on it, the retry also needs room in the retry budget.
@@ -48,8 +48,9 @@ pub enum AttemptFailure {
     NotConnected,
     /// The gateway neither accepted nor refused in time, or the connection to it broke first.
     NotAccepted,
-    /// The connection broke after the request was accepted and before a response began, or after a
-    /// TCP connection sent early data.
+    /// The same for a TCP connection whose first bytes were sent without waiting for acceptance.
+    EarlyDataNotAccepted,
+    /// The connection broke after the request was accepted and before a response began.
     Reset,
     /// The per-try timeout expired before a response began.
     TimedOut,
@@ -207,7 +208,10 @@ impl<'a> Retries<'a> {
             | AttemptFailure::NotConnected
             | AttemptFailure::TargetGone { .. } => false,
             AttemptFailure::NotAccepted => !matches!(self.kind, RetryKind::Flow),
-            AttemptFailure::Reset | AttemptFailure::TimedOut | AttemptFailure::Status => true,
+            AttemptFailure::EarlyDataNotAccepted
+            | AttemptFailure::Reset
+            | AttemptFailure::TimedOut
+            | AttemptFailure::Status => true,
         }
     }
 

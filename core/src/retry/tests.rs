@@ -66,6 +66,7 @@ fn handle(retries: &mut Retries<'_>, event: &str, can_replay: bool, now: &mut In
         (_, Some(code)) => AttemptFailure::Refused(code),
         ("not_connected", _) => AttemptFailure::NotConnected,
         ("silent", _) => AttemptFailure::NotAccepted,
+        ("silent_after_early_data", _) => AttemptFailure::EarlyDataNotAccepted,
         ("reset", _) => AttemptFailure::Reset,
         ("timed_out", _) => AttemptFailure::TimedOut,
         ("gone", _) => AttemptFailure::TargetGone { has_responded: false },

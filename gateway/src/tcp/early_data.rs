@@ -47,7 +47,7 @@ pub(super) async fn send_until_accepted(
             let text = "a gateway of the service's cluster did not accept the connection, and may \
                  have delivered its first bytes; without `tunnel.earlyData` it would be retried";
             let rejection = Rejection::new(Code::UpstreamFailed, "not_accepted", text);
-            Err(AttemptError::with_rejection(AttemptFailure::Reset, rejection))
+            Err(AttemptError::with_rejection(AttemptFailure::EarlyDataNotAccepted, rejection))
         }
         Err(error) => Err(error),
     }
