@@ -43,6 +43,10 @@ impl ByteRange {
         (prefix.len() == self.end as usize).then(|| &prefix[..self.start as usize])
     }
 
+    fn len(self) -> usize {
+        (self.end - self.start) as usize
+    }
+
     fn get(self, whole: &[u8]) -> &[u8] {
         &whole[self.start as usize..self.end as usize]
     }
@@ -153,11 +157,18 @@ impl Default for HeaderLimits {
 
 /// The number of bytes before the first ASCII control character.
 pub(crate) fn count_printable(bytes: &[u8]) -> usize {
-    // Without an early exit, the compiler tests a whole block with one vector instruction.
-    let is_plain =
-        |block: &&[u8; 8]| block.iter().fold(true, |all, it| all & !it.is_ascii_control());
-    let skipped = 8 * bytes.as_chunks().0.iter().take_while(is_plain).count();
-    skipped + bytes[skipped..].iter().take_while(|byte| !byte.is_ascii_control()).count()
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    // Sets the top bit of the first byte that is below `limit`, and of no byte before it.
+    let below = |word: u64, limit: u64| word.wrapping_sub(limit * ONES) & !word & (0x80 * ONES);
+    let (blocks, rest) = bytes.as_chunks();
+    for (index, block) in blocks.iter().enumerate() {
+        let word = u64::from_le_bytes(*block);
+        let controls = below(word, 0x20) | below(word ^ (0x7f * ONES), 1);
+        if controls != 0 {
+            return 8 * index + controls.trailing_zeros() as usize / 8;
+        }
+    }
+    8 * blocks.len() + rest.iter().take_while(|byte| !byte.is_ascii_control()).count()
 }
 
 type HeaderSlot<'a> = MaybeUninit<httparse::Header<'a>>;

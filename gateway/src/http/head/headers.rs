@@ -152,14 +152,15 @@ impl HeaderList {
     }
 
     pub(super) fn of_kind(&self, wanted: HeaderKind) -> impl Iterator<Item = &[u8]> {
-        self.iter().filter(move |(kind, _, _)| *kind == wanted).map(|(_, _, value)| value)
+        let headers = self.list.iter().filter(move |header| header.kind == wanted);
+        headers.map(|header| header.value.get(&self.head))
     }
 
     /// The first value of a header. `wanted` is its lower-case name.
     pub(crate) fn value(&self, wanted: &[u8]) -> Option<&[u8]> {
-        let mut headers = self.iter();
-        let is_wanted = |name: &[u8]| name.eq_ignore_ascii_case(wanted);
-        headers.find(|(_, name, _)| is_wanted(name)).map(|(_, _, value)| value)
+        let mut headers = self.list.iter().filter(|header| header.name.len() == wanted.len());
+        let found = headers.find(|header| header.name.get(&self.head).eq_ignore_ascii_case(wanted));
+        found.map(|header| header.value.get(&self.head))
     }
 
     /// The supported protocol that the sender upgrades to, or offers to.
@@ -214,12 +215,12 @@ impl HeaderList {
     }
 
     fn read_connection(&mut self) -> Result<(), CodecError> {
-        let head = self.head.clone();
         let mut option_count = 0;
         for index in 0..self.list.len() {
             if self.list[index].kind != HeaderKind::Connection {
                 continue;
             }
+            let head = self.head.clone();
             let value = self.list[index].value.get(&head);
             for option in value.split(|&byte| byte == b',').map(<[u8]>::trim_ascii) {
                 if option.is_empty() {

@@ -462,3 +462,15 @@ fn describe(request: &RequestHead) -> String {
     words.extend(request.expects_continue().then(|| "expects-continue".into()));
     words.join(" ")
 }
+
+#[test]
+fn the_first_control_character_is_found_at_any_position() {
+    for filler in [b' ', b'~', 0x80, 0xff] {
+        for (at, byte) in (0..19).flat_map(|at| (0..=u8::MAX).map(move |byte| (at, byte))) {
+            let mut bytes = [filler; 19];
+            bytes[at] = byte;
+            let expected = if byte.is_ascii_control() { at } else { bytes.len() };
+            assert_eq!(count_printable(&bytes), expected, "{bytes:?}");
+        }
+    }
+}
