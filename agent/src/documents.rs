@@ -166,7 +166,7 @@ impl EventLoop {
             }
             provider::RegistryEvent::Failed(errors) => {
                 for fault in &errors {
-                    tracing::error!(%fault, "the registry is invalid; keeping the last valid one");
+                    tracing::error!(%fault, "the registry is invalid and is not applied");
                 }
                 self.metrics.count_registry_read("bad");
                 self.outputs.errors.send_replace(errors.iter().map(ToString::to_string).collect());
@@ -236,7 +236,9 @@ impl EventLoop {
 
     fn publish(&mut self) {
         let changed = self.aggregator.refresh();
-        let mut findings = findings::collect(&self.outputs.errors.borrow(), &self.failing);
+        let has_registry = self.discovered.is_some();
+        let mut findings =
+            findings::collect(&self.outputs.errors.borrow(), has_registry, &self.failing);
         findings.extend(self.external_findings.iter().cloned());
         findings.extend(self.gateways.duplicate_ids().map(findings::duplicate_id));
         let unreported = self.aggregator.unreported_reasons().map(str::to_owned);

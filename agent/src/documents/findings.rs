@@ -9,10 +9,18 @@ use crate::aggregate::CheckTarget;
 use crate::limits;
 
 /// Returns one finding for the registry errors and one for each service with failing endpoints.
-pub(super) fn collect(errors: &[String], failing: &BTreeMap<CheckTarget, String>) -> Vec<Finding> {
+pub(super) fn collect(
+    errors: &[String],
+    has_registry: bool,
+    failing: &BTreeMap<CheckTarget, String>,
+) -> Vec<Finding> {
     let mut findings = Vec::new();
     if !errors.is_empty() {
-        let text = format!("the last good one stays in service: {}", join_truncated(errors));
+        let effect = match has_registry {
+            true => "the last good one stays in service",
+            false => "the agent has not read a valid one since its start",
+        };
+        let text = format!("{effect}: {}", join_truncated(errors));
         let finding = Finding::new("registry", FindingLevel::Failed, text);
         findings.push(finding.with_fix("correct it; the agent reloads it automatically"));
     }

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::fixture::{ClusterFixture, LocalService, call, echo};
 use crate::process::Process;
 
-const LAST_GOOD: &str = "the registry is invalid; keeping the last valid one";
+const NOT_APPLIED: &str = "the registry is invalid and is not applied";
 
 #[test]
 fn a_bad_registry_is_reported_by_line_and_field_and_the_last_good_one_served() {
@@ -45,7 +45,7 @@ fn a_bad_registry_is_reported_by_line_and_field_and_the_last_good_one_served() {
     let place = file.display();
     for (text, fault) in bad_files(&good) {
         replace(&file, text.as_bytes());
-        let record = agent.until_logged(LAST_GOOD);
+        let record = agent.until_logged(NOT_APPLIED);
         let printed = record["fault"].as_str().expect("what is wrong");
         assert_eq!(printed, format!("{place}{fault}"));
         agent.until("the word of it", |agent| agent.page("/readyz").contains(printed));

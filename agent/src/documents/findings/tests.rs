@@ -11,7 +11,7 @@ fn an_invalid_registry_and_failing_endpoints_are_reported_by_name() {
         failing("books/shop", 2, "connecting to 10.0.0.2:80: refused"),
         failing("books/db", 3, "no answer within 1s"),
     ]);
-    let reported = collect(&["line 3: no such field".into()], &failing);
+    let reported = collect(&["line 3: no such field".into()], true, &failing);
     let reported: Vec<String> =
         reported.iter().map(|it| format!("{}: {}", it.about, it.text)).collect();
     assert_eq!(
@@ -23,5 +23,11 @@ fn an_invalid_registry_and_failing_endpoints_are_reported_by_name() {
              10.0.0.2:80: refused",
         ]
     );
-    assert_eq!(collect(&[], &BTreeMap::new()), []);
+    assert_eq!(collect(&[], true, &BTreeMap::new()), []);
+}
+
+#[test]
+fn a_registry_that_was_never_valid_is_not_said_to_stay_in_service() {
+    let reported = collect(&["line 3".into()], false, &BTreeMap::new());
+    assert_eq!(reported[0].text, "the agent has not read a valid one since its start: line 3");
 }
