@@ -91,6 +91,8 @@ pub(crate) const OIDC_QUOTED_CHARS_MAX: usize = 160;
 
 /// A delta is sent in parts of about this many bytes.
 pub(crate) const DELTA_PART_BYTES: usize = 1024 * 1024;
+/// Deltas on their way to one subscriber: one that it applies, and the next.
+pub(crate) const DELTAS_IN_FLIGHT_MAX: usize = 2;
 /// Unacknowledged deltas whose removals are remembered; far more than are ever in flight.
 pub(crate) const DELTAS_UNACKED_MAX: usize = 1_024;
 /// Snapshots of other clusters that are searched for an identical entry to share. Most entries are

@@ -20,6 +20,8 @@ pub struct DeltaCursor {
     /// Names removed at revisions that the subscriber has not acknowledged yet.
     removed: VecDeque<(Revision, Vec<String>)>,
     sent_revision: Option<Revision>,
+    /// The newest deltas to which the subscriber has not responded.
+    in_flight: VecDeque<Revision>,
 }
 
 #[derive(Debug)]
@@ -55,6 +57,8 @@ impl DeltaCursor {
         self.baseline = DeltaBaseline::Sent(published.entries.clone());
         self.sent_revision = Some(revision);
         self.revision = revision;
+        self.make_room();
+        self.in_flight.push_back(revision);
         if !removed.is_empty() {
             self.removed.push_back((revision, removed.clone()));
             if self.removed.len() > limits::DELTAS_UNACKED_MAX {
@@ -64,14 +68,29 @@ impl DeltaCursor {
         split_delta(revision, missing, removed)
     }
 
+    /// Whether the subscriber should get another delta now. One that is slower than the changes
+    /// gets several revisions in one delta, and so does not fall further behind.
+    pub(crate) fn has_room(&self) -> bool {
+        self.in_flight.len() < limits::DELTAS_IN_FLIGHT_MAX
+    }
+
+    /// Allows one more delta without a response.
+    pub(crate) fn make_room(&mut self) {
+        if !self.has_room() {
+            self.in_flight.pop_front();
+        }
+    }
+
     /// Records that the subscriber has everything up to `revision`.
     pub fn ack(&mut self, revision: Revision) {
         self.removed.retain(|(removed, _)| *removed > revision);
+        self.in_flight.retain(|sent| *sent > revision);
     }
 
     /// Records that the subscriber rejected the last delta. The next delta resends all entries and
     /// all unacknowledged removals.
     pub fn nack(&mut self) {
+        self.in_flight.pop_front();
         let mut hashes: BTreeMap<String, Bytes> = match std::mem::take(&mut self.baseline) {
             DeltaBaseline::Reported(hashes) => {
                 hashes.into_keys().map(|name| (name, Bytes::new())).collect()

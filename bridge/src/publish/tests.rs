@@ -64,6 +64,23 @@ fn an_unchanged_snapshot_advances_by_an_empty_delta_once() {
 }
 
 #[test]
+fn a_slow_subscriber_gets_no_third_delta_until_it_responds_or_a_heartbeat_is_due() {
+    let ack: fn(&mut DeltaCursor) = |cursor| cursor.ack(Revision::new(1, 1));
+    for release in [ack, DeltaCursor::nack, DeltaCursor::make_room] {
+        let mut cursor = DeltaCursor::default();
+        for index in 1..=2 {
+            assert!(cursor.has_room());
+            cursor.advance(&published(index, vec![]));
+        }
+        assert!(!cursor.has_room());
+        release(&mut cursor);
+        assert!(cursor.has_room());
+        cursor.advance(&published(9, vec![]));
+        assert!(!cursor.has_room());
+    }
+}
+
+#[test]
 fn a_reconnecting_subscriber_gets_only_what_it_missed() {
     let mut assembly = Assembler::default();
     let first = published(1, vec![cluster("east", "a"), cluster("west", "a")]);

@@ -177,7 +177,7 @@ impl Subscription {
                     }
                 }
                 () = &mut ready, if !is_ready => is_ready = true,
-                changed = published.changed(), if is_ready => {
+                changed = published.changed(), if is_ready && cursor.has_room() => {
                     if changed.is_err() {
                         return Err(StreamEnded);
                     }
@@ -204,6 +204,8 @@ impl Subscription {
                     if due == HeartbeatTick::TimedOut {
                         return Err(StreamEnded);
                     }
+                    // The protocol does not oblige a subscriber to acknowledge.
+                    cursor.make_room();
                     let heartbeat = build_heartbeat(&self.node, &self.key.cluster);
                     self.send(ToSubscriber::Heartbeat(heartbeat))?;
                 }
