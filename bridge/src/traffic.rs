@@ -3,6 +3,7 @@
 //! ```text
 //!  gateway ── report ──▶ own rings ◀── fetch since a position ── other nodes
 //!  poller (every 2 s) ──▶ a replica of each other node
+//!  start ──▶ a copy of another node's replicas, which include this node's earlier reports
 //!  query ──▶ own rings and replicas ── merge ──▶ time window
 //! ```
 
@@ -15,7 +16,8 @@ use bytes::Bytes;
 use futures::future::join_all;
 use rialto_core::state::trust::Member;
 use rialto_core::traffic::{
-    GatewayKey, MetricsStore, MetricsWindow, ReportRejected, UnreachableNode, WindowSources,
+    GatewayKey, MetricsStore, MetricsWindow, ReportPage, ReportRejected, UnreachableNode,
+    WindowSources,
 };
 use rialto_types::id::{InstanceId, SpiffeId};
 use rialto_types::traffic::{self, TrafficReport};
@@ -106,16 +108,14 @@ impl TrafficStore {
 
     /// Returns the next page of reports for another node.
     pub(crate) fn next_page(&self, request: &TrafficRequest, now: Instant) -> TrafficReply {
+        if let Some(member) = MemberId::new(request.replica_of) {
+            let replicas = lock(&self.replicas);
+            let Some(replica) = replicas.get(&member) else { return TrafficReply::default() };
+            let page = encode_page(&replica.rings, replica.epoch, request.position, now);
+            return TrafficReply { replica_position: Some(replica.position), ..page };
+        }
         let position = if request.epoch == self.epoch { request.position } else { 0 };
-        let page = lock(&self.own).reports_since(position, limits::TRAFFIC_PAGE_BYTES, now);
-        let intervals = page.reports.into_iter().map(|item| TrafficInterval {
-            cluster: item.gateway.cluster.to_string(),
-            gateway: item.gateway.id.to_string(),
-            age_ms: u64::try_from(item.age.as_millis()).unwrap_or(u64::MAX),
-            report: Bytes::from_owner(item.document),
-        });
-        let intervals = intervals.collect();
-        TrafficReply { epoch: self.epoch, position: page.position, more: page.more, intervals }
+        encode_page(&lock(&self.own), self.epoch, position, now)
     }
 
     /// Returns the last minutes of traffic of all gateways, merged from all nodes.
@@ -163,32 +163,64 @@ impl TrafficStore {
     /// Polls the other nodes until dropped. The health levels need their reports even if no user
     /// asks, and a query would have to wait for a backlog.
     pub(crate) async fn run_poller(&self, members: &Members) {
+        let mut is_restored = false;
         loop {
             let started = Instant::now();
-            self.poll_all(members).await;
+            self.align_replicas(members.all(), started);
+            let others: Vec<MemberId> = members.others().into_iter().map(|(id, _)| id).collect();
+            if !is_restored && !others.is_empty() {
+                is_restored = true;
+                self.restore(members, &others).await;
+            }
+            join_all(others.iter().map(|member| self.poll_node(members, *member))).await;
             self.last_poll.send_replace(Some(started));
             tokio::time::sleep(limits::TRAFFIC_INTERVAL.saturating_sub(started.elapsed())).await;
         }
     }
 
-    async fn poll_all(&self, members: &Members) {
-        let others = members.others();
-        {
-            let mut replicas = lock(&self.replicas);
-            replicas.retain(|member, _| others.iter().any(|(other, _)| other == member));
-            for (member, Member { name, .. }) in &others {
-                let replica = || TrafficReplica {
-                    name: name.clone(),
-                    rings: MetricsStore::new(Instant::now()),
-                    epoch: 0,
-                    position: 0,
-                    last_response: None,
-                    is_unreachable: false,
-                };
-                replicas.entry(*member).or_insert_with(replica);
+    /// Keeps one replica for each node. That of this node has its reports from before its start.
+    fn align_replicas(&self, nodes: Vec<Member>, now: Instant) {
+        let mut replicas = lock(&self.replicas);
+        replicas.retain(|member, _| nodes.iter().any(|node| node.raft_id == member.get()));
+        for Member { raft_id, name, .. } in nodes {
+            let Some(member) = MemberId::new(raft_id) else { continue };
+            let replica = replicas.entry(member).or_insert_with(|| TrafficReplica {
+                name,
+                rings: MetricsStore::new(now),
+                epoch: 0,
+                position: 0,
+                last_response: None,
+                is_unreachable: false,
+            });
+            replica.rings.evict_expired(now);
+        }
+    }
+
+    /// Copies the replicas of the first node that has them, so that a restart loses no reports.
+    async fn restore(&self, members: &Members, others: &[MemberId]) {
+        let mut missing: Vec<MemberId> = lock(&self.replicas).keys().copied().collect();
+        for source in others {
+            while let Some(&member) = missing.last()
+                && self.copy_replica(members, *source, member).await.is_some()
+            {
+                missing.pop();
             }
         }
-        join_all(others.iter().map(|(member, _)| self.poll_node(members, *member))).await;
+    }
+
+    /// `None` if `source` does not respond, or is of a release that does not serve its replicas.
+    async fn copy_replica(&self, members: &Members, source: MemberId, of: MemberId) -> Option<()> {
+        let mut request = TrafficRequest { replica_of: of.get(), ..TrafficRequest::default() };
+        loop {
+            let reply = members.fetch_traffic(source, request).await?;
+            let position = reply.replica_position?;
+            self.store_reports(of, &reply.intervals, Instant::now()).await;
+            if !reply.more {
+                self.update_replica(of, |it| (it.epoch, it.position) = (reply.epoch, position));
+                return Some(());
+            }
+            request.position = reply.position;
+        }
     }
 
     /// Fetches the reports that a node has received since the last poll.
@@ -197,7 +229,7 @@ impl TrafficStore {
             let request = {
                 let replicas = lock(&self.replicas);
                 let Some(replica) = replicas.get(&member) else { return };
-                TrafficRequest { epoch: replica.epoch, position: replica.position }
+                TrafficRequest { epoch: replica.epoch, position: replica.position, replica_of: 0 }
             };
             let Some(reply) = members.fetch_traffic(member, request).await else {
                 return self.update_replica(member, |replica| replica.is_unreachable = true);
@@ -209,12 +241,19 @@ impl TrafficStore {
         }
     }
 
-    /// Yields after each report, because a whole page would hold up its thread for too long.
     async fn store_page(&self, member: MemberId, reply: &TrafficReply, now: Instant) {
         self.update_replica(member, |replica| {
             (replica.last_response, replica.is_unreachable) = (Some(now), false);
         });
-        for interval in &reply.intervals {
+        self.store_reports(member, &reply.intervals, now).await;
+        self.update_replica(member, |replica| {
+            (replica.epoch, replica.position) = (reply.epoch, reply.position);
+        });
+    }
+
+    /// Yields after each report, because a whole page would hold up its thread for too long.
+    async fn store_reports(&self, member: MemberId, intervals: &[TrafficInterval], now: Instant) {
+        for interval in intervals {
             let Some((gateway, report)) = decode_interval(interval) else {
                 tracing::debug!(%member, "a node sent an unreadable traffic report");
                 continue;
@@ -226,9 +265,6 @@ impl TrafficStore {
             });
             tokio::task::yield_now().await;
         }
-        self.update_replica(member, |replica| {
-            (replica.epoch, replica.position) = (reply.epoch, reply.position);
-        });
     }
 
     fn update_replica(&self, member: MemberId, update: impl FnOnce(&mut TrafficReplica)) {
@@ -236,6 +272,18 @@ impl TrafficStore {
             update(replica);
         }
     }
+}
+
+fn encode_page(rings: &MetricsStore, epoch: u64, position: u64, now: Instant) -> TrafficReply {
+    let ReportPage { reports, position, more } =
+        rings.reports_since(position, limits::TRAFFIC_PAGE_BYTES, now);
+    let intervals = reports.into_iter().map(|item| TrafficInterval {
+        cluster: item.gateway.cluster.to_string(),
+        gateway: item.gateway.id.to_string(),
+        age_ms: u64::try_from(item.age.as_millis()).unwrap_or(u64::MAX),
+        report: Bytes::from_owner(item.document),
+    });
+    TrafficReply { epoch, position, more, intervals: intervals.collect(), replica_position: None }
 }
 
 fn decode_interval(interval: &TrafficInterval) -> Option<(GatewayKey, TrafficReport)> {

@@ -282,6 +282,7 @@ pub(crate) const TRAFFIC_RING_ENTRIES_MAX: usize = 65_536;
 /// Beyond this, the gateway with the most entries loses its oldest steps.
 pub(crate) const TRAFFIC_MEMBER_ENTRIES_MAX: usize = 500_000;
 /// The largest report that a node also keeps as JSON, one for each gateway: about 100 entries.
+/// At the limit of gateways, that is 128 MiB.
 pub(crate) const TRAFFIC_DOCUMENT_BYTES_MAX: usize = 32 * 1024;
 /// Gateways whose metrics one node retains; further ones are ignored.
 pub(crate) const TRAFFIC_GATEWAYS_MAX: usize = 4_096;

@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use crate::demo::{ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, wait_until};
 
-const SERVER: &str = "http://127.88.0.11:7601";
 /// Runs in west only.
 const REVIEWS: &str = "http://reviews-v2.books.svc.clusterset.local:9080";
 
@@ -16,7 +15,7 @@ fn requests_errors_and_missing_data_are_reported_accurately() -> anyhow::Result<
     need_namespaces()?;
     let _lock = lock_demo();
     let parent = tempfile::tempdir()?;
-    let probe = TrafficProbe { dir: parent.path().join("demo") };
+    let probe = TrafficProbe { dir: parent.path().join("demo"), host: "127.88.0.11" };
     let dir = &probe.dir;
     let _demo = ChildGuard(demo(dir, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
     wait_until("the demo is ready", || Ok(demo_output(dir, &["ps"])?.status.success()))?;
@@ -42,7 +41,17 @@ fn requests_errors_and_missing_data_are_reported_accurately() -> anyhow::Result<
     })?;
     probe.until("all requests still", |rates| rates["requests"] == 25)?;
 
-    // Nor does the traffic of gateways that are down drop to zero.
+    // Restarted nodes get the reports back, whichever of them had received them.
+    probe.control_process("start", "bridge-2")?;
+    for (restored, next) in [("127.88.0.12", "bridge-3"), ("127.88.0.13", "bridge-1")] {
+        let restored = TrafficProbe { dir: dir.clone(), host: restored };
+        restored.until("all requests after a restart", |rates| rates["requests"] == 25)?;
+        probe.control_process("kill", next)?;
+        probe.control_process("start", next)?;
+    }
+    probe.until("all requests after all restarts", |rates| rates["requests"] == 25)?;
+
+    // The traffic of gateways that are down does not drop to zero either.
     for gateway in ["gateway-1", "gateway-2"] {
         probe.control_process("kill", &format!("east.{gateway}"))?;
     }
@@ -75,6 +84,8 @@ fn flow(printed: &Value) -> Option<&Value> {
 
 struct TrafficProbe {
     dir: PathBuf,
+    /// The control plane node to ask.
+    host: &'static str,
 }
 
 impl TrafficProbe {
@@ -94,7 +105,8 @@ impl TrafficProbe {
     fn top(&self) -> anyhow::Result<Value> {
         let token = token_file(&self.dir).display().to_string();
         let of = ["--service", "books/reviews-v2", "--from", "east", "--over", "5m"];
-        let connection = ["--server", SERVER, "--token-file", &token, "-o", "json"];
+        let server = format!("http://{}:7601", self.host);
+        let connection = ["--server", &server, "--token-file", &token, "-o", "json"];
         let subcommand =
             [&["exec", "control", "--", PROGRAM, "top"], &of[..], &connection[..]].concat();
         let output = demo_output(&self.dir, &subcommand)?;
@@ -107,7 +119,8 @@ impl TrafficProbe {
         let mut printed = Value::Null;
         let mut rates = Value::Null;
         let waited = wait_until(what, || {
-            printed = self.top()?;
+            // A node that has just started may have no leader yet.
+            printed = self.top().unwrap_or_else(|error| error.to_string().into());
             rates = flow(&printed).map(|flow| flow["rates"].clone()).unwrap_or_default();
             Ok(is_so(&rates))
         });

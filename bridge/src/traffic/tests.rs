@@ -48,7 +48,7 @@ async fn a_mirror_fetches_new_reports_and_resets_when_its_node_restarts() {
     lock(&poller.replicas).insert(member, mirror());
     let fetch = async |from: &TrafficStore, now| {
         let TrafficReplica { epoch, position, .. } = lock(&poller.replicas)[&member];
-        let reply = from.next_page(&TrafficRequest { epoch, position }, now);
+        let reply = from.next_page(&TrafficRequest { epoch, position, replica_of: 0 }, now);
         poller.store_page(member, &reply, now).await;
         reply.intervals.len()
     };

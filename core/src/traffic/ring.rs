@@ -167,9 +167,7 @@ impl MetricsStore {
         ended: Instant,
         now: Instant,
     ) -> Result<(), ReportRejected> {
-        if now.saturating_duration_since(self.last_sweep) >= limits::TRAFFIC_INTERVAL {
-            self.evict_expired(now);
-        }
+        self.evict_expired(now);
         if !self.rings.contains_key(&gateway) && self.rings.len() >= limits::TRAFFIC_GATEWAYS_MAX {
             return Err(ReportRejected::TooManyGateways);
         }
@@ -187,8 +185,11 @@ impl MetricsStore {
         Ok(())
     }
 
-    /// Drops intervals older than the retention time.
-    fn evict_expired(&mut self, now: Instant) {
+    /// Drops intervals older than the retention time, at most once in a reporting interval.
+    pub fn evict_expired(&mut self, now: Instant) {
+        if now.saturating_duration_since(self.last_sweep) < limits::TRAFFIC_INTERVAL {
+            return;
+        }
         self.last_sweep = now;
         for ring in self.rings.values_mut() {
             let origins = ring.clock_origins();
