@@ -430,9 +430,9 @@ impl State {
     }
 
     /// The keys of objects changed or deleted after `revision`, ordered by last change. `None` if
-    /// the journal no longer reaches back that far and the client must list again.
+    /// the journal no longer reaches back that far, or if the revision is later than this state.
     pub fn changed_since(&self, revision: Revision) -> Option<Vec<Key>> {
-        self.history.changed_since(revision)
+        self.history.changed_since(revision).filter(|_| revision <= self.revision)
     }
 
     /// The newest `count` history entries, newest first, including rejected writes.

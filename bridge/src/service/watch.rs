@@ -212,7 +212,7 @@ fn events_since(
         return list(state, kind, namespace).chain([bookmark]).collect();
     };
     let Some(changed) = changed else {
-        // The revision is too old, so the watcher starts over with a full list.
+        // The revision is not known, so the watcher starts over with a full list.
         let reset = [WatchEvent::Reset(revision)];
         return reset.into_iter().chain(list(state, kind, namespace)).chain([bookmark]).collect();
     };

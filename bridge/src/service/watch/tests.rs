@@ -46,6 +46,18 @@ fn changes_arrive_in_order_with_each_object_once() {
 }
 
 #[test]
+fn a_watch_from_a_revision_that_does_not_exist_starts_over() {
+    let mut state = State::default();
+    put(&mut state, 1, "a");
+    let epoch = state.revision().epoch;
+    for unknown in [Revision::new(epoch, 99), Revision::new(epoch + 1, 1)] {
+        let events = events_since(&state, Kind::Workspace, None, Some(unknown));
+        assert!(matches!(events[0], WatchEvent::Reset(_)), "{events:?}");
+        assert_eq!(names(&events), ["a"]);
+    }
+}
+
+#[test]
 fn a_watch_resumed_from_its_last_bookmark_misses_nothing() {
     let mut state = State::default();
     put(&mut state, 1, "c");
