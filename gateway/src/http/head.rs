@@ -16,7 +16,7 @@ mod response;
 
 pub(crate) use headers::{HeaderKind, HeaderList, WEBSOCKET, classify, is_token};
 pub(crate) use request::RequestHead;
-pub(crate) use response::ResponseHead;
+pub(crate) use response::{ResponseHead, reason_phrase};
 
 /// A range within the bytes of a head, whose size limit is far below `u32::MAX`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

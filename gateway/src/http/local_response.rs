@@ -1,7 +1,6 @@
 //! Responses that the gateway generates itself: an error code and a short text that says what to
 //! do.
 
-use ::http::StatusCode;
 use bytes::Bytes;
 use rialto_core::authorize::CallerInfo;
 use rialto_core::refusal::{RefusalCode, Rejection};
@@ -11,7 +10,7 @@ use rialto_types::policy::FixedResponse;
 use rialto_types::route::HeaderField;
 
 use super::error::CodecError;
-use super::head::RequestHead;
+use super::head::{RequestHead, reason_phrase};
 use super::hop::ClientConnection;
 use crate::{grpc, limits};
 
@@ -152,10 +151,6 @@ impl From<Rejection> for LocalResponse {
 /// Formats headers as HTTP/1.1 header lines.
 pub(super) fn format_headers<'a>(headers: impl IntoIterator<Item = &'a HeaderField>) -> String {
     headers.into_iter().map(|field| format!("{}: {}\r\n", field.name, field.value)).collect()
-}
-
-pub(super) fn reason_phrase(status: u16) -> &'static str {
-    StatusCode::from_u16(status).ok().and_then(|status| status.canonical_reason()).unwrap_or("")
 }
 
 #[cfg(test)]

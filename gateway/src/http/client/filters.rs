@@ -5,9 +5,9 @@ use rialto_core::choose::{self, HttpRequest, RouteFilters};
 use rialto_types::route::{HeaderField, Scheme};
 
 use super::{ClientInfo, default_host};
-use crate::http::head::RequestHead;
+use crate::http::head::{RequestHead, reason_phrase};
 use crate::http::hop::{ClientConnection, RequestChanges};
-use crate::http::local_response::{format_headers, reason_phrase};
+use crate::http::local_response::format_headers;
 use crate::shared::Tables;
 
 /// Collects the headers only if needed: just routes and load balancing read them, and most services

@@ -1,6 +1,7 @@
 //! Parses and validates a response head. Endpoints are trusted no more than clients: an ambiguous
 //! response becomes a 502.
 
+use ::http::StatusCode;
 use bytes::Bytes;
 
 use super::headers::{HeaderList, SpaceBeforeColon, diagnose};
@@ -81,7 +82,11 @@ impl ResponseHead {
         self.status
     }
 
+    /// HTTP/2 has no reason phrase, and some HTTP/1.1 clients, such as h2load, need one.
     pub(crate) fn reason(&self) -> &[u8] {
+        if self.version == HttpVersion::Http2 {
+            return reason_phrase(self.status).as_bytes();
+        }
         self.reason.get(&self.head)
     }
 
@@ -139,6 +144,10 @@ impl ResponseHead {
             self.headers.chunked || self.headers.content_length.is_some_and(|length| length > 0);
         (self.status < 200 || self.status == 204) && declares_body
     }
+}
+
+pub(crate) fn reason_phrase(status: u16) -> &'static str {
+    StatusCode::from_u16(status).ok().and_then(|status| status.canonical_reason()).unwrap_or("")
 }
 
 /// Returns the reason phrase with any characters. `httparse` returns an empty one if it is not

@@ -70,6 +70,17 @@ fn the_connection_header_of_a_response_reflects_the_client_connection() {
 }
 
 #[test]
+fn a_response_from_http2_gets_the_usual_reason_phrase() {
+    let mut head = BytesMut::new();
+    crate::http::head::neutral::Flags { has_body: false, is_last: false }.write(&mut head);
+    head.put_slice(b"404\r\n\r\n");
+    let response = ResponseHead::parse(head.freeze()).expect("a neutral head");
+    let mut out = BytesMut::new();
+    write_response(&response, Framing::None, ClientConnection::KeepAlive, None, &mut out);
+    assert!(out.starts_with(b"HTTP/1.1 404 Not Found\r\n"), "{out:?}");
+}
+
+#[test]
 fn interim_and_empty_responses_have_no_content_length() {
     check_response(
         "HTTP/1.1 204\r\nContent-Length: 0\r\n\r\n",
