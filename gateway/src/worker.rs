@@ -170,7 +170,12 @@ impl Worker {
                 tracing::info!(%cluster, %gateway, "peer gateway is up");
             }
             HealthNotice::PeerDown { cluster, gateway } => {
-                tracing::warn!(%cluster, %gateway, "peer gateway is down");
+                let peer = PeerId::new(cluster.clone(), gateway.clone());
+                if self.shared.demand.is_on_demand() && !self.shared.pool.is_wanted(&peer) {
+                    tracing::debug!(%cluster, %gateway, "unused tunnel to peer gateway closed");
+                } else {
+                    tracing::warn!(%cluster, %gateway, "peer gateway is down");
+                }
             }
             HealthNotice::PeerDraining { cluster, gateway } => {
                 tracing::info!(%cluster, %gateway, "peer gateway is draining");

@@ -99,6 +99,7 @@ def test_an_unused_import_expires_but_not_one_with_an_idle_connection(
         connection.sendall(request)
         assert connection.recv(1024).startswith(b"HTTP/1.1 200")
     wait_for("the tunnel to close", lambda: not estate.shop.connections_to(estate.films))
+    assert "peer gateway is down" not in (estate.shop.home / "node.log").read_text()
     assert "no gateway of" not in estate.check()
     assert estate.first_call("films") == "films"
 

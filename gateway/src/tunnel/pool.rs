@@ -319,6 +319,11 @@ impl TunnelPool {
         self.inner.peers.borrow().contains_key(peer)
     }
 
+    /// Whether the peer is among those of the last [`Self::set_peers`].
+    pub fn is_wanted(&self, peer: &PeerId) -> bool {
+        self.inner.peers.borrow().get(peer).is_some_and(|peer| peer.address.is_some())
+    }
+
     /// Whether a connection of the peer can take a flow.
     pub fn is_connected(&self, peer: &PeerId) -> bool {
         self.inner.peers.borrow().get(peer).and_then(PeerState::best_connection).is_some()
