@@ -48,7 +48,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
   test-throughput test-overload test-rust test-page bench bench-page bench-access \
   bench-kubernetes bench-routes bench-scale screenshots check build ui \
   check-format check-rust check-page check-scripts page deb test-deb image-root \
-  setup-demo setup-test setup-python
+  optimized setup-demo setup-test setup-python setup-optimized
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -183,21 +183,24 @@ check-scripts: setup-python
 	@$(call install,shellcheck)
 	PATH="$(VENV)/bin:$$PATH" tests/lint.sh
 
-bench: build ## beside other proxies, DNS servers and etcd, as root: see bench/README.md
+bench: $(BUILD_UNLESS_GIVEN) ## beside other proxies, DNS servers and etcd, as root: see bench/README.md
 	CONTROL_BENCH="$$($(CARGO) bench $(WORKSPACE) --no-run --bench control --message-format json \
 	  | sed -n 's/.*"executable":"\([^"]*control-[^"]*\)".*/\1/p')" \
-	  RIALTO_BIN=$(CURDIR)/$(RIALTO) bench/run.sh $(ARGS)
+	  RIALTO_BIN=$(abspath $(RIALTO)) bench/run.sh $(ARGS)
 
 build: page ## build target/release/rialto, with the web UI if npm is installed
 	$(CARGO) build $(WORKSPACE) --release
 
-deb: build ## build the Debian package, target/rialto.deb
+optimized: setup-optimized page ## build target/optimized/rialto with profile-guided optimisation
+	CARGO=$(CARGO) deploy/optimize.sh target/optimized/rialto
+
+deb: $(BUILD_UNLESS_GIVEN) ## build the Debian package, target/rialto.deb
 	deploy/deb.sh $(RIALTO) target/rialto.deb
 
 test-deb: deb ## test the Debian package in a minimal container; needs root
 	tests/deb.sh target/rialto.deb target/test-deb
 
-image-root: build ## build the container image's content in target/image-root
+image-root: $(BUILD_UNLESS_GIVEN) ## build the container image's content in target/image-root
 	deploy/image-root.sh $(RIALTO) target/image-root
 
 ui: ui/dist/index.html ## build the web UI in ui/dist
@@ -217,6 +220,9 @@ setup-demo:
 
 setup-test:
 	@$(call install,$(TEST_PACKAGES))
+
+setup-optimized:
+	@$(call install,python3 nginx-light nghttp2-client bind9-dnsutils dnsperf openssl)
 
 # Compares by content: a build directory can be newer than the checkout and still out of date.
 setup-python:

@@ -11,7 +11,12 @@ FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY . .
 COPY --from=page /src/ui/dist ui/dist
-RUN cargo build --workspace --locked --release && deploy/image-root.sh target/release/rialto /image
+ARG OPTIMIZED=false
+RUN if [ "$OPTIMIZED" = true ]; then \
+      rustup component add llvm-tools && make setup-optimized && \
+      deploy/optimize.sh target/release/rialto; \
+    else cargo build --workspace --locked --release; fi && \
+    deploy/image-root.sh target/release/rialto /image
 
 FROM scratch
 COPY --from=build /image/ /

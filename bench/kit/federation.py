@@ -15,6 +15,8 @@ from kit import processes
 
 TIMEOUT_SECONDS = 600
 ANY_PORT = "127.0.0.1:0"
+# Built once, because it loads the system's CA certificates.
+DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 @dataclass(frozen=True)
@@ -44,8 +46,7 @@ class Client:
                 "Content-Type": "application/json",
             },
         )
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with direct.open(request, timeout=60) as response:
+        with DIRECT.open(request, timeout=60) as response:
             return str(response.read().decode())
 
     def put(self, kind: str, name: str, spec: object, namespace: str | None = None) -> None:
@@ -83,8 +84,11 @@ class Servers(ExitStack):
         command = [str(self.binary), role, "--log", "error", "--config", self.write(name, config)]
         process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
         self.enter_context(process)
-        self.callback(process.kill)
+        self.callback(self.stop, process)
         return process
+
+    def stop(self, process: processes.Process) -> None:
+        process.kill()
 
 
 def start_node(servers: Servers) -> tuple[int, Client]:
@@ -105,9 +109,9 @@ def start_node(servers: Servers) -> tuple[int, Client]:
     raise SystemExit("the control plane node did not start")
 
 
-def add_cluster(servers: Servers, admin: Client, name: str, region: str) -> None:
+def add_cluster(servers: Servers, admin: Client, name: str, region: str, **spec: object) -> None:
     """Also writes the join token for `start_agent`."""
-    admin.put("Cluster", name, {"region": region})
+    admin.put("Cluster", name, {"region": region} | spec)
     token = admin.run(f"join token --cluster {name} --ttl 1h")
     (servers.directory / f"{name}.token").write_text(token)
 

@@ -103,7 +103,7 @@ def _rialto(binary: Path, work: Path, listen: str, origin: str) -> Iterator[Laun
     with federation.Servers(Path(shutil.copy(binary, directory)), directory) as servers:
         _, admin = federation.start_node(servers)
         federation.add_cluster(servers, admin, "bench", "bench")
-        edge = _write_gateway(servers, work / "certs", int(port))
+        edge = write_gateway(servers, work / "certs", int(port))
         config = {
             "id": "edge",
             "gateway": "bench/edge",
@@ -120,7 +120,7 @@ def _rialto(binary: Path, work: Path, listen: str, origin: str) -> Iterator[Laun
         yield lambda group: group.start("rialto", command, PEER_CORE)
 
 
-def _write_gateway(servers: federation.Servers, certificates: Path, port: int) -> dict[str, str]:
+def write_gateway(servers: federation.Servers, certificates: Path, port: int) -> dict[str, str]:
     """Writes the Gateway, its route and its certificate, and returns the agent's `edge` section."""
     objects, secrets = servers.directory / "objects", servers.directory / "tls"
     secret = secrets / "bench" / "certificate"

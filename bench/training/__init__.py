@@ -1,0 +1,1 @@
+"""The workload for which profile-guided optimisation tunes the binary; see train.py."""
