@@ -17,6 +17,7 @@ use rialto_wire::grpc::{
     IssueRequest, LeaveReply, LeaveRequest, SubscriberMessage, problem_to_status,
 };
 use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -99,8 +100,39 @@ impl Control for ControlService {
     }
 }
 
-/// Signals that a session or subscription has ended.
-struct StreamEnded;
+/// Why an agent's session or a subscription has ended.
+#[derive(Debug, thiserror::Error)]
+enum StreamEnded {
+    #[error("the connection was closed")]
+    Closed,
+    #[error("the stream failed: {0}")]
+    Failed(String),
+    #[error("no heartbeat arrived in time")]
+    TimedOut,
+    #[error("too many messages were queued")]
+    QueueFull,
+    #[error("a newer connection replaced it")]
+    Replaced,
+    #[error("this node no longer publishes the cluster's configuration")]
+    Unpublished,
+    #[error("this node is stopping")]
+    Stopping,
+}
+
+impl From<Status> for StreamEnded {
+    fn from(status: Status) -> Self {
+        Self::Failed(status.message().to_owned())
+    }
+}
+
+impl<T> From<TrySendError<T>> for StreamEnded {
+    fn from(error: TrySendError<T>) -> Self {
+        match error {
+            TrySendError::Full(_) => Self::QueueFull,
+            TrySendError::Closed(_) => Self::Closed,
+        }
+    }
+}
 
 fn build_heartbeat(node: &Node, cluster: &ClusterName) -> Heartbeat {
     Heartbeat {

@@ -1,5 +1,6 @@
 //! An agent's leased session: its reports, health summaries, diagnostics and statements.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -126,38 +127,45 @@ impl AgentSession {
         // Dropping the set aborts the task.
         let mut tasks = JoinSet::new();
         tasks.spawn(statements.run(queued));
+        let Err(reason) = self.serve(incoming, stream).await;
+        self.node.liveness.lock().agent_closed(&self.cluster, stream);
+        tracing::info!(cluster = %self.cluster, %reason, "agent disconnected");
+    }
+
+    async fn serve(
+        &mut self,
+        mut incoming: Streaming<AgentMessage>,
+        stream: StreamId,
+    ) -> Result<Infallible, StreamEnded> {
         let mut beat = HeartbeatTimer::default();
         loop {
-            let message = tokio::select! {
-                message = incoming.message() => message,
-                () = self.node.shutdown.grpc.cancelled() => break,
+            let AgentMessage { message } = tokio::select! {
+                message = incoming.message() => message?.ok_or(StreamEnded::Closed)?,
+                () = self.node.shutdown.grpc.cancelled() => return Err(StreamEnded::Stopping),
                 due = beat.next() => {
-                    if due == HeartbeatTick::TimedOut || self.on_heartbeat_tick().await.is_err() {
-                        break;
+                    if due == HeartbeatTick::TimedOut {
+                        return Err(StreamEnded::TimedOut);
                     }
+                    self.on_heartbeat_tick().await?;
                     continue;
                 }
             };
-            let Ok(Some(AgentMessage { message })) = message else { break };
             beat.record_activity();
             if !self.node.liveness.lock().agent_seen(&self.cluster, stream, Instant::now()) {
-                break;
+                return Err(StreamEnded::Replaced);
             }
             // An unknown message from a newer agent still counts as a heartbeat.
-            let Some(message) = message else { continue };
-            if self.handle(message, stream).await.is_err() {
-                break;
+            if let Some(message) = message {
+                self.handle(message, stream).await?;
             }
         }
-        self.node.liveness.lock().agent_closed(&self.cluster, stream);
-        tracing::info!(cluster = %self.cluster, "agent disconnected");
     }
 
     async fn on_heartbeat_tick(&mut self) -> Result<(), StreamEnded> {
         // Another process has reported for the cluster. A new session sends everything again.
         let epoch = self.epoch.load(Ordering::Relaxed);
         if self.stored_position().is_some_and(|stored| stored.epoch > epoch) {
-            return Err(StreamEnded);
+            return Err(StreamEnded::Replaced);
         }
         // After an upgrade is finished, the agent may report data that could not be stored before.
         if self.sent_format < self.agent_format.min(self.node.store.format()) {
@@ -191,7 +199,8 @@ impl AgentSession {
     }
 
     async fn reply(&self, message: ToAgent) -> Result<(), StreamEnded> {
-        self.replies.send(Ok(AgentReply { message: Some(message) })).await.map_err(|_| StreamEnded)
+        let reply = AgentReply { message: Some(message) };
+        self.replies.send(Ok(reply)).await.map_err(|_| StreamEnded::Closed)
     }
 
     async fn send_refusal(&self, problem: &Problem) -> Result<(), StreamEnded> {
@@ -203,7 +212,7 @@ impl AgentSession {
         match message {
             FromAgent::Hello(_) => Ok(()),
             FromAgent::Report(document) => self.commit_report(&document).await,
-            FromAgent::Statements(batch) => self.batches.try_send(batch).map_err(|_| StreamEnded),
+            FromAgent::Statements(batch) => Ok(self.batches.try_send(batch)?),
             FromAgent::Health(document) => {
                 match serde_json::from_slice::<Vec<HealthSummary>>(&document) {
                     Ok(health) => {

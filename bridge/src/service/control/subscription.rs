@@ -1,6 +1,7 @@
 //! A subscription to a cluster's snapshot, and what else travels on its stream.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
@@ -125,9 +126,9 @@ impl Subscription {
         // An edge runs in a team's namespace, so it must not choose its cluster's virtual IPs.
         let addresses: &[u8] = if *role == Role::Edge { &[] } else { &hello.addresses[..] };
         let ready = reconcile_after_restore(&self.node, cluster, current, addresses);
-        let _ = self.serve(incoming, cursor, stream, ready).await;
+        let Err(reason) = self.serve(incoming, cursor, stream, ready).await;
         self.node.liveness.lock().subscriber_closed(&self.key, stream);
-        tracing::info!(%cluster, %role, %id, "subscriber disconnected");
+        tracing::info!(%cluster, %role, %id, %reason, "subscriber disconnected");
     }
 
     /// Returns why the subscriber will reject every snapshot, if it has a revision from a later
@@ -149,7 +150,7 @@ impl Subscription {
         mut cursor: DeltaCursor,
         stream: StreamId,
         ready: impl Future<Output = ()>,
-    ) -> Result<(), StreamEnded> {
+    ) -> Result<Infallible, StreamEnded> {
         let mut ready = pin!(ready);
         let mut is_ready = false;
         let mut published = self.subscribers.publisher.subscribe(&self.key.cluster);
@@ -163,13 +164,11 @@ impl Subscription {
         loop {
             tokio::select! {
                 message = incoming.message() => {
-                    let Ok(Some(SubscriberMessage { message })) = message else {
-                        return Err(StreamEnded);
-                    };
+                    let SubscriberMessage { message } = message?.ok_or(StreamEnded::Closed)?;
                     beat.record_activity();
                     let now = Instant::now();
                     if !self.node.liveness.lock().subscriber_seen(&self.key, stream, now) {
-                        return Err(StreamEnded);
+                        return Err(StreamEnded::Replaced);
                     }
                     // `None` is an unknown message from a newer release.
                     if let Some(message) = message {
@@ -178,9 +177,7 @@ impl Subscription {
                 }
                 () = &mut ready, if !is_ready => is_ready = true,
                 changed = published.changed(), if is_ready && cursor.has_room() => {
-                    if changed.is_err() {
-                        return Err(StreamEnded);
-                    }
+                    changed.map_err(|_| StreamEnded::Unpublished)?;
                     let current = published.borrow_and_update().clone();
                     // This is `None` until the cluster is compiled for its first subscriber.
                     for delta in current.iter().flat_map(|current| cursor.advance(current)) {
@@ -199,10 +196,10 @@ impl Subscription {
                         self.send(ToSubscriber::Shares(shares.clone()))?;
                     }
                 }
-                () = self.node.shutdown.grpc.cancelled() => return Err(StreamEnded),
+                () = self.node.shutdown.grpc.cancelled() => return Err(StreamEnded::Stopping),
                 due = beat.next() => {
                     if due == HeartbeatTick::TimedOut {
-                        return Err(StreamEnded);
+                        return Err(StreamEnded::TimedOut);
                     }
                     // The protocol does not oblige a subscriber to acknowledge.
                     cursor.make_room();
@@ -217,7 +214,7 @@ impl Subscription {
     /// reconnects.
     fn send(&self, message: ToSubscriber) -> Result<(), StreamEnded> {
         let message = BridgeMessage { message: Some(message) };
-        self.replies.try_send(Ok(message)).map_err(|_| StreamEnded)
+        Ok(self.replies.try_send(Ok(message))?)
     }
 
     fn handle(
