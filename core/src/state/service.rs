@@ -120,11 +120,12 @@ impl State {
     }
 
     pub fn is_exported(&self, service: &ServiceName) -> bool {
-        !self.exports(service).is_empty()
+        self.holders_of(service).any(|cluster| self.is_exported_by(service, cluster))
     }
 
     pub(super) fn is_exported_by(&self, service: &ServiceName, cluster: &ClusterName) -> bool {
-        self.exports(service).iter().any(|export| export.cluster == cluster)
+        self.requested_exports(service, [cluster]).next().is_some()
+            && self.may_export(cluster, &service.namespace)
     }
 
     /// How many services a cluster exports.
@@ -153,7 +154,7 @@ impl State {
         service: &ServiceName,
     ) -> (BTreeMap<&ClusterName, Option<Owner>>, Definition) {
         let exports = self.exports(service);
-        let holders = self.holders.get(service).into_iter().flatten();
+        let holders = self.holders_of(service);
         let mut owners: BTreeMap<&ClusterName, Option<Owner>> =
             holders.map(|cluster| (cluster, None)).collect();
         for export in &exports {
@@ -176,27 +177,34 @@ impl State {
         is_ours && self.vips.get(cluster).is_some_and(|table| table.is_waiting(key))
     }
 
+    /// The clusters that have a service, exported or not.
+    fn holders_of(&self, service: &ServiceName) -> impl Iterator<Item = &ClusterName> + use<'_> {
+        self.holders.get(service).into_iter().flatten()
+    }
+
     fn exports(&self, service: &ServiceName) -> Vec<ClusterExport<'_>> {
-        let mut exports = self.requested_exports(service);
-        exports.retain(|export| self.may_export(export.cluster, &service.namespace));
-        exports
+        let granted = self.holders_of(service).filter(|it| self.may_export(it, &service.namespace));
+        self.requested_exports(service, granted).collect()
     }
 
     /// The clusters that would export a service if a grant covered its namespace.
     pub(super) fn refused_exports(&self, service: &ServiceName) -> Vec<ClusterName> {
-        let clusters = self.requested_exports(service).into_iter().map(|export| export.cluster);
-        clusters.filter(|cluster| !self.may_export(cluster, &service.namespace)).cloned().collect()
+        let barred = self.holders_of(service).filter(|it| !self.may_export(it, &service.namespace));
+        self.requested_exports(service, barred).map(|export| export.cluster.clone()).collect()
     }
 
     /// What the clusters' registries and the ServiceExport ask for, whether or not it is granted.
-    fn requested_exports(&self, service: &ServiceName) -> Vec<ClusterExport<'_>> {
-        let Some(holders) = self.holders.get(service) else { return Vec::new() };
+    fn requested_exports<'a>(
+        &self,
+        service: &ServiceName,
+        clusters: impl IntoIterator<Item = &'a ClusterName>,
+    ) -> impl Iterator<Item = ClusterExport<'_>> {
         let object = self.objects.get(&export_key(service));
         let object = object.and_then(|resource| {
             let Spec::ServiceExport(spec) = &resource.spec else { return None };
             Some((spec, resource.metadata.created_at.unwrap_or_default()))
         });
-        let export = |cluster: &ClusterName| {
+        let export = move |cluster: &ClusterName| {
             let (cluster, record) = self.clusters.get_key_value(cluster)?;
             let reported = record.services.get(service)?;
             let object = object
@@ -216,17 +224,17 @@ impl State {
         };
         // No other service of that name may take the calls to an external server.
         let external = self.external_spec(service);
-        let is_allowed = |export: &ClusterExport<'_>| {
+        let is_allowed = move |export: &ClusterExport<'_>| {
             let is_marked = export.service.labels.contains_key(EXTERNAL_HOST_LABEL);
             external.is_none_or(|spec| is_marked && spec.clusters.contains(export.cluster))
         };
-        holders.iter().filter_map(export).filter(is_allowed).collect()
+        clusters.into_iter().filter_map(export).filter(is_allowed)
     }
 
     /// Treats every cluster's copy of an unexported service as an export, so that they can be
     /// merged.
     fn implied_exports(&self, service: &ServiceName) -> Vec<ClusterExport<'_>> {
-        let holders = self.holders.get(service).into_iter().flatten();
+        let holders = self.holders_of(service);
         let holding = |cluster: &ClusterName| {
             let (cluster, record) = self.clusters.get_key_value(cluster)?;
             let service = &record.services.get(service)?.service;
@@ -265,7 +273,7 @@ impl State {
         service: &ServiceName,
         spec: &ServiceExportSpec,
     ) -> impl Iterator<Item = &ClusterName> {
-        let holders = self.holders.get(service).into_iter().flatten();
+        let holders = self.holders_of(service);
         let named = holders.filter(|c| spec.clusters.is_empty() || spec.clusters.contains(c));
         named.filter(|cluster| {
             let reported = self.clusters.get(*cluster).and_then(|r| r.services.get(service));
