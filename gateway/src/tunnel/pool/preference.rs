@@ -103,6 +103,12 @@ impl TransportPreference {
         }
     }
 
+    /// Records a completed handshake, even one that has lost the race against the other transport.
+    /// If QUIC was only slow, as with a busy peer, it is tried again without the backoff.
+    pub(super) fn handle_handshake(&mut self, transport: TransportKind) {
+        self.is_probing |= transport == TransportKind::Quic && self.reason == Reason::UdpBlocked;
+    }
+
     /// Records that `transport` failed to connect while the other one has a connection.
     pub(super) fn handle_dial_failed(&mut self, transport: TransportKind, now: Instant) {
         if transport == self.probe_transport() {

@@ -237,6 +237,9 @@ impl TunnelPool {
                 .await
             });
             let established = established.await.map(Some);
+            if established.is_ok() {
+                pool.with_peer(&target, |peer| peer.preference.handle_handshake(transport));
+            }
             let unclaimed = |connection| RetireOnDrop { pool, peer: target.peer, connection };
             let _ = result.send(established.map(unclaimed));
         });

@@ -111,3 +111,23 @@ fn a_peer_without_tcp_keeps_quic_on_a_short_path() {
     while peer.look(300, 0).0 == Quic {}
     assert_eq!(peer.reported(), (Tcp, Reason::ShortPath));
 }
+
+#[test]
+fn quic_that_was_only_slow_is_retried_without_the_backoff() {
+    let mut peer = Peer::new();
+    peer.preference.handle_connected(Tcp, Quic, peer.now);
+    peer.preference.handle_handshake(Tcp);
+    assert_eq!(peer.preference.probe_transport(), Tcp);
+    peer.preference.handle_handshake(Quic);
+    assert_eq!(peer.preference.probe_transport(), Quic);
+    peer.preference.handle_connected(Quic, Quic, peer.now);
+    assert_eq!(peer.look(20_000, 0), (Quic, Reason::LongPath));
+}
+
+#[test]
+fn a_late_quic_handshake_leaves_a_short_path_on_tcp() {
+    let mut peer = Peer::new();
+    peer.look(300, 0);
+    peer.preference.handle_handshake(Quic);
+    assert_eq!(peer.preference.probe_transport(), Tcp);
+}
