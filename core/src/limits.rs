@@ -281,6 +281,8 @@ pub(crate) const TRAFFIC_RING_ENTRIES_MAX: usize = 65_536;
 /// The same for all gateways that report to a node, and again for each other node: about 30 MB.
 /// Beyond this, the gateway with the most entries loses its oldest steps.
 pub(crate) const TRAFFIC_MEMBER_ENTRIES_MAX: usize = 500_000;
+/// What remains after that limit was exceeded: it leaves room for some dozen reports.
+pub(crate) const TRAFFIC_MEMBER_ENTRIES_AFTER_EVICTION: usize = 498_000;
 /// The largest report that a node also keeps as JSON, one for each gateway: about 100 entries.
 /// At the limit of gateways, that is 128 MiB.
 pub(crate) const TRAFFIC_DOCUMENT_BYTES_MAX: usize = 32 * 1024;

@@ -22,7 +22,7 @@ use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId};
 
 pub use prometheus::{Point, RangeQueries};
 pub use ring::{ForwardedReport, MetricsStore, ReportPage, ReportRejected};
-pub(crate) use tally::to_thousandths;
+pub(crate) use tally::{FlowCounts, RateGroups, to_thousandths};
 pub use window::{MetricsWindow, UnreachableNode, WindowCursor, WindowSources};
 
 /// Identifies a gateway within the federation.

@@ -1,7 +1,7 @@
 //! One gateway's report in its stored form.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -85,23 +85,9 @@ impl Interval {
         Self { keys: keys.into(), counts: pack_with_total(counts.iter()), links, ..*self }
     }
 
-    /// One interval with the counts of all, which are ordered newest first. It has no links.
-    pub(super) fn sum<'a>(intervals: impl Iterator<Item = &'a Self> + Clone) -> Option<Self> {
-        let newest = intervals.clone().next()?;
-        // A store shares equal keys, so their addresses identify them.
-        let mut places = BTreeMap::new();
-        let (mut keys, mut sums) = (Vec::new(), Vec::with_capacity(newest.keys.len()));
-        for entry in intervals.clone().flat_map(Self::entries) {
-            let place = *places.entry(entry.key.as_ref().map(Arc::as_ptr)).or_insert(keys.len());
-            if place == keys.len() {
-                keys.push(entry.key.clone());
-                sums.push(TrafficCounts::default());
-            }
-            entry.counts.add_to(&mut sums[place]);
-        }
-        let span = intervals.map(|interval| interval.span).sum();
-        let counts = pack_with_total(sums.iter());
-        Some(Self { span, keys: keys.into(), counts, links: Box::default(), ..*newest })
+    /// Whether both are known to have the same keys in the same order.
+    pub(super) fn shares_keys_with(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.keys, &other.keys)
     }
 
     /// What counts against the limits of a store.

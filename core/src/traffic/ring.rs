@@ -1,6 +1,6 @@
 //! Size-limited ring buffers of the gateways' recent traffic reports.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,6 +21,8 @@ pub struct MetricsStore {
     pub(super) origin: Instant,
     pub(super) rings: BTreeMap<GatewayKey, IntervalRing>,
     keys: BTreeSet<Arc<TrafficKey>>,
+    /// The sum over all rings.
+    entry_count: usize,
     position: u64,
     last_sweep: Instant,
 }
@@ -83,9 +85,15 @@ impl MetricsStore {
             origin: now,
             rings: BTreeMap::new(),
             keys: BTreeSet::new(),
+            entry_count: 0,
             position: 0,
             last_sweep: now,
         }
+    }
+
+    /// The number of gateways whose reports it holds.
+    pub fn gateway_count(&self) -> usize {
+        self.rings.len()
     }
 
     /// Stores a report that arrived from a gateway at `now`.
@@ -177,9 +185,10 @@ impl MetricsStore {
         self.position += 1;
         let previous = ring.intervals.back().map(|stored| &*stored.interval);
         let interval = Arc::new(Interval::new(report, &mut self.keys, previous));
+        self.entry_count += interval.size();
         ring.push(StoredInterval { position: self.position, epoch, end, clock_origin, interval });
         while ring.entry_count > limits::TRAFFIC_RING_ENTRIES_MAX {
-            ring.pop();
+            self.entry_count -= ring.pop();
         }
         self.enforce_limit();
         Ok(())
@@ -198,20 +207,26 @@ impl MetricsStore {
                 end.is_none_or(|end| now.saturating_duration_since(end) > RETENTION)
             };
             while ring.intervals.front().is_some_and(is_past) {
-                ring.pop();
+                self.entry_count -= ring.pop();
             }
         }
         self.rings.retain(|_, ring| !ring.intervals.is_empty());
         self.keys.retain(|key| Arc::strong_count(key) > 1);
     }
 
+    /// Frees more than necessary, so that a full store does not visit all rings for every report.
     fn enforce_limit(&mut self) {
-        let mut total: usize = self.rings.values().map(|ring| ring.entry_count).sum();
-        while total > limits::TRAFFIC_MEMBER_ENTRIES_MAX {
-            let Some(fullest) = self.rings.values_mut().max_by_key(|ring| ring.entry_count) else {
-                return;
-            };
-            total -= fullest.pop();
+        if self.entry_count <= limits::TRAFFIC_MEMBER_ENTRIES_MAX {
+            return;
+        }
+        let mut rings: Vec<&mut IntervalRing> = self.rings.values_mut().collect();
+        let mut fullest: BinaryHeap<(usize, usize)> =
+            rings.iter().map(|ring| ring.entry_count).zip(0..).collect();
+        while self.entry_count > limits::TRAFFIC_MEMBER_ENTRIES_AFTER_EVICTION
+            && let Some((1.., index)) = fullest.pop()
+        {
+            self.entry_count -= rings[index].pop();
+            fullest.push((rings[index].entry_count, index));
         }
     }
 }

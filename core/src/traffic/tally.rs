@@ -1,5 +1,6 @@
 //! Accumulators that turn counts into rates.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rialto_types::traffic::{BUCKETS, Rates, quantile_ms};
@@ -8,7 +9,7 @@ use super::packed::{Counter, PackedCounts};
 
 /// The counts of one gateway, over one interval or several.
 #[derive(Debug, Clone)]
-pub(super) struct CountTotals {
+pub(crate) struct CountTotals {
     pub(super) requests: f64,
     pub(super) errors: f64,
     refused: f64,
@@ -44,9 +45,46 @@ impl CountTotals {
     }
 }
 
+/// What one gateway has counted for one flow.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum FlowCounts<'a> {
+    /// `covered` is the time span of the gateway's reports.
+    Known { totals: &'a CountTotals, covered: Duration },
+    /// The gateway has carried the flow, and no longer reports.
+    Unknown,
+}
+
+/// Rates summed by a key. The sums are boxed, because a B-tree moves its values on each insertion.
+#[derive(Debug)]
+pub(crate) struct RateGroups<K>(BTreeMap<K, Box<RateSum>>);
+
+impl<K> Default for RateGroups<K> {
+    fn default() -> Self {
+        Self(BTreeMap::new())
+    }
+}
+
+impl<K: Ord> RateGroups<K> {
+    pub(crate) fn add(&mut self, key: K, counts: FlowCounts<'_>) {
+        let sum = self.0.entry(key).or_default();
+        match counts {
+            FlowCounts::Known { totals, covered } => sum.add(totals, covered),
+            FlowCounts::Unknown => sum.has_unknown = true,
+        }
+    }
+
+    /// In the order of the keys, without those that had no traffic. `None` means that only silent
+    /// gateways carried the key's flows.
+    pub(crate) fn into_rates(self) -> impl Iterator<Item = (K, Option<Rates>)> {
+        let sums = self.0.into_iter().filter(|(_, sum)| sum.has_unknown || !sum.is_empty());
+        sums.map(|(key, sum)| (key, (!sum.is_empty()).then(|| sum.rates())))
+    }
+}
+
 /// The summed rates of several gateways, each of which may cover a different time span.
 #[derive(Debug, Clone, Default)]
-pub(super) struct RateSum {
+struct RateSum {
+    has_unknown: bool,
     counted: CountTotals,
     requests_per_second: f64,
     errors_per_second: f64,
@@ -56,7 +94,7 @@ pub(super) struct RateSum {
 
 impl RateSum {
     /// Adds one gateway's counts over the time that its reports cover.
-    pub(super) fn add(&mut self, totals: &CountTotals, covered: Duration) {
+    fn add(&mut self, totals: &CountTotals, covered: Duration) {
         let seconds = covered.as_secs_f64();
         if seconds <= 0.0 {
             return;
@@ -71,11 +109,11 @@ impl RateSum {
         self.bytes_per_second += totals.bytes / seconds;
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    fn is_empty(&self) -> bool {
         self.counted.requests <= 0.0 && self.bytes_per_second <= 0.0
     }
 
-    pub(super) fn rates(&self) -> Rates {
+    fn rates(&self) -> Rates {
         let counted = &self.counted;
         let error_share =
             if counted.requests > 0.0 { counted.errors / counted.requests } else { 0.0 };

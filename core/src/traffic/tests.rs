@@ -607,7 +607,7 @@ fn history_can_be_limited_to_namespaces() {
 }
 
 #[test]
-fn the_shortcuts_of_the_views_give_the_same_rates_and_series() {
+fn the_total_series_equals_the_series_of_all_flows() {
     let mut world = World::new(&["east/one", "east/two", "north/one"]);
     for step in 0..20 {
         world.pass(&[("east/one", 10, 1), ("east/two", step, 0), ("north/one", 3, 0)]);
@@ -617,11 +617,45 @@ fn the_shortcuts_of_the_views_give_the_same_rates_and_series() {
     }
     let window = world.window();
     assert_eq!(window.total_series(), window.series(|_| true));
-    let by_cluster = |flow: &FlowSelector<'_>| Some(flow.from.clone());
-    for over in [2, 30, 300].map(Duration::from_secs) {
-        assert_eq!(
-            window.summed(over).rates_by(over, by_cluster),
-            window.rates_by(over, by_cluster)
-        );
+}
+
+#[test]
+fn flows_are_summed_by_their_labels_when_reports_list_them_in_other_places() {
+    let mut world = World::new(&["east/one"]);
+    let reports: [&[(&str, u64)]; 4] = [
+        &[("a", 1), ("b", 10), ("skipped", 7)],
+        &[("a", 2), ("b", 20), ("skipped", 7)],
+        &[("skipped", 7), ("b", 30), ("a", 3)],
+        &[("b", 40)],
+    ];
+    for entries in reports {
+        world.step += 1;
+        let entries = entries.iter().map(|(name, count)| (key(name, "west"), counts(*count, 0)));
+        let report = report(1, world.step, entries.collect());
+        world.rings.push(gateway("east/one"), report, world.now()).expect("in order");
     }
+    let all = world.window().rates_by(limits::TRAFFIC_WINDOW_DEFAULT, |flow| {
+        flow.service.filter(|name| **name != service("skipped")).cloned()
+    });
+    let found: Vec<_> = all.values().flatten().map(|it| it.requests_per_second).collect();
+    assert_eq!(found, [6.0 / 8.0, 100.0 / 8.0]);
+}
+
+#[test]
+fn a_full_store_evicts_from_the_gateways_with_the_most_entries() {
+    let mut world = World::new(&[]);
+    let wide: Vec<_> = (0..500).map(|at| (key(&format!("s{at}"), "west"), counts(1, 0))).collect();
+    for _ in 0..52 {
+        world.pass(&[("north/small", 1, 0)]);
+        for number in 0..20 {
+            let report = report(1, world.step, wide.clone());
+            let from = gateway(&format!("east/g{number}"));
+            world.rings.push(from, report, world.now()).expect("in order");
+        }
+    }
+    let all = world.window().rates_by(limits::TRAFFIC_WINDOW_MAX, |flow| Some(flow.from.clone()));
+    let kept: Vec<_> = all.values().flatten().map(|it| it.requests as usize).collect();
+    let limit = limits::TRAFFIC_MEMBER_ENTRIES_MAX;
+    assert!((limit * 99 / 100..limit).contains(&kept[0]), "{kept:?}");
+    assert_eq!(kept[1], 52);
 }

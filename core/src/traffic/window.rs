@@ -16,9 +16,10 @@ use rialto_types::traffic::{
 use super::interval::{Interval, IntervalEntry};
 use super::packed::Counter;
 use super::ring::{MetricsStore, RETENTION};
-use super::tally::{CountTotals, RateSum, to_thousandths};
+use super::tally::{CountTotals, RateGroups, to_thousandths};
 use super::{FlowSelector, GatewayKey};
 
+mod flows;
 mod links;
 
 #[derive(Debug)]
@@ -132,22 +133,6 @@ impl MetricsWindow {
         Self { gateways: gateways.collect(), gaps, end_age: self.end_age, hidden_overflow_age }
     }
 
-    /// A copy that gives the same rates over `over`, for a fraction of the work: each gateway
-    /// has one interval. It is fit for nothing else.
-    pub(crate) fn summed(&self, over: Duration) -> Self {
-        let sum = |window: &GatewayWindow| {
-            // All flows that a silent gateway has ever reported are unknown.
-            let is_counted = |aged: &&AgedInterval| aged.age < over || !window.is_reporting();
-            let counted = window.intervals.iter().rev().filter(is_counted);
-            let intervals = match Interval::sum(counted.map(|aged| &*aged.interval)) {
-                Some(sum) => vec![AgedInterval { age: window.age(), interval: Arc::new(sum) }],
-                None => window.intervals.clone(),
-            };
-            GatewayWindow { gateway: window.gateway.clone(), intervals, ..*window }
-        };
-        Self { gateways: self.gateways.iter().map(sum).collect(), gaps: Vec::new(), ..*self }
-    }
-
     /// Whether calls to a visible service may be among the counts that `restricted` removed.
     pub(crate) fn hides_overflow(&self, over: Duration) -> bool {
         self.hidden_overflow_age.is_some_and(|age| age < over)
@@ -175,8 +160,12 @@ impl MetricsWindow {
         filter: impl Fn(&FlowSelector<'_>) -> bool,
     ) -> Option<Rates> {
         let mut all = self.rates_by(over, |flow| filter(flow).then_some(()));
-        all.remove(&())
-            .unwrap_or_else(|| self.reporting_gateways().next().map(|_| Rates::default()))
+        all.remove(&()).unwrap_or_else(|| self.idle_rates())
+    }
+
+    /// The rates of flows that no gateway has counted: zero, unless no gateway is reporting.
+    pub(crate) fn idle_rates(&self) -> Option<Rates> {
+        self.reporting_gateways().next().map(|_| Rates::default())
     }
 
     /// Like `rates`, grouped by a key. A `None` value means that only silent gateways carried the
@@ -186,33 +175,9 @@ impl MetricsWindow {
         over: Duration,
         key: impl Fn(&FlowSelector<'_>) -> Option<K>,
     ) -> BTreeMap<K, Option<Rates>> {
-        // The sums are boxed, because a B-tree moves its values on each insertion.
-        let mut sums: BTreeMap<K, Box<RateSum>> = BTreeMap::new();
-        for window in self.reporting_gateways() {
-            let mut by_key: BTreeMap<K, Box<CountTotals>> = BTreeMap::new();
-            let mut covered = Duration::ZERO;
-            for aged in window.intervals_within(over) {
-                covered += aged.interval.span;
-                for entry in aged.interval.entries() {
-                    if let Some(key) = key(&window.flow(entry)) {
-                        by_key.entry(key).or_default().add(entry.counts);
-                    }
-                }
-            }
-            for (key, totals) in by_key {
-                sums.entry(key).or_default().add(&totals, covered);
-            }
-        }
-        let mut all: BTreeMap<K, Option<Rates>> = BTreeMap::new();
-        for window in self.gateways.iter().filter(|window| window.is_missing()) {
-            let entry = window.intervals.iter().flat_map(|aged| aged.interval.entries());
-            for key in entry.filter_map(|entry| key(&window.flow(entry))) {
-                all.entry(key).or_insert(None);
-            }
-        }
-        let known = sums.into_iter().filter(|(_, sum)| !sum.is_empty());
-        all.extend(known.map(|(key, sum)| (key, Some(sum.rates()))));
-        all
+        let mut groups = RateGroups::default();
+        self.visit_flows(over, key, |key, counts| groups.add(key, counts));
+        groups.into_rates().collect()
     }
 
     /// Refusals by key and error code, as a count and a rate per second, from gateways that are
@@ -381,11 +346,6 @@ impl GatewayWindow {
 
     fn is_reporting(&self) -> bool {
         self.age() <= limits::TRAFFIC_STALE_AFTER
-    }
-
-    /// Whether it is expected to report and does not.
-    fn is_missing(&self) -> bool {
-        self.is_expected && !self.is_reporting()
     }
 
     fn intervals_within(&self, over: Duration) -> impl Iterator<Item = &AgedInterval> {

@@ -152,6 +152,10 @@ impl FederationView {
         self.catalog.revision
     }
 
+    pub fn service_count(&self) -> usize {
+        self.rows.len()
+    }
+
     /// The gateways' metrics from which the rates were computed.
     pub fn metrics_window(&self) -> Option<&MetricsWindow> {
         self.stats.window.as_deref()

@@ -13,7 +13,7 @@ use rialto_types::traffic::{LinkRates, Rates, ReportingGap, Series};
 
 use super::Catalog;
 use super::level::CallCounts;
-use crate::traffic::{self, MetricsWindow};
+use crate::traffic::{self, FlowCounts, MetricsWindow, RateGroups};
 
 /// Rates over one time span, grouped as the views need them. An absent key had no traffic; a `None`
 /// value is unknown.
@@ -59,25 +59,12 @@ impl ViewMetrics {
 
     pub(super) fn aggregate(window: Arc<MetricsWindow>, catalog: &Catalog, over: Duration) -> Self {
         let names = NameInterner::new(catalog);
-        let summed = window.summed(over);
-        let called = summed.rates_by(over, |flow| names.service(flow.service));
-        let routed = summed.rates_by(over, |flow| {
-            names.service(flow.backend.filter(|backend| Some(*backend) != flow.service))
-        });
-        let remote = summed.rates_by(over, |flow| {
-            let leaves = flow.to.is_some_and(|to| to != flow.from);
-            names.service(flow.service.filter(|_| leaves))
-        });
-        let served = summed.rates_by(over, |flow| names.cluster(flow.to));
-        let flows = summed.rates_by(over, |flow| {
-            let service = names.service(flow.backend.or(flow.service))?;
-            let from = names.cluster(Some(flow.from))?;
-            Some((from, service, names.cluster(flow.to), names.intern_caller(flow.caller)))
-        });
+        let mut groups = ViewGroups::default();
+        let intern = |flow: &traffic::FlowSelector<'_>| Some(names.intern(flow));
+        window.visit_flows(over, intern, |flow, counts| groups.add(&flow, counts));
+        let ViewGroups { called, routed, remote, served, flows, overflow, total } = groups;
+        let total = total.into_rates().next().map_or_else(|| window.idle_rates(), |it| it.1);
         let callers = names.callers();
-        // A gateway's unlabelled overflow counts could belong to any service.
-        let rest = summed.rates_by(over, |flow| flow.service.is_none().then_some(()));
-        let total = summed.rates(over, |_| true);
         let flow = |((from, service, to, caller), rates): (FlowIds, Option<Rates>)| FlowStats {
             from: names.clusters[from].clone(),
             service: names.services[service].clone(),
@@ -89,7 +76,7 @@ impl ViewMetrics {
         Self {
             rate_window: over,
             is_complete: total.is_some()
-                && rest.is_empty()
+                && overflow.into_rates().next().is_none()
                 && !window.hides_overflow(over)
                 && window.gaps().is_empty(),
             total,
@@ -101,7 +88,7 @@ impl ViewMetrics {
                 .filter_map(|(service, rates)| Some((service, per_second(rates)?)))
                 .collect(),
             by_cluster: resolve_names(&names.clusters, served),
-            flows: flows.into_iter().map(flow).collect(),
+            flows: flows.into_rates().map(flow).collect(),
             links: window.links(over),
             gaps: window.gaps().to_vec(),
             window: Some(window),
@@ -213,6 +200,51 @@ pub(super) fn share(part: f64, whole: f64) -> Option<f64> {
 /// The interned source cluster, service, destination cluster and caller of a flow.
 type FlowIds = (usize, usize, Option<usize>, Option<usize>);
 
+/// A flow's key in each of the [`ViewGroups`] to which it belongs.
+struct GroupKeys {
+    called: Option<usize>,
+    routed: Option<usize>,
+    remote: Option<usize>,
+    served: Option<usize>,
+    flow: Option<FlowIds>,
+    is_overflow: bool,
+}
+
+/// The sums behind [`ViewMetrics`], which one pass over a window fills.
+#[derive(Default)]
+struct ViewGroups {
+    called: RateGroups<usize>,
+    routed: RateGroups<usize>,
+    remote: RateGroups<usize>,
+    served: RateGroups<usize>,
+    flows: RateGroups<FlowIds>,
+    /// The gateways' unlabelled overflow counts, which could belong to any service.
+    overflow: RateGroups<()>,
+    total: RateGroups<()>,
+}
+
+impl ViewGroups {
+    fn add(&mut self, keys: &GroupKeys, counts: FlowCounts<'_>) {
+        for (groups, key) in [
+            (&mut self.called, keys.called),
+            (&mut self.routed, keys.routed),
+            (&mut self.remote, keys.remote),
+            (&mut self.served, keys.served),
+        ] {
+            if let Some(key) = key {
+                groups.add(key, counts);
+            }
+        }
+        if let Some(flow) = keys.flow {
+            self.flows.add(flow, counts);
+        }
+        if keys.is_overflow {
+            self.overflow.add((), counts);
+        }
+        self.total.add((), counts);
+    }
+}
+
 /// Interns names as indices, because a window contains each name thousands of times.
 struct NameInterner {
     services: Vec<ServiceName>,
@@ -227,6 +259,23 @@ impl NameInterner {
             services,
             clusters: catalog.clusters.keys().cloned().collect(),
             callers: RefCell::default(),
+        }
+    }
+
+    fn intern(&self, flow: &traffic::FlowSelector<'_>) -> GroupKeys {
+        let called = self.service(flow.service);
+        let other_backend = flow.backend.filter(|backend| Some(*backend) != flow.service);
+        let routed = self.service(other_backend);
+        let served = self.cluster(flow.to);
+        let backend = if other_backend.is_some() { routed } else { called };
+        let ids = |(from, backend)| (from, backend, served, self.intern_caller(flow.caller));
+        GroupKeys {
+            called,
+            routed,
+            remote: called.filter(|_| flow.to.is_some_and(|to| to != flow.from)),
+            served,
+            flow: self.cluster(Some(flow.from)).zip(backend).map(ids),
+            is_overflow: flow.service.is_none(),
         }
     }
 
@@ -257,9 +306,9 @@ impl NameInterner {
 
 fn resolve_names<N: Clone + Ord>(
     names: &[N],
-    numbered: BTreeMap<usize, Option<Rates>>,
+    numbered: RateGroups<usize>,
 ) -> BTreeMap<N, Option<Rates>> {
-    numbered.into_iter().map(|(number, rates)| (names[number].clone(), rates)).collect()
+    numbered.into_rates().map(|(number, rates)| (names[number].clone(), rates)).collect()
 }
 
 /// Whether the service is the flow's called service or its backend.
