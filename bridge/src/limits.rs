@@ -23,6 +23,11 @@ pub(crate) const VIEW_AGE_MAX: Duration = Duration::from_secs(1);
 pub(crate) const VIEW_AGE_MIN: Duration = Duration::from_millis(100);
 /// The longest pause between the builds of that data that nobody has asked for.
 pub(crate) const VIEW_PAUSE_MAX: Duration = Duration::from_secs(20);
+/// From this many services on, those builds take long enough to delay a change, and get a low
+/// priority.
+pub(crate) const VIEW_LOW_PRIORITY_SERVICES_MIN: usize = 1_000;
+/// Added to the nice value for a low priority: a sixth of a core that is shared with one thread.
+pub(crate) const LOW_PRIORITY_NICENESS: i32 = 7;
 /// Plans and rehearsals that a node computes at once. Each occupies a core, and further ones wait.
 pub(crate) const PLANS_CONCURRENT_MAX: usize = 2;
 /// Objects in one plan: about as many documents as fit in a request body.
@@ -134,8 +139,12 @@ pub(crate) const STATUS_PAUSE_FACTOR: u32 = 9;
 
 /// Bytes in one page of statistics sent to another node, not counting its last interval.
 pub(crate) const TRAFFIC_PAGE_BYTES: usize = 1024 * 1024;
-/// Pages fetched in a row. The rest is fetched two seconds later.
+/// Pages fetched in a row. The rest is fetched by the next poll.
 pub(crate) const TRAFFIC_PAGES_MAX: usize = 64;
+/// Reports that one poll of the other nodes aims at: about ten milliseconds of work.
+pub(crate) const TRAFFIC_REPORTS_PER_POLL: usize = 64;
+/// Polls of each other node within one reporting interval.
+pub(crate) const TRAFFIC_POLLS_MAX: u32 = 10;
 
 // raft
 

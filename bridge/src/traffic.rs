@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  gateway ── report ──▶ own rings ◀── fetch since a position ── other nodes
-//!  poller (every 2 s) ──▶ a replica of each other node
+//!  poller (every 2 s or less) ──▶ a replica of each other node
 //!  start ──▶ a copy of another node's replicas, which include this node's earlier reports
 //!  query ──▶ own rings and replicas ── merge ──▶ time window
 //! ```
@@ -174,7 +174,8 @@ impl TrafficStore {
             }
             join_all(others.iter().map(|member| self.poll_node(members, *member))).await;
             self.last_poll.send_replace(Some(started));
-            tokio::time::sleep(limits::TRAFFIC_INTERVAL.saturating_sub(started.elapsed())).await;
+            let gateways = lock(&self.replicas).values().map(|it| it.rings.gateway_count()).sum();
+            tokio::time::sleep(poll_interval(gateways).saturating_sub(started.elapsed())).await;
         }
     }
 
@@ -272,6 +273,13 @@ impl TrafficStore {
             update(replica);
         }
     }
+}
+
+/// Many gateways' reports are fetched in several small polls, because storing them all at once
+/// would delay the changes that are published meanwhile.
+fn poll_interval(gateways: usize) -> Duration {
+    let polls = u32::try_from(gateways / limits::TRAFFIC_REPORTS_PER_POLL).unwrap_or(u32::MAX);
+    limits::TRAFFIC_INTERVAL / polls.clamp(1, limits::TRAFFIC_POLLS_MAX)
 }
 
 fn encode_page(rings: &MetricsStore, epoch: u64, position: u64, now: Instant) -> TrafficReply {

@@ -23,6 +23,7 @@ use rialto_core::view::{
     Catalog, ClusterPageQuery, FederationView, LevelHistory, ViewLiveness, ViewMetrics, changes,
 };
 use rialto_core::visibility::Visibility;
+use rialto_types::api::MemberStatus;
 use rialto_types::check::{CheckOutcome, CheckReport};
 use rialto_types::cluster::ContactState;
 use rialto_types::object::{Kind, RoleKind};
@@ -34,7 +35,7 @@ use rialto_wire::identity::now;
 use rialto_wire::rest::{ApiResult, LiveEvent, RenderedView, Topic, ViewApi};
 use tokio::sync::watch;
 
-use crate::blocking::run_blocking;
+use crate::blocking::{Priority, run_blocking};
 use crate::members::LivenessReports;
 use crate::mutex::lock;
 use crate::node::Node;
@@ -140,7 +141,7 @@ impl Views {
         query: &ViewQuery,
         freshness: Freshness,
     ) -> ApiResult<Arc<RenderedView>> {
-        let frame = self.get_or_build_frame(freshness).await;
+        let frame = self.get_or_build_frame(freshness, Priority::Normal).await;
         let visibility = self.node.visibility(user);
         if visibility.is_unrestricted()
             && let Some(rendered) = lock(&frame.rendered).get(query)
@@ -244,7 +245,11 @@ impl Views {
     }
 
     /// Returns the cached frame, or builds a new one: soon after a change, otherwise once a second.
-    async fn get_or_build_frame(self: &Arc<Self>, freshness: Freshness) -> Arc<ViewFrame> {
+    async fn get_or_build_frame(
+        self: &Arc<Self>,
+        freshness: Freshness,
+        priority: Priority,
+    ) -> Arc<ViewFrame> {
         let mut cached = self.frame.clone().lock_owned().await;
         if let Some(frame) = cached.as_ref().filter(|frame| self.is_fresh(frame, freshness)) {
             return frame.clone();
@@ -252,9 +257,14 @@ impl Views {
         let (gathered, window) =
             tokio::join!(self.node.gather_liveness(), self.traffic.fetch_window(&self.node.store));
         let views = self.clone();
-        let made = run_blocking(move || {
+        let (state, members) = (self.node.store.copy(), self.node.member_statuses(&gathered));
+        let services = cached.as_ref().map_or(0, |frame| frame.federation.service_count());
+        let is_large = services >= limits::VIEW_LOW_PRIORITY_SERVICES_MIN;
+        let priority = if is_large { priority } else { Priority::Normal };
+        let made = priority.run_blocking(move || {
             let began = Instant::now();
-            let frame = ViewFrame::new(Arc::new(views.build_federation_view(gathered, window)));
+            let federation = views.build_federation_view(&state, members, gathered, window);
+            let frame = ViewFrame::new(Arc::new(federation));
             let frame = Arc::new(ViewFrame { build_time: began.elapsed(), ..frame });
             // Cache the frame here, in case the requester has gone.
             *cached = Some(frame.clone());
@@ -266,10 +276,11 @@ impl Views {
     /// CPU-heavy; call it on a blocking thread.
     fn build_federation_view(
         &self,
+        state: &State,
+        members: Vec<MemberStatus>,
         gathered: LivenessReports,
         window: MetricsWindow,
     ) -> FederationView {
-        let members = self.node.member_statuses(&gathered);
         let unreachable = members.iter().filter(|member| member.state != ContactState::Connected);
         let gaps = unreachable.map(|member| ReportingGap {
             member: Some(member.id.clone()),
@@ -287,7 +298,7 @@ impl Views {
             gaps: gaps.collect(),
             members,
         };
-        let catalog = self.catalog();
+        let catalog = self.catalog(state);
         let stats = ViewMetrics::new(Arc::new(window), &catalog);
         let picture = FederationView::new(catalog, liveness, stats, now());
         lock(&self.level_history).observe(&picture);
@@ -303,24 +314,23 @@ impl Views {
     }
 
     /// Returns the service catalog, built once per revision.
-    fn catalog(&self) -> Arc<Catalog> {
+    fn catalog(&self, state: &State) -> Arc<Catalog> {
         let mut cached = lock(&self.catalog);
-        let state = self.node.store.copy();
         if cached.revision() != state.revision() {
-            *cached = Arc::new(Catalog::new(&state, &cached));
+            *cached = Arc::new(Catalog::new(state, &cached));
         }
         cached.clone()
     }
 
     /// The federation as the views show it now, for all users.
-    pub(crate) async fn federation(self: &Arc<Self>) -> Arc<FederationView> {
-        self.get_or_build_frame(Freshness::Current).await.federation.clone()
+    pub(crate) async fn federation(self: &Arc<Self>, priority: Priority) -> Arc<FederationView> {
+        self.get_or_build_frame(Freshness::Current, priority).await.federation.clone()
     }
 
     /// Builds frames even without requests, to record when each health level last changed.
     pub(crate) async fn track_health_levels(self: &Arc<Self>) {
         loop {
-            let work = self.get_or_build_frame(Freshness::Recent).await.build_time;
+            let work = self.get_or_build_frame(Freshness::Recent, Priority::Low).await.build_time;
             self.scoped.evict_idle();
             let state = self.node.store.copy();
             self.node.liveness.lock().retain_clusters(|name| state.cluster(name).is_some());

@@ -33,7 +33,7 @@ use tokio::sync::watch;
 
 use super::control::Subscribers;
 use crate::authority::{self, TokenSecret};
-use crate::blocking::run_blocking;
+use crate::blocking::{Priority, run_blocking};
 use crate::config::Config;
 use crate::members::LivenessReports;
 use crate::node::Node;
@@ -60,36 +60,7 @@ impl StatusApi for DiagnosticsService {
     }
 
     async fn check(&self, user: &UserInfo) -> ApiResult<CheckReport> {
-        // Fails without a quorum.
-        let upgrade = self.node.upgrade_status().await.ok();
-        let ((visibility, gathered), federation) =
-            tokio::join!(self.gather_liveness(user), self.views.federation());
-        let state = visibility.state();
-        let status = self.federation_status(&state, &gathered);
-        let now = now();
-        let group_size = self.config.group.as_ref().map(|group| group.peers.len() + 1);
-        let over = TrafficQuery::default().window()?;
-        let items = run_blocking(move || {
-            let mut failing = federation.failing_services();
-            failing.retain(|row| visibility.sees_services_in(&row.namespace));
-            let window = federation.metrics_window();
-            let mut seen = CheckInput {
-                status,
-                stored: upgrade
-                    .is_some()
-                    .then(|| StoredObjects::from_state(&state, &gathered.merged)),
-                upgrade,
-                traffic: window.map(|it| visibility.window(it).links_only(over)),
-                failing_services: failing,
-                internal: InternalStatus { group_size, ..internal_status(&state, gathered) },
-            };
-            if !visibility.reads_all(RoleKind::Federation) {
-                // A node's findings name its files, and any cluster.
-                seen.internal.nodes.clear();
-            }
-            seen.check(env!("CARGO_PKG_VERSION"), now)
-        });
-        Ok(CheckReport { items: items.await })
+        self.run_checks(user, Priority::Normal).await
     }
 
     async fn convergence(&self, user: &UserInfo, revision: Option<Revision>) -> Convergence {
@@ -169,6 +140,39 @@ impl StatusApi for DiagnosticsService {
 }
 
 impl DiagnosticsService {
+    async fn run_checks(&self, user: &UserInfo, priority: Priority) -> ApiResult<CheckReport> {
+        // Fails without a quorum.
+        let upgrade = self.node.upgrade_status().await.ok();
+        let ((visibility, gathered), federation) =
+            tokio::join!(self.gather_liveness(user), self.views.federation(priority));
+        let state = visibility.state();
+        let status = self.federation_status(&state, &gathered);
+        let now = now();
+        let group_size = self.config.group.as_ref().map(|group| group.peers.len() + 1);
+        let over = TrafficQuery::default().window()?;
+        let items = priority.run_blocking(move || {
+            let mut failing = federation.failing_services();
+            failing.retain(|row| visibility.sees_services_in(&row.namespace));
+            let window = federation.metrics_window();
+            let mut seen = CheckInput {
+                status,
+                stored: upgrade
+                    .is_some()
+                    .then(|| StoredObjects::from_state(&state, &gathered.merged)),
+                upgrade,
+                traffic: window.map(|it| visibility.window(it).links_only(over)),
+                failing_services: failing,
+                internal: InternalStatus { group_size, ..internal_status(&state, gathered) },
+            };
+            if !visibility.reads_all(RoleKind::Federation) {
+                // A node's findings name its files, and any cluster.
+                seen.internal.nodes.clear();
+            }
+            seen.check(env!("CARGO_PKG_VERSION"), now)
+        });
+        Ok(CheckReport { items: items.await })
+    }
+
     /// Runs the checks periodically until dropped.
     pub(super) async fn run_periodic_checks(&self) {
         let mut pause = limits::CHECK_INTERVAL;
@@ -176,7 +180,8 @@ impl DiagnosticsService {
             tokio::time::sleep(pause).await;
             self.node.token_finding.send_replace(self.check_token_file());
             let began = Instant::now();
-            let checks = self.check(&UserInfo::admin()).await.unwrap_or_default();
+            let checks =
+                self.run_checks(&UserInfo::admin(), Priority::Low).await.unwrap_or_default();
             let problems = checks.problems().take(limits::CHECKS_SHOWN_MAX).cloned().collect();
             self.problems.send_replace(problems);
             // Time spent waiting for an unreachable node does not count as work.

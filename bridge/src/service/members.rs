@@ -21,6 +21,7 @@ use super::control::Subscribers;
 use super::imports::wait_until_served;
 use super::rotation::add_seal_key;
 use crate::authority::SealKey;
+use crate::blocking::run_blocking;
 use crate::node::Node;
 
 #[derive(Debug)]
@@ -53,7 +54,10 @@ impl Members for MembersService {
         authenticate_member(&request)?;
         let observed = match request.get_ref().omit_report {
             true => Vec::new(),
-            false => serde_json::to_vec(&self.node.local_liveness()).expect("text keys only"),
+            false => {
+                let report = self.node.local_liveness();
+                run_blocking(move || serde_json::to_vec(&report).expect("text keys only")).await
+            }
         };
         let observed = observed.into();
         Ok(Response::new(ObservedReply { observed, format: Format::CURRENT.into() }))
