@@ -1,10 +1,11 @@
 //! Benchmarks the cost of one change for a node and its subscribers, with few objects and with
 //! thousands.
 //!
-//! `cargo bench -p rialto-bridge --bench control` prints a table of medians. Two modes run against
+//! `cargo bench -p rialto-bridge --bench control` prints a table of medians. Some modes run against
 //! a live control plane instead (see `bench/control.sh`). `writes ADDRESS TOKEN OBJECTS
 //! CLIENTS SECONDS` prints acknowledged writes per second. `watchers ADDRESS TOKEN COUNT` prints
-//! the microseconds until the last watcher sees a change.
+//! the microseconds until the last watcher sees a change; `streams` does the same with ten watchers
+//! on each HTTP/2 connection.
 
 #![allow(clippy::print_stdout, reason = "its result")]
 
@@ -31,6 +32,8 @@ const OBJECTS: usize = 10_000;
 const ROUNDS: usize = 21;
 /// Commands applied between two reads of the state by a publisher.
 const BATCH: usize = 16;
+const STREAMS_PER_CONNECTION: usize = 10;
+const WATCH_PATH: &str = "/api/v1/workspaces?watch=true";
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
@@ -49,12 +52,14 @@ async fn main() -> anyhow::Result<()> {
         return Ok(());
     }
     if let [mode, address, token, count] = &arguments[..]
-        && mode == "watchers"
+        && (mode == "watchers" || mode == "streams")
     {
-        println!(
-            "{}",
-            RestTarget { address, token }.fan_out_latency(count.parse()?).await?.as_micros()
-        );
+        let (target, count) = (RestTarget { address, token }, count.parse()?);
+        let latency = match mode.as_str() {
+            "watchers" => target.fan_out_latency(target.watch_by_http1(count).await?).await?,
+            _ => target.fan_out_latency(target.watch_by_http2(count).await?).await?,
+        };
+        println!("{}", latency.as_micros());
         return Ok(());
     }
     println!("{:>9} {:>10} {:>12} {:>11}", "services", "command us", "live on 4 us", "memory MiB");
@@ -232,29 +237,52 @@ impl RestTarget<'_> {
         Ok(written.into_iter().sum())
     }
 
-    /// Measures the time from the start of a write until the last watcher has received it.
-    async fn fan_out_latency(self, watchers: usize) -> anyhow::Result<Duration> {
-        let mut writer = BufReader::new(TcpStream::connect(self.address).await?);
-        self.put(&mut writer, 0).await?;
+    async fn watch_by_http1(self, watchers: usize) -> anyhow::Result<Vec<impl Watch>> {
+        let Self { address, token } = self;
+        let request = format!(
+            "GET {WATCH_PATH} HTTP/1.1\r\nhost: {address}\r\nauthorization: Bearer {token}\r\n\r\n"
+        );
         let mut streams = Vec::new();
         for _ in 0..watchers {
-            let mut stream = BufReader::new(TcpStream::connect(self.address).await?);
-            let request = format!(
-                "GET /api/v1/workspaces?watch=true HTTP/1.1\r\nhost: {}\r\n\
-                 authorization: Bearer {}\r\n\r\n",
-                self.address, self.token
-            );
+            let mut stream = BufReader::new(TcpStream::connect(address).await?);
             stream.write_all(request.as_bytes()).await?;
-            read_until(&mut stream, "\"n0\"").await?;
+            stream.wait_for("bookmark").await?;
             streams.push(stream);
         }
+        Ok(streams)
+    }
+
+    async fn watch_by_http2(self, watchers: usize) -> anyhow::Result<Vec<impl Watch>> {
+        let Self { address, token } = self;
+        let request = axum::http::Request::get(format!("http://{address}{WATCH_PATH}"));
+        let request = request.header("authorization", format!("Bearer {token}")).body(())?;
+        let mut streams = Vec::new();
+        for _ in 0..watchers / STREAMS_PER_CONNECTION {
+            let socket = TcpStream::connect(address).await?;
+            socket.set_nodelay(true)?;
+            let (mut client, connection) = h2::client::handshake(socket).await?;
+            tokio::spawn(connection);
+            for _ in 0..STREAMS_PER_CONNECTION {
+                client = client.ready().await?;
+                let mut stream = client.send_request(request.clone(), true)?.0.await?.into_body();
+                stream.wait_for("bookmark").await?;
+                streams.push(stream);
+            }
+        }
+        Ok(streams)
+    }
+
+    /// Measures the time from the start of a write until the last watcher has received it.
+    async fn fan_out_latency(self, mut streams: Vec<impl Watch>) -> anyhow::Result<Duration> {
+        let mut writer = BufReader::new(TcpStream::connect(self.address).await?);
         let mut took = Vec::new();
         for round in 1..=ROUNDS {
             let began = Instant::now();
             let number = round * OBJECTS;
             self.put(&mut writer, number).await?;
+            let namespace = format!("\"n{number}\"");
             for stream in &mut streams {
-                read_until(stream, &format!("\"n{number}\"")).await?;
+                stream.wait_for(&namespace).await?;
             }
             took.push(began.elapsed());
         }
@@ -294,13 +322,32 @@ impl RestTarget<'_> {
     }
 }
 
-async fn read_until(stream: &mut BufReader<TcpStream>, text: &str) -> anyhow::Result<()> {
-    let mut line = String::new();
-    while !line.contains(text) {
-        line.clear();
-        anyhow::ensure!(stream.read_line(&mut line).await? > 0, "a watch has ended");
+trait Watch {
+    /// Reads events until one contains `text`.
+    async fn wait_for(&mut self, text: &str) -> anyhow::Result<()>;
+}
+
+impl Watch for BufReader<TcpStream> {
+    async fn wait_for(&mut self, text: &str) -> anyhow::Result<()> {
+        let mut line = String::new();
+        while !line.contains(text) {
+            line.clear();
+            anyhow::ensure!(self.read_line(&mut line).await? > 0, "a watch has ended");
+        }
+        Ok(())
     }
-    Ok(())
+}
+
+impl Watch for h2::RecvStream {
+    async fn wait_for(&mut self, text: &str) -> anyhow::Result<()> {
+        let mut events = String::new();
+        while !events.contains(text) {
+            let data = self.data().await.context("a watch has ended")??;
+            self.flow_control().release_capacity(data.len())?;
+            events.push_str(str::from_utf8(&data)?);
+        }
+        Ok(())
+    }
 }
 
 fn median(mut took: Vec<Duration>) -> Duration {

@@ -51,8 +51,8 @@ for number in 2 3; do
   "$rialto" join token --member > "$work/$number.token"
   member "$number"
 done
-# Each watcher has its own connection. etcd is measured like that, and with ten on each.
-last="$(client watchers 1000)"
-figure etcd rialto connections1000_last_p50_us "$last"
-figure etcd rialto watch1000_last_p50_us "$last"
+figure etcd rialto connections1000_last_p50_us "$(client watchers 1000)"
+# A node serves 1,000 watches at most, so it must first notice that those have ended.
+sleep 1
+figure etcd rialto watch1000_last_p50_us "$(client streams 1000)"
 figure etcd rialto put64_rps "$(client writes 10000 64 "${SECONDS_EACH:-5}")"

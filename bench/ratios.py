@@ -97,7 +97,7 @@ FIGURES = [
     dns("SRV, 1000 endpoints, TCP"),
     Figure("writes a second, 64 clients", "etcd", "rialto", "put64_rps", ">= 2", ("etcd-3",)),
     watchers("a connection each", "connections1000_last_p50_us"),
-    watchers("etcd's on 100 connections", "watch1000_last_p50_us"),
+    watchers("on 100 connections", "watch1000_last_p50_us"),
     Figure(
         "a change among 10,000 services, µs",
         "control",

@@ -263,7 +263,8 @@ fn start_node(
 
 fn rest_tls(config: &Config, identity: &Identity) -> Arc<rustls::ServerConfig> {
     let clients = ClientAuth::Optional(ExpectedPeer::Anyone);
-    let alpn: &[&[u8]] = &[b"http/1.1"];
+    // In order of preference. A client that offers both gets what every release has spoken.
+    let alpn: &[&[u8]] = &[b"http/1.1", b"h2"];
     Arc::new(match config.rest_tls.clone() {
         Some(files) => identity.sni_server_config(files, clients, alpn),
         None => identity.server_config(clients, alpn),

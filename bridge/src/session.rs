@@ -26,7 +26,7 @@ use rialto_types::rbac::UserInfo;
 use rialto_types::session::{BrowserSession, SignIn, SignInCode};
 use rialto_wire::identity::now;
 use rialto_wire::rest::{NewSession, OidcApi, SessionApi};
-use tokio::time::timeout;
+use tokio::time::{MissedTickBehavior, interval};
 
 use crate::authority::TokenSecret;
 use crate::config::OidcConfig;
@@ -222,10 +222,14 @@ impl SessionApi for Sessions {
             (Permissions::of(&self.node.store.read(), user), admin_token)
         };
         let first = standing(user);
+        // The ticks notice an expiry, and changes that make no revision.
+        let mut ticks = interval(limits::STREAM_AUTH_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while self.revalidate(user, session).await.is_some_and(|user| standing(&user) == first) {
-            // The timeout notices an expiry, and changes that make no revision.
-            if let Ok(Err(_)) = timeout(limits::STREAM_AUTH_INTERVAL, revision.changed()).await {
-                return;
+            tokio::select! {
+                biased;
+                changed = revision.changed() => if changed.is_err() { return },
+                _ = ticks.tick() => {}
             }
         }
     }

@@ -33,6 +33,10 @@ pub(crate) const SNAPSHOT_JOURNAL_BYTES_MIN: usize = 64 * 1024;
 pub(crate) const REST_BODY_TIMEOUT: Duration = Duration::from_secs(15);
 /// The size of the buffer that peeks at a connection's first bytes. Later reads bypass it.
 pub(crate) const REST_PEEK_BYTES: usize = 512;
+/// Bytes that an HTTP/2 connection collects for one write: one TLS record.
+pub(crate) const REST_BATCH_BYTES: usize = 16 * 1024;
+/// Concurrent requests and watches on one HTTP/2 connection.
+pub(crate) const REST_STREAMS_MAX: u32 = 200;
 /// How long a closing listener waits for TCP handshakes in progress: one round trip within a site.
 /// A client that arrives in this window is refused a second later than usual.
 pub(crate) const REST_HANDSHAKE_GRACE: Duration = Duration::from_millis(5);

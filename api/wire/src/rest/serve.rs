@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::limits;
 use axum::Router;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use rustls::ServerConfig;
@@ -23,6 +23,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::session::RestPeer;
 use crate::listener::stop_accepting;
+
+mod batching;
+
+use batching::BatchingDriver;
 
 /// Serves until `stop`, then drains existing connections within a time limit.
 pub async fn serve(
@@ -137,16 +141,20 @@ impl RestConnection {
 
     async fn serve_http<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(self, stream: S) {
         let mut stream = BufReader::with_capacity(limits::REST_PEEK_BYTES, stream);
-        match self.with_deadline(limits::HTTP_HEAD_TIMEOUT, stream.fill_buf()).await {
-            Some(Ok(first)) if !first.is_empty() => {}
+        let first = self.with_deadline(limits::HTTP_HEAD_TIMEOUT, stream.fill_buf()).await;
+        let buffer_bytes = match first {
+            Some(Ok(first)) if first.starts_with(b"PRI * HTTP/2") => limits::REST_BATCH_BYTES,
+            Some(Ok(first)) if !first.is_empty() => 0,
             Some(_) | None => return tracing::debug!("a REST connection brought no request"),
-        }
+        };
+        let mut driver = BatchingDriver::new(stream, buffer_bytes);
         let Self { router, peer, authenticated, stop } = self;
-        let mut builder = Builder::new(TokioExecutor::new());
+        let mut builder = Builder::new(driver.executor());
         builder.http1().timer(TokioTimer::new()).header_read_timeout(limits::HTTP_HEAD_TIMEOUT);
         builder
             .http2()
             .timer(TokioTimer::new())
+            .max_concurrent_streams(limits::REST_STREAMS_MAX)
             .keep_alive_interval(limits::HTTP_HEAD_TIMEOUT)
             .keep_alive_timeout(limits::HTTP_HEAD_TIMEOUT);
         let service =
@@ -156,14 +164,14 @@ impl RestConnection {
                 tower::ServiceExt::oneshot(router.clone(), request.map(axum::body::Body::new))
             });
         let service = TowerToHyperService::new(service);
-        let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+        let mut connection = pin!(builder.serve_connection(TokioIo::new(driver.socket()), service));
         let ended = tokio::select! {
             // Poll the connection first, so that requests sent before the stop are seen.
             biased;
-            ended = connection.as_mut() => ended,
+            ended = driver.drive(connection.as_mut()) => ended,
             () = stop.cancelled() => {
                 connection.as_mut().graceful_shutdown();
-                match timeout(limits::SHUTDOWN_GRACE, connection).await {
+                match timeout(limits::SHUTDOWN_GRACE, driver.drive(connection)).await {
                     Ok(ended) => ended,
                     Err(_) => return tracing::debug!("a REST call did not end in time"),
                 }
