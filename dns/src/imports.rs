@@ -12,7 +12,7 @@ use rialto_types::snapshot::Snapshot;
 use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::subscribe::request_import;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::limits;
 use crate::zone::DnsZone;
@@ -29,6 +29,7 @@ pub(crate) struct Importer {
     /// Counts how often the used services were taken.
     round: AtomicU64,
     waiting_queries: Semaphore,
+    started: Instant,
 }
 
 #[derive(Debug, Default)]
@@ -47,6 +48,7 @@ impl Importer {
             state: Mutex::default(),
             round: AtomicU64::new(0),
             waiting_queries: Semaphore::new(limits::DNS_IMPORT_QUERIES_MAX),
+            started: Instant::now(),
         }
     }
 
@@ -71,6 +73,15 @@ impl Importer {
         let mut state = self.lock();
         self.round.fetch_add(1, Ordering::Relaxed);
         std::mem::take(&mut state.used)
+    }
+
+    /// Waits for the first snapshot if the proxy has just started, and may be reading it from disk.
+    pub(crate) async fn wait_for_snapshot(&self) {
+        let Ok(_permit) = self.waiting_queries.try_acquire() else { return };
+        let changed = self.zone.snapshot_changed.notified();
+        if self.zone.current().snapshot.is_none() {
+            let _ = timeout_at(self.started + limits::DNS_STARTUP_WAIT_MAX, changed).await;
+        }
     }
 
     /// Waits for the service's import, which concurrent queries share. Returns `false` if it has
@@ -102,9 +113,7 @@ impl Importer {
 
     /// Whether the service exists; `None` if the control plane cannot tell.
     async fn request(&self, service: &ServiceName) -> Option<bool> {
-        let is_known = request_import(self.control_plane.get()?, service).await;
-        let failed = |problem: &_| tracing::debug!(%service, %problem, "cannot import a service");
-        if !is_known.inspect_err(failed).ok()? {
+        if !self.ask_control_plane(service).await? {
             return Some(false);
         }
         loop {
@@ -114,6 +123,20 @@ impl Importer {
             }
             changed.await;
         }
+    }
+
+    /// The request is idempotent. After a node is lost, the next attempt reaches another one.
+    async fn ask_control_plane(&self, service: &ServiceName) -> Option<bool> {
+        for attempt in 0..limits::DNS_IMPORT_ATTEMPTS_MAX {
+            if attempt > 0 {
+                sleep(limits::DNS_IMPORT_RETRY_DELAY).await;
+            }
+            match request_import(self.control_plane.get()?, service).await {
+                Ok(is_known) => return Some(is_known),
+                Err(problem) => tracing::debug!(%service, %problem, "cannot import a service"),
+            }
+        }
+        None
     }
 
     fn lock(&self) -> MutexGuard<'_, ImportState> {

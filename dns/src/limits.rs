@@ -68,6 +68,12 @@ pub(crate) const DNS_CACHE_TTL_MAX: Duration = Duration::from_secs(3_600);
 pub(crate) const DNS_CACHE_NEGATIVE_TTL_MAX: Duration = Duration::from_secs(60);
 /// Queries that wait for an import. Further ones get SERVFAIL.
 pub(crate) const DNS_IMPORT_QUERIES_MAX: usize = 1_024;
+/// Requests for one import, and the pause between them. They are few, so that a lookup fails
+/// quickly while all nodes refuse connections.
+pub(crate) const DNS_IMPORT_ATTEMPTS_MAX: u32 = 3;
+pub(crate) const DNS_IMPORT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// For this long after the start, a query waits for the first snapshot instead of failing.
+pub(crate) const DNS_STARTUP_WAIT_MAX: Duration = Duration::from_secs(2);
 /// Names for which the control plane has no service, and how long it is not asked again: as long as
 /// clients cache the negative answer.
 pub(crate) const DNS_UNKNOWN_SERVICES_MAX: usize = 4_096;

@@ -4,7 +4,7 @@
 //! packet ──▶ not a query: dropped
 //!            refused: immediate error
 //!            in the zone: immediate answer (core::answer, cached until the zone changes)
-//!            not imported yet: importer, in its own task
+//!            not loaded or imported yet: importer, in its own task
 //!            outside the zone: cache ──▶ forwarder, in its own task
 //! ```
 //!
@@ -53,13 +53,19 @@ pub(crate) enum QueryAction {
     Defer(DeferredQuery),
 }
 
-/// A query whose response must wait for another server.
+/// A query whose response is not known yet.
 #[derive(Debug)]
 pub(crate) struct DeferredQuery {
     query: DnsQuery,
     transport: DnsTransport,
-    /// The service to import; without one, the query is forwarded.
-    import: Option<ServiceName>,
+    awaited: Awaited,
+}
+
+#[derive(Debug)]
+enum Awaited {
+    FirstSnapshot,
+    Import(ServiceName),
+    Upstream,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -125,19 +131,15 @@ impl DnsServer {
             }
         };
         let limit = transport.response_limit(&query);
+        let defer =
+            |query, awaited| QueryAction::Defer(DeferredQuery { query, transport, awaited });
         match answers.get_or_resolve(&self.zone, &self.importer, &query) {
             ZoneLookup::InZone(answer) => {
                 self.metrics.zone_answers.inc();
                 return QueryAction::Reply(answer.reply(&query, limit, rand::random()));
             }
-            ZoneLookup::NotReady => {
-                self.metrics.count_refused("no-snapshot");
-                return QueryAction::Reply(query.servfail_response());
-            }
-            ZoneLookup::NeedsImport(service) => {
-                let import = Some(service);
-                return QueryAction::Defer(DeferredQuery { query, transport, import });
-            }
+            ZoneLookup::NotReady => return defer(query, Awaited::FirstSnapshot),
+            ZoneLookup::NeedsImport(service) => return defer(query, Awaited::Import(service)),
             ZoneLookup::OutOfZone => {}
         }
         if !query.header.recursion_desired {
@@ -149,7 +151,7 @@ impl DnsServer {
                 self.metrics.cached_answers.inc();
                 QueryAction::Reply(query.relay_response(&answer, limit))
             }
-            None => QueryAction::Defer(DeferredQuery { query, transport, import: None }),
+            None => defer(query, Awaited::Upstream),
         }
     }
 
@@ -167,19 +169,42 @@ impl DnsServer {
     }
 
     async fn respond_later(&self, deferred: DeferredQuery, source: IpAddr) -> Vec<u8> {
-        let DeferredQuery { query, transport, import } = deferred;
+        let DeferredQuery { query, transport, mut awaited } = deferred;
         let limit = transport.response_limit(&query);
-        let Some(service) = import else { return self.forward(&query, source, limit).await };
-        if self.importer.import(service).await {
-            let mut answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
-            let found = answers.get_or_resolve(&self.zone, &self.importer, &query);
-            if let ZoneLookup::InZone(answer) = found {
-                self.metrics.zone_answers.inc();
-                return answer.reply(&query, limit, rand::random());
-            }
+        if let Awaited::FirstSnapshot = awaited {
+            self.importer.wait_for_snapshot().await;
+            awaited = match self.answer_from_zone(&query, limit) {
+                Ok(response) => return response,
+                Err(next) => next,
+            };
         }
-        self.metrics.count_refused("no-import");
+        let reason = match awaited {
+            Awaited::Upstream => return self.forward(&query, source, limit).await,
+            Awaited::FirstSnapshot => "no-snapshot",
+            Awaited::Import(service) => {
+                if self.importer.import(service).await
+                    && let Ok(response) = self.answer_from_zone(&query, limit)
+                {
+                    return response;
+                }
+                "no-import"
+            }
+        };
+        self.metrics.count_refused(reason);
         query.servfail_response()
+    }
+
+    fn answer_from_zone(&self, query: &DnsQuery, limit: usize) -> Result<Vec<u8>, Awaited> {
+        let mut answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
+        match answers.get_or_resolve(&self.zone, &self.importer, query) {
+            ZoneLookup::InZone(answer) => {
+                self.metrics.zone_answers.inc();
+                Ok(answer.reply(query, limit, rand::random()))
+            }
+            ZoneLookup::NotReady => Err(Awaited::FirstSnapshot),
+            ZoneLookup::NeedsImport(service) => Err(Awaited::Import(service)),
+            ZoneLookup::OutOfZone => Err(Awaited::Upstream),
+        }
     }
 
     async fn forward(&self, query: &DnsQuery, source: IpAddr, limit: usize) -> Vec<u8> {

@@ -327,13 +327,22 @@ fn the_case_of_the_query_name_is_preserved() {
     assert_eq!(bytes[packet::HEADER_LEN..packet::HEADER_LEN + wire.len()], wire[..]);
 }
 
-#[test]
-fn without_a_snapshot_our_names_fail_and_others_are_forwarded() {
-    let server = server_of(Arc::default(), &[]);
-    let in_zone = server.handle(&query(OURS, A), LOOPBACK, DnsTransport::Udp);
-    assert_eq!(format_action(&in_zone), "SERVFAIL 0 0 0");
-    let other = server.handle(&query("example.com", A), LOOPBACK, DnsTransport::Udp);
-    assert_eq!(format_action(&other), "forward");
+#[tokio::test(start_paused = true)]
+async fn without_a_snapshot_our_names_wait_briefly_and_others_are_forwarded() {
+    for (arrives, expected) in [(true, "NOERROR aa 1 0 0"), (false, "SERVFAIL 0 0 0")] {
+        let server = server_of(Arc::default(), &[]);
+        let defer = |name| match server.handle(&query(name, A), LOOPBACK, DnsTransport::Udp) {
+            QueryAction::Defer(deferred) => deferred,
+            QueryAction::Ignore | QueryAction::Reply(_) => panic!("{name} must wait"),
+        };
+        assert!(matches!(defer("example.com").awaited, Awaited::Upstream));
+        let mut response = std::pin::pin!(server.respond_later(defer(OURS), LOOPBACK));
+        assert!(futures::poll!(&mut response).is_pending());
+        if arrives {
+            server.zone.set_snapshot(Arc::new(crate::testing::snapshot()));
+        }
+        assert_eq!(format_action(&QueryAction::Reply(response.await)), expected);
+    }
 }
 
 proptest! {
