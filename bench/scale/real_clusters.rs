@@ -47,6 +47,8 @@ fn export(plan: &Plan, number: usize) -> Value {
         "namespace": name.namespace,
         "name": name.name,
         "export": true,
+        // At the default interval, 5,000 checks would take a quarter of two cores from the nodes.
+        "check": { "type": "tcp", "interval": "30s" },
         "ports": [{ "port": PORT, "targetPort": ORIGIN_PORT, "protocol": "http" }],
         "endpoints": (0..plan.endpoints_per_service()).map(endpoint).collect::<Vec<_>>(),
     })

@@ -49,7 +49,9 @@ struct Arguments {
     bench: bool,
 }
 
-#[tokio::main]
+/// The real calls and their origin have this thread to themselves. Behind a thousand stand-ins that
+/// reconnect, they would wait for seconds.
+#[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
     // This fails if one is already installed, which is fine.
@@ -78,7 +80,7 @@ async fn start(
     let observations = Arc::new(Observations::default());
     for cluster in plan.stand_in_clusters() {
         let joined = StandInCluster::join(&control_plane, &plan, cluster, &observations).await?;
-        joined.spawn(stand_ins).await?;
+        stand_ins.spawn(joined.start().await?);
     }
     observations.wait_until_connected(plan.stand_in_streams()).await?;
     observations.request_imports(plan.stand_in_clusters().len()).await?;

@@ -6,7 +6,7 @@ mod reports;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Instant;
 
 use anyhow::{Context as _, bail, ensure};
@@ -28,6 +28,7 @@ use rialto_wire::grpc::{
 use rialto_wire::identity::{ExpectedPeer, Identity, KeyRequest, token};
 use rialto_wire::subscribe::Backoff;
 use rialto_wire::transport;
+use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
@@ -38,6 +39,9 @@ use super::control_plane::{ControlPlane, NODES, grpc_addresses};
 use super::plan::{self, Plan};
 use super::process::wait_for;
 use reports::TrafficReporter;
+
+static STAND_IN_RUNTIME: LazyLock<Runtime> =
+    LazyLock::new(|| Runtime::new().expect("threads can be started"));
 
 /// What the stand-ins have seen.
 #[derive(Default)]
@@ -129,7 +133,15 @@ impl StandInCluster {
         Ok(Self { plan, number, agent, joined_by: token.name.to_string(), observations })
     }
 
-    pub(crate) async fn spawn(self, tasks: &mut JoinSet<anyhow::Result<()>>) -> anyhow::Result<()> {
+    /// The returned future owns the stand-ins, and ends when one of them fails.
+    pub(crate) async fn start(self) -> anyhow::Result<impl Future<Output = anyhow::Result<()>>> {
+        let spawn = || STAND_IN_RUNTIME.block_on(self.spawn_tasks());
+        let mut tasks = tokio::task::spawn_blocking(spawn).await??;
+        Ok(async move { tasks.join_next().await.context("no stand-in runs")?? })
+    }
+
+    async fn spawn_tasks(self) -> anyhow::Result<JoinSet<anyhow::Result<()>>> {
+        let mut tasks = JoinSet::new();
         let agent = connect(&self.agent);
         for gateway in 0..self.plan.gateways_of(self.number) {
             // A node may not have applied the join yet.
@@ -150,7 +162,7 @@ impl StandInCluster {
                 sleep(backoff.next(rand::random())).await;
             }
         });
-        Ok(())
+        Ok(tasks)
     }
 
     async fn certify_gateway(&self, agent: &Channel, gateway: usize) -> anyhow::Result<Identity> {
