@@ -35,6 +35,13 @@ impl State {
                 warnings.push(FieldError { field: "spec.clusters".into(), reason });
             }
         }
+        if let Spec::Cluster(spec) = spec {
+            for (at, service) in spec.imports.always.iter().enumerate() {
+                let field = format!("spec.imports.always[{at}]");
+                let reason = self.why_dangling(Reference::Service(service.clone()));
+                warnings.extend(reason.map(|reason| FieldError { field, reason }));
+            }
+        }
         warnings
     }
 
