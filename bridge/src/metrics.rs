@@ -11,6 +11,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use rialto_types::check::{CheckLevel, CheckOutcome};
 use rialto_types::error::{Code, Problem};
+use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::rollout::RolloutPhase;
 use rialto_wire::admin::{IdentityMetrics, encode_metrics};
 use rialto_wire::identity::Identity;
@@ -120,6 +121,15 @@ impl Metrics {
         self.watch_permits.clone().try_acquire_owned().map_err(|_| {
             let text = format!("{} watches are open already", limits::REST_WATCHES_MAX);
             Problem::new(Code::Overloaded, text)
+        })
+    }
+
+    pub(crate) fn watch_limit_finding(&self) -> Option<Finding> {
+        (self.watch_permits.available_permits() == 0).then(|| {
+            let limit = limits::REST_WATCHES_MAX;
+            let text = format!("{limit} are open, so new ones are refused, also the web UI's");
+            Finding::new("watches", FindingLevel::Warning, text)
+                .with_fix("close unused watches, or spread their clients over the nodes")
         })
     }
 

@@ -191,6 +191,7 @@ impl Node {
         for finding in [&self.token_finding, &self.audit_finding, &self.oidc_finding] {
             findings.extend(finding.borrow().clone().map(Finding::truncated));
         }
+        findings.extend(self.metrics.watch_limit_finding());
         let liveness = self.liveness.lock();
         let now = Instant::now();
         findings.extend(liveness.duplicate_agent_findings(now));

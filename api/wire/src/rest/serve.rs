@@ -155,6 +155,8 @@ impl RestConnection {
             .http2()
             .timer(TokioTimer::new())
             .max_concurrent_streams(limits::REST_STREAMS_MAX)
+            // A client may cancel all its requests before a busy node has read them.
+            .max_pending_accept_reset_streams(limits::REST_STREAMS_MAX as usize)
             .keep_alive_interval(limits::HTTP_HEAD_TIMEOUT)
             .keep_alive_timeout(limits::HTTP_HEAD_TIMEOUT);
         let service =
