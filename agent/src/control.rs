@@ -102,9 +102,7 @@ async fn bind_and_serve(config: Config, stop: CancellationToken) -> anyhow::Resu
     tracing::info!(%cluster, %id, listen = %listeners.address, %admin, "agent is up");
     let in_cluster = in_cluster.as_ref();
     let contacts = enrolled.contacts;
-    // Spread agents over the control plane nodes.
-    let first = rand::random_range(0..limits::MEMBERS_MAX);
-    let bridges = ControlPlaneNodes::new(identity.clone(), dir.clone(), contacts.clone(), first);
+    let bridges = ControlPlaneNodes::new(identity.clone(), dir.clone(), contacts.clone());
     let epoch = identity::now().unix_ms;
     let joined = Joined { identity, cluster, contacts, bridges, epoch, dir, in_cluster };
     let agent = RunningAgent::start(&config, listeners, joined, tasks, &stop)?;

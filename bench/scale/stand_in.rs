@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
+use rand::seq::SliceRandom as _;
 use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::format::Format;
 use rialto_types::id::Role;
@@ -35,7 +36,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
-use super::control_plane::{ControlPlane, NODES, grpc_addresses};
+use super::control_plane::{ControlPlane, grpc_addresses};
 use super::plan::{self, Plan};
 use super::process::wait_for;
 use reports::TrafficReporter;
@@ -114,7 +115,7 @@ struct Subscriber {
 
 fn connect(identity: &Identity) -> Channel {
     let mut addresses = grpc_addresses();
-    addresses.rotate_left(rand::random_range(0..NODES));
+    addresses.shuffle(&mut rand::rng());
     let member = ExpectedPeer::Component { domain: bridge_trust_domain(), role: Role::Member };
     transport::connect(addresses, identity, member)
 }

@@ -94,7 +94,7 @@ impl East {
             statement_statuses,
         };
         let contacts = PeerAddresses { cluster: None, bridges: vec![at.grpc.clone()], agent: None };
-        let nodes = ControlPlaneNodes::new(inputs.identity.clone(), self.dir.clone(), contacts, 0);
+        let nodes = ControlPlaneNodes::new(inputs.identity.clone(), self.dir.clone(), contacts);
         let mut task = JoinSet::new();
         task.spawn(link::run(nodes, inputs, watch::Sender::default(), watch::Sender::default()));
         AgentRun { statements, statuses, _task: task }

@@ -6,6 +6,8 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use rand::Rng;
+use rand::seq::SliceRandom as _;
 use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::error::Chain;
 use rialto_types::id::Role;
@@ -36,14 +38,8 @@ struct NodeChannel {
 }
 
 impl ControlPlaneNodes {
-    /// `start` is the index of the first node to try, which spreads components over the nodes.
-    pub fn new(
-        identity: Identity,
-        dir: IdentityDir,
-        contacts: PeerAddresses,
-        start: usize,
-    ) -> Self {
-        let channel = channel(&identity, &contacts, start);
+    pub fn new(identity: Identity, dir: IdentityDir, contacts: PeerAddresses) -> Self {
+        let channel = channel(&identity, &contacts);
         let current = Mutex::new(NodeChannel { contacts, channel });
         Self { shared: Arc::new(NodesInner { identity, dir, current }) }
     }
@@ -83,8 +79,7 @@ impl ControlPlaneNodes {
             return;
         }
         current.contacts.bridges = addresses.to_vec();
-        let start = rand::random_range(0..addresses.len());
-        current.channel = channel(&self.shared.identity, &current.contacts, start);
+        current.channel = channel(&self.shared.identity, &current.contacts);
         match self.shared.dir.store_contacts(&current.contacts) {
             Ok(()) => tracing::info!(?addresses, "the control plane's nodes have changed"),
             Err(error) => {
@@ -95,14 +90,17 @@ impl ControlPlaneNodes {
     }
 }
 
-fn channel(identity: &Identity, contacts: &PeerAddresses, start: usize) -> Channel {
-    let mut addresses = contacts.bridges.clone();
-    if !addresses.is_empty() {
-        let start = start % addresses.len();
-        addresses.rotate_left(start);
-    }
+fn channel(identity: &Identity, contacts: &PeerAddresses) -> Channel {
     let member = ExpectedPeer::Component { domain: bridge_trust_domain(), role: Role::Member };
-    transport::connect(addresses, identity, member)
+    transport::connect(dial_order(&contacts.bridges, &mut rand::rng()), identity, member)
+}
+
+/// Each component tries the nodes in its own order. With a common order, all components of a
+/// stopped node would move to the same one, and a rolling restart would gather all on one node.
+fn dial_order(addresses: &[String], random: &mut impl Rng) -> Vec<String> {
+    let mut order = addresses.to_vec();
+    order.shuffle(random);
+    order
 }
 
 impl std::fmt::Debug for ControlPlaneNodes {
@@ -123,3 +121,6 @@ pub fn local_address_for(other: SocketAddr) -> Option<IpAddr> {
     socket.connect(other).ok()?;
     socket.local_addr().ok().map(|own| own.ip())
 }
+
+#[cfg(test)]
+mod tests;

@@ -53,9 +53,7 @@ impl JoinedComponent {
         let Self { identity, contacts, identity_dir: dir, data_dir, table: restored, .. } = self;
         let domain = identity.id().trust_domain();
         let agent = ExpectedPeer::Component { domain, role: Role::Agent };
-        let first = rand::random_range(0..limits::MEMBERS_MAX);
-        let bridges =
-            ControlPlaneNodes::new(identity.clone(), dir.clone(), contacts.clone(), first);
+        let bridges = ControlPlaneNodes::new(identity.clone(), dir.clone(), contacts.clone());
         // The channel connects lazily and moves to the next address after each failure.
         let local = transport::connect(contacts.agent.iter().cloned().collect(), &identity, agent);
         let link = AgentLink::default();
