@@ -141,10 +141,6 @@ pub(crate) const STATUS_PAUSE_FACTOR: u32 = 9;
 pub(crate) const TRAFFIC_PAGE_BYTES: usize = 1024 * 1024;
 /// Pages fetched in a row. The rest is fetched by the next poll.
 pub(crate) const TRAFFIC_PAGES_MAX: usize = 64;
-/// Reports that one poll of the other nodes aims at: about ten milliseconds of work.
-pub(crate) const TRAFFIC_REPORTS_PER_POLL: usize = 64;
-/// Polls of each other node within one reporting interval.
-pub(crate) const TRAFFIC_POLLS_MAX: u32 = 10;
 
 // raft
 

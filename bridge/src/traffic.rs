@@ -17,7 +17,7 @@ use futures::future::join_all;
 use rialto_core::state::trust::Member;
 use rialto_core::traffic::{
     GatewayKey, MetricsStore, MetricsWindow, ReportPage, ReportRejected, UnreachableNode,
-    WindowSources,
+    WindowSources, poll_interval,
 };
 use rialto_types::id::{InstanceId, SpiffeId};
 use rialto_types::traffic::{self, TrafficReport};
@@ -273,13 +273,6 @@ impl TrafficStore {
             update(replica);
         }
     }
-}
-
-/// Many gateways' reports are fetched in several small polls, because storing them all at once
-/// would delay the changes that are published meanwhile.
-fn poll_interval(gateways: usize) -> Duration {
-    let polls = u32::try_from(gateways / limits::TRAFFIC_REPORTS_PER_POLL).unwrap_or(u32::MAX);
-    limits::TRAFFIC_INTERVAL / polls.clamp(1, limits::TRAFFIC_POLLS_MAX)
 }
 
 fn encode_page(rings: &MetricsStore, epoch: u64, position: u64, now: Instant) -> TrafficReply {

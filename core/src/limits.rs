@@ -288,6 +288,10 @@ pub(crate) const TRAFFIC_MEMBER_ENTRIES_AFTER_EVICTION: usize = 498_000;
 pub(crate) const TRAFFIC_DOCUMENT_BYTES_MAX: usize = 32 * 1024;
 /// Gateways whose metrics one node retains; further ones are ignored.
 pub(crate) const TRAFFIC_GATEWAYS_MAX: usize = 4_096;
+/// Reports that one poll of the other nodes aims at: about ten milliseconds of work.
+pub(crate) const TRAFFIC_REPORTS_PER_POLL: usize = 64;
+/// Polls of each other node within one reporting interval.
+pub(crate) const TRAFFIC_POLLS_MAX: u32 = 10;
 /// Flows in one API response.
 pub(crate) const TRAFFIC_FLOWS_MAX: usize = 1_000;
 /// Routing and access decisions in one plan or rehearsal: a few seconds of one core. Losing one of

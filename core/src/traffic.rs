@@ -13,6 +13,7 @@
 
 mod interval;
 mod packed;
+mod polling;
 mod prometheus;
 mod ring;
 mod tally;
@@ -20,6 +21,7 @@ mod window;
 
 use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId};
 
+pub use polling::poll_interval;
 pub use prometheus::{Point, RangeQueries};
 pub use ring::{ForwardedReport, MetricsStore, ReportPage, ReportRejected};
 pub(crate) use tally::{FlowCounts, RateGroups, to_thousandths};
