@@ -138,15 +138,24 @@ impl Resource {
 
     /// Everything that the resource refers to, each with its field path.
     pub fn references(&self) -> Vec<(String, Reference)> {
+        self.collect_references(true)
+    }
+
+    /// Like [`Self::references`], without the field paths.
+    pub fn referenced(&self) -> impl Iterator<Item = Reference> + use<> {
+        self.collect_references(false).into_iter().map(|(_, reference)| reference)
+    }
+
+    fn collect_references(&self, with_paths: bool) -> Vec<(String, Reference)> {
         let namespace = self.metadata.namespace.as_ref();
-        let mut found = References { namespace, fields: Vec::new() };
+        let mut found = References { namespace, with_paths, fields: Vec::new() };
         self.spec.references(&mut found);
         found.fields
     }
 
     /// The services that the resource refers to, such as parents, backends and targets.
     pub fn services(&self) -> impl Iterator<Item = ServiceName> + use<> {
-        self.references().into_iter().filter_map(|(_, reference)| {
+        self.referenced().filter_map(|reference| {
             if let Reference::Service(service) = reference { Some(service) } else { None }
         })
     }

@@ -1,5 +1,7 @@
 //! The trait that the spec type of every resource kind implements.
 
+use std::fmt::Display;
+
 use crate::format::Format;
 use crate::id::{
     ClusterName, Hostname, Namespace, NamespacePattern, ResourceName, ServiceName, Timestamp,
@@ -48,19 +50,22 @@ pub enum Reference {
 pub struct References<'a> {
     /// The object's own namespace.
     pub(crate) namespace: Option<&'a Namespace>,
+    /// Without this, the paths stay empty, which saves formatting them.
+    pub(crate) with_paths: bool,
     pub(crate) fields: Vec<(String, Reference)>,
 }
 
 impl References<'_> {
-    pub fn add(&mut self, field: impl Into<String>, reference: Reference) {
-        self.fields.push((field.into(), reference));
+    pub fn add(&mut self, field: impl Display, reference: Reference) {
+        let path = if self.with_paths { field.to_string() } else { String::new() };
+        self.fields.push((path, reference));
     }
 
     /// Adds each name of a list, as in `found.add_all("spec.order", &self.order,
     /// Reference::Cluster)`.
     pub fn add_all<T: Clone>(&mut self, field: &str, names: &[T], reference: fn(T) -> Reference) {
         for (at, name) in names.iter().enumerate() {
-            self.add(format!("{field}[{at}]"), reference(name.clone()));
+            self.add(format_args!("{field}[{at}]"), reference(name.clone()));
         }
     }
 

@@ -257,7 +257,9 @@ mod paired {
 }
 
 fn encoded_len(entry: &HistoryEntry) -> usize {
-    serde_json::to_vec(&entry.changes).expect("documents have text keys").len()
+    let mut text = Vec::with_capacity(limits::HISTORY_ENTRY_BYTES_TYPICAL);
+    serde_json::to_writer(&mut text, &entry.changes).expect("documents have text keys");
+    text.len()
 }
 
 #[cfg(test)]

@@ -82,14 +82,14 @@ impl State {
         key: &Key,
         precondition: Precondition,
     ) -> Result<(), ApplyError> {
-        let current = self.objects.get(key);
+        let current = || self.objects.get(key);
         match precondition {
             Precondition::None => Ok(()),
-            Precondition::IfNoneMatch if current.is_none() => Ok(()),
+            Precondition::IfNoneMatch if current().is_none() => Ok(()),
             Precondition::IfNoneMatch => Err(ApplyError::AlreadyExists { key: key.clone() }),
             Precondition::IfMatch(expected) => {
                 let found: Option<Revision> =
-                    current.and_then(|current| current.metadata.resource_version);
+                    current().and_then(|current| current.metadata.resource_version);
                 if found == Some(expected) {
                     return Ok(());
                 }

@@ -166,7 +166,7 @@ fn with_each_key<'a>(
 }
 
 fn references(resource: &Resource) -> BTreeSet<Reference> {
-    resource.references().into_iter().map(|(_, reference)| reference).collect()
+    resource.referenced().collect()
 }
 
 impl Default for Objects {
