@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use rialto_core::answer;
+use rialto_types::error::Problem;
 use rialto_types::id::ServiceName;
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::control_plane::ControlPlaneNodes;
@@ -113,7 +114,8 @@ impl Importer {
 
     /// Whether the service exists; `None` if the control plane cannot tell.
     async fn request(&self, service: &ServiceName) -> Option<bool> {
-        if !self.ask_control_plane(service).await? {
+        let nodes = self.control_plane.get()?;
+        if !with_retries(service, || request_import(nodes, service)).await? {
             return Some(false);
         }
         loop {
@@ -125,21 +127,27 @@ impl Importer {
         }
     }
 
-    /// The request is idempotent. After a node is lost, the next attempt reaches another one.
-    async fn ask_control_plane(&self, service: &ServiceName) -> Option<bool> {
-        for attempt in 0..limits::DNS_IMPORT_ATTEMPTS_MAX {
-            if attempt > 0 {
-                sleep(limits::DNS_IMPORT_RETRY_DELAY).await;
-            }
-            match request_import(self.control_plane.get()?, service).await {
-                Ok(is_known) => return Some(is_known),
-                Err(problem) => tracing::debug!(%service, %problem, "cannot import a service"),
-            }
-        }
-        None
-    }
-
     fn lock(&self) -> MutexGuard<'_, ImportState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+/// An import request is idempotent. After a node is lost, the next attempt reaches another one.
+async fn with_retries<F>(service: &ServiceName, mut send: impl FnMut() -> F) -> Option<bool>
+where
+    F: Future<Output = Result<bool, Problem>>,
+{
+    for attempt in 0..limits::DNS_IMPORT_ATTEMPTS_MAX {
+        if attempt > 0 {
+            sleep(limits::DNS_IMPORT_RETRY_DELAY).await;
+        }
+        match send().await {
+            Ok(is_known) => return Some(is_known),
+            Err(problem) => tracing::debug!(%service, %problem, "cannot import a service"),
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests;
