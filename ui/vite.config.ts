@@ -19,6 +19,8 @@ export default defineConfig({
     environment: 'happy-dom',
     include: ['src/**/*.test.{ts,tsx}', 'build/**/*.test.ts'],
     setupFiles: ['test/setup.ts'],
+    // By default one core stays unused, which on two cores doubles the time.
+    maxWorkers: '100%',
     testTimeout: 60_000,
     restoreMocks: true,
   },

@@ -33,7 +33,7 @@ export async function run(suite, checks, page) {
       console.log(`test ${suite}::${name} ... FAILED`);
       console.error(error);
       const shown = await page();
-      if (shown) await shot(shown, `${suite}-failed`).catch(() => undefined);
+      if (shown) await saveScreenshot(shown, `${suite}-failed`).catch(() => undefined);
       console.log(`test result: FAILED. ${passed} passed; 1 failed; ${SHOTS}${suite}-failed.png`);
       process.exitCode = 1;
       return;
@@ -49,13 +49,25 @@ export function expect(holds, text) {
   if (!holds) throw new Error(text);
 }
 
-/** @param {import('playwright-core').Page} page @param {string} name */
+/**
+ * Waits until the page is drawn, and saves a screenshot of it if `SCREENSHOTS` is set.
+ * @param {import('playwright-core').Page} page @param {string} name
+ */
 export async function shot(page, name) {
-  mkdirSync(SHOTS, { recursive: true });
+  // A new size or theme takes effect in one frame, and the components' reaction in the next.
+  await page.evaluate(
+    () => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))),
+  );
   // Charts render after the first paint.
   await page.waitForFunction(() =>
     [...document.querySelectorAll('.chart [role=img]')].every((one) => one.childElementCount > 0),
   );
+  if (process.env.SCREENSHOTS) await saveScreenshot(page, name);
+}
+
+/** @param {import('playwright-core').Page} page @param {string} name */
+async function saveScreenshot(page, name) {
+  mkdirSync(SHOTS, { recursive: true });
   await page.screenshot({ path: `${SHOTS}${name}.png` });
 }
 
