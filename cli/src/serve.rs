@@ -10,6 +10,7 @@ use rialto_wire::identity::crypto;
 use rialto_wire::proxy::HttpProxy;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
+use tracing::level_filters::{LevelFilter, STATIC_MAX_LEVEL};
 use tracing_subscriber::EnvFilter;
 
 use crate::failure::{CliError, Exit};
@@ -192,8 +193,23 @@ fn serve<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
 }
 
 fn parse_log_filter(text: &str) -> anyhow::Result<EnvFilter> {
-    EnvFilter::try_new(text)
+    EnvFilter::try_new(limit_levels(text, STATIC_MAX_LEVEL))
         .with_context(|| format!("`--log {text}` is not a level nor a list of directives"))
+}
+
+/// Lowers each directive to the most verbose level in this build. `EnvFilter` would otherwise print
+/// a warning for developers, in plain text among the JSON lines.
+fn limit_levels(filter: &str, max: LevelFilter) -> String {
+    let limit = |directive: &str| {
+        let (target, level) = directive.split_at(directive.rfind('=').map_or(0, |at| at + 1));
+        match level.parse::<LevelFilter>() {
+            Ok(level) if level > max => format!("{target}{max}"),
+            // A target without a level enables all levels.
+            Err(_) if target.is_empty() && !level.contains('[') => format!("{level}={max}"),
+            Ok(_) | Err(_) => directive.to_owned(),
+        }
+    };
+    filter.split(',').map(limit).collect::<Vec<_>>().join(",")
 }
 
 /// Logs to stderr: text on a terminal, otherwise JSON.

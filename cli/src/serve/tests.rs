@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use futures::FutureExt as _;
 use tokio_util::sync::CancellationToken;
 
-use super::{ComponentFn, read, run_and_stop_in_order};
+use super::{ComponentFn, LevelFilter, limit_levels, read, run_and_stop_in_order};
 
 #[tokio::test]
 async fn the_components_of_a_node_shut_down_in_order() {
@@ -79,4 +79,19 @@ fn a_missing_file_is_reported() {
         error.starts_with("cannot read the configuration in `/nowhere/bridge.yaml`"),
         "{error}"
     );
+}
+
+#[test]
+fn log_levels_that_the_build_lacks_are_lowered() {
+    for (filter, expected) in [
+        ("", ""),
+        ("info", "info"),
+        ("TRACE", "debug"),
+        ("warn,h2=trace,quinn=5", "warn,h2=debug,quinn=debug"),
+        ("rialto_gateway::trace", "rialto_gateway::trace=debug"),
+        ("h2[span{id=5}]=info", "h2[span{id=5}]=info"),
+        ("h2=loud", "h2=loud"),
+    ] {
+        assert_eq!(limit_levels(filter, LevelFilter::DEBUG), expected);
+    }
 }

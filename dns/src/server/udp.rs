@@ -77,7 +77,7 @@ impl DnsServer {
             });
             if let Err(error) = received {
                 // Usually an error from an earlier response whose client is gone.
-                tracing::trace!(%error, "no query was received");
+                tracing::debug!(%error, "no query was received");
             }
         }
     }

@@ -320,7 +320,7 @@ async fn serve_request(
     }
     let ending = client.serve_request(head, alarm).await;
     if !client.sink.body.as_ref().is_some_and(SendBody::has_ended) {
-        tracing::trace!(?ending, "a response was aborted");
+        tracing::debug!(?ending, "a response was aborted");
         let is_over = head.grpc_timeout().is_some_and(|time_max| began.elapsed() >= time_max);
         let status = if is_over { grpc::DEADLINE_EXCEEDED } else { grpc::UNAVAILABLE };
         client.sink.abort(head.is_grpc().then_some(status)).await;
