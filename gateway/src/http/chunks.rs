@@ -1,9 +1,9 @@
 //! A queue of byte chunks for vectored writes without copying.
 
-use std::collections::VecDeque;
 use std::io::IoSlice;
 
 use bytes::{Buf, Bytes};
+use smallvec::SmallVec;
 
 /// Most messages are a head and one or two body chunks. Storing them inline saves a heap allocation
 /// per direction, which would be a large share of a request's allocations.
@@ -11,12 +11,9 @@ pub(super) const INLINE_CHUNKS: usize = 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct Chunks {
-    /// The first chunks, beginning at index `start`.
-    inline: [Bytes; INLINE_CHUNKS],
+    slots: SmallVec<[Bytes; INLINE_CHUNKS]>,
+    /// The chunks before this index have been taken.
     start: usize,
-    inline_len: usize,
-    /// The chunks after the inline ones.
-    overflow: VecDeque<Bytes>,
     bytes: usize,
 }
 
@@ -25,14 +22,17 @@ impl Chunks {
         if chunk.is_empty() {
             return;
         }
-        self.bytes += chunk.len();
-        let end = self.start + self.inline_len;
-        if end < INLINE_CHUNKS && self.overflow.is_empty() {
-            self.inline[end] = chunk;
-            self.inline_len += 1;
-        } else {
-            self.overflow.push_back(chunk);
+        if 2 * self.start >= self.slots.capacity() {
+            self.remove_taken();
         }
+        self.bytes += chunk.len();
+        self.slots.push(chunk);
+    }
+
+    /// Keeps a queue that never becomes empty from growing.
+    #[cold]
+    fn remove_taken(&mut self) {
+        self.slots.drain(..std::mem::take(&mut self.start));
     }
 
     pub(crate) fn push_front(&mut self, chunk: Bytes) {
@@ -40,44 +40,30 @@ impl Chunks {
             return;
         }
         self.bytes += chunk.len();
-        if self.start > 0 {
-            self.start -= 1;
+        if self.start == 0 {
+            self.slots.insert(0, chunk);
         } else {
-            if self.inline_len == INLINE_CHUNKS {
-                self.inline_len -= 1;
-                self.overflow.push_front(std::mem::take(&mut self.inline[self.inline_len]));
-            }
-            self.inline.rotate_right(1);
+            self.start -= 1;
+            self.slots[self.start] = chunk;
         }
-        self.inline[self.start] = chunk;
-        self.inline_len += 1;
     }
 
     pub(crate) fn pop(&mut self) -> Option<Bytes> {
-        let chunk = if self.inline_len > 0 {
-            let chunk = std::mem::take(&mut self.inline[self.start]);
-            self.inline_len -= 1;
-            self.start = if self.inline_len > 0 { self.start + 1 } else { 0 };
-            chunk
-        } else {
-            self.overflow.pop_front()?
-        };
+        if self.start + 1 >= self.slots.len() {
+            return self.pop_back();
+        }
+        let chunk = std::mem::take(&mut self.slots[self.start]);
+        self.start += 1;
         self.bytes -= chunk.len();
         Some(chunk)
     }
 
     pub(crate) fn pop_back(&mut self) -> Option<Bytes> {
-        let chunk = match self.overflow.pop_back() {
-            Some(chunk) => chunk,
-            None => {
-                self.inline_len = self.inline_len.checked_sub(1)?;
-                std::mem::take(&mut self.inline[self.start + self.inline_len])
-            }
-        };
-        if self.inline_len == 0 {
-            self.start = 0;
-        }
+        let chunk = self.slots.pop()?;
         self.bytes -= chunk.len();
+        if self.is_empty() {
+            self.clear();
+        }
         Some(chunk)
     }
 
@@ -85,22 +71,19 @@ impl Chunks {
         self.bytes == 0
     }
 
-    /// Returns all chunks as two slices. Call `clear` after taking them.
-    pub(crate) fn as_mut_slices(&mut self) -> (&mut [Bytes], &mut [Bytes]) {
-        let inline = &mut self.inline[self.start..self.start + self.inline_len];
-        (inline, self.overflow.make_contiguous())
+    /// Returns all chunks. Call `clear` after taking them.
+    pub(crate) fn as_mut_slice(&mut self) -> &mut [Bytes] {
+        &mut self.slots[self.start..]
     }
 
     pub(crate) fn clear(&mut self) {
-        self.inline[self.start..self.start + self.inline_len].fill_with(Bytes::new);
-        self.overflow.clear();
+        self.slots.clear();
         self.start = 0;
-        self.inline_len = 0;
         self.bytes = 0;
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Bytes> {
-        self.inline[self.start..self.start + self.inline_len].iter().chain(&self.overflow)
+        self.slots[self.start..].iter()
     }
 }
 
@@ -131,6 +114,9 @@ impl Buf for Chunks {
     }
 
     fn advance(&mut self, mut count: usize) {
+        if count == self.bytes {
+            return self.clear();
+        }
         while count > 0 {
             let mut chunk = self.pop().expect("no more is taken than there is");
             if count < chunk.len() {

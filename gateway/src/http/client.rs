@@ -90,7 +90,7 @@ pub(super) struct ClientHandler<'a, R, W> {
     pub(super) source: R,
     pub(super) sink: W,
     /// The stream pool that the last request to a peer gateway used.
-    pool: Option<Rc<StreamPool>>,
+    pub(super) pool: Option<Rc<StreamPool>>,
     pub(super) limits: RequestLimits,
 }
 

@@ -368,12 +368,12 @@ async fn upload<C: ChunkSource>(
                 return Err(UploadError::Client);
             }
             // Bytes after the head belong to the next request, unless the service upgrades.
-            progress.on_upgrade.notified().await;
+            progress.wait_for(&progress.upgraded).await;
             request.is_upgraded = true;
-            return upload_upgraded(request, sink, progress).await;
+            return Box::pin(upload_upgraded(request, sink, progress)).await;
         }
         if must_wait(&request.replay) {
-            progress.on_accept.notified().await;
+            progress.wait_for(&progress.accepted).await;
         }
     }
 }
@@ -440,7 +440,8 @@ async fn download(
         progress.mark_upgraded();
     }
     // A gRPC call that fails before its first message has its status in the headers.
-    let status = head.grpc_status().map_or(head.status(), http_status_of_grpc);
+    let grpc_status = head.grpc_status();
+    let status = grpc_status.map_or(head.status(), http_status_of_grpc);
     if progress.can_replay.get()
         && options.should_retry.is_some_and(|should_retry| should_retry(status))
     {
@@ -453,43 +454,40 @@ async fn download(
         && progress.uploaded.get()
         && client_framing != Framing::UntilClose;
     let connection = if keep_alive { ClientConnection::KeepAlive } else { ClientConnection::Close };
-    let out = convert::encode_response_head(&head, client_framing, connection, options);
+    let mut out = convert::encode_response_head(&head, client_framing, connection, options);
 
     let needs_reset = client_framing == Framing::UntilClose;
     let truncation = if needs_reset { Truncation::NeedsReset } else { Truncation::Detectable };
+    let status = head.status();
     if let Some(flows) = options.request.flows.filter(|_| head.upgrade() == Some(WEBSOCKET)) {
-        progress.response_started.set(Some((head.status(), truncation)));
+        progress.response_started.set(Some((status, truncation)));
         let sides = ((source, inbox), (&mut *client, out));
         let shutdown = websocket::wait_drain_or_idle(progress, flows, options.idle_max);
-        let body_bytes = websocket::relay(sides, progress, shutdown).await?;
+        let body_bytes = Box::pin(websocket::relay(sides, progress, shutdown)).await?;
         client.finish();
-        let status = head.status();
         return Ok(Response { status, body_bytes, ..Response::default() });
     }
+    let is_persistent = head.is_persistent() && framing != Framing::UntilClose;
+    client.offer_parsed(head);
     let mut transfer = BodyRelay {
         body: convert::response_decoder(framing, client_framing, options.request),
-        started: (head.status(), truncation),
-        inbox,
-        out,
+        started: (status, truncation),
+        inbox: &mut inbox,
+        out: &mut out,
         is_exact: true,
         observer: options.observer,
         has_length: framing.length().is_some(),
     };
     transfer.relay(source, client, progress).await?;
-    let BodyRelay { is_exact, body, .. } = transfer;
     if !keep_alive {
         client.finish();
     }
-    let is_reusable = is_exact
-        && head.is_persistent()
-        && framing != Framing::UntilClose
-        && progress.uploaded.get();
     Ok(Response {
-        status: head.status(),
-        grpc_status: body.grpc_status().or_else(|| head.grpc_status()),
-        body_bytes: body.body_bytes(),
+        status,
+        grpc_status: transfer.body.grpc_status().or(grpc_status),
+        body_bytes: transfer.body.body_bytes(),
         keep_alive,
-        is_reusable,
+        is_reusable: transfer.is_exact && is_persistent && progress.uploaded.get(),
     })
 }
 

@@ -3,7 +3,7 @@
 
 use std::future::poll_fn;
 use std::io;
-use std::task::{Poll, ready};
+use std::task::{Context, Poll, ready};
 
 use crate::limits;
 use bytes::{Buf as _, Bytes, BytesMut};
@@ -12,6 +12,7 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::ReadHalf;
 
 use super::chunks::{Chunks, INLINE_CHUNKS};
+use super::head::ResponseHead;
 use crate::scratch::ScratchBuffer;
 use crate::socket::tls::{ClientTls, PlainReader};
 use crate::socket::{TcpStats, poll_send};
@@ -76,6 +77,10 @@ pub(crate) enum AcceptError {
 pub(crate) trait ChunkSink {
     /// Writes all of `chunks` and leaves it empty.
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()>;
+
+    /// Hands over the response head as received. If the next write begins with the same bytes, a
+    /// sink that converts heads need not parse them again.
+    fn offer_parsed(&mut self, _: ResponseHead) {}
 
     /// Signals that no further message follows, on transports that do not signal it by closing.
     fn finish(&mut self);
@@ -216,8 +221,7 @@ impl TunnelSource {
 
     /// Returns the stream, after putting unread bytes back into it.
     pub(crate) fn rewind(&mut self) -> &mut RecvStream {
-        let mut unread = std::mem::take(&mut self.unread);
-        while let Some(chunk) = unread.pop_back() {
+        while let Some(chunk) = self.unread.pop_back() {
             self.stream.unread(chunk);
         }
         &mut self.stream
@@ -234,6 +238,23 @@ impl TunnelSource {
             Some(Err(_)) => true,
             Some(Ok(None)) | None => false,
         }
+    }
+
+    fn poll_read(&mut self, context: &mut Context<'_>, out: &mut Chunks) -> Poll<io::Result<bool>> {
+        if let Some(chunk) = self.unread.pop().or_else(|| self.stream.take_unread()) {
+            out.push(chunk);
+            return Poll::Ready(Ok(true));
+        }
+        let mut inline = [const { Bytes::new() }; INLINE_CHUNKS];
+        let batch = if self.batch.is_empty() { &mut inline[..] } else { &mut self.batch[..] };
+        let read = ready!(self.stream.poll_read_chunks(context, batch));
+        let read = read.inspect_err(|error| self.is_revoked = error.is_revocation());
+        let Some(count) = read? else { return Poll::Ready(Ok(false)) };
+        batch[..count].iter_mut().for_each(|chunk| out.push(std::mem::take(chunk)));
+        if count == batch.len() && count < CHUNKS_PER_READ {
+            self.batch.resize(2 * count, Bytes::new());
+        }
+        Poll::Ready(Ok(true))
     }
 
     /// Buffers incoming data for later reads until it exceeds `bytes`. Returns `false` on an
@@ -255,20 +276,7 @@ impl TunnelSource {
 
 impl ChunkSource for TunnelSource {
     async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool> {
-        if let Some(chunk) = self.unread.pop() {
-            chunks.push(chunk);
-            return Ok(true);
-        }
-        let mut inline = [const { Bytes::new() }; INLINE_CHUNKS];
-        let batch = if self.batch.is_empty() { &mut inline[..] } else { &mut self.batch[..] };
-        let read = self.stream.read_chunks(batch).await;
-        let read = read.inspect_err(|error| self.is_revoked = error.is_revocation());
-        let Some(count) = read? else { return Ok(false) };
-        batch[..count].iter_mut().for_each(|chunk| chunks.push(std::mem::take(chunk)));
-        if count == batch.len() && count < CHUNKS_PER_READ {
-            self.batch.resize(2 * count, Bytes::new());
-        }
-        Ok(true)
+        poll_fn(|context| self.poll_read(context, chunks)).await
     }
 
     fn unread(&mut self, chunk: Bytes) {
@@ -288,11 +296,10 @@ impl ChunkSource for TunnelSource {
     }
 
     async fn aborted(&mut self) {
-        let mut inline = [const { Bytes::new() }; INLINE_CHUNKS];
-        match self.stream.read_chunks(&mut inline).await {
+        match self.stream.read_chunk().await {
             Err(_) => return,
             // The next request came early.
-            Ok(Some(count)) => inline.into_iter().take(count).for_each(|chunk| self.unread(chunk)),
+            Ok(Some(chunk)) => self.unread(chunk),
             Ok(None) => {}
         }
         std::future::pending().await
@@ -336,9 +343,7 @@ impl TunnelSink {
 impl ChunkSink for TunnelSink {
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
         chunks.push_front(std::mem::take(&mut self.deferred));
-        let (first, rest) = chunks.as_mut_slices();
-        self.stream.write_all_chunks(first).await?;
-        self.stream.write_all_chunks(rest).await?;
+        self.stream.write_all_chunks(chunks.as_mut_slice()).await?;
         chunks.clear();
         Ok(())
     }

@@ -5,13 +5,13 @@
 //! another client.
 
 use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use rialto_core::detect::DownstreamProtocol;
 use rialto_types::service::AppProtocol;
+use rustc_hash::FxHashMap;
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
@@ -36,7 +36,7 @@ use sink::EndpointSink;
 #[derive(Debug)]
 pub(crate) struct UpstreamPool {
     idle_max: Duration,
-    idle: RefCell<HashMap<SocketAddr, Vec<IdleConnection>>>,
+    idle: RefCell<FxHashMap<SocketAddr, Vec<IdleConnection>>>,
     count: Cell<usize>,
     http2: http2::Http2Pool,
 }

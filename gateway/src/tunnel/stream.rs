@@ -205,9 +205,9 @@ impl RecvStream {
         chunks: &mut [Bytes],
     ) -> Poll<Result<Option<usize>, StreamError>> {
         if let Some(first) = chunks.first_mut()
-            && !self.unread.is_empty()
+            && let Some(chunk) = self.take_unread()
         {
-            *first = std::mem::take(&mut self.unread);
+            *first = chunk;
             return Poll::Ready(Ok(Some(1)));
         }
         self.poll_transport(context, chunks)
@@ -307,6 +307,11 @@ impl RecvStream {
     /// Pushes bytes back, so the next read returns them first.
     pub fn unread(&mut self, chunk: Bytes) {
         self.unread = concat_chunks(chunk, std::mem::take(&mut self.unread));
+    }
+
+    /// Takes the bytes that were pushed back, if there are any.
+    pub(crate) fn take_unread(&mut self) -> Option<Bytes> {
+        (!self.unread.is_empty()).then(|| std::mem::take(&mut self.unread))
     }
 
     /// Reads one more chunk into the buffer. Returns `false` at the end of the stream.

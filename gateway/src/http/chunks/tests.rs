@@ -1,3 +1,5 @@
+use std::collections::VecDeque;
+
 use proptest::prelude::*;
 
 use super::*;
@@ -28,12 +30,23 @@ fn many_chunks_go_into_one_vectored_write() {
     assert_eq!(&slices[1][..], b"ab");
 }
 
+#[test]
+fn a_queue_that_never_becomes_empty_does_not_grow() {
+    let mut chunks = Chunks::from(Bytes::from_static(b"a"));
+    for _ in 0..100 {
+        chunks.push(Bytes::from_static(b"b"));
+        chunks.pop();
+    }
+    assert_eq!((chunks.remaining(), chunks.slots.capacity()), (1, INLINE_CHUNKS));
+}
+
 /// An operation on the queue.
 #[derive(Debug, Clone, Copy)]
 enum Step {
     Push,
     PushFront,
     Pop,
+    PopBack,
     Advance(usize),
     Clear,
 }
@@ -43,6 +56,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         4 => Just(Step::Push),
         2 => Just(Step::PushFront),
         3 => Just(Step::Pop),
+        1 => Just(Step::PopBack),
         2 => (0_usize..8).prop_map(Step::Advance),
         1 => Just(Step::Clear),
     ];
@@ -70,6 +84,9 @@ proptest! {
                 Step::Pop => {
                     prop_assert_eq!(chunks.pop().map(|c| c.to_vec()), model.pop_front());
                 }
+                Step::PopBack => {
+                    prop_assert_eq!(chunks.pop_back().map(|c| c.to_vec()), model.pop_back());
+                }
                 Step::Advance(count) => {
                     let count = count.min(model.iter().map(Vec::len).sum());
                     chunks.advance(count);
@@ -93,8 +110,7 @@ proptest! {
             prop_assert_eq!(count, model.len());
             let offered = slices[..count].iter().map(|slice| &slice[..]);
             prop_assert_eq!(&offered.collect::<Vec<_>>().concat(), &whole);
-            let (first, rest) = chunks.as_mut_slices();
-            prop_assert_eq!([first.concat(), rest.concat()].concat(), whole);
+            prop_assert_eq!(chunks.as_mut_slice().concat(), whole);
         }
     }
 }

@@ -1,23 +1,21 @@
 //! The progress of one attempt.
 
 use std::cell::Cell;
-
-use tokio::sync::Notify;
+use std::future::poll_fn;
+use std::task::{Poll, Waker};
 
 use super::{ExchangeError, Truncation};
 use crate::http::error::CodecError;
 
 /// State shared by an attempt's upload, download and timeouts.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct ExchangeProgress {
     pub(super) accepted: Cell<bool>,
-    pub(super) on_accept: Notify,
     pub(super) uploaded: Cell<bool>,
     /// Whether everything read of the request is still in the replay buffer.
     pub(super) can_replay: Cell<bool>,
     /// The connection was upgraded, so request timeouts no longer apply.
     pub(super) upgraded: Cell<bool>,
-    pub(super) on_upgrade: Notify,
     pub(super) responded: Cell<bool>,
     /// Set once the response has started to reach the client.
     pub(super) response_started: Cell<Option<(u16, Truncation)>>,
@@ -32,6 +30,8 @@ pub(super) struct ExchangeProgress {
     /// request.
     pub(super) is_stalled: Cell<bool>,
     pub(super) activity: Cell<u64>,
+    /// Set while the upload waits for `accepted` or `upgraded`.
+    upload_waker: Cell<Option<Waker>>,
 }
 
 impl ExchangeProgress {
@@ -41,12 +41,29 @@ impl ExchangeProgress {
 
     pub(super) fn mark_accepted(&self) {
         self.accepted.set(true);
-        self.on_accept.notify_one();
+        self.wake_upload();
     }
 
     pub(super) fn mark_upgraded(&self) {
         self.upgraded.set(true);
-        self.on_upgrade.notify_one();
+        self.wake_upload();
+    }
+
+    /// Suspends the upload until `flag`, which is `accepted` or `upgraded`, is set.
+    pub(super) fn wait_for(&self, flag: &Cell<bool>) -> impl Future<Output = ()> {
+        poll_fn(|context| {
+            if flag.get() {
+                return Poll::Ready(());
+            }
+            self.upload_waker.set(Some(context.waker().clone()));
+            Poll::Pending
+        })
+    }
+
+    fn wake_upload(&self) {
+        if let Some(waker) = self.upload_waker.take() {
+            waker.wake();
+        }
     }
 
     /// Once the response has started, the client can no longer get an error response.

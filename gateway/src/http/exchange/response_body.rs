@@ -17,9 +17,9 @@ pub(super) struct BodyRelay<'a> {
     pub(super) body: BodyDecoder,
     /// The status and truncation mode that apply once the first bytes reach the client.
     pub(super) started: (u16, Truncation),
-    pub(super) inbox: Chunks,
+    pub(super) inbox: &'a mut Chunks,
     /// Bytes to write to the client; initially the response head.
-    pub(super) out: Chunks,
+    pub(super) out: &'a mut Chunks,
     /// Whether no extra bytes followed the body.
     pub(super) is_exact: bool,
     pub(super) observer: Option<&'a Observer<'a>>,
@@ -39,7 +39,7 @@ impl BodyRelay<'_> {
             self.decode(progress)?;
             let mut arrived = None;
             if !self.body.is_complete() && !self.out.is_empty() {
-                arrived = try_read_more(source, &mut self.inbox, &self.out);
+                arrived = try_read_more(source, self.inbox, self.out);
             }
             // Forward body bytes that arrived before a failure, but not a head without any body.
             let should_write = match arrived {
@@ -49,7 +49,7 @@ impl BodyRelay<'_> {
             };
             if should_write && !self.out.is_empty() {
                 progress.response_started.set(Some(self.started));
-                client.write(&mut self.out).await.map_err(|_| ExchangeError::ClientGone)?;
+                client.write(self.out).await.map_err(|_| ExchangeError::ClientGone)?;
                 self.observer.inspect(|observer| observer.on_body_relayed(self.body.body_bytes()));
                 progress.record_activity();
             }
@@ -63,7 +63,7 @@ impl BodyRelay<'_> {
                 None => {
                     let observer = self.observer.filter(|_| self.has_length);
                     observer.inspect(|observer| observer.on_body_wait());
-                    let arrived = read_upstream(source, &mut self.inbox, client, progress).await?;
+                    let arrived = read_upstream(source, self.inbox, client, progress).await?;
                     observer.inspect(|observer| observer.on_body_data());
                     arrived
                 }
@@ -78,7 +78,7 @@ impl BodyRelay<'_> {
 
     fn decode(&mut self, progress: &ExchangeProgress) -> Result<(), ExchangeError> {
         while let Some(mut chunk) = self.inbox.pop() {
-            self.body.decode(&mut chunk, &mut self.out).map_err(|defect| {
+            self.body.decode(&mut chunk, self.out).map_err(|defect| {
                 if progress.response_started.get().is_some() {
                     // It is too late to send the client an error response.
                     tracing::info!(%defect, "aborted a response that is not valid");

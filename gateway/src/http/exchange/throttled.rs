@@ -7,6 +7,7 @@ use rialto_core::rate::bytes::ByteGrant;
 
 use super::ExchangeProgress;
 use crate::http::chunks::Chunks;
+use crate::http::head::ResponseHead;
 use crate::http::transport::ChunkSink;
 use crate::throttle::Throttle;
 
@@ -49,6 +50,10 @@ impl<S: ChunkSink> ChunkSink for Throttled<'_, S> {
         self.sink.write(chunks).await
     }
 
+    fn offer_parsed(&mut self, head: ResponseHead) {
+        self.sink.offer_parsed(head);
+    }
+
     fn finish(&mut self) {
         self.sink.finish();
     }
@@ -61,8 +66,8 @@ impl<S: ChunkSink> ChunkSink for Throttled<'_, S> {
         self.sink.is_closed()
     }
 
-    async fn closed(&mut self) {
-        self.sink.closed().await;
+    fn closed(&mut self) -> impl Future<Output = ()> {
+        self.sink.closed()
     }
 
     fn accepts_neutral(&self) -> bool {

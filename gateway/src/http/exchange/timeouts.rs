@@ -14,7 +14,8 @@ pub(super) async fn wait_for_timeout(
     options: &ExchangeOptions<'_>,
     alarm: &mut LazyAlarm<'_>,
 ) -> ExchangeError {
-    let mut watchdog = Watchdog { progress, alarm, deadline: options.deadline };
+    let mut watchdog =
+        Watchdog { progress, alarm, deadline: options.deadline, now: Instant::now() };
     match watchdog.run(options).await {
         Ok(failure) => failure,
         Err(DeadlineExceeded) => progress.or_interrupted(ExchangeError::TimedOut),
@@ -25,6 +26,8 @@ struct Watchdog<'a, 'b> {
     progress: &'a ExchangeProgress,
     alarm: &'a mut LazyAlarm<'b>,
     deadline: Option<Instant>,
+    /// When the last wait ended, or the attempt began.
+    now: Instant,
 }
 
 /// The deadline passed before the response was complete.
@@ -75,7 +78,7 @@ impl Watchdog<'_, '_> {
         &mut self,
         timeout: AcceptTimeout<'_>,
     ) -> Result<Option<ExchangeError>, DeadlineExceeded> {
-        let started = Instant::now();
+        let started = self.now;
         loop {
             self.wait_for_accept(timeout).await?;
             if self.progress.accepted.get() {
@@ -91,7 +94,7 @@ impl Watchdog<'_, '_> {
         &mut self,
         timeout: AcceptTimeout<'_>,
     ) -> Result<(), DeadlineExceeded> {
-        let latest = Instant::now() + limits::SLOW_RESPONSE_TIME_MAX;
+        let latest = self.now + limits::SLOW_RESPONSE_TIME_MAX;
         loop {
             self.wait(timeout.time_max / 2).await?;
             if self.progress.accepted.get() {
@@ -99,29 +102,22 @@ impl Watchdog<'_, '_> {
             }
             let received = (timeout.bytes_received)();
             self.wait(timeout.time_max / 2).await?;
-            if (timeout.bytes_received)() == received || Instant::now() >= latest {
+            if (timeout.bytes_received)() == received || self.now >= latest {
                 return Ok(());
             }
         }
     }
 
     async fn wait(&mut self, time: Duration) -> Result<(), DeadlineExceeded> {
-        let end = Instant::now() + time;
-        match self.deadline.filter(|deadline| *deadline <= end) {
-            Some(deadline) => {
-                self.alarm.sleep_until(deadline).await;
-                // The deadline applied to the handshake; an upgraded connection has none.
-                if self.progress.upgraded.get() {
-                    self.deadline = None;
-                    return Ok(());
-                }
-                Err(DeadlineExceeded)
-            }
-            None => {
-                self.alarm.sleep_until(end).await;
-                Ok(())
-            }
+        let end = self.now + time;
+        let deadline = self.deadline.take_if(|deadline| *deadline <= end);
+        self.alarm.sleep_until(deadline.unwrap_or(end)).await;
+        self.now = Instant::now();
+        // The deadline applied to the handshake; an upgraded connection has none.
+        if deadline.is_some() && !self.progress.upgraded.get() {
+            return Err(DeadlineExceeded);
         }
+        Ok(())
     }
 
     /// Makes the download check the client and the service when it is next polled.

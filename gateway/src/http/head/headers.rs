@@ -32,7 +32,7 @@ pub(crate) struct HeaderEntry {
 /// The headers of one message, in their original order.
 #[derive(Debug)]
 pub(crate) struct HeaderList {
-    head: Bytes,
+    pub(super) head: Bytes,
     list: Vec<HeaderEntry>,
     pub(super) content_length: Option<u64>,
     pub(super) chunked: bool,
@@ -165,8 +165,11 @@ impl HeaderList {
 
     /// The supported protocol that the sender upgrades to, or offers to.
     pub(super) fn upgrade(&self) -> Option<&'static [u8]> {
+        if !self.offers_upgrade {
+            return None;
+        }
         let offers = self.of_kind(HeaderKind::Upgrade).flat_map(|offer| offer.split(is_comma));
-        let mut offers = offers.filter(|_| self.offers_upgrade).map(<[u8]>::trim_ascii);
+        let mut offers = offers.map(<[u8]>::trim_ascii);
         let known =
             |offer: &[u8]| UPGRADE_PROTOCOLS.into_iter().find(|it| it.eq_ignore_ascii_case(offer));
         offers.find_map(known)
@@ -362,6 +365,16 @@ pub(super) fn diagnose(head: &[u8], space: SpaceBeforeColon) -> CodecError {
 
 /// RFC 9110 section 5.6.2.
 pub(crate) fn is_token(name: &[u8]) -> bool {
-    let is_symbol = |byte: &u8| *byte == b'-' || b"!#$%&'*+.^_`|~".contains(byte);
-    !name.is_empty() && name.iter().all(|byte| byte.is_ascii_alphanumeric() || is_symbol(byte))
+    const IS_TOKEN: [bool; 256] = {
+        let allowed = b"!#$%&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyz";
+        let mut table = [false; 256];
+        let mut index = 0;
+        while index < allowed.len() {
+            table[allowed[index] as usize] = true;
+            table[allowed[index].to_ascii_uppercase() as usize] = true;
+            index += 1;
+        }
+        table
+    };
+    !name.is_empty() && name.iter().all(|byte| IS_TOKEN[usize::from(*byte)])
 }

@@ -14,7 +14,6 @@ use crate::http::target;
 /// A validated, unambiguous request head.
 #[derive(Debug)]
 pub(crate) struct RequestHead {
-    head: Bytes,
     method: ByteRange,
     path: ByteRange,
     query: Option<ByteRange>,
@@ -97,42 +96,45 @@ impl RequestHead {
             version,
             expects_continue: expects_continue(&headers, version)?,
             headers,
-            head: head.clone(),
         })
     }
 
     /// The head as received.
     pub(crate) fn bytes(&self) -> &Bytes {
-        &self.head
+        &self.headers.head
     }
 
     /// The size of the head as received.
     pub(crate) fn size(&self) -> usize {
-        self.head.len()
+        self.headers.head.len()
     }
 
     pub(crate) fn method(&self) -> &str {
-        text(self.method, &self.head)
+        text(self.method, self.bytes())
+    }
+
+    fn has_method(&self, method: &str) -> bool {
+        self.method.get(self.bytes()) == method.as_bytes()
     }
 
     /// Starts with `/`, or is `*`.
     pub(crate) fn path(&self) -> &str {
-        let path = text(self.path, &self.head);
+        let path = text(self.path, self.bytes());
         if !path.is_empty() {
             return path;
         }
         // OPTIONS with an absolute-form target and no path applies to the whole server (RFC 9112
         // section 3.2.4).
-        if self.method() == "OPTIONS" && self.query.is_none() { "*" } else { "/" }
+        if self.has_method("OPTIONS") && self.query.is_none() { "*" } else { "/" }
     }
 
     pub(crate) fn query(&self) -> Option<&str> {
-        self.query.map(|query| text(query, &self.head))
+        self.query.map(|query| text(query, self.bytes()))
     }
 
     /// May be absent in HTTP/1.0 and HTTP/2.
     pub(crate) fn host(&self) -> Option<&[u8]> {
-        self.host.map(|host| host.get(&self.head))
+        self.host.map(|host| host.get(self.bytes()))
     }
 
     pub(crate) fn version(&self) -> HttpVersion {
@@ -145,7 +147,7 @@ impl RequestHead {
 
     pub(crate) fn framing(&self) -> Framing {
         match self.headers.content_length {
-            length if Flags::parse(&self.head).is_some_and(|it| it.has_body) => {
+            length if Flags::parse(self.bytes()).is_some_and(|it| it.has_body) => {
                 Framing::Frames(length)
             }
             _ if self.headers.chunked => Framing::Chunked,
@@ -167,7 +169,7 @@ impl RequestHead {
 
     /// Whether the method is idempotent (RFC 9110 section 9.2.2).
     pub(crate) fn is_idempotent(&self) -> bool {
-        matches!(self.method(), "GET" | "HEAD" | "OPTIONS" | "TRACE" | "PUT" | "DELETE")
+        ["GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"].iter().any(|it| self.has_method(it))
     }
 
     /// The protocol that the client asks to upgrade to, such as WebSocket. Unsupported offers are
@@ -175,12 +177,12 @@ impl RequestHead {
     pub(crate) fn upgrade(&self) -> Option<&'static [u8]> {
         let may_upgrade = self.version == HttpVersion::Http11 && self.framing() == Framing::None;
         let protocol = self.headers.upgrade().filter(|_| may_upgrade)?;
-        (protocol != WEBSOCKET || self.method() == "GET").then_some(protocol)
+        (protocol != WEBSOCKET || self.has_method("GET")).then_some(protocol)
     }
 
     pub(crate) fn is_grpc(&self) -> bool {
         let is_grpc_type = |kind: &[u8]| kind.starts_with(b"application/grpc");
-        self.method() == "POST" && self.headers.value(b"content-type").is_some_and(is_grpc_type)
+        self.has_method("POST") && self.headers.value(b"content-type").is_some_and(is_grpc_type)
     }
 
     /// The client's `grpc-timeout`, which covers the whole response.
@@ -197,7 +199,7 @@ impl RequestHead {
     }
 
     pub(crate) fn is_head_request(&self) -> bool {
-        self.method() == "HEAD"
+        self.has_method("HEAD")
     }
 
     /// The unchanged `traceparent` header; `None` if it is repeated, as W3C Trace Context requires.

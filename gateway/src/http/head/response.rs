@@ -12,7 +12,6 @@ use crate::http::error::CodecError;
 
 #[derive(Debug)]
 pub(crate) struct ResponseHead {
-    head: Bytes,
     reason: ByteRange,
     status: u16,
     version: HttpVersion,
@@ -46,7 +45,7 @@ impl ResponseHead {
         if status == 101 && headers.upgrade().is_none() {
             return Err(CodecError::UnexpectedUpgrade);
         }
-        Ok(Self { reason: ByteRange::locate(reason(&head), &head), status, version, headers, head })
+        Ok(Self { reason: ByteRange::locate(reason(&head), &head), status, version, headers })
     }
 
     fn parse_neutral(head: Bytes, flags: Flags) -> Result<Self, CodecError> {
@@ -61,7 +60,7 @@ impl ResponseHead {
         let mut headers = HeaderList::parse_neutral(&head, lines)?;
         headers.close = flags.is_last;
         let reason = ByteRange::default();
-        Ok(Self { reason, status, version: HttpVersion::Http2, headers, head })
+        Ok(Self { reason, status, version: HttpVersion::Http2, headers })
     }
 
     pub(crate) fn version(&self) -> HttpVersion {
@@ -70,7 +69,7 @@ impl ResponseHead {
 
     /// The head as received.
     pub(crate) fn bytes(&self) -> &Bytes {
-        &self.head
+        &self.headers.head
     }
 
     /// The status of a trailers-only gRPC response. Other responses have it in their trailers.
@@ -87,7 +86,7 @@ impl ResponseHead {
         if self.version == HttpVersion::Http2 {
             return reason_phrase(self.status).as_bytes();
         }
-        self.reason.get(&self.head)
+        self.reason.get(self.bytes())
     }
 
     /// 1xx: another response to the same request follows.
@@ -118,7 +117,7 @@ impl ResponseHead {
         if is_head_request || self.status < 200 || matches!(self.status, 204 | 304) {
             return Framing::None;
         }
-        if let Some(flags) = Flags::parse(&self.head) {
+        if let Some(flags) = Flags::parse(self.bytes()) {
             let frames = Framing::Frames(self.headers.content_length);
             return if flags.has_body { frames } else { Framing::None };
         }

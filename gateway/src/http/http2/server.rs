@@ -34,6 +34,7 @@ use crate::http::head::{Framing, HeaderLimits, RequestHead, ResponseHead};
 use crate::http::head_reader::HeadReader;
 use crate::http::hop::ClientConnection;
 use crate::http::local_response::LocalResponse;
+use crate::http::stream_pool::StreamPool;
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::ingress::Downstream;
 use crate::memory::MemoryBudget;
@@ -49,8 +50,16 @@ pub(crate) async fn serve(http: &Rc<HttpContext>, incoming: Downstream, prefix: 
     let tls = edge.as_ref().and_then(|edge| edge.tls.clone());
     let socket = Http2Socket::for_client(stream, tls, prefix);
     let address = source.ip();
-    let caller =
-        Http2Client { address, service, endpoint, port, edge, is_translated, active: Cell::new(0) };
+    let caller = Http2Client {
+        address,
+        service,
+        endpoint,
+        port,
+        edge,
+        is_translated,
+        active: Cell::new(0),
+        pool: RefCell::default(),
+    };
     let window =
         StreamWindow::new(http.http2.stream_window_bytes, http.shared.metrics.memory.usage());
     let settings = settings::for_client(&http.http2, window.bytes());
@@ -205,6 +214,8 @@ struct Http2Client {
     is_translated: bool,
     /// Requests in flight.
     active: Cell<usize>,
+    /// The stream pool that the last request to a peer gateway used.
+    pool: RefCell<Option<Rc<StreamPool>>>,
 }
 
 /// Hands a request to a pooled task.
@@ -289,6 +300,7 @@ async fn serve_request(
         is_head_request: parsed.as_ref().is_ok_and(RequestHead::is_head_request),
         is_websocket: !body.borrow().is_framed,
         head: response_head_reader(),
+        parsed: None,
         body: None,
     };
     let Http2Client { address, ref service, port, .. } = *caller;
@@ -318,7 +330,9 @@ async fn serve_request(
         client.reject_head(reply).await;
         return;
     }
+    client.pool = caller.pool.borrow().clone();
     let ending = client.serve_request(head, alarm).await;
+    caller.pool.replace(client.pool.take());
     if !client.sink.body.as_ref().is_some_and(SendBody::has_ended) {
         tracing::debug!(?ending, "a response was aborted");
         let is_over = head.grpc_timeout().is_some_and(|time_max| began.elapsed() >= time_max);
@@ -370,6 +384,8 @@ struct ResponseSink<'a> {
     is_head_request: bool,
     is_websocket: bool,
     head: HeadReader,
+    /// The head that the next write probably begins with.
+    parsed: Option<ResponseHead>,
     /// Set once the head is sent.
     body: Option<SendBody<'a>>,
 }
@@ -379,9 +395,8 @@ fn response_head_reader() -> HeadReader {
 }
 
 impl ResponseSink<'_> {
-    fn send_head(&mut self, head: Bytes) -> io::Result<()> {
-        let head = ResponseHead::parse(head).map_err(invalid_data)?;
-        let response = convert::to_h2_response(&head, self.is_websocket).map_err(invalid_data)?;
+    fn send_head(&mut self, head: &ResponseHead) -> io::Result<()> {
+        let response = convert::to_h2_response(head, self.is_websocket).map_err(invalid_data)?;
         if head.is_interim() {
             self.head = response_head_reader();
             return self.respond.send_informational(response).map_err(io_error);
@@ -421,12 +436,20 @@ impl ChunkSink for ResponseSink<'_> {
                 return body.write(chunks).await;
             }
             let Some(mut chunk) = chunks.pop() else { return Ok(()) };
+            if let Some(head) = self.parsed.take().filter(|head| *head.bytes() == chunk) {
+                self.send_head(&head)?;
+                continue;
+            }
             let head = self.head.push(&mut chunk).map_err(invalid_data)?;
             chunks.push_front(chunk);
             if let Some(head) = head {
-                self.send_head(head)?;
+                self.send_head(&ResponseHead::parse(head).map_err(invalid_data)?)?;
             }
         }
+    }
+
+    fn offer_parsed(&mut self, head: ResponseHead) {
+        self.parsed = Some(head);
     }
 
     fn finish(&mut self) {

@@ -1,7 +1,6 @@
 //! The pool of HTTP/2 connections to endpoints. Many requests share each connection.
 
 use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
@@ -12,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use h2::client::SendRequest;
+use rustc_hash::FxHashMap;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -79,9 +79,9 @@ impl Drop for StreamSlot {
 pub(crate) struct Http2Pool {
     config: config::Http2Config,
     budget: MemoryBudget,
-    open: RefCell<HashMap<SocketAddr, Vec<Http2Connection>>>,
+    open: RefCell<FxHashMap<SocketAddr, Vec<Http2Connection>>>,
     /// The latest dial to each endpoint. It has no permits, and is closed when the dial ends.
-    dialing: RefCell<HashMap<SocketAddr, Rc<Semaphore>>>,
+    dialing: RefCell<FxHashMap<SocketAddr, Rc<Semaphore>>>,
 }
 
 #[derive(Debug)]
