@@ -40,6 +40,21 @@ export const accessChecks = (openAs) => [
     },
   ],
   [
+    'a_late_answer_to_who_can_pushes_nothing_down',
+    async () => {
+      const on = await openAs('any', '/tokens');
+      /** @type {Promise<import('playwright-core').Route>} */
+      const held = new Promise((hold) => void on.route('**/auth/who-can?*', hold));
+      await on.getByRole('link', { name: 'Teams' }).click();
+      // The list of kinds comes from the roles, so those have arrived.
+      await on.locator('option[value=Workspace]').waitFor({ state: 'attached' });
+      const roles = on.getByRole('heading', { name: 'Roles', exact: true });
+      expect((await roles.count()) === 0, 'the roles are shown below a panel that will grow');
+      await (await held).continue();
+      await roles.waitFor();
+    },
+  ],
+  [
     'a_user_without_a_role_learns_who_to_ask',
     async () => {
       const on = await openAs('newcomer', '/services', 390);

@@ -13,7 +13,7 @@ import { PageHeader } from '../components/shell';
 import { Empty, Loading, Panel, ProblemNote } from '../components/panel';
 import { Tags } from '../components/tags';
 import { NewObject } from './new-object';
-import { WhoCanPanel } from './who-can';
+import { WhoCanPanel, whoCanQuery } from './who-can';
 import './pages.css';
 import './teams.css';
 
@@ -74,6 +74,9 @@ function Teams({ teams, bindings }: { teams: Team[]; bindings: Binding[] }) {
     ...workspaces.map(({ metadata }) => `workspace:${metadata.name}`),
   ]);
   const others = bindings.filter(({ spec }) => !scopes.includes(spec.scope));
+  const hasWhoCan = can('read', 'RoleBinding');
+  // The first answer makes that panel taller, which would push the roles below it down.
+  const { isFetched } = useQuery({ ...whoCanQuery(), enabled: hasWhoCan });
   return (
     <>
       {teams.length === 0 && (
@@ -98,8 +101,8 @@ function Teams({ teams, bindings }: { teams: Team[]; bindings: Binding[] }) {
           <Bindings bindings={others} hasScope />
         </Panel>
       )}
-      {can('read', 'RoleBinding') && <WhoCanPanel scopes={scopes} />}
-      <Roles />
+      {hasWhoCan && <WhoCanPanel scopes={scopes} />}
+      {(isFetched || !hasWhoCan) && <Roles />}
     </>
   );
 }

@@ -2,7 +2,7 @@
 
 import { NativeSelect, TextInput } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
-import { keepPreviousData, useQuery } from '@tanstack/react-query';
+import { keepPreviousData, queryOptions, useQuery } from '@tanstack/react-query';
 import { useState } from 'react';
 import { roles, whoCan } from '../api/access';
 import { problemFromError } from '../api/request';
@@ -29,9 +29,20 @@ const HOLDERS: Column<PermissionHolder>[] = [
   },
 ];
 
+const FIRST_VERB: Verb = 'operate';
+const FIRST_KIND = 'Service';
+
+/** Without arguments, the question that the panel starts with. */
+export function whoCanQuery(verb = FIRST_VERB, kind = FIRST_KIND, location = '') {
+  return queryOptions({
+    queryKey: ['who-can', verb, kind, location],
+    queryFn: () => whoCan(verb, kind, location || undefined),
+  });
+}
+
 export function WhoCanPanel({ scopes }: { scopes: string[] }) {
-  const [verb, setVerb] = useState<Verb>('operate');
-  const [kind, setKind] = useState('Service');
+  const [verb, setVerb] = useState(FIRST_VERB);
+  const [kind, setKind] = useState(FIRST_KIND);
   const [typed, setTyped] = useState('');
   const [location] = useDebouncedValue(typed.trim(), DEBOUNCE_MS);
   const isComplete = COMPLETE.test(location);
@@ -39,8 +50,7 @@ export function WhoCanPanel({ scopes }: { scopes: string[] }) {
   const catalog = useQuery({ queryKey: ['roles'], queryFn: roles }).data?.roles ?? [];
   const kinds = new Set([kind, ...catalog.flatMap(({ rules }) => rules.flatMap((it) => it.kinds))]);
   const { data, error } = useQuery({
-    queryKey: ['who-can', verb, kind, location],
-    queryFn: () => whoCan(verb, kind, location || undefined),
+    ...whoCanQuery(verb, kind, location),
     enabled: isComplete,
     placeholderData: keepPreviousData,
   });
