@@ -90,6 +90,7 @@ fn log_levels_that_the_build_lacks_are_lowered() {
         ("warn,h2=trace,quinn=5", "warn,h2=debug,quinn=debug"),
         ("rialto_gateway::trace", "rialto_gateway::trace=debug"),
         ("h2[span{id=5}]=info", "h2[span{id=5}]=info"),
+        ("h2=,h2[conn],[conn{id=5}]", "h2=debug,h2[conn]=debug,[conn{id=5}]=debug"),
         ("h2=loud", "h2=loud"),
     ] {
         assert_eq!(limit_levels(filter, LevelFilter::DEBUG), expected);
