@@ -14,18 +14,18 @@ use std::num::NonZeroU64;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
 use std::time::{Duration, Instant};
 
 use crate::limits::{
     COMMIT_TIMEOUT, RAFT_COMMAND_BYTES_MAX, RAFT_ELECTION_TICKS_MAX, RAFT_ELECTION_TICKS_MIN,
-    RAFT_EVENTS_MAX, RAFT_EVENTS_PER_BATCH_MAX, RAFT_HANDOVER_TIMEOUT, RAFT_HEARTBEAT_TICKS,
-    RAFT_REQUESTS_MAX, RAFT_SNAPSHOT_INTERVAL_ENTRIES, RAFT_TICK,
+    RAFT_HANDOVER_TIMEOUT, RAFT_HEARTBEAT_TICKS, RAFT_REQUESTS_MAX, RAFT_SNAPSHOT_INTERVAL_ENTRIES,
+    RAFT_TICK,
 };
 use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use disk::Disk;
+use inbox::{Inbox, InboxError};
 #[doc(hidden)]
 pub use log::fuzz;
 use member::Replica;
@@ -33,6 +33,7 @@ pub use member::{FatalError, RaftStartError};
 
 pub mod bootstrap;
 pub mod disk;
+mod inbox;
 mod log;
 mod logger;
 mod member;
@@ -286,7 +287,7 @@ struct ReceivedSnapshot {
 /// A handle to the Raft thread. Clones share the thread.
 #[derive(Debug, Clone)]
 pub struct Raft {
-    events: SyncSender<RaftEvent>,
+    events: Arc<Inbox>,
     request_permits: Arc<Semaphore>,
     status: watch::Receiver<RaftStatus>,
     ended: watch::Receiver<bool>,
@@ -311,11 +312,11 @@ impl Raft {
         P: transport::Peers + 'static,
     {
         let member = Replica::open(&options, disk, Box::new(machine))?;
-        let (events, inbox) = sync_channel(RAFT_EVENTS_MAX);
+        let inbox = Arc::<Inbox>::default();
         let (status_sender, status) = watch::channel(member.status());
         let (ended_sender, ended) = watch::channel(false);
         let raft = Raft {
-            events,
+            events: inbox.clone(),
             request_permits: Arc::new(Semaphore::new(RAFT_REQUESTS_MAX)),
             status,
             ended,
@@ -333,7 +334,7 @@ impl Raft {
                 // raft panics when its storage contradicts it.
                 Err(panic) => on_failure(FatalError::Panic(panic_text(panic.as_ref()))),
             }
-            drop(inbox);
+            inbox.close();
             drop(member);
             ended_sender.send_replace(true);
         };
@@ -397,7 +398,7 @@ impl Raft {
     /// member gets no entries until raft has this report.
     pub async fn report_snapshot(&self, member: MemberId, delivered: bool) {
         let event = || RaftEvent::SnapshotSent { member, delivered };
-        while let Err(TrySendError::Full(_)) = self.events.try_send(event()) {
+        while let Err(InboxError::Full) = self.events.try_send(event()) {
             tokio::time::sleep(RAFT_TICK).await;
         }
     }
@@ -441,8 +442,8 @@ impl Raft {
     pub async fn stop(&self) {
         while !*self.ended.borrow() {
             match self.events.try_send(RaftEvent::Stop) {
-                Ok(()) | Err(TrySendError::Disconnected(_)) => self.wait_stopped().await,
-                Err(TrySendError::Full(_)) => tokio::task::yield_now().await,
+                Ok(()) | Err(InboxError::Closed) => self.wait_stopped().await,
+                Err(InboxError::Full) => tokio::task::yield_now().await,
             }
         }
     }
@@ -462,8 +463,8 @@ impl Raft {
             let (reply, response) = oneshot::channel();
             match self.events.try_send(event(reply)) {
                 Ok(()) => {}
-                Err(TrySendError::Full(_)) => return Err(Error::Overloaded),
-                Err(TrySendError::Disconnected(_)) => return Err(Error::Shutdown),
+                Err(InboxError::Full) => return Err(Error::Overloaded),
+                Err(InboxError::Closed) => return Err(Error::Shutdown),
             }
             // The thread ended while it held the request.
             response.await.map_err(|_| Error::Timeout)
@@ -472,7 +473,7 @@ impl Raft {
     }
 
     fn send_event(&self, event: RaftEvent) {
-        if let Err(TrySendError::Full(_)) = self.events.try_send(event) {
+        if let Err(InboxError::Full) = self.events.try_send(event) {
             tracing::debug!("raft is busy, an event was dropped");
         }
     }
@@ -480,7 +481,7 @@ impl Raft {
 
 fn run(
     member: &mut Replica,
-    inbox: &Receiver<RaftEvent>,
+    inbox: &Arc<Inbox>,
     status: &watch::Sender<RaftStatus>,
     tick: Duration,
 ) -> Result<(), FatalError> {
@@ -489,15 +490,11 @@ fn run(
     loop {
         publish_status(member, status);
         let wait = next_tick.saturating_duration_since(Instant::now());
-        let first = match inbox.recv_timeout(wait) {
-            Ok(event) => Some(event),
-            Err(RecvTimeoutError::Timeout) => None,
-            Err(RecvTimeoutError::Disconnected) => return Ok(()),
-        };
         // Group commit: all events queued since the last flush share the next one.
-        let batch = first.into_iter().chain(inbox.try_iter()).take(RAFT_EVENTS_PER_BATCH_MAX);
+        let batch = inbox.receive(wait, member.deferrable_bytes());
         let now = Instant::now();
-        let mut stopping = false;
+        // Without a handle, nobody could stop the thread.
+        let mut stopping = Arc::strong_count(inbox) == 1;
         for event in batch {
             if let RaftEvent::Stop = event {
                 stopping = true;

@@ -240,6 +240,11 @@ impl Replica {
         Ok(())
     }
 
+    /// How many bytes of proposals would only be added to the waiting batch.
+    pub(super) fn deferrable_bytes(&self) -> u64 {
+        if self.node.is_replicating() { RAFT_APPEND_BYTES_MAX - self.batch.bytes } else { 0 }
+    }
+
     fn next_ready(&mut self) -> Option<ReadyBatch> {
         if !self.node.is_replicating() {
             self.propose_batch();
