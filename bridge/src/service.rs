@@ -108,7 +108,7 @@ impl Services {
             }),
             resources: Arc::new(ResourceService {
                 node: self.node.clone(),
-                watch_cache: Arc::default(),
+                watches: watch::Watches::new(self.node.clone()),
             }),
             traffic: Arc::new(SteeringService { node: self.node.clone() }),
             plans: self.plans.clone(),

@@ -216,22 +216,26 @@ impl SessionApi for Sessions {
     }
 
     async fn wait_for_change(&self, user: &UserInfo, session: Option<&BrowserSession>) {
-        let mut revision = self.node.store.watch();
+        let mut auth = self.node.store.watch_auth();
         let standing = |user: &UserInfo| {
             let admin_token = self.admin_token_hash().filter(|_| user.is_admin_token());
             (Permissions::of(&self.node.store.read(), user), admin_token)
         };
         let first = standing(user);
-        // The ticks notice an expiry, and changes that make no revision.
+        // The ticks notice an expiry, and refresh a person's groups.
         let mut ticks = interval(limits::STREAM_AUTH_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        while self.revalidate(user, session).await.is_some_and(|user| standing(&user) == first) {
-            tokio::select! {
-                biased;
-                changed = revision.changed() => if changed.is_err() { return },
-                _ = ticks.tick() => {}
+        let changed = async {
+            while self.revalidate(user, session).await.is_some_and(|user| standing(&user) == first)
+            {
+                tokio::select! {
+                    biased;
+                    changed = auth.changed() => if changed.is_err() { return },
+                    _ = ticks.tick() => {}
+                }
             }
-        }
+        };
+        self.node.shutdown.rest.run_until_cancelled(changed).await;
     }
 
     fn create_code(

@@ -3,6 +3,7 @@
 
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
+use rialto_core::state::auth::AuthState;
 use rialto_core::state::command::CommandDecodeError;
 use rialto_core::state::{Action, ApplyResult, Command, State, Success, codec};
 use rialto_types::api::{ObjectChange, WriteResponse};
@@ -40,15 +41,17 @@ pub struct Store {
     state: Arc<RwLock<State>>,
     revision: watch::Receiver<Revision>,
     newest_entry: watch::Receiver<Revision>,
+    auth: watch::Receiver<AuthState>,
     format: watch::Receiver<Format>,
 }
 
 /// The write handle, which Raft owns.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct StoreWriter {
     state: Arc<RwLock<State>>,
     revision: watch::Sender<Revision>,
     newest_entry: watch::Sender<Revision>,
+    auth: watch::Sender<AuthState>,
     format: watch::Sender<Format>,
     /// Set after an upgrade, because the first release skips newer commands and only a newer
     /// snapshot keeps it from starting. Also set after a key rotation, so that a restart does not
@@ -60,18 +63,15 @@ pub struct StoreWriter {
 
 impl Store {
     pub fn new() -> (Store, StoreWriter) {
-        let state = Arc::new(RwLock::new(State::default()));
-        let revision = watch::Sender::default();
-        let newest_entry = watch::Sender::default();
-        let format = watch::Sender::default();
+        let writer = StoreWriter::default();
         let store = Store {
-            state: state.clone(),
-            revision: revision.subscribe(),
-            newest_entry: newest_entry.subscribe(),
-            format: format.subscribe(),
+            state: writer.state.clone(),
+            revision: writer.revision.subscribe(),
+            newest_entry: writer.newest_entry.subscribe(),
+            auth: writer.auth.subscribe(),
+            format: writer.format.subscribe(),
         };
-        let (needs_snapshot, replay_work) = (false, 0);
-        (store, StoreWriter { state, revision, newest_entry, format, needs_snapshot, replay_work })
+        (store, writer)
     }
 
     /// The newest format in the snapshot and the log. Storing this format prevents no further
@@ -94,6 +94,11 @@ impl Store {
     /// Changes whenever the revision does.
     pub fn watch(&self) -> watch::Receiver<Revision> {
         self.revision.clone()
+    }
+
+    /// Changes with credentials and grants, and before [`Self::watch`] reports the same commit.
+    pub(crate) fn watch_auth(&self) -> watch::Receiver<AuthState> {
+        self.auth.clone()
     }
 
     /// Changes with every history entry, also one that makes no revision.
@@ -177,7 +182,9 @@ impl StoreWriter {
     fn notify_watchers(&self) {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         let (revision, newest) = (state.revision(), state.newest_revision());
+        let auth = AuthState::of(&state);
         drop(state);
+        self.auth.send_if_modified(|current| std::mem::replace(current, auth) != *current);
         self.revision.send_if_modified(|current| std::mem::replace(current, revision) != revision);
         self.newest_entry.send_if_modified(|current| std::mem::replace(current, newest) != newest);
     }

@@ -28,6 +28,7 @@ use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::owner::Owner;
 use serde::{Deserialize, Serialize};
 
+pub mod auth;
 pub mod codec;
 pub mod command;
 pub mod oidc;

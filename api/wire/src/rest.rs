@@ -42,6 +42,7 @@ use axum::http::header::{CACHE_CONTROL, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS}
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use rialto_types::error::{Code, Problem};
+use tower::util::MapResponseLayer;
 
 use crate::requirement::Requirement;
 
@@ -104,11 +105,11 @@ pub fn router(backends: Backends, ui: WebUi) -> Router {
         access::Guards { sessions: backends.sessions.clone(), access: backends.access.clone() };
     let mut api = Router::new();
     for routes::Route { path, requirement, handler } in routes::routes().routes {
-        let mut handler = handler.route_layer(from_fn(receive::buffer_body));
-        if requirement != Requirement::Nothing {
-            let guard = from_fn_with_state((guards.clone(), requirement), access::guard);
-            handler = handler.route_layer(guard);
-        }
+        let handler = if requirement == Requirement::Nothing {
+            handler.route_layer(from_fn(receive::buffer_body))
+        } else {
+            handler.route_layer(from_fn_with_state((guards.clone(), requirement), access::guard))
+        };
         api = api.route(&path, handler);
     }
     let ui = Arc::new(ui);
@@ -118,13 +119,13 @@ pub fn router(backends: Backends, ui: WebUi) -> Router {
             async move { ui.serve(&request) }
         })
         .method_not_allowed_fallback(unknown_method)
-        .layer(axum::middleware::map_response(security_headers))
+        .layer(MapResponseLayer::new(security_headers))
         .with_state(SharedBackends(Arc::new(backends)))
 }
 
 /// Sets headers that stop browsers from sniffing the type, sending a referrer, or caching
 /// authenticated responses.
-async fn security_headers(mut response: Response) -> Response {
+fn security_headers(mut response: Response) -> Response {
     let headers = response.headers_mut();
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));

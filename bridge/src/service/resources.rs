@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use futures::stream::{BoxStream, StreamExt};
+use futures::stream::BoxStream;
 use rialto_core::access_review::matches_filter;
 use rialto_core::rbac::Permissions;
 use rialto_core::state::command::{Action, Put};
@@ -24,7 +24,7 @@ use rialto_wire::identity::now;
 use rialto_wire::rest::{ApiResult, PageRequest, ResourceApi, WatchBatch, WriteContext};
 
 use super::status::{self, StatusBuilder};
-use super::watch;
+use super::watch::Watches;
 use super::write::{fresh_issuer, hide_objects, write};
 use crate::blocking::run_blocking;
 use crate::node::Node;
@@ -34,7 +34,7 @@ use crate::store::CommandOutcome;
 #[derive(Debug)]
 pub(super) struct ResourceService {
     pub(super) node: Arc<Node>,
-    pub(super) watch_cache: Arc<watch::BatchCache>,
+    pub(super) watches: Watches,
 }
 
 impl ResourceService {
@@ -183,16 +183,7 @@ impl ResourceApi for ResourceService {
         since: Option<Revision>,
     ) -> ApiResult<BoxStream<'static, WatchBatch>> {
         self.node.read_barrier().await?;
-        let permit = self.node.metrics.acquire_watch()?;
-        let (node, cache) = (self.node.clone(), self.watch_cache.clone());
-        let events = watch::batches(node, cache, user.clone(), kind, namespace, since);
-        let events = events.take_until(self.node.shutdown.rest.clone().cancelled_owned());
-        Ok(events
-            .map(move |event| {
-                let _permit = &permit;
-                event
-            })
-            .boxed())
+        self.watches.open(user.clone(), kind, namespace, since)
     }
 
     async fn history(

@@ -15,16 +15,23 @@ use rialto_types::api::WatchEvent;
 use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::{Key, Kind, Permission};
 use rialto_types::rbac::{UserInfo, Verb};
-use rialto_wire::rest::WatchBatch;
-use tokio::sync::watch;
+use rialto_wire::rest::{ApiResult, WatchBatch};
+use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use super::status::{self, StatusBuilder};
 use crate::node::Node;
 
 mod cache;
 
-pub(super) use cache::BatchCache;
-use cache::WatchPosition;
+use cache::{BatchCache, WatchPosition};
+
+/// What all watches of a node share.
+#[derive(Debug)]
+pub(super) struct Watches {
+    node: Arc<Node>,
+    cache: Arc<BatchCache>,
+    revisions: watch::Receiver<Revision>,
+}
 
 /// The filter and position of one watch.
 struct WatchCursor {
@@ -38,6 +45,8 @@ struct WatchCursor {
     sent_revision: Option<Revision>,
     /// The state of the last batch, if the user may read only some objects of the kind.
     sent_state: Option<State>,
+    has_started: bool,
+    _permit: OwnedSemaphorePermit,
 }
 
 /// The objects that one watch shows.
@@ -47,40 +56,61 @@ struct WatchFilter<'a> {
     permissions: Permissions,
 }
 
-pub(super) fn batches(
-    node: Arc<Node>,
-    cache: Arc<BatchCache>,
-    user: UserInfo,
-    kind: Kind,
-    namespace: Option<Namespace>,
-    since: Option<Revision>,
-) -> BoxStream<'static, WatchBatch> {
-    let mut revisions = node.store.watch();
-    revisions.mark_changed();
-    let position = WatchCursor {
-        node,
-        cache,
-        revisions,
-        user,
-        kind,
-        namespace,
-        sent_revision: since,
-        sent_state: None,
-    };
-    let batches = futures::stream::unfold(position, async |mut position| {
-        position.revisions.changed().await.ok()?;
-        position.revisions.borrow_and_update();
-        let batch = match position.next_cached() {
-            Some(batch) => batch,
-            // Boxed, so that a waiting watch stays small.
-            None => Box::pin(position.next_batch()).await,
-        };
-        Some((batch, position))
-    });
-    batches.boxed()
+impl Watches {
+    /// Starts a task that relays the store's revisions. Waking a thousand watches would delay the
+    /// Raft thread, and a connection would send its first events before the others are woken.
+    pub(super) fn new(node: Arc<Node>) -> Self {
+        let mut applied = node.store.watch();
+        let (relay, revisions) = watch::channel(Revision::default());
+        tokio::spawn(async move {
+            while applied.changed().await.is_ok() {
+                // Copied first, because a borrow would block the Raft thread.
+                let revision = *applied.borrow_and_update();
+                relay.send_replace(revision);
+            }
+        });
+        Self { node, cache: Arc::default(), revisions }
+    }
+
+    pub(super) fn open(
+        &self,
+        user: UserInfo,
+        kind: Kind,
+        namespace: Option<Namespace>,
+        since: Option<Revision>,
+    ) -> ApiResult<BoxStream<'static, WatchBatch>> {
+        // Boxed, because the stream moves it for every batch.
+        let cursor = Box::new(WatchCursor {
+            _permit: self.node.metrics.acquire_watch()?,
+            node: self.node.clone(),
+            cache: self.cache.clone(),
+            revisions: self.revisions.clone(),
+            user,
+            kind,
+            namespace,
+            sent_revision: since,
+            sent_state: None,
+            has_started: false,
+        });
+        let next = async |mut cursor: Box<WatchCursor>| Some((cursor.next().await?, cursor));
+        Ok(futures::stream::unfold(cursor, next).boxed())
+    }
 }
 
 impl WatchCursor {
+    /// The first batch comes at once, and the others after a change. `None` once Raft has stopped.
+    async fn next(&mut self) -> Option<WatchBatch> {
+        if std::mem::replace(&mut self.has_started, true) {
+            let sent = self.sent_revision;
+            self.revisions.wait_for(|applied| Some(*applied) > sent).await.ok()?;
+        }
+        Some(match self.next_cached() {
+            Some(batch) => batch,
+            // Boxed, so that a waiting watch stays small.
+            None => Box::pin(self.next_batch()).await,
+        })
+    }
+
     fn filter(&self, state: &State) -> WatchFilter<'_> {
         let permissions = Permissions::of(state, &self.user);
         WatchFilter { kind: self.kind, namespace: self.namespace.as_ref(), permissions }

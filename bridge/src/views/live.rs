@@ -46,7 +46,6 @@ pub(super) fn stream(
     topics: Vec<Topic>,
 ) -> Result<BoxStream<'static, LiveEvent>, Problem> {
     let permit = views.node.metrics.acquire_watch()?;
-    let stop = views.node.shutdown.rest.clone().cancelled_owned();
     let mut interval = tokio::time::interval(limits::LIVE_INTERVAL);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let topics = topics.into_iter().map(|topic| TopicState { topic, sent: None }).collect();
@@ -57,7 +56,7 @@ pub(super) fn stream(
         let event = stream.next().await;
         Some((event, stream))
     });
-    Ok(events.take_until(stop).boxed())
+    Ok(events.boxed())
 }
 
 impl ViewStream {

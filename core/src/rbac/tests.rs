@@ -4,6 +4,7 @@ use rialto_types::object::{Document, Metadata, Spec};
 use serde_json::{Value, json};
 
 use super::*;
+use crate::state::auth::AuthState;
 use crate::state::command::{Action, Precondition, Put};
 use crate::testing::session::StateFixture;
 
@@ -267,4 +268,37 @@ fn a_refused_revert_does_not_name_the_workspace_of_another_team() {
     let planned = permissions(state, "user:lead").plan_revert(state, to, Timestamp::default());
     let refusal = format!("{:?}", planned.expect_err("`books` has another owner"));
     assert!(refusal.contains("Workspace shop") && !refusal.contains("bank"), "{refusal}");
+}
+
+#[test]
+fn the_auth_state_changes_with_grants_and_credentials_only() {
+    let mut fixture = federation();
+    let write = |resource| {
+        Action::Put(Box::new(Put {
+            resource,
+            precondition: Precondition::None,
+            fresh_issuer: None,
+        }))
+    };
+    let rules = json!({ "rules": [{ "verbs": ["read"], "kinds": ["Service"] }] });
+    let expires = Timestamp::from_unix_ms(1 << 42);
+    let token = ApiTokenSpec {
+        role: BuiltInRole::Viewer.name(),
+        scope: Scope::Federation,
+        expires_at: expires,
+        secret_hash: "hash".into(),
+        created_by: "user:lead".into(),
+    };
+    for (action, changes) in [
+        (write(resource("Workspace", "bank", json!({ "namespaces": ["vault"] }))), false),
+        (write(resource("Role", "reader", rules)), true),
+        (write(binding("shop", "reader", "workspace:shop", "group:shop")), true),
+        (Action::CreateApiToken { name: "ci".parse().expect("a name"), spec: token }, true),
+        (Action::EndSession { id: "one".into(), expires }, true),
+        (Action::ReplaceToken { admin_token_hash: "other".into() }, true),
+    ] {
+        let before = AuthState::of(&fixture.state);
+        fixture.apply(action.clone()).outcome.expect("accepted");
+        assert_eq!(AuthState::of(&fixture.state) != before, changes, "{action:?}");
+    }
 }

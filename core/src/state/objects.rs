@@ -9,7 +9,49 @@ use rialto_types::object::{Key, Kind, Resource};
 use rialto_types::spec::Reference;
 use serde::{Deserialize, Serialize, Serializer};
 
-type Name = (Option<Namespace>, ResourceName);
+pub(super) type Name = (Option<Namespace>, ResourceName);
+
+/// The objects that contain one reference. Most references have one, which needs no map.
+#[derive(Debug, Clone, PartialEq)]
+enum Referrers {
+    One(Key),
+    /// At least two, so that equal sets compare as equal.
+    Many(Map<Key, ()>),
+}
+
+impl Referrers {
+    fn keys(&self) -> impl Iterator<Item = &Key> {
+        let (one, many) = match self {
+            Self::One(key) => (Some(key), None),
+            Self::Many(keys) => (None, Some(keys)),
+        };
+        one.into_iter().chain(many.into_iter().flat_map(Map::keys))
+    }
+
+    fn insert(&mut self, key: Key) {
+        match self {
+            Self::One(first) if *first == key => {}
+            Self::One(first) => {
+                *self = Self::Many(Map::from_iter([(first.clone(), ()), (key, ())]))
+            }
+            Self::Many(keys) => drop(keys.insert(key, ())),
+        }
+    }
+
+    /// Returns `true` instead of removing the last key.
+    fn remove_unless_last(&mut self, key: &Key) -> bool {
+        let keys = match self {
+            Self::One(last) => return last == key,
+            Self::Many(keys) => keys,
+        };
+        keys.remove(key);
+        let last = keys.keys().next().filter(|_| keys.len() == 1).cloned();
+        if let Some(last) = last {
+            *self = Self::One(last);
+        }
+        false
+    }
+}
 
 /// All resources written through the API. Agents' reports are stored elsewhere.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -18,7 +60,7 @@ pub(super) struct Objects {
     /// Has an entry for every kind.
     by_kind: Arc<BTreeMap<Kind, Map<Name, Resource>>>,
     /// A derived index, so that no command has to scan all objects.
-    by_reference: Map<Reference, Map<Key, ()>>,
+    by_reference: Map<Reference, Referrers>,
     /// The patterns in that index that end with `*`, by their stems.
     wildcards: Map<String, NamespacePattern>,
 }
@@ -31,6 +73,10 @@ impl Objects {
     /// The objects of a kind, ordered by namespace and name.
     pub(super) fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &Resource> {
         self.by_kind[&kind].values()
+    }
+
+    pub(super) fn by_name(&self, kind: Kind) -> &Map<Name, Resource> {
+        &self.by_kind[&kind]
     }
 
     /// The objects that contain this reference, ordered by key.
@@ -116,7 +162,11 @@ impl Objects {
             self.unindex(gone, &key);
         }
         for reference in new.difference(&old) {
-            self.by_reference.get_or_default(reference).insert(key.clone(), ());
+            if let Some(keys) = self.by_reference.get_mut(reference) {
+                keys.insert(key.clone());
+            } else {
+                self.by_reference.insert(reference.clone(), Referrers::One(key.clone()));
+            }
             if let Some(pattern) = as_wildcard(reference) {
                 self.wildcards.insert(pattern.stem().into(), pattern.clone());
             }
@@ -138,8 +188,7 @@ impl Objects {
 
     fn unindex(&mut self, reference: &Reference, key: &Key) {
         let Some(keys) = self.by_reference.get_mut(reference) else { return };
-        keys.remove(key);
-        if keys.is_empty() {
+        if keys.remove_unless_last(key) {
             self.by_reference.remove(reference);
             if let Some(pattern) = as_wildcard(reference) {
                 self.wildcards.remove(pattern.stem());
@@ -154,13 +203,13 @@ fn as_wildcard(reference: &Reference) -> Option<&NamespacePattern> {
 }
 
 fn as_pattern<'a>(
-    (reference, keys): (&'a Reference, &'a Map<Key, ()>),
-) -> Option<(&'a NamespacePattern, &'a Map<Key, ()>)> {
+    (reference, keys): (&'a Reference, &'a Referrers),
+) -> Option<(&'a NamespacePattern, &'a Referrers)> {
     if let Reference::Namespace(pattern) = reference { Some((pattern, keys)) } else { None }
 }
 
 fn with_each_key<'a>(
-    (pattern, keys): (&'a NamespacePattern, &'a Map<Key, ()>),
+    (pattern, keys): (&'a NamespacePattern, &'a Referrers),
 ) -> impl Iterator<Item = (&'a NamespacePattern, &'a Key)> {
     keys.keys().map(move |key| (pattern, key))
 }

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use axum::extract::{FromRequestParts as _, RawPathParams, Request, State};
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
+use axum::http::{Method, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use rialto_types::error::{Code, Problem};
@@ -15,8 +16,8 @@ use rialto_types::rbac::{Location, Scope, UserInfo, Verb};
 
 use super::query::{self, ObjectWriteQuery};
 use super::response::{ApiError, ApiResult, AuthMethod, Principal};
-use super::serve;
 use super::session::{self, SessionApi};
+use super::{receive, serve};
 use crate::limits;
 use crate::requirement::{Extent, Requirement};
 
@@ -52,7 +53,7 @@ pub(super) struct Guards {
 }
 
 /// The middleware of every route that is not public. It is the only place that checks tokens,
-/// cookies, the origin of writes, and the route's permission.
+/// cookies, the origin of writes, and the route's permission. Only then is the body read.
 pub(super) async fn guard(
     State((guards, requirement)): State<(Guards, Requirement)>,
     request: Request,
@@ -80,15 +81,17 @@ pub(super) async fn guard(
             (permission.verb, guards.access.authorize(&user, permission, location.as_ref()))
         }
     };
-    let write = attempted_write(verb, &parts);
+    let (method, uri) = (parts.method.clone(), parts.uri.clone());
     let response = match authorized {
-        Ok(()) => next.run(Request::from_parts(parts, body)).await,
+        Ok(()) => receive::buffer_body(Request::from_parts(parts, body), next).await,
         Err(problem) => ApiError(problem).into_response(),
     };
     // Handlers and backends also refuse writes: as invalid, or because of the object's content.
     let is_refusal = response.status().is_client_error();
     let problem = response.extensions().get::<Problem>().filter(|it| is_refusal && !it.is_audited);
-    if let Some(((request, reason), mut problem)) = write.zip(problem.cloned()) {
+    if let Some(mut problem) = problem.cloned()
+        && let Some((request, reason)) = attempted_write(verb, &method, &uri)
+    {
         problem.detail = problem.detail.chars().take(limits::AUDITED_DETAIL_CHARS_MAX).collect();
         guards.access.record_refusal(&user, RefusedWrite { request, reason, problem }).await;
     }
@@ -121,11 +124,11 @@ fn unauthenticated() -> Problem {
 }
 
 /// The request line and the reason of a write; `None` for reads and dry runs.
-fn attempted_write(verb: Verb, request: &Parts) -> Option<(String, Option<String>)> {
-    let ObjectWriteQuery { dry_run, reason, .. } = query::parse(&request.uri).unwrap_or_default();
-    let path: String = request.uri.path().chars().take(limits::AUDITED_PATH_CHARS_MAX).collect();
+fn attempted_write(verb: Verb, method: &Method, uri: &Uri) -> Option<(String, Option<String>)> {
+    let ObjectWriteQuery { dry_run, reason, .. } = query::parse(uri).unwrap_or_default();
+    let path: String = uri.path().chars().take(limits::AUDITED_PATH_CHARS_MAX).collect();
     let is_write = verb != Verb::Read && dry_run.is_none();
-    is_write.then(|| (format!("{} {path}", request.method), reason))
+    is_write.then(|| (format!("{method} {path}"), reason))
 }
 
 /// An invalid name counts as the federation. Users with a grant there get the handler's error.

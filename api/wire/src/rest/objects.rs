@@ -11,7 +11,6 @@ use axum::http::HeaderMap;
 use axum::http::header::{IF_MATCH, IF_NONE_MATCH, USER_AGENT};
 use axum::response::IntoResponse as _;
 use axum::{Extension, Json};
-use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use rialto_types::access_review::HistoryFilter;
 use rialto_types::api::{
@@ -143,7 +142,7 @@ pub(super) async fn list(
     }
     let since = watch::last_event_id(&headers)?.or(query.since);
     let events = api.watch(&caller.user, kind, namespace, since).await?;
-    Ok(watch::sse_response(events.take_until(session::wait_for_end(sessions, caller))))
+    Ok(watch::sse_response(events, session::wait_for_end(sessions, caller)))
 }
 
 pub(super) async fn get(

@@ -48,7 +48,7 @@ pub trait SessionApi: Debug + Send + Sync {
     /// Ends the session on every node.
     async fn sign_out(&self, session: &BrowserSession) -> ApiResult<()>;
 
-    /// Resolves when the user's token or session ends, or when their permissions change.
+    /// Resolves when the user's token or session ends, their permissions change, or the node stops.
     async fn wait_for_change(&self, user: &UserInfo, session: Option<&BrowserSession>);
 
     /// A one-use code that signs in as the user, within their session if they have one.

@@ -11,12 +11,13 @@ use axum::body::{Body, Bytes};
 use axum::http::HeaderMap;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
-use futures::{Stream, StreamExt};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, Stream, StreamExt};
 use rialto_types::api::WatchEvent;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::Revision;
 use serde::Serialize;
-use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use tokio::time::sleep;
 
 use super::response::ApiResult;
 
@@ -71,15 +72,29 @@ fn write_event(name: &str, data: &impl Serialize, text: &mut Vec<u8>) {
     text.push(b'\n');
 }
 
-/// Sends the batches, and a comment at intervals so that proxies keep the connection open.
-pub(super) fn sse_response(batches: impl Stream<Item = WatchBatch> + Send + 'static) -> Response {
-    let period = limits::REST_WATCH_KEEPALIVE;
-    let mut keep_alive = interval_at(Instant::now() + period, period);
-    keep_alive.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut batches = batches.boxed();
-    let chunks = futures::stream::poll_fn(move |context| match batches.poll_next_unpin(context) {
-        Poll::Ready(batch) => Poll::Ready(batch.map(|batch| batch.0)),
-        Poll::Pending => keep_alive.poll_tick(context).map(|_| Some(Bytes::from_static(b":\n\n"))),
+/// What a watch waits for besides its batches.
+enum Signal {
+    End,
+    KeepAlive,
+}
+
+/// Sends the batches until `end` resolves, and a comment at intervals so that proxies keep the
+/// connection open.
+pub(super) fn sse_response(
+    mut batches: impl Stream<Item = WatchBatch> + Send + Unpin + 'static,
+    end: impl Future<Output = ()> + Send + 'static,
+) -> Response {
+    let keep_alive = || sleep(limits::REST_WATCH_KEEPALIVE).map(|()| Signal::KeepAlive).boxed();
+    // This polls a future only after it was woken, and not for every batch.
+    let mut signals =
+        FuturesUnordered::from_iter([end.map(|()| Signal::End).boxed(), keep_alive()]);
+    let chunks = futures::stream::poll_fn(move |context| match signals.poll_next_unpin(context) {
+        Poll::Ready(Some(Signal::End) | None) => Poll::Ready(None),
+        Poll::Ready(Some(Signal::KeepAlive)) => {
+            signals.push(keep_alive());
+            Poll::Ready(Some(Bytes::from_static(b":\n\n")))
+        }
+        Poll::Pending => batches.poll_next_unpin(context).map(|batch| Some(batch?.0)),
     });
     let headers = [(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-cache")];
     (headers, Body::from_stream(chunks.map(Ok::<_, Infallible>))).into_response()

@@ -15,7 +15,7 @@ pub(super) type WatchPosition = (Kind, Option<Namespace>, Revision);
 
 /// Only for batches that do not depend on the user.
 #[derive(Debug, Default)]
-pub(in crate::service) struct BatchCache(Mutex<LatestBatches>);
+pub(super) struct BatchCache(Mutex<LatestBatches>);
 
 #[derive(Debug, Default)]
 struct LatestBatches {
