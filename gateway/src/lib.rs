@@ -29,6 +29,7 @@ pub mod metrics;
 mod notify;
 mod observe;
 mod outbox;
+mod prefetch;
 mod quota;
 mod scratch;
 mod shared;

@@ -464,6 +464,8 @@ pub(crate) const ENDPOINT_CONNECT_TIME_MAX: Duration = Duration::from_millis(1_2
 /// Reads up to this size are copied out of the worker's buffer. That takes at most a microsecond,
 /// and a dedicated buffer would be mostly empty.
 pub(crate) const READ_COPIED_BYTES_MAX: usize = 8 * 1024;
+/// Up to this size, copying chunks into one buffer costs less than a vectored send.
+pub(crate) const SEND_JOINED_BYTES_MAX: usize = 2 * 1024;
 /// Chunks that one system call sends: enough for most messages, and for one read of a stream.
 pub(crate) const SEND_SLICES_FEW: usize = 4;
 pub(crate) const SEND_SLICES_MAX: usize = 128;

@@ -85,7 +85,7 @@ struct OutboundState {
 
 impl Outbound<'_> {
     pub(crate) async fn run<P: PeerProtocol>(
-        mut self,
+        &mut self,
         protocol: &mut P,
     ) -> Result<P::Done, CallAbort> {
         let mut state = OutboundState {

@@ -130,7 +130,8 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         let http = self.http;
         let keep_alive = head.is_persistent() && !http.shared.flows.is_draining();
         let mut at_edge = None;
-        let routed = match self.edge.map(|it| EdgeRequest::route(it, &tables, head, &mut flow)) {
+        let mut routed = match self.edge.map(|it| EdgeRequest::route(it, &tables, head, &mut flow))
+        {
             None => RoutedRequest::new(http, &tables, self.downstream, head),
             Some(Err(response)) => Err(response),
             Some(Ok(edge)) => {
@@ -143,7 +144,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         let (mut result, is_consumed) = match routed {
             // An unread body would be parsed as the next request.
             Err(error) => (Err(error), head.framing() == Framing::None),
-            Ok((mut routed, bytes)) => {
+            Ok((ref mut routed, bytes)) => {
                 routed.edge_rule = edge.map(|edge| (edge.filters, edge.timeout));
                 let mut request =
                     ProxyRequest::new(&mut self.source, bytes, routed.head().framing());

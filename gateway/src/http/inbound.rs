@@ -29,6 +29,7 @@ use super::local_response::LocalResponse;
 use super::session::SessionHeaders;
 use super::transport::{ChunkSink, ChunkSource as _, TunnelSink, TunnelSource, wait_closed};
 use super::{HttpContext, ResponseStatus, policy, propagation};
+use crate::access_log::HttpRecord;
 use crate::call::inbound::Inbound;
 use crate::call::peer::{self, AdmittedStream};
 use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason};
@@ -142,28 +143,31 @@ impl InboundHttpStream<'_> {
             let head = pin!(exchange::read_request_head(source, &mut inbox, limits.headers));
             alarm.timeout(limits.header_timeout, head).await
         };
-        let refusal = match head {
+        let text = match &head {
             Some(Ok(Some(head))) => {
-                propagation::start_span(&self.http.shared, &mut flow, Some(&head));
-                return self.serve_head(flow, &head).await;
+                propagation::start_span(&self.http.shared, &mut flow, Some(head));
+                let (action, status) = self.serve_head(&mut flow, head).await;
+                flow.end_http(http_record(head, status), &self.http.shared);
+                return action;
             }
             Some(Ok(None)) => return StreamAction::Close,
-            Some(Err(error)) => StreamRefusal::new(RefusalCode::BadHeader, error.to_string()),
-            None => StreamRefusal::new(
-                RefusalCode::BadHeader,
-                "the headers did not arrive within `http.headerTimeMax`",
-            ),
+            Some(Err(error)) => error.to_string(),
+            None => "the headers did not arrive within `http.headerTimeMax`".to_owned(),
         };
-        refuse(self.http, flow, None, &mut self.source, &mut self.sink, refusal).await;
+        let refusal = StreamRefusal::new(RefusalCode::BadHeader, text);
+        refuse(&mut flow, &mut self.source, &mut self.sink, refusal).await;
+        flow.end_http(HttpRecord::default(), &self.http.shared);
         StreamAction::Close
     }
 
-    async fn serve_head(&mut self, mut flow: FlowInfo, head: &RequestHead) -> StreamAction {
+    async fn serve_head(
+        &mut self,
+        flow: &mut FlowInfo,
+        head: &RequestHead,
+    ) -> (StreamAction, ResponseStatus) {
         let Self { http, open, source, sink, alarm, limits, .. } = self;
         let bytes =
             hop::encode_request(head, &default_host(head, open), &RequestChanges::default());
-        let mut request = ProxyRequest::new(source, bytes, head.framing());
-        propagation::inject(&flow, &mut request);
         let mut options = RequestOptions::new(head, *limits);
         options.keep_alive &= open.mode.is_reusable();
         options.flows = Some(&http.shared.flows);
@@ -175,64 +179,63 @@ impl InboundHttpStream<'_> {
             mode: open.mode,
             sends_endpoint_header: self.sends_endpoint_header,
             options: options.for_attempt(deadline),
-            request,
+            request: ProxyRequest::new(source, bytes, head.framing()),
             sink,
             alarm,
             is_accepted: false,
         };
+        propagation::inject(flow, &mut serving.request);
         let token = RequestToken::new(&http.shared.tokens, head, flow.time);
         let request = Some(policy::request_view(head).with_token(&token));
-        let inbound = Inbound { shared: &http.shared, flow: &mut flow, open, request };
+        let inbound = Inbound { shared: &http.shared, flow, open, request };
         let served = inbound.run(&mut serving).await;
         flow.bytes.from_client = serving.request.body_bytes();
         let is_accepted = serving.is_accepted;
         let result = match served {
             Ok(result) => result,
             Err(abort) => {
-                self.abort(flow, head, abort, is_accepted).await;
-                return StreamAction::Close;
+                return (StreamAction::Close, self.abort(flow, head, abort, is_accepted).await);
             }
         };
         let keep_alive = result.as_ref().is_ok_and(|response| response.keep_alive);
         if !keep_alive {
             exchange::consume_eof(source);
         }
-        let status = finish_request(&mut flow, result, head, source, sink).await;
-        end_flow(http, flow, Some(head), status);
-        if keep_alive { StreamAction::Reuse } else { StreamAction::Close }
+        let action = if keep_alive { StreamAction::Reuse } else { StreamAction::Close };
+        (action, finish_request(flow, result, head, source, sink).await)
     }
 
     /// Tells the peer why the request is aborted. An accepted request can no longer be refused.
     async fn abort(
         &mut self,
-        mut flow: FlowInfo,
+        flow: &mut FlowInfo,
         head: &RequestHead,
         abort: CallAbort,
         is_accepted: bool,
-    ) {
+    ) -> ResponseStatus {
         let Self { http, peer, source, sink, .. } = self;
         if matches!(abort, CallAbort::CallerClosed) {
             flow.mark_abandoned();
-            return end_flow(http, flow, Some(head), ResponseStatus::default());
+            return ResponseStatus::default();
         }
         let rejection = abort.into_rejection();
         // An older gateway would make neither `Retry-After` nor a 401 out of a refusal.
         let is_new = rejection.retry_after.is_some() || rejection.code == Code::JwtRequired;
         let needs_response = is_new && !http.shared.pool.supports(peer, Format::EIGHTH);
         if !is_accepted && !needs_response {
-            return refuse(http, flow, Some(head), source, sink, rejection.into()).await;
+            refuse(flow, source, sink, rejection.into()).await;
+            return ResponseStatus::default();
         }
         source.stream.stop(ResetCode::Cancelled);
         if flow.timing.response().is_some() {
             flow.record_failure(rejection.code, rejection.reason);
             sink.stream.reset(ResetCode::Revoked);
-            return end_flow(http, flow, Some(head), ResponseStatus::default());
+            return ResponseStatus::default();
         }
         if !is_accepted {
             sink.defer(OpenResponse::Accepted.encode());
         }
-        let status = send_local_response(&mut flow, head, sink, rejection.into()).await;
-        end_flow(http, flow, Some(head), status);
+        send_local_response(flow, head, sink, rejection.into()).await
     }
 }
 
@@ -434,9 +437,7 @@ async fn send_local_response(
 }
 
 async fn refuse(
-    http: &HttpContext,
-    mut flow: FlowInfo,
-    head: Option<&RequestHead>,
+    flow: &mut FlowInfo,
     source: &mut TunnelSource,
     sink: &mut TunnelSink,
     refusal: StreamRefusal,
@@ -449,15 +450,4 @@ async fn refuse(
     if sink.write(&mut out).await.is_ok() {
         sink.finish();
     }
-    end_flow(http, flow, head, ResponseStatus::default());
-}
-
-fn end_flow(
-    http: &HttpContext,
-    flow: FlowInfo,
-    head: Option<&RequestHead>,
-    status: ResponseStatus,
-) {
-    let record = head.map(|head| http_record(head, status)).unwrap_or_default();
-    flow.end_http(record, &http.shared);
 }

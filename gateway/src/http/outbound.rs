@@ -23,6 +23,7 @@ use super::local_response::LocalResponse;
 use super::transport::{ChunkSource, TcpSource};
 use super::{HttpContext, exchange, http2};
 use crate::ingress::Downstream;
+use crate::prefetch::prefetched;
 use crate::shared::FlowTracker;
 use crate::socket::reset_on_drop;
 
@@ -41,7 +42,8 @@ pub(crate) async fn serve(http: &Rc<HttpContext>, mut incoming: Downstream) {
         let downstream =
             ClientInfo { address, service, endpoint, port, is_http2: false, listener: None };
         let sink = ClientSink::new(writer, http.limits.get().half_close_timeout).with_tls(tls);
-        serve_requests(ClientHandler::new(http, downstream, edge, source, sink)).await
+        let mut client = ClientHandler::new(http, downstream, edge, source, sink);
+        prefetched(pin!(serve_requests(&mut client))).await
     };
     if let ConnectionAction::Close(CloseMode::Clean | CloseMode::Linger) = action
         && let Some(tls) = incoming.edge.as_ref().and_then(|edge| edge.tls.as_deref())
@@ -99,16 +101,16 @@ impl<D: FusedFuture<Output = ()>> IdleTimer<'_, D> {
     }
 }
 
-async fn serve_requests(mut client: TcpClient<'_>) -> ConnectionAction {
+async fn serve_requests(client: &mut TcpClient<'_>) -> ConnectionAction {
     let flows = &*client.http.shared.flows;
     let timer = pin!(LazyAlarm::timer());
     let draining = pin!(flows.drain_started().fuse());
     let mut idle = IdleTimer { alarm: LazyAlarm::new(timer), flows, draining, is_watching: false };
     loop {
         client.sink.expect_response();
-        let close = match next_request(&mut client, &mut idle).await {
+        let close = match next_request(client, &mut idle).await {
             Ok(ClientInput::Closed) => Some(CloseMode::Clean),
-            Ok(ClientInput::Request(head)) => client.serve_request(&head, &mut idle.alarm).await,
+            Ok(ClientInput::Request(ref head)) => client.serve_request(head, &mut idle.alarm).await,
             Ok(ClientInput::Http2(prefix)) => return ConnectionAction::ServeHttp2(prefix),
             Err(reply) => Some(client.reject_head(reply).await),
         };

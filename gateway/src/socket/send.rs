@@ -6,6 +6,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use nix::libc::MSG_NOSIGNAL;
+use smallvec::SmallVec;
 use socket2::SockRef;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
@@ -49,6 +50,7 @@ pub(crate) fn poll_send_slices(
         let result = stream.try_io(Interest::WRITABLE, || {
             sent = match slices {
                 [only] => socket.send_with_flags(only, MSG_NOSIGNAL),
+                _ if total <= limits::SEND_JOINED_BYTES_MAX => send_joined(&socket, slices),
                 _ => socket.send_vectored_with_flags(slices, MSG_NOSIGNAL),
             }?;
             // The buffer is full. Telling Tokio so saves the system call that would find that out.
@@ -62,4 +64,10 @@ pub(crate) fn poll_send_slices(
             Ok(()) | Err(_) => return Poll::Ready(Ok(sent)),
         }
     }
+}
+
+fn send_joined(socket: &SockRef<'_>, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+    let mut joined = SmallVec::<[u8; limits::SEND_JOINED_BYTES_MAX]>::new();
+    slices.iter().for_each(|slice| joined.extend_from_slice(slice));
+    socket.send_with_flags(&joined, MSG_NOSIGNAL)
 }

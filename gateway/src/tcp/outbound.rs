@@ -54,7 +54,7 @@ pub(crate) async fn serve(
         caller: source.ip(),
         draw,
     };
-    let outbound = Outbound {
+    let mut outbound = Outbound {
         shared,
         flow: &mut flow,
         query,

@@ -41,7 +41,7 @@ pub(crate) async fn serve(shared: &WorkerState, mut client: UdpClient) {
     let mut first = Vec::new();
     let _ = client.poll_receive(&mut Context::from_waker(Waker::noop()), &mut first);
     state.record_requests(&mut first);
-    let outbound = Outbound {
+    let mut outbound = Outbound {
         shared,
         flow: &mut flow,
         query: TargetQuery {

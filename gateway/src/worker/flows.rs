@@ -1,5 +1,6 @@
 //! Starts flows: dispatches each client connection and tunnel stream to its protocol's handler.
 
+use std::pin::pin;
 use std::rc::Rc;
 
 use tokio::task::AbortHandle;
@@ -11,6 +12,7 @@ use crate::call::peer;
 use crate::config::CaptureMode;
 use crate::ingress::{Downstream, UdpListener};
 use crate::metrics::Side;
+use crate::prefetch::prefetched;
 use crate::shared::WorkerState;
 use crate::socket::reset_on_drop;
 use crate::tunnel::header::{
@@ -115,7 +117,8 @@ impl Worker {
             StreamMode::Tcp => tcp::inbound::serve(shared, admitted, send, recv).await,
             StreamMode::Udp => udp::inbound::serve(shared, admitted, send, recv).await,
             StreamMode::Http | StreamMode::HttpReusable | StreamMode::Http2Reusable => {
-                http::inbound::serve(&self.http, &peer, admitted, send, recv).await;
+                prefetched(pin!(http::inbound::serve(&self.http, &peer, admitted, send, recv)))
+                    .await;
             }
         }
     }

@@ -117,7 +117,7 @@ impl MirrorRequest {
         let kind = choose::FlowKind::Http(policy::http_request(&head, &headers));
         let draw = rand::random();
         let token = RequestToken::new(&http.shared.tokens, &head, flow.time);
-        let outbound = Outbound {
+        let mut outbound = Outbound {
             shared: &http.shared,
             flow: &mut flow,
             query: TargetQuery { service, endpoint: None, port, flow: kind, caller: address, draw },

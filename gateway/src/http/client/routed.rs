@@ -97,7 +97,9 @@ impl<'a> RoutedRequest<'a> {
         let head = self.head();
         let request = http_request(self.original, &self.headers);
         let draw = rand::random();
-        let session = changes.and_then(|it| it.session(&request, identity::now(), draw));
+        // Boxed, because few routes have sessions.
+        let session =
+            changes.and_then(|it| it.session(&request, identity::now(), draw).map(Box::new));
         let mut filters = changes.and_then(|it| it.response_headers(&request));
         if let (Some(inner), Some(outer)) = (&mut filters, options.changes) {
             inner.to_mut().append(outer);
@@ -113,11 +115,11 @@ impl<'a> RoutedRequest<'a> {
             port: downstream.port,
             flow: choose::FlowKind::Http(request),
             caller: downstream.address,
-            draw: session.map_or(draw, |session| session.draw()),
+            draw: session.as_ref().map_or(draw, |session| session.draw()),
         };
         let token = RequestToken::new(&http.shared.tokens, head, flow.time);
         let view = policy::request_view(head).with_token(&token);
-        let outbound = Outbound {
+        let mut outbound = Outbound {
             shared: &http.shared,
             flow: &mut *flow,
             query,
@@ -132,7 +134,7 @@ impl<'a> RoutedRequest<'a> {
             downstream,
             head,
             options: &options,
-            session: session.as_ref(),
+            session: session.as_deref(),
             per_try_timeout,
             io: &mut *io,
         };

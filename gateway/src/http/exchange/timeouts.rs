@@ -38,7 +38,7 @@ impl Watchdog<'_, '_> {
         &mut self,
         options: &ExchangeOptions<'_>,
     ) -> Result<ExchangeError, DeadlineExceeded> {
-        if let Some(timeout) = options.accept_timeout
+        if let Some(timeout) = &options.accept_timeout
             && let Some(failure) = self.until_accepted(timeout).await?
         {
             return Ok(failure);
@@ -76,7 +76,7 @@ impl Watchdog<'_, '_> {
 
     async fn until_accepted(
         &mut self,
-        timeout: AcceptTimeout<'_>,
+        timeout: &AcceptTimeout<'_>,
     ) -> Result<Option<ExchangeError>, DeadlineExceeded> {
         let started = self.now;
         loop {
@@ -92,7 +92,7 @@ impl Watchdog<'_, '_> {
 
     async fn wait_for_accept(
         &mut self,
-        timeout: AcceptTimeout<'_>,
+        timeout: &AcceptTimeout<'_>,
     ) -> Result<(), DeadlineExceeded> {
         let latest = self.now + limits::SLOW_RESPONSE_TIME_MAX;
         loop {

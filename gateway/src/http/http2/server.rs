@@ -39,6 +39,7 @@ use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::ingress::Downstream;
 use crate::memory::MemoryBudget;
 use crate::metrics::Side;
+use crate::prefetch::prefetched;
 use crate::shared::FlowGuard;
 
 /// Serves a connection until it closes. `prefix` holds the bytes that were already read from it.
@@ -271,7 +272,8 @@ async fn serve_requests(http: Rc<HttpContext>) {
             (false, true) => RecvBody::new(stream, Framing::Frames(None), budget),
             (false, false) => RecvBody::new(stream, Framing::None, budget),
         });
-        let mut served = pin!(serve_request(&http, &caller, head, &body, respond, &mut alarm));
+        let served = pin!(serve_request(&http, &caller, head, &body, respond, &mut alarm));
+        let mut served = pin!(prefetched(served));
         poll_fn(|context| {
             let polled = served.as_mut().poll(context);
             if polled.is_pending() {

@@ -1,0 +1,22 @@
+//! Loads a future's state into the CPU's cache before it is polled.
+//!
+//! A request has about 9 KB of state, which other requests evict while it waits. Polling then
+//! misses the cache once for each nested future, one after the other. Prefetches run in parallel.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+
+const CACHE_LINE_BYTES: usize = 64;
+/// The library's name for the first-level cache.
+const L1: i32 = 0;
+
+/// Only worthwhile for a future that uses much of its state in each poll.
+pub(crate) fn prefetched<F: Future>(mut future: Pin<&mut F>) -> impl Future<Output = F::Output> {
+    poll_fn(move |context| {
+        let start = std::ptr::from_ref::<F>(&future).cast::<u8>();
+        for offset in (0..size_of::<F>()).step_by(CACHE_LINE_BYTES) {
+            branches::prefetch_read_data::<u8, L1>(start.wrapping_add(offset));
+        }
+        future.as_mut().poll(context)
+    })
+}
