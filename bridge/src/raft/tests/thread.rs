@@ -2,7 +2,6 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 
 use crate::limits::RAFT_COMMAND_BYTES_MAX;
@@ -10,6 +9,7 @@ use bytes::Bytes;
 
 use super::super::disk::RaftDir;
 use super::super::disk::memory::MemoryDisk;
+use super::super::inbox::Inbox;
 use super::super::transport::NoPeers;
 use super::super::transport::forward::LeaderForwarder;
 use super::super::{
@@ -72,11 +72,11 @@ async fn a_proposal_in_flight_at_shutdown_has_an_unknown_outcome() {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let (raft, inbox) = with_test_queue(&start(dir.path(), StartMode::Bootstrap));
     let forward = LeaderForwarder::new(raft, Arc::new(|_| None));
+    let mut proposed = std::pin::pin!(forward.propose(Bytes::from("last")));
+    assert!(futures::poll!(proposed.as_mut()).is_pending());
     // Takes the proposal and drops it without a response.
-    let ends = tokio::task::spawn_blocking(move || inbox.recv().map(drop));
-    let answer = forward.propose(Bytes::from("last")).await;
-    drop(forward);
-    ends.await.expect("no panic").expect("a proposal");
+    assert!(matches!(inbox.receive(Duration::ZERO, 0)[..], [RaftEvent::Propose { .. }]));
+    let answer = proposed.await;
     assert_eq!(answer, Err(Error::Timeout), "`Shutdown` would say that nothing happened");
 }
 
@@ -84,18 +84,19 @@ async fn a_proposal_in_flight_at_shutdown_has_an_unknown_outcome() {
 async fn the_report_of_a_failed_snapshot_waits_for_room_in_the_queue() {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let (raft, inbox) = with_test_queue(&start(dir.path(), StartMode::Bootstrap));
-    raft.step(id(2), Bytes::new());
+    while inbox.try_send(RaftEvent::Stop).is_ok() {}
     let mut reported = std::pin::pin!(raft.report_snapshot(id(2), false));
     assert!(futures::poll!(reported.as_mut()).is_pending(), "the queue is full");
-    assert!(matches!(inbox.try_recv(), Ok(RaftEvent::Message { .. })));
+    while !inbox.receive(Duration::ZERO, 0).is_empty() {}
     reported.await;
-    assert!(matches!(inbox.try_recv(), Ok(RaftEvent::SnapshotSent { delivered: false, .. })));
+    let events = inbox.receive(Duration::ZERO, 0);
+    assert!(matches!(events[..], [RaftEvent::SnapshotSent { delivered: false, .. }]));
 }
 
-/// The same handle with a queue of one event, which the test reads in place of the thread.
-fn with_test_queue(raft: &Raft) -> (Raft, Receiver<RaftEvent>) {
-    let (events, inbox) = sync_channel(1);
-    (Raft { events, ..raft.clone() }, inbox)
+/// The same handle with a queue that the test reads in place of the thread.
+fn with_test_queue(raft: &Raft) -> (Raft, Arc<Inbox>) {
+    let inbox = Arc::<Inbox>::default();
+    (Raft { events: inbox.clone(), ..raft.clone() }, inbox)
 }
 
 fn start(dir: &Path, start: StartMode) -> Raft {
