@@ -225,13 +225,18 @@ impl SessionApi for Sessions {
         // The ticks notice an expiry, and refresh a person's groups.
         let mut ticks = interval(limits::STREAM_AUTH_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let current = || current_user(&self.node.store.read(), user, session, now());
         let changed = async {
-            while self.revalidate(user, session).await.is_some_and(|user| standing(&user) == first)
-            {
+            while current().is_some_and(|user| standing(&user) == first) {
+                // A slow identity provider must not delay the effect of a sign-out.
+                let refreshed = async {
+                    ticks.tick().await;
+                    self.revalidate(user, session).await
+                };
                 tokio::select! {
                     biased;
                     changed = auth.changed() => if changed.is_err() { return },
-                    _ = ticks.tick() => {}
+                    user = refreshed => if user.is_none() { return },
                 }
             }
         };

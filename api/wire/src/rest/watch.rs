@@ -17,6 +17,7 @@ use rialto_types::api::WatchEvent;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::Revision;
 use serde::Serialize;
+use tokio::task::unconstrained;
 use tokio::time::sleep;
 
 use super::response::ApiResult;
@@ -85,9 +86,10 @@ pub(super) fn sse_response(
     end: impl Future<Output = ()> + Send + 'static,
 ) -> Response {
     let keep_alive = || sleep(limits::REST_WATCH_KEEPALIVE).map(|()| Signal::KeepAlive).boxed();
+    // Otherwise a busy task would postpone the end, and send batches in the meantime.
+    let end = unconstrained(end).map(|()| Signal::End).boxed();
     // This polls a future only after it was woken, and not for every batch.
-    let mut signals =
-        FuturesUnordered::from_iter([end.map(|()| Signal::End).boxed(), keep_alive()]);
+    let mut signals = FuturesUnordered::from_iter([end, keep_alive()]);
     let chunks = futures::stream::poll_fn(move |context| match signals.poll_next_unpin(context) {
         Poll::Ready(Some(Signal::End) | None) => Poll::Ready(None),
         Poll::Ready(Some(Signal::KeepAlive)) => {

@@ -42,12 +42,15 @@ async fn an_idle_watch_sends_comments_after_its_events() {
 }
 
 #[tokio::test]
-async fn no_batch_follows_the_end_of_a_watch() {
+async fn no_batch_follows_the_end_of_a_watch_even_on_a_busy_connection() {
     let batch = WatchBatch::encode(&[WatchEvent::Bookmark(Revision::new(7, 4))]);
     let (revoke, revoked) = tokio::sync::oneshot::channel::<()>();
     let response = sse_response(futures::stream::repeat(batch), revoked.map(drop));
     let mut chunks = response.into_body().into_data_stream();
     assert!(chunks.next().await.is_some());
+    while tokio::task::coop::has_budget_remaining() {
+        tokio::task::consume_budget().await;
+    }
     drop(revoke);
     assert!(chunks.next().await.is_none());
 }
