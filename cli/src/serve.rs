@@ -201,12 +201,12 @@ fn parse_log_filter(text: &str) -> anyhow::Result<EnvFilter> {
 /// a warning for developers, in plain text among the JSON lines.
 fn limit_levels(filter: &str, max: LevelFilter) -> String {
     let limit = |directive: &str| {
-        // A target without a level enables all levels, and so does an empty level.
-        let directive = directive.strip_suffix('=').unwrap_or(directive);
         let (target, level) = directive.split_at(directive.rfind('=').map_or(0, |at| at + 1));
         let is_target = directive.ends_with(']') || (target.is_empty() && !level.contains('['));
         match level.parse::<LevelFilter>() {
             Ok(level) if level > max => format!("{target}{max}"),
+            // An empty level enables all levels, and so does a target without a level.
+            _ if directive.ends_with('=') => format!("{target}{max}"),
             Err(_) if is_target => format!("{directive}={max}"),
             Ok(_) | Err(_) => directive.to_owned(),
         }
