@@ -108,8 +108,8 @@ impl CheckInput {
         checks.extend(self.upgrade.as_ref().and_then(components::check_upgrade));
         checks.extend(self.internal.check_control_plane(&self.status, now));
         let Some(stored) = &self.stored else {
-            let text =
-                "cannot check clusters, services and rules while the control plane has no leader";
+            checks.extend(components::check_cut_off(&self.status));
+            let text = "cannot check clusters, services and rules while this node has no leader";
             checks.push(CheckOutcome::new("everything else", Level::Skipped, text));
             return checks;
         };

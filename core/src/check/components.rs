@@ -55,6 +55,15 @@ pub(super) fn check_control_plane(status: &FederationStatus) -> Vec<CheckOutcome
     findings
 }
 
+/// For a node that cannot read the latest state. A missing leader has a finding of its own.
+pub(super) fn check_cut_off(status: &FederationStatus) -> Option<CheckOutcome> {
+    let leader = status.members.iter().find(|member| member.role == MemberRole::Leader)?;
+    let text = format!("the node that answers cannot get the latest state from {}", leader.id);
+    let fix = "check that the nodes reach each other's addresses in both directions";
+    let finding = CheckOutcome::new("control plane", Level::Failed, text);
+    Some(finding.with_code(Code::NoLeader).with_fix(fix))
+}
+
 pub(super) fn check_upgrade(upgrade: &Upgrade) -> Option<CheckOutcome> {
     if !upgrade.finished {
         // Not a warning: a pipeline that fails on warnings would force the irreversible step.

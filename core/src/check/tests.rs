@@ -149,6 +149,15 @@ fn a_healthy_federation_has_only_ok_findings() {
     assert!(findings.iter().all(|finding| finding.level == Level::Good), "{findings:?}");
 }
 
+#[test]
+fn a_node_that_sees_the_leader_but_cannot_read_its_state_fails_the_check() {
+    let mut status = status();
+    status.members.truncate(1);
+    let found = reported(&findings(&CheckInput::new(status)));
+    let expected = "Failed the node that answers cannot get the latest state from bridge-1";
+    assert!(found.contains(expected), "{found}");
+}
+
 fn reported(findings: &[CheckOutcome]) -> String {
     let lines = findings.iter().map(|it| {
         let fix = it.fix.as_ref().map(|fix| format!("\n  {fix}")).unwrap_or_default();
