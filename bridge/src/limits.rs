@@ -246,6 +246,8 @@ pub(crate) const CHECKS_SHOWN_MAX: usize = 100;
 pub(crate) const BACKUP_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 /// How often an open stream checks that its token or session has not expired.
 pub(crate) const STREAM_AUTH_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a stream stays open on a node without a leader: longer than two elections take.
+pub(crate) const STREAM_LEADERLESS_MAX: Duration = Duration::from_secs(5);
 
 // Imports on request
 

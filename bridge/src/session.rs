@@ -215,19 +215,31 @@ impl SessionApi for Sessions {
         Ok(())
     }
 
-    async fn wait_for_change(&self, user: &UserInfo, session: Option<&BrowserSession>) {
+    async fn wait_for_change(
+        &self,
+        user: &UserInfo,
+        session: Option<&BrowserSession>,
+        needs_leader: bool,
+    ) {
         let mut auth = self.node.store.watch_auth();
         let standing = |user: &UserInfo| {
             let admin_token = self.admin_token_hash().filter(|_| user.is_admin_token());
             (Permissions::of(&self.node.store.read(), user), admin_token)
         };
         let first = standing(user);
-        // The ticks notice an expiry, and refresh a person's groups.
+        // The ticks notice an expiry or a missing leader, and refresh a person's groups.
         let mut ticks = interval(limits::STREAM_AUTH_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let current = || current_user(&self.node.store.read(), user, session, now());
+        let raft = self.node.raft.status();
         let changed = async {
+            let mut had_leader_at = Instant::now();
             while current().is_some_and(|user| standing(&user) == first) {
+                if raft.borrow().leader.is_some() {
+                    had_leader_at = Instant::now();
+                } else if needs_leader && had_leader_at.elapsed() >= limits::STREAM_LEADERLESS_MAX {
+                    return;
+                }
                 // A slow identity provider must not delay the effect of a sign-out.
                 let refreshed = async {
                     ticks.tick().await;

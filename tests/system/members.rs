@@ -1,12 +1,13 @@
 //! Disaster recovery: the loss of one control plane node, of the quorum, and of all nodes.
 
+use std::io::BufReader;
 use std::path::Path;
 use std::process::{Command, Output};
 
 use serde_json::json;
 
 use crate::demo::{PROGRAM, wait_until};
-use crate::rest::{Bridge, SHOP, workspace};
+use crate::rest::{Bridge, SHOP, until, workspace};
 
 /// The two nodes that form a quorum must find the third at its old address; no other test uses this
 /// address.
@@ -73,6 +74,19 @@ fn without_a_quorum_reads_and_writes_name_the_unreachable_nodes() {
     assert!(printed.contains("no leader") && printed.contains("bridge-2 at"), "{check:?}");
     let read = first.get(SHOP).json()["detail"].to_string();
     assert!(read.contains("unreachable: bridge-2"), "{read}");
+}
+
+#[test]
+fn without_a_quorum_a_watch_ends() {
+    let first = Bridge::start();
+    let second = first.start_another("bridge-2", json!({}));
+    let stream = first.open("GET", "/api/v1/workspaces?watch=true", &first.authorization(), b"");
+    let mut events = BufReader::new(stream);
+    until(&mut events, |line| line == "event: bookmark");
+    second.kill();
+    // The last chunk of the body, or a keep-alive comment.
+    let mut next = || until(&mut events, |line| line == "0" || line == ":").pop().expect("a line");
+    assert!((0..3).any(|_| next() == "0"), "the watch stays open");
 }
 
 #[test]

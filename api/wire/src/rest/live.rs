@@ -50,7 +50,9 @@ pub(super) async fn subscribe(
     }
     let updates = api.subscribe(caller.user.clone(), topics)?;
     let events = futures::stream::iter(refusals).chain(updates).map(|event| encode(&event));
-    let events = events.take_until(session::wait_for_end(sessions, caller));
+    // A node that is cut off would miss a revocation. The admin token must work in an outage.
+    let needs_leader = !caller.user.is_admin_token();
+    let events = events.take_until(session::wait_for_end(sessions, caller, needs_leader));
     let keep_alive = KeepAlive::new().interval(limits::LIVE_HEARTBEAT);
     Ok(Sse::new(events).keep_alive(keep_alive).into_response())
 }

@@ -142,7 +142,9 @@ pub(super) async fn list(
     }
     let since = watch::last_event_id(&headers)?.or(query.since);
     let events = api.watch(&caller.user, kind, namespace, since).await?;
-    Ok(watch::sse_response(events, session::wait_for_end(sessions, caller)))
+    // A node that is cut off would miss changes, and the client could not tell.
+    let needs_leader = true;
+    Ok(watch::sse_response(events, session::wait_for_end(sessions, caller, needs_leader)))
 }
 
 pub(super) async fn get(

@@ -49,7 +49,13 @@ pub trait SessionApi: Debug + Send + Sync {
     async fn sign_out(&self, session: &BrowserSession) -> ApiResult<()>;
 
     /// Resolves when the user's token or session ends, their permissions change, or the node stops.
-    async fn wait_for_change(&self, user: &UserInfo, session: Option<&BrowserSession>);
+    /// If the stream `needs_leader`, it also resolves when the node has had none for a while.
+    async fn wait_for_change(
+        &self,
+        user: &UserInfo,
+        session: Option<&BrowserSession>,
+        needs_leader: bool,
+    );
 
     /// A one-use code that signs in as the user, within their session if they have one.
     fn create_code(&self, user: UserInfo, session: Option<BrowserSession>)
@@ -141,8 +147,8 @@ fn is_own_origin(headers: &HeaderMap, uri: &Uri) -> bool {
 
 /// Resolves when a stream of this caller must end, so that none outlives a credential or a
 /// permission. The client then reconnects and is authenticated again.
-pub(super) async fn wait_for_end(api: Arc<dyn SessionApi>, caller: Principal) {
-    api.wait_for_change(&caller.user, caller.session()).await;
+pub(super) async fn wait_for_end(api: Arc<dyn SessionApi>, caller: Principal, needs_leader: bool) {
+    api.wait_for_change(&caller.user, caller.session(), needs_leader).await;
 }
 
 pub(super) async fn sign_in(
