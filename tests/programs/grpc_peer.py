@@ -70,6 +70,9 @@ class Call:
 
     async def send(self) -> "Call":
         seed = self.plan.get("seed", 0)
+        # If the server ends a call during a write, grpc.aio replaces its status with INTERNAL.
+        if "refuse" in dict(self.plan.get("metadata", [])):
+            return self
         # A failure shows in the status.
         with contextlib.suppress(grpc.RpcError, asyncio.InvalidStateError):
             await self.stream.write(bytes((i + seed) % 251 for i in range(self.plan["size"])))
