@@ -339,6 +339,12 @@ impl FlowInfo {
         self.record_failure(Code::RequestMalformed, "client_gone");
     }
 
+    /// Records that a response ended before it was complete.
+    pub(crate) fn mark_interrupted(&mut self, timed_out: bool) {
+        let code = if timed_out { Code::UpstreamTimeout } else { Code::UpstreamFailed };
+        self.record_failure(code, "interrupted");
+    }
+
     /// Ends a TCP or UDP flow and records it.
     pub(crate) fn end(self, shared: &WorkerState) {
         self.emit_telemetry(None, shared);

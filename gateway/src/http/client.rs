@@ -212,8 +212,8 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                 flow.record_failure(rejection.code, rejection.reason);
                 (Some(CloseMode::Reset), ResponseStatus::default())
             }
-            Err(RequestAbort::Interrupted { status, truncation }) => {
-                flow.record_failure(Code::UpstreamFailed, "interrupted");
+            Err(RequestAbort::Interrupted { status, truncation, timed_out }) => {
+                flow.mark_interrupted(timed_out);
                 let close = match truncation {
                     Truncation::Detectable => CloseMode::Linger,
                     Truncation::NeedsReset => CloseMode::Reset,

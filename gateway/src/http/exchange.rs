@@ -204,7 +204,7 @@ pub(crate) enum ExchangeError {
     /// The client disconnected, or violated the protocol after the response started.
     ClientGone,
     /// The response has begun to reach the client and cannot be completed.
-    Interrupted { status: u16, truncation: Truncation },
+    Interrupted { status: u16, truncation: Truncation, timed_out: bool },
 }
 
 impl ExchangeError {
@@ -262,7 +262,7 @@ pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
     let (source, sink) = upstream;
     let sink = &mut Throttled { sink, throttle: options.throttle, progress: &progress };
     let client = &mut Throttled { sink: client, throttle: options.throttle, progress: &progress };
-    let result = {
+    let mut result = {
         let mut upload = pin!(upload(request, sink, &progress, options));
         let mut download = pin!(download(source, client, &progress, options));
         let mut watch = pin!(wait_for_timeout(&progress, options, alarm));
@@ -281,8 +281,13 @@ pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
             }
         }
     };
-    if result.is_ok() {
-        consume_eof(source);
+    match &mut result {
+        Ok(_) => consume_eof(source),
+        // The other gateway may have ended the response at the same deadline, a moment earlier.
+        Err(ExchangeError::Interrupted { timed_out, .. }) if !progress.upgraded.get() => {
+            *timed_out = options.deadline.is_some_and(|deadline| deadline <= Instant::now());
+        }
+        Err(_) => {}
     }
     result
 }

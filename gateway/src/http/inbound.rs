@@ -397,8 +397,8 @@ async fn finish_request(
             sink.stream.reset(ResetCode::Reset);
             return ResponseStatus::default();
         }
-        ExchangeError::Interrupted { status, truncation } => {
-            flow.record_failure(Code::UpstreamFailed, "interrupted");
+        ExchangeError::Interrupted { status, truncation, timed_out } => {
+            flow.mark_interrupted(timed_out);
             match truncation {
                 // A reset would discard data that is still in flight.
                 Truncation::Detectable => sink.finish(),

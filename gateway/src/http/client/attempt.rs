@@ -43,6 +43,7 @@ pub(super) enum RequestAbort {
     Interrupted {
         status: u16,
         truncation: Truncation,
+        timed_out: bool,
     },
     /// A new snapshot revoked the request in the middle of its response.
     Revoked(Rejection),
@@ -302,8 +303,8 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
             ExchangeError::BadRequest(error) => return respond(LocalResponse::from_error(error)),
             ExchangeError::SlowRequest => return respond(LocalResponse::request_timeout()),
             ExchangeError::ClientGone => return Ok(Err(RequestAbort::ClientGone)),
-            ExchangeError::Interrupted { status, truncation } => {
-                return Ok(Err(RequestAbort::Interrupted { status, truncation }));
+            ExchangeError::Interrupted { status, truncation, timed_out } => {
+                return Ok(Err(RequestAbort::Interrupted { status, truncation, timed_out }));
             }
         };
         flow.timing.discard_response();

@@ -77,7 +77,9 @@ impl ExchangeProgress {
 
     pub(super) fn or_interrupted(&self, failure: ExchangeError) -> ExchangeError {
         match self.response_started.get() {
-            Some((status, truncation)) => ExchangeError::Interrupted { status, truncation },
+            Some((status, truncation)) => {
+                ExchangeError::Interrupted { status, truncation, timed_out: false }
+            }
             None => failure,
         }
     }

@@ -94,7 +94,8 @@ async fn an_ambiguous_response_reaches_no_client() {
 async fn upstream_failures_are_classified_by_response_progress() {
     let head = "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n";
     let half = &format!("{head}hi");
-    let interrupted = |gap| ExchangeError::Interrupted { status: 200, truncation: gap };
+    let interrupted =
+        |gap| ExchangeError::Interrupted { status: 200, truncation: gap, timed_out: false };
     let cases: [(&[Step<'_>], ExchangeError); 9] = [
         (&[Step::End], ExchangeError::NoResponse),
         (&[Step::Break], ExchangeError::NoResponse),
@@ -135,7 +136,11 @@ async fn data_sent_before_an_upstream_failure_reaches_the_client() {
         let failure = case.run().await.expect_err("no last chunk");
         assert_eq!(
             failure,
-            ExchangeError::Interrupted { status: 200, truncation: Truncation::Detectable }
+            ExchangeError::Interrupted {
+                status: 200,
+                truncation: Truncation::Detectable,
+                timed_out: false
+            }
         );
         assert_eq!(case.client.text(), format!("{head}2\r\n2\n\r\n"), "{end:?}");
     }
@@ -185,8 +190,11 @@ async fn only_a_route_timeout_limits_response_time() {
     assert_eq!(case.run().await, Err(ExchangeError::TimedOut));
     let mut case = Case::new(GET, steps);
     case.time_max = Some(SILENCE * 3 / 2);
-    let interrupted =
-        ExchangeError::Interrupted { status: 200, truncation: Truncation::Detectable };
+    let interrupted = ExchangeError::Interrupted {
+        status: 200,
+        truncation: Truncation::Detectable,
+        timed_out: true,
+    };
     assert_eq!(case.run().await, Err(interrupted));
 }
 
