@@ -16,11 +16,13 @@ mod endpoint;
 mod gateway;
 mod hostname;
 mod pattern;
+mod serde_text;
 
 pub use endpoint::{EndpointName, VipKey};
 pub use gateway::GatewayName;
 pub use hostname::Hostname;
 pub use pattern::NamespaceOwners;
+pub(crate) use serde_text::{deserialize_text, serde_as_text};
 
 /// A string is not a valid name or identifier.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -47,27 +49,6 @@ fn is_label(text: &str) -> bool {
     bytes.len() <= 63 && end(bytes.first()) && end(bytes.last()) && bytes.iter().all(inner)
 }
 
-/// Implements the conversions that `#[serde(try_from = "String", into = "String")]` needs, by
-/// `FromStr` and `Display`.
-macro_rules! serde_as_text {
-    ($name:ty) => {
-        impl TryFrom<String> for $name {
-            type Error = <Self as std::str::FromStr>::Err;
-            fn try_from(text: String) -> Result<Self, Self::Error> {
-                text.parse()
-            }
-        }
-
-        impl From<$name> for String {
-            fn from(value: $name) -> String {
-                value.to_string()
-            }
-        }
-    };
-}
-
-pub(crate) use serde_as_text;
-
 /// Defines a validated string type. Names are cloned and compared all the time, so up to 15 bytes
 /// are stored inline, and clones share a longer text.
 macro_rules! text_id {
@@ -76,8 +57,7 @@ macro_rules! text_id {
         $name:ident, $what:literal, $expected:expr, $valid:expr $(, $pattern:expr)?
     ) => {
         $(#[$doc])*
-        #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, JsonSchema)]
-        #[serde(try_from = "String")]
+        #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
         #[schemars(with = "String" $(, extend("pattern" = $pattern))?)]
         pub struct $name(EcoString);
 
@@ -100,7 +80,17 @@ macro_rules! text_id {
             }
         }
 
-        serde_as_text!($name);
+        impl From<$name> for String {
+            fn from(name: $name) -> String {
+                name.as_str().to_owned()
+            }
+        }
+
+        impl<'de> Deserialize<'de> for $name {
+            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                deserialize_text(deserializer)
+            }
+        }
 
         impl Serialize for $name {
             fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -344,8 +334,7 @@ const SERVICE_PATTERN: &str =
     "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?/[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$";
 
 /// A service of the federation: `NAMESPACE/NAME`, the same in every cluster.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
 #[schemars(with = "String", extend("pattern" = SERVICE_PATTERN))]
 pub struct ServiceName {
     pub namespace: Namespace,
@@ -400,21 +389,7 @@ impl fmt::Debug for ServiceName {
 ///
 /// A restore starts a new epoch, so that subscribers do not reject the restored state as outdated.
 /// Text form: `EPOCH.INDEX`.
-#[derive(
-    Debug,
-    Clone,
-    Copy,
-    Default,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    Hash,
-    Serialize,
-    Deserialize,
-    JsonSchema,
-)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
 #[schemars(with = "String", extend("pattern" = "^[0-9]+\\.[0-9]+$"))]
 pub struct Revision {
     pub epoch: u64,
@@ -446,10 +421,7 @@ impl FromStr for Revision {
 serde_as_text!(Revision);
 
 /// A point in wall-clock time, in milliseconds since the Unix epoch; JSON form is RFC 3339, UTC.
-#[derive(
-    Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
 #[schemars(with = "String")]
 pub struct Timestamp {
     pub unix_ms: u64,
@@ -532,7 +504,10 @@ fn parse_timestamp(text: &str) -> Option<Timestamp> {
     let on_first = DateTime::new(year, number(5)?, 1, number(11)?, number(14)?, number(17)?, 0);
     let on_first_ms = u64::try_from(on_first.ok()?.duration_since(UNIX_EPOCH).as_millis()).ok()?;
     let decimals = if fraction.is_empty() { "" } else { fraction.strip_prefix('.')? };
-    let ms: u64 = format!("{decimals:0<3.3}").parse().ok()?;
+    let ms: u64 = match decimals.get(..3) {
+        Some(ms) => ms.parse().ok()?,
+        None => format!("{decimals:0<3}").parse().ok()?,
+    };
     let days = u64::try_from(day - 1).ok()?;
     Some(Timestamp { unix_ms: on_first_ms + days * 86_400_000 + ms })
 }

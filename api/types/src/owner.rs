@@ -1,17 +1,14 @@
 //! Resource ownership: the API, or one cluster's registry.
 
 use std::fmt;
+use std::str::FromStr;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 
-use crate::id::{self, ClusterName};
+use crate::id::{self, ClusterName, serde_as_text};
 
 /// Who may change an object.
-#[derive(
-    Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
 #[schemars(with = "String")]
 pub enum Owner {
     /// Written through the API.
@@ -30,23 +27,15 @@ impl fmt::Display for Owner {
     }
 }
 
-impl TryFrom<String> for Owner {
-    type Error = id::Error;
-    fn try_from(text: String) -> Result<Self, Self::Error> {
+impl FromStr for Owner {
+    type Err = id::Error;
+    fn from_str(text: &str) -> Result<Self, id::Error> {
         match text.strip_prefix("agent:") {
             Some(cluster) => Ok(Owner::Agent(cluster.parse()?)),
             None if text == "bridge" => Ok(Owner::Bridge),
-            None => Err(id::Error::Invalid {
-                what: "owner",
-                text,
-                expected: "`bridge` or `agent:CLUSTER`",
-            }),
+            None => Err(id::invalid("owner", text, "`bridge` or `agent:CLUSTER`")),
         }
     }
 }
 
-impl From<Owner> for String {
-    fn from(owner: Owner) -> String {
-        owner.to_string()
-    }
-}
+serde_as_text!(Owner);

@@ -56,10 +56,7 @@ impl FromStr for Verb {
 }
 
 /// Where a grant applies: `federation`, `tenant:NAME`, `workspace:NAME` or `cluster:NAME`.
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
 #[schemars(with = "String")]
 pub enum Scope {
     Federation,
@@ -98,10 +95,7 @@ impl FromStr for Scope {
 serde_as_text!(Scope);
 
 /// Where an object is: a scope, or `namespace:NAME`.
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
 #[schemars(with = "String")]
 pub enum Location {
     Scope(Scope),
@@ -134,10 +128,7 @@ impl FromStr for Location {
 serde_as_text!(Location);
 
 /// Who a role is bound to: `user:NAME`, `group:NAME` or `agent:CLUSTER`.
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
 #[schemars(with = "String")]
 pub enum Subject {
     /// A user, as the identity provider names them.

@@ -67,8 +67,7 @@ impl RolloutPlan {
 }
 
 /// A condition on the requests that the new backend receives.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Guard {
     /// The error rate stays below this many parts per million.
     Errors { below_ppm: u32 },

@@ -149,7 +149,7 @@ fn links_report_packet_counts_per_interval() {
     };
     let link = |connections, round_trip_us, packets_sent, packets_lost| LinkReport {
         cluster: west(),
-        gateway: InstanceId::try_from("far".to_owned()).expect("valid"),
+        gateway: "far".parse::<InstanceId>().expect("valid"),
         connections,
         round_trip_us,
         packets_sent,

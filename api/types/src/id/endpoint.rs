@@ -4,15 +4,11 @@ use std::fmt;
 use std::str::FromStr;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 
 use super::{ClusterName, Error, ResourceName, ServiceName, invalid, serde_as_text};
 
 /// An endpoint of a headless service: `HOST.CLUSTER`, the first two labels of its DNS name.
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
 #[schemars(with = "String")]
 pub struct EndpointName {
     pub cluster: ClusterName,
@@ -39,8 +35,7 @@ impl fmt::Display for EndpointName {
 
 /// What a virtual IP leads to: `NAMESPACE/NAME`, or `NAMESPACE/NAME/HOST.CLUSTER` for one endpoint.
 /// A service sorts directly before its endpoints.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VipKey {
     pub service: ServiceName,
     pub endpoint: Option<EndpointName>,

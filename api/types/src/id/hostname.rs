@@ -6,14 +6,12 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 
 use super::{Error, ServiceName, invalid, is_label, serde_as_text};
 
 /// A fully qualified DNS name, such as `payments.internal.example.com`. It is stored in lower case
 /// and without a trailing dot.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, JsonSchema)]
 #[schemars(with = "String")]
 pub struct Hostname(Arc<str>);
 

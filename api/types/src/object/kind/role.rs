@@ -32,10 +32,7 @@ pub struct RoleRule {
 }
 
 /// What a permission concerns: a kind of resource, `Federation` or `AuditLog`.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
 #[schemars(with = "String")]
 pub enum RoleKind {
     Object(Kind),
