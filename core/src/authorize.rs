@@ -192,6 +192,7 @@ impl<'a> AuthzDecision<'a> {
     /// The error for the client; `None` if the call is allowed. A denial says how the caller was
     /// identified.
     pub fn to_error(&self, caller: &CallerInfo) -> Option<CallError> {
+        let code = self.code()?;
         let text = match self.reason {
             // No rule could name this caller, because it has no identity.
             AuthzReason::NoRuleMatches if caller.identity.is_none() && self.guardrail.is_none() => {
@@ -211,7 +212,7 @@ impl<'a> AuthzDecision<'a> {
             | AuthzReason::MethodAmbiguous
             | AuthzReason::Token(_) => self.to_string(),
         };
-        Some(CallError::new(self.code()?, text))
+        Some(CallError::new(code, text))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::limits;
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use super::head::RequestHead;
 use crate::memory::{MemoryBudget, Reservation};
@@ -9,7 +10,7 @@ use crate::memory::{MemoryBudget, Reservation};
 /// The request body read so far, up to a size limit.
 #[derive(Debug, Default)]
 pub(crate) struct ReplayBuffer {
-    chunks: Vec<Bytes>,
+    chunks: SmallVec<[Bytes; 1]>,
     bytes: usize,
     discarded: bool,
     /// The memory reservation for a body above the normal limit, if that is allowed.

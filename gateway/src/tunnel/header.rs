@@ -12,9 +12,10 @@
 use std::str::FromStr;
 
 use crate::limits;
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use rialto_types::id::{ResourceName, ServiceName, SpiffeId};
 use rialto_types::service::Transport;
+use smallvec::SmallVec;
 
 use super::{RecvStream, StreamError};
 
@@ -526,22 +527,20 @@ fn truncate(text: &str) -> &str {
 }
 
 struct FieldWriter {
-    bytes: BytesMut,
+    /// Has room for the header that precedes each request on a reusable stream.
+    bytes: SmallVec<[u8; 32]>,
 }
 
 impl FieldWriter {
     fn new(kind: u8) -> Self {
-        let mut bytes = BytesMut::with_capacity(256);
-        bytes.put_u8(kind);
-        bytes.put_u16(0);
-        Self { bytes }
+        Self { bytes: SmallVec::from_slice(&[kind, 0, 0]) }
     }
 
     fn field(&mut self, field: u8, value: &[u8]) {
         let length = u16::try_from(value.len()).expect("every value is bounded by its type");
-        self.bytes.put_u8(field);
-        self.bytes.put_u16(length);
-        self.bytes.put_slice(value);
+        self.bytes.push(field);
+        self.bytes.extend_from_slice(&length.to_be_bytes());
+        self.bytes.extend_from_slice(value);
     }
 
     fn finish(mut self) -> Bytes {
@@ -549,7 +548,7 @@ impl FieldWriter {
         assert!(length <= limits::TUNNEL_HEADER_BYTES_MAX, "a header exceeds its own bound");
         let length = u16::try_from(length).expect("the bound is below 64 KiB");
         self.bytes[1..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
-        self.bytes.freeze()
+        Bytes::copy_from_slice(&self.bytes)
     }
 }
 

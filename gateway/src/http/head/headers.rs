@@ -300,26 +300,19 @@ fn classify_neutral(name: &[u8]) -> Result<HeaderKind, CodecError> {
 
 /// Classifies a header name by the rules of HTTP/1.1.
 pub(crate) fn classify(name: &[u8]) -> HeaderKind {
-    const KNOWN: [(&[u8], HeaderKind); 10] = [
-        (b"host", HeaderKind::Host),
-        (b"connection", HeaderKind::Connection),
-        (b"content-length", HeaderKind::ContentLength),
-        (b"transfer-encoding", HeaderKind::TransferEncoding),
-        (b"expect", HeaderKind::Expect),
-        (b"upgrade", HeaderKind::Upgrade),
-        (b"traceparent", HeaderKind::TraceParent),
-        (b"te", HeaderKind::HopByHop),
-        (b"keep-alive", HeaderKind::HopByHop),
-        (b"http2-settings", HeaderKind::HopByHop),
-    ];
-    const PROXY: &[u8] = b"proxy-";
-    for (known, kind) in KNOWN {
-        if name.len() == known.len() && name.eq_ignore_ascii_case(known) {
-            return kind;
-        }
-    }
-    match name.get(..PROXY.len()) {
-        Some(prefix) if prefix.eq_ignore_ascii_case(PROXY) => HeaderKind::HopByHop,
+    let is = |known: &[u8]| name.eq_ignore_ascii_case(known);
+    match name.len() {
+        2 if is(b"te") => HeaderKind::HopByHop,
+        4 if is(b"host") => HeaderKind::Host,
+        6 if is(b"expect") => HeaderKind::Expect,
+        7 if is(b"upgrade") => HeaderKind::Upgrade,
+        10 if is(b"connection") => HeaderKind::Connection,
+        10 if is(b"keep-alive") => HeaderKind::HopByHop,
+        11 if is(b"traceparent") => HeaderKind::TraceParent,
+        14 if is(b"content-length") => HeaderKind::ContentLength,
+        14 if is(b"http2-settings") => HeaderKind::HopByHop,
+        17 if is(b"transfer-encoding") => HeaderKind::TransferEncoding,
+        6.. if name[..6].eq_ignore_ascii_case(b"proxy-") => HeaderKind::HopByHop,
         _ => HeaderKind::EndToEnd,
     }
 }

@@ -7,12 +7,12 @@ use ::http::uri::{PathAndQuery, Scheme};
 use ::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::grpc;
 use crate::http::error::CodecError;
 use crate::http::head::neutral::Flags;
 use crate::http::head::{HeaderKind, HttpVersion, RequestHead, ResponseHead};
 use crate::http::hop::write_header;
 use crate::http::target::percent_encoded;
+use crate::{grpc, limits};
 
 /// The HTTP/1.1 upgrade headers that correspond to a WebSocket request over HTTP/2 (RFC 8441).
 const WEBSOCKET: &[u8] = b"connection: upgrade\r\nupgrade: websocket\r\n";
@@ -116,6 +116,7 @@ pub(super) fn to_h2_request(
     let method =
         Method::from_bytes(head.method().as_bytes()).map_err(|_| CodecError::RequestLine)?;
     let mut headers = HeaderMap::try_with_capacity(head.headers().count()).unwrap_or_default();
+    let mut values = ValueBuffer::for_head(head.bytes());
     for (kind, name, value) in head.headers().iter() {
         let is_forwarded = match kind {
             HeaderKind::EndToEnd | HeaderKind::ContentLength | HeaderKind::TraceParent => true,
@@ -127,7 +128,7 @@ pub(super) fn to_h2_request(
             | HeaderKind::Upgrade => false,
         };
         if is_forwarded {
-            append_header(name, value, &mut headers)?;
+            append_header(name, values.copy(value), &mut headers)?;
         }
     }
     if head.is_grpc() {
@@ -181,6 +182,7 @@ pub(super) fn to_h2_response(
     };
     let allows_length = head.status() >= 200 && head.status() != 204;
     let mut headers = HeaderMap::try_with_capacity(head.headers().count()).unwrap_or_default();
+    let mut values = ValueBuffer::for_head(head.bytes());
     for (kind, name, value) in head.headers().iter() {
         let is_forwarded = match kind {
             HeaderKind::EndToEnd
@@ -194,7 +196,7 @@ pub(super) fn to_h2_response(
             | HeaderKind::Upgrade => false,
         };
         if is_forwarded {
-            append_header(name, value, &mut headers)?;
+            append_header(name, values.copy(value), &mut headers)?;
         }
     }
     if head.version() != HttpVersion::Http2 && head.grpc_status().is_some() && is_grpc(&headers) {
@@ -212,14 +214,32 @@ pub(super) fn to_h2_trailers<'a>(
 ) -> Result<HeaderMap, CodecError> {
     let mut trailers = HeaderMap::new();
     for (name, value) in entries {
-        append_header(name, value, &mut trailers)?;
+        append_header(name, Bytes::copy_from_slice(value), &mut trailers)?;
     }
     Ok(trailers)
 }
 
-fn append_header(name: &[u8], value: &[u8], headers: &mut HeaderMap) -> Result<(), CodecError> {
+/// Gives a head's short values one allocation. They are copied, because the HPACK table keeps
+/// values for the life of a connection and must not keep whole read buffers with them.
+struct ValueBuffer(BytesMut);
+
+impl ValueBuffer {
+    fn for_head(head: &[u8]) -> Self {
+        Self(BytesMut::with_capacity(head.len().min(limits::HTTP2_SHARED_VALUES_BYTES_MAX)))
+    }
+
+    fn copy(&mut self, value: &[u8]) -> Bytes {
+        if value.len() > self.0.capacity() {
+            return Bytes::copy_from_slice(value);
+        }
+        self.0.extend_from_slice(value);
+        self.0.split().freeze()
+    }
+}
+
+fn append_header(name: &[u8], value: Bytes, headers: &mut HeaderMap) -> Result<(), CodecError> {
     let name = HeaderName::from_bytes(name).map_err(|_| CodecError::HeaderName)?;
-    let value = HeaderValue::from_bytes(value).map_err(|_| CodecError::HeaderValue)?;
+    let value = HeaderValue::from_maybe_shared(value).map_err(|_| CodecError::HeaderValue)?;
     headers.try_append(name, value).map_err(too_many_headers)?;
     Ok(())
 }
