@@ -11,6 +11,7 @@ use std::io;
 use std::path::PathBuf;
 
 use crate::limits::RAFT_SNAPSHOTS_KEPT;
+use bytes::{Buf as _, BufMut as _};
 use protobuf::Message;
 use raft::eraftpb::ConfState;
 
@@ -63,19 +64,20 @@ impl RaftSnapshot {
     pub(super) fn encode(&self) -> Vec<u8> {
         let conf_state =
             self.conf_state.write_to_bytes().expect("raft's messages have no required fields");
-        let mut body = (conf_state.len() as u32).to_le_bytes().to_vec();
-        body.extend(conf_state);
-        body.extend(&self.state);
+        let conf_length = (conf_state.len() as u32).to_le_bytes();
+        let mut body = conf_length.chain(&conf_state[..]).chain(&self.state[..]);
+        let length = body.remaining();
         let mut file =
-            Vec::with_capacity(HEADER_BYTES + body.len() + body.len() / BLOCK_BYTES * CRC + CRC);
+            Vec::with_capacity(HEADER_BYTES + length + length.div_ceil(BLOCK_BYTES) * CRC);
         file.extend(MAGIC);
-        for field in [self.position.index, self.position.term, body.len() as u64] {
+        for field in [self.position.index, self.position.term, length as u64] {
             file.extend(field.to_le_bytes());
         }
         file.extend(crc32fast::hash(&file).to_le_bytes());
-        for block in body.chunks(BLOCK_BYTES) {
-            file.extend(block);
-            file.extend(crc32fast::hash(block).to_le_bytes());
+        while body.has_remaining() {
+            let start = file.len();
+            file.put((&mut body).take(BLOCK_BYTES));
+            file.extend(crc32fast::hash(&file[start..]).to_le_bytes());
         }
         file
     }
