@@ -1,5 +1,7 @@
 //! REST API types other than resources: history, status, convergence and explanations.
 
+use std::sync::Arc;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -107,9 +109,9 @@ impl HistoryEntry {
 pub struct ObjectChange {
     pub key: Key,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub before: Option<Document>,
+    pub before: Option<Arc<Document>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub after: Option<Document>,
+    pub after: Option<Arc<Document>>,
 }
 
 impl ObjectChange {

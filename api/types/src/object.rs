@@ -216,6 +216,10 @@ impl Error {
 impl Document {
     /// Parses JSON; the error names the field.
     pub fn from_json(text: &[u8]) -> Result<Document, Error> {
+        // Tracking the path costs an allocation for each field, and only an error needs it.
+        if let Ok(document) = serde_json::from_slice(text) {
+            return Ok(document);
+        }
         let mut deserializer = serde_json::Deserializer::from_slice(text);
         let parsed = serde_path_to_error::deserialize(&mut deserializer);
         let document: Document = parsed.map_err(|error| match error.inner().is_data() {
@@ -228,8 +232,12 @@ impl Document {
 
     /// The object's key; `None` if its kind is unknown.
     pub fn key(&self) -> Option<Key> {
-        let Metadata { namespace, name, .. } = self.metadata.clone();
-        Some(Key { kind: self.kind.parse().ok()?, namespace, name })
+        let Metadata { namespace, name, .. } = &self.metadata;
+        Some(Key {
+            kind: self.kind.parse().ok()?,
+            namespace: namespace.clone(),
+            name: name.clone(),
+        })
     }
 
     /// Kind and name, for messages.

@@ -89,8 +89,8 @@ struct SignedFields {
 impl AuditRecord {
     pub fn from_entry(entry: &HistoryEntry) -> Self {
         let digests = |change: &ObjectChange| ChangeDigests {
-            before: change.before.as_ref().map(document_digest),
-            after: change.after.as_ref().map(document_digest),
+            before: change.before.as_deref().map(document_digest),
+            after: change.after.as_deref().map(document_digest),
         };
         Self {
             time: entry.time,

@@ -46,7 +46,7 @@ pub fn unified_or_error(name: &str, before: Option<&Document>, after: Option<&Do
 
 /// The diff of one change in the history.
 pub fn of_change(change: &ObjectChange) -> String {
-    unified_or_error(&change.key.to_string(), change.before.as_ref(), change.after.as_ref())
+    unified_or_error(&change.key.to_string(), change.before.as_deref(), change.after.as_deref())
 }
 
 /// Strips the server-set fields, which would differ every time.

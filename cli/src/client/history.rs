@@ -190,7 +190,7 @@ fn render_entry(entry: &HistoryEntry, style: Style) -> Result<String, CliError> 
 /// The diff of every object that changed.
 pub(super) fn render_diffs(entry: &HistoryEntry, style: Style) -> Result<String, CliError> {
     let diffs = entry.changes.iter().map(|ObjectChange { key, before, after, .. }| {
-        diff::unified(&key.to_string(), before.as_ref(), after.as_ref(), style)
+        diff::unified(&key.to_string(), before.as_deref(), after.as_deref(), style)
     });
     diffs.collect()
 }

@@ -62,6 +62,9 @@ pub fn find(state: &State, resource: &Resource) -> Vec<Problem> {
         | Affects::Hosts
         | Affects::Access => {}
     }
+    if found.is_empty() {
+        return failures_first(problems);
+    }
     // Drop the problems of other objects that refer to the same services.
     let own = resource.key().to_string();
     let of_rule = format!("{} rule ", resource.key());

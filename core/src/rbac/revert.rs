@@ -48,10 +48,11 @@ impl Permissions {
         };
         // The revert changes none of the stated objects, and names each in a warning.
         let skipped =
-            visible.iter().filter(|it| state.is_skipped_by_revert(&it.key, it.before.as_ref()));
+            visible.iter().filter(|it| state.is_skipped_by_revert(&it.key, it.before.as_deref()));
         let mut objects: Vec<_> = skipped.map(|change| unchanged(change.key.clone())).collect();
         for change in changes {
-            let after = change.after.map(Document::into_resource).transpose()?;
+            let after =
+                change.after.as_deref().cloned().map(Document::into_resource).transpose()?;
             self.check_change(state, &change.key, after.as_ref()).map_err(|problem| {
                 problem.with_hint("`rialto revert --only REVISION` undoes a single change")
             })?;

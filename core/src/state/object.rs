@@ -1,5 +1,7 @@
 //! Writes and deletes of objects of any kind: preconditions, ownership, quotas and generations.
 
+use std::sync::Arc;
+
 use rialto_types::api::{self, ObjectChange};
 use rialto_types::id::{Revision, ServiceName};
 use rialto_types::object::{Document, Key, Kind, Resource, Spec};
@@ -133,8 +135,8 @@ impl State {
         let generation = current.and_then(|current| current.metadata.generation).unwrap_or(0);
         let is_same_spec = current.is_some_and(|current| current.spec == resource.spec);
         metadata.generation = Some(if is_same_spec { generation } else { generation + 1 });
-        let before = current.map(|current| current.to_document(None));
-        let after = Some(resource.to_document(None));
+        let before = current.map(shared_document);
+        let after = Some(shared_document(&resource));
         let outcome =
             if before.is_some() { api::WriteOutcome::Changed } else { api::WriteOutcome::Created };
         let ungranted = self.ungranted_before(&key);
@@ -160,7 +162,7 @@ impl State {
         let ungranted = self.ungranted_before(key);
         let guardrails = self.guardrails_before(key);
         let current = self.objects.remove(key).expect("the caller looked the object up");
-        let before = Some(current.1.to_document(None));
+        let before = Some(shared_document(&current.1));
         let done = write_success(api::WriteOutcome::Deleted, before.clone(), None);
         let mut effect = Effect::new(done, format!("deleted {key}"));
         self.mark_export_changed(key, &mut effect);
@@ -177,16 +179,21 @@ impl State {
     }
 
     pub(super) fn no_op_effect(&self, key: &Key) -> Effect {
-        let document = self.objects.get(key).map(|current| current.to_document(None));
+        let document = self.objects.get(key).map(shared_document);
         let done = write_success(api::WriteOutcome::Unchanged, document.clone(), document);
         Effect::new(done, String::new())
     }
 }
 
+/// The history and the write's result share one document.
+fn shared_document(resource: &Resource) -> Arc<Document> {
+    Arc::new(resource.to_document(None))
+}
+
 fn write_success(
     outcome: api::WriteOutcome,
-    before: Option<Document>,
-    after: Option<Document>,
+    before: Option<Arc<Document>>,
+    after: Option<Arc<Document>>,
 ) -> Success {
     Success::Written(Box::new(ObjectWrite { outcome, before, after }))
 }

@@ -49,9 +49,11 @@ impl State {
         &self,
         resource: &Resource,
     ) -> impl Iterator<Item = FieldError> {
-        resource.references().into_iter().filter_map(|(field, reference)| {
-            Some(FieldError { field, reason: self.why_dangling(reference)? })
-        })
+        // Formatting the fields' paths costs more than the lookups.
+        let has_any = resource.referenced().any(|it| self.why_dangling(it).is_some());
+        has_any.then(|| resource.references()).into_iter().flatten().filter_map(
+            |(field, reference)| Some(FieldError { field, reason: self.why_dangling(reference)? }),
+        )
     }
 
     fn why_dangling(&self, reference: Reference) -> Option<String> {

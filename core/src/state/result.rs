@@ -1,5 +1,7 @@
 //! What applying a command returns.
 
+use std::sync::Arc;
+
 use rialto_types::api::{self, ObjectChange};
 use rialto_types::cluster::JoinTokenSpec;
 use rialto_types::id::Revision;
@@ -37,9 +39,9 @@ pub enum Success {
 pub struct ObjectWrite {
     pub outcome: api::WriteOutcome,
     /// Absent if the object was created.
-    pub before: Option<Document>,
+    pub before: Option<Arc<Document>>,
     /// Absent if the object was deleted.
-    pub after: Option<Document>,
+    pub after: Option<Arc<Document>>,
 }
 
 impl ApplyResult {
@@ -54,7 +56,7 @@ impl ApplyResult {
                 (api::WriteOutcome::Changed, None, None)
             }
         };
-        let shown = after.as_ref().or(before.as_ref()).and_then(Document::key);
+        let shown = after.as_ref().or(before.as_ref()).and_then(|it| it.key());
         let is_other_route = |key: &Key| {
             key.kind.category() == Category::Route && shown.as_ref().is_some_and(|it| it != key)
         };
@@ -62,8 +64,8 @@ impl ApplyResult {
             other_routes: self.changed.into_iter().filter(is_other_route).collect(),
             outcome,
             revision: self.revision,
-            before,
-            after,
+            before: before.map(Arc::unwrap_or_clone),
+            after: after.map(Arc::unwrap_or_clone),
             warnings: self.warnings,
         })
     }

@@ -73,7 +73,7 @@ impl State {
         let undo: Vec<(Key, Option<Document>)> = self
             .first_changes_after(to)
             .filter(|change| is_included(&change.key))
-            .map(|change| (change.key.clone(), change.before.clone()))
+            .map(|change| (change.key.clone(), change.before.as_deref().cloned()))
             .collect();
         let mut total = Effect::new(Success::Accepted, format!("reverted to {to}"));
         for (key, before) in undo {
@@ -99,7 +99,7 @@ impl State {
     /// The summary in the response to a revert. After `; ` it names the skipped objects, if any.
     pub fn revert_summary(&self, to: Revision) -> String {
         let changes = self.first_changes_after(to);
-        let skipped = changes.filter(|it| self.is_skipped_by_revert(&it.key, it.before.as_ref()));
+        let skipped = changes.filter(|it| self.is_skipped_by_revert(&it.key, it.before.as_deref()));
         let keys: Vec<&Key> = skipped.map(|change| &change.key).collect();
         if keys.is_empty() {
             return format!("revert to {to}");
@@ -158,7 +158,7 @@ impl State {
     pub fn plan_undo(&self, revision: Revision) -> Result<Action, Problem> {
         let change = self.single_change(revision)?;
         let current = self.objects.get(&change.key);
-        let left = change.after.clone().map(Document::into_resource).transpose()?;
+        let left = change.after.as_deref().cloned().map(Document::into_resource).transpose()?;
         let is_unchanged = match (current, &left) {
             (Some(current), Some(left)) => object::is_same_config(current, left),
             (None, None) => true,
@@ -175,7 +175,7 @@ impl State {
         }
         let version = current.and_then(|current| current.metadata.resource_version);
         let precondition = version.map_or(Precondition::IfNoneMatch, Precondition::IfMatch);
-        match change.before.clone() {
+        match change.before.as_deref().cloned() {
             Some(before) => {
                 let resource = before.into_resource()?;
                 Ok(Action::Put(Box::new(Put { resource, precondition, fresh_issuer: None })))

@@ -148,14 +148,17 @@ impl State {
         if self.has_expected_weights(service, rollout) {
             return None;
         }
-        let routes_it = |document: &Option<Document>| {
-            let route = document.clone().and_then(|it| it.into_resource().ok());
+        let routes_it = |document: Option<&Document>| {
+            let route = document.cloned().and_then(|it| it.into_resource().ok());
             route.is_some_and(|route| has_parent(&route, service))
         };
         let own = format!("{ACTOR}{service}");
         let later = self.history_entries().take_while(|entry| entry.revision > rollout.began);
         let by = later.filter(|entry| entry.actor != own).find(|entry| {
-            entry.changes.iter().any(|it| routes_it(&it.before) || routes_it(&it.after))
+            entry
+                .changes
+                .iter()
+                .any(|it| routes_it(it.before.as_deref()) || routes_it(it.after.as_deref()))
         });
         Some(match by {
             Some(entry) => format!(

@@ -119,7 +119,7 @@ impl State {
         let wide: BTreeSet<_> = spec.namespaces.iter().filter(|it| !it.is_exact()).collect();
         let mut seen = BTreeSet::new();
         for (at, pattern) in spec.namespaces.iter().enumerate() {
-            let field = format!("spec.namespaces[{at}]");
+            let field = || format!("spec.namespaces[{at}]");
             let mut enclosing = pattern.enclosing().filter(|other| other != pattern);
             let reason = if !seen.insert(pattern) {
                 format!("`{pattern}` is named twice")
@@ -130,11 +130,16 @@ impl State {
             } else if let Some((other, owner)) = self.overlap(pattern, &key) {
                 let workspace = owner.name.clone();
                 let namespace = if pattern.contains(&other) { other } else { pattern.clone() };
-                return Err(ApplyError::NamespaceTaken { key, namespace, workspace, field });
+                return Err(ApplyError::NamespaceTaken {
+                    key,
+                    namespace,
+                    workspace,
+                    field: field(),
+                });
             } else {
                 continue;
             };
-            return Err(ApplyError::Field { key, field, reason });
+            return Err(ApplyError::Field { key, field: field(), reason });
         }
         Ok(())
     }

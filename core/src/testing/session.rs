@@ -240,10 +240,14 @@ impl StateFixture {
                 text += &format!("  refused: {refused}\n");
             }
             for change in entry.changes {
-                let show = |document: Option<Document>| {
+                let show = |document: Option<&Document>| {
                     document.map_or_else(|| "nothing".into(), |document| flow_yaml(&document.spec))
                 };
-                text += &format!("  - {}\n  + {}\n", show(change.before), show(change.after));
+                text += &format!(
+                    "  - {}\n  + {}\n",
+                    show(change.before.as_deref()),
+                    show(change.after.as_deref())
+                );
             }
         }
         text + &format!("revert reaches back to {}", history.oldest)

@@ -25,7 +25,7 @@ fn large_changes_evict_old_ones_to_limit_memory() {
             actor: "token:admin".into(),
             reason: None,
             summary: "changed".into(),
-            changes: vec![ObjectChange { key, before: None, after: Some(after) }],
+            changes: vec![ObjectChange { key, before: None, after: Some(after.into()) }],
             refused: None,
         });
     }

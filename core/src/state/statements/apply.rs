@@ -1,6 +1,7 @@
 //! Stores a cluster's statements and its silence. Each statement is validated on its own.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use rialto_types::id::{ClusterName, ResourceName, ServiceName};
 use rialto_types::object::{Key, Kind, Spec};
@@ -266,7 +267,10 @@ fn with_source(mut effect: Effect, source: &StatementSource) -> Effect {
     let detail = printable(&format!("uid {uid}, generation {generation}{manager}"));
     effect.summary = format!("{} (unverified: {detail})", effect.summary);
     for document in effect.changes.iter_mut().filter_map(|change| change.after.as_mut()) {
-        document.metadata.annotations.insert(SOURCE_ANNOTATION.into(), detail.clone());
+        Arc::make_mut(document)
+            .metadata
+            .annotations
+            .insert(SOURCE_ANNOTATION.into(), detail.clone());
     }
     effect
 }
