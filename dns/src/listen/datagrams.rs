@@ -12,6 +12,7 @@ use nix::sys::socket::{
     ControlMessage, ControlMessageOwned, MsgFlags, MultiHeaders, SockaddrStorage, recvmmsg,
     sendmmsg, sendmsg, setsockopt, sockopt,
 };
+use smallvec::SmallVec;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 
 #[derive(Debug)]
@@ -152,9 +153,9 @@ impl QueryBatch {
         udp: &DnsUdpSocket,
         mut respond: impl FnMut(&[u8], ReturnPath) -> Option<Vec<u8>>,
     ) -> io::Result<()> {
-        let parts = self.buffer.chunks_exact_mut(limits::DNS_QUERY_BYTES_MAX);
-        let mut parts: Vec<[IoSliceMut<'_>; 1]> =
-            parts.map(|part| [IoSliceMut::new(part)]).collect();
+        let mut buffers = self.buffer.chunks_exact_mut(limits::DNS_QUERY_BYTES_MAX);
+        let mut parts: [_; limits::DNS_BATCH] =
+            std::array::from_fn(|_| [IoSliceMut::new(buffers.next().unwrap_or_default())]);
         let socket = udp.socket.as_raw_fd();
         let flags = MsgFlags::MSG_WAITFORONE;
         for query in recvmmsg(socket, &mut self.query_headers, parts.iter_mut(), flags, None)? {
@@ -181,8 +182,12 @@ fn send_all(
 ) {
     let source = responses.first().and_then(|(_, path)| path.local).map(PacketInfo::new);
     let from = source.as_ref().map(PacketInfo::message);
-    let parts: Vec<_> = responses.iter().map(|(bytes, _)| [IoSlice::new(bytes)]).collect();
-    let clients: Vec<_> = responses.iter().map(|(_, path)| Some(path.client.into())).collect();
+    let mut parts = SmallVec::<[_; limits::DNS_BATCH]>::new();
+    let mut clients = SmallVec::<[_; limits::DNS_BATCH]>::new();
+    for (bytes, path) in responses {
+        parts.push([IoSlice::new(bytes)]);
+        clients.push(Some(path.client.into()));
+    }
     let (socket, flags) = (udp.socket.as_raw_fd(), MsgFlags::empty());
     let mut next = 0;
     while next < responses.len() {
