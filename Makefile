@@ -222,7 +222,7 @@ setup-test:
 	@$(call install,$(TEST_PACKAGES))
 
 setup-optimized:
-	@$(call install,python3 nginx-light nghttp2-client bind9-dnsutils dnsperf openssl)
+	@$(call install,python3 nginx-light nghttp2-client bind9-dnsutils dnsperf openssl bolt-22)
 
 # Compares by content: a build directory can be newer than the checkout and still out of date.
 setup-python:

@@ -16,7 +16,7 @@ from training import control_load, data_load, sites
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=Path)
-    parser.add_argument("profiles", type=Path, help="gets ROLE-*.profraw for each component")
+    parser.add_argument("profiles", type=Path, help="gets the files ROLE-* for each component")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with (
@@ -29,6 +29,8 @@ def main() -> None:
         control_load.apply_policies(admin)
         data_load.run(servers.directory)
         control_load.run(admin)
+        servers.restart_gateways_alone()
+        data_load.run_after_restart(servers.directory)
 
 
 if __name__ == "__main__":

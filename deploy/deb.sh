@@ -12,8 +12,7 @@ cd "$(dirname "$0")/.."
 root="$(mktemp -d)"
 trap 'rm -rf "$root"' EXIT
 chmod 0755 "$root"
-install -D -m 0755 "$binary" "$root/usr/bin/rialto"
-strip --strip-debug "$root/usr/bin/rialto"
+deploy/install-binary.sh "$binary" "$root/usr/bin/rialto"
 install -D -m 0644 -t "$root/usr/lib/systemd/system" deploy/systemd/*.service
 install -D -m 0644 -t "$root/usr/lib/sysusers.d" deploy/systemd/rialto.conf
 install -D -m 0644 -t "$root/usr/share/doc/rialto" docs/*.md docs/*.png

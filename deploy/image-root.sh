@@ -8,8 +8,7 @@ set -euo pipefail
 binary=$1 folder=$2
 rm -rf "$folder"
 mkdir -p "$folder"/{usr/bin,etc/ssl/certs,tmp,var/lib/rialto}
-install -m 0755 "$binary" "$folder/usr/bin/rialto"
-strip --strip-debug "$folder/usr/bin/rialto"
+"$(dirname "$0")/install-binary.sh" "$binary" "$folder/usr/bin/rialto"
 # Lines such as `libm.so.6 => /lib/x86_64-linux-gnu/libm.so.6 (0x…)`, and the loader by its path.
 ldd "$binary" | grep -o '/[^ ]*' | while read -r library; do
   install -D -m 0755 "$(readlink -f "$library")" "$folder$library"

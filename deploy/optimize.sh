@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds the binary with profile-guided optimisation: compiles it with counters, runs
-# bench/train.py on it, and compiles it again with the counts. See docs/install.md.
+# bench/train.py on it, and compiles it again with the counts. reorder.sh then rearranges its code.
+# See docs/install.md.
 #
 #   optimize.sh OUTPUT
 set -euo pipefail
@@ -11,7 +12,9 @@ host="$(rustc --print host-tuple)"
 work="$(realpath -m "${CARGO_TARGET_DIR:-target}")/pgo"
 built="$work/$host/release/rialto"
 profdata="${LLVM_PROFDATA:-$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata}"
-export PATH="$PATH:/usr/sbin"
+export PATH="$PATH:/usr/sbin:/usr/lib/llvm-22/bin"
+# reorder.sh would remove the debug information.
+export CARGO_PROFILE_RELEASE_DEBUG=false
 
 fail() { echo "$*" >&2; exit 1; }
 
@@ -23,7 +26,7 @@ check_prerequisites() {
   [ "$("$profdata" merge --version 2>/dev/null | llvm_major)" = "$llvm" ] ||
     fail "llvm-profdata $llvm is missing: run \`rustup component add llvm-tools\`," \
       "or set LLVM_PROFDATA"
-  for program in python3 nginx h2load dig dnsperf openssl; do
+  for program in python3 nginx h2load dig dnsperf openssl llvm-bolt merge-fdata; do
     command -v "$program" >/dev/null || fail "$program is missing: run \`make setup-optimized\`"
   done
 }
@@ -38,21 +41,6 @@ build() {
     --package rialto --bin rialto --target "$host" --target-dir "$work" -- "${@:2}"
 }
 
-# The kernel maps a program's file in blocks of 64 KiB or more. This linker script keeps the
-# functions that each component runs together, so that it maps little code of the others.
-linker_script() {
-  local role
-  echo 'SECTIONS {'
-  for role in gateway edge dns agent; do
-    echo ".text.$role : { *("
-    "$profdata" merge --sparse --output "$profiles/$role.profdata" "$profiles/$role"-*.profraw
-    # A local function's name begins with "UNIT;". Link-time optimisation may append a suffix.
-    "$profdata" show --covered "$profiles/$role.profdata" | sed 's/.*;//; s/.*/.text.&*/' | sort -u
-    echo ') }'
-  done
-  echo '} INSERT BEFORE .text;'
-}
-
 check_prerequisites
 # The counters are inserted before link-time optimisation, so this build can skip that work.
 build -Cprofile-generate -Copt-level=0
@@ -63,9 +51,8 @@ profiles="$(mktemp -d "$work/profiles.XXXXXX")"
 python3 -B bench/train.py "$built" "$profiles"
 # Without --sparse, functions that did not run, such as those for Kubernetes, would count as cold.
 "$profdata" merge --sparse --output "$profiles/all.profdata" "$profiles"/*.profraw
-linker_script >"$profiles/layout.ld"
 
 # The command line's own code was not optimised in the first build, so its counts do not match.
-build "-Cprofile-use=$profiles/all.profdata" "-Clink-arg=-T$profiles/layout.ld" \
-  -Cllvm-args=-profile-guided-section-prefix=false -Cllvm-args=-no-pgo-warn-mismatch
-install -D "$built" "$output"
+build "-Cprofile-use=$profiles/all.profdata" -Cllvm-args=-no-pgo-warn-mismatch \
+  -Cstrip=none -Clink-arg=-Wl,--emit-relocs
+deploy/reorder.sh "$built" "$output"

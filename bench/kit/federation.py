@@ -10,6 +10,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from http import HTTPStatus
 from pathlib import Path
+from typing import IO
 
 from kit import processes
 
@@ -81,8 +82,11 @@ class Servers(ExitStack):
         return str(path)
 
     def start(self, role: str, name: str, config: object) -> processes.Process:
-        command = [str(self.binary), role, "--log", "error", "--config", self.write(name, config)]
-        process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
+        return self.launch([role, "--log", "error", "--config", self.write(name, config)])
+
+    def launch(self, arguments: list[str], log: IO[str] | None = None) -> processes.Process:
+        command = [str(self.binary), *arguments]
+        process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True)
         self.enter_context(process)
         self.callback(self.stop, process)
         return process

@@ -40,6 +40,11 @@ def run(directory: Path) -> None:
     _look_up_catalog(directory)
 
 
+def run_after_restart(directory: Path) -> None:
+    log("calls after a restart")
+    _call_service(_resolve(sites.AUTO_CALLER, "guarded"), REQUESTS // 4, directory / "body")
+
+
 def _wait_for(what: str, attempt: Callable[[], object]) -> None:
     deadline = time.monotonic() + READY_SECONDS
     while not attempt():

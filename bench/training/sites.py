@@ -1,5 +1,6 @@
 """The federation under training: three control plane nodes, five clusters and an edge gateway."""
 
+import json
 import os
 import subprocess
 from pathlib import Path
@@ -15,6 +16,7 @@ NAMESPACE = "bench"
 TUNNEL_PORT, LOSSY_PORT, DNS_PORT, EDGE_PORT = 18443, 18444, 18053, 18480
 CATALOG = [f"service-{number}" for number in range(300)]
 STOP_SECONDS = 60
+LOG_TAIL_CHARACTERS = 2000
 
 
 class Cluster(NamedTuple):
@@ -37,27 +39,62 @@ QUIC_CALLER = Cluster("quic-caller", 4, "quic", "Requested", [])
 AUTO_CALLER = Cluster("auto-caller", 5, "auto", "Requested", [])
 
 
+def _as_yaml(value: object, indent: str = "") -> str:
+    """In block style, as people write it. JSON would train other parts of the parser."""
+    if isinstance(value, dict):
+        return "".join(
+            f"\n{indent}{key}:{_as_yaml(it, indent + '  ')}" for key, it in value.items()
+        )
+    is_plain = isinstance(value, str) and value and " " not in value
+    return f" {value if is_plain else json.dumps(value)}"
+
+
 class ProfiledServers(Servers):
     """Each role writes its own profile, which a process does only when it exits normally."""
 
     def __init__(self, binary: Path, directory: Path, profiles: Path) -> None:
         super().__init__(binary, directory)
         self.profiles = profiles
+        # The role and configuration file of each running server.
+        self.running: dict[processes.Process, tuple[str, Path]] = {}
 
     def start(self, role: str, name: str, config: object) -> processes.Process:
+        path = self.directory / name
+        path.write_text(f"# The {role}'s configuration.{_as_yaml(config)}\n")
+        return self._start_from(role, path)
+
+    def _start_from(self, role: str, config: Path) -> processes.Process:
         os.environ["LLVM_PROFILE_FILE"] = f"{self.profiles}/{role}-%m.profraw"
-        process = super().start(role, name, config)
+        with config.with_suffix(".log").open("a") as log:
+            process = self.launch([role, "--log", "info", "--config", str(config)], log)
         os.environ["LLVM_PROFILE_FILE"] = f"{self.profiles}/command-%m.profraw"
+        self.running[process] = role, config
         return process
 
+    def restart_gateways_alone(self) -> None:
+        """Without agents and control plane, the gateways start from what they have stored."""
+        servers = [it for it in self.running.items() if it[1][0] != "dns"]
+        for process, _ in reversed(servers):
+            self.stop(process)
+        for _, (role, config) in servers:
+            if role == "gateway":
+                self._start_from(role, config)
+
     def stop(self, process: processes.Process) -> None:
+        if process not in self.running:
+            return
+        role, config = self.running.pop(process)
         process.terminate()
         try:
             process.wait(STOP_SECONDS)
         except subprocess.TimeoutExpired:
             process.kill()
         if process.wait() != 0:
-            raise SystemExit(f"{process.args!s} ended with status {process.returncode}")
+            log = config.with_suffix(".log").read_text()[-LOG_TAIL_CHARACTERS:]
+            raise SystemExit(f"{log}{process.args!s} ended with status {process.returncode}")
+        # BOLT names a profile only by its process.
+        for profile in self.profiles.glob(f"process.{process.pid}.fdata"):
+            profile.rename(self.profiles / f"{role}-{process.pid}.fdata")
 
 
 def start(servers: Servers) -> Client:
