@@ -3,15 +3,15 @@
 
     RIALTO_BIN=target/release/rialto bench/dns.py [--seconds N] [--rounds N]
 
-Needs Debian's `dnsperf`, `unbound` and `knot`. Servers and load have a core each. Prints CPU
-microseconds per query, medians of the rounds, and the ratio to the best peer; adds each round to
-the file FIGURES, if it is set.
+Needs Debian's `dnsperf`, `unbound` and `knot`. The servers take turns on one core, and the load has
+the other. Prints CPU microseconds per query, medians of the rounds, and the ratio to the best peer;
+adds each round to the file FIGURES, if it is set.
 """
 import argparse
+import contextlib
 import os
 import re
 import shutil
-import signal
 import socket
 import statistics
 import struct
@@ -19,6 +19,11 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
+
+import udp
+from kit import processes, turns
+from kit.usage import CpuMeter
 
 ZONE = "clusterset.local"
 SERVICES, HEADLESS = 1000, (10, 100, 1000)
@@ -90,12 +95,6 @@ def servers(rialto, work):
     yield "knot", ["knotd", "-c", write(f"{work}/knot.conf", config)], port
 
 
-def cpu_s(process):
-    with open(f"/proc/{process.pid}/stat", encoding="ascii") as file:
-        fields = file.read().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
 def load_large(port: int, questions: str, seconds: float) -> tuple[int, str]:
     """One SRV query after the other over TCP. dnsperf reads no response of more than 16 KiB."""
     with open(questions, encoding="ascii") as file:
@@ -114,12 +113,12 @@ def load_large(port: int, questions: str, seconds: float) -> tuple[int, str]:
     return count, "NOERROR"
 
 
-def load(port, questions, seconds, options):
-    if options == LARGE:
-        return load_large(port, questions, seconds)
-    command = ["taskset", "-c", LOAD_CORE, "dnsperf", "-s", "127.0.0.1", "-p", str(port),
-               "-d", questions, "-l", str(seconds), "-c", "8", "-q", "200", *options]
-    output = subprocess.run(command, capture_output=True, text=True, check=False).stdout
+def dnsperf(port: int, questions: str, seconds: float, options: list[str]) -> processes.Command:
+    return ["dnsperf", "-s", "127.0.0.1", "-p", port, "-d", questions, "-l", seconds,
+            "-c", 8, "-q", 200, *options]
+
+
+def responses(output: str) -> tuple[int, str]:
     found = re.search(r"Queries completed:\s+(\d+)", output)
     codes = re.search(r"Response codes:\s+(.*)", output)
     if not found or int(found[1]) == 0:
@@ -127,23 +126,32 @@ def load(port, questions, seconds, options):
     return int(found[1]), codes[1] if codes else "?"
 
 
-def measure(command, port, cases, seconds):
-    process = subprocess.Popen(["taskset", "-c", SERVER_CORE, *command], start_new_session=True)
-    try:
-        for _ in range(40):
-            time.sleep(0.25)
-            if "NOERROR" in load(port, cases[0][1], 0.2, ["-Q", "50"])[1]:
-                break
-        else:
-            sys.exit(f"{command[0]} does not answer")
-        for name, questions, options in cases:
-            load(port, questions, 0.3, options)
-            before = cpu_s(process)
-            count, codes = load(port, questions, seconds, options)
-            yield name, (cpu_s(process) - before) * 1e6 / max(count, 1), count / seconds, codes
-    finally:
-        os.killpg(process.pid, signal.SIGTERM)
-        process.wait()
+def start(stack: contextlib.ExitStack, command: list[str], port: int, questions: str) -> int:
+    """Returns the server's process id once it answers."""
+    [process] = stack.enter_context(udp.running([(command, None)], SERVER_CORE))
+    for _ in range(40):
+        time.sleep(0.25)
+        if "NOERROR" in processes.capture(dnsperf(port, questions, 0.2, ["-Q", "50"])).stdout:
+            processes.pin_threads(process.pid, processes.PEER_CORE)
+            return process.pid
+    sys.exit(f"{command[0]} does not answer")
+
+
+def measure(running: dict[str, tuple[int, int]], questions: str, options: list[str],
+            seconds: float) -> Iterator[tuple[str, float, int, str]]:
+    """For each server, given with process id and port: CPU seconds, responses and their codes."""
+    if options == LARGE:
+        for name, (pid, port) in running.items():
+            with CpuMeter([pid]) as cpu:
+                count, codes = load_large(port, questions, seconds)
+            yield name, cpu.seconds, count, codes
+        return
+    for _, port in running.values():
+        processes.capture(dnsperf(port, questions, 0.2, options))
+    loads = {name: turns.Load(dnsperf(port, questions, seconds * len(running), options), [pid])
+             for name, (pid, port) in running.items()}
+    for name, result in turns.run(loads).items():
+        yield name, result.server_cpu_seconds, *responses(result.output)
 
 
 def main():
@@ -157,7 +165,7 @@ def main():
     rialto = os.path.abspath(os.environ.get("RIALTO_BIN", "target/release/rialto"))
 
     os.sched_setaffinity(0, {int(LOAD_CORE)})
-    with tempfile.TemporaryDirectory(prefix="rialto-dns-") as work:
+    with tempfile.TemporaryDirectory(prefix="rialto-dns-") as work, contextlib.ExitStack() as stack:
         ask = lambda name, text: write(f"{work}/{name}.txt", text)
         many = lambda count, kind: ask(f"{kind}-{count}", f"many-{count}.bench.svc.{ZONE} {kind}\n")
         cases = [("A, 1,000 names", ask("names", "".join(f"{name} A\n" for name, _ in services())), [])]
@@ -166,11 +174,13 @@ def main():
                   for count in HEADLESS for kind in ("A", "SRV")
                   for how, options in (("UDP", []), ("TCP", LARGE if (kind, count) == ("SRV", 1000) else ["-m", "tcp"]))]
         results = {}
-        candidates = list(servers(rialto, work))
-        for turn in range(arguments.rounds):
-            for name, command, port in candidates[::-1 if turn % 2 else 1]:
-                known = cases[:1] if name == "unbound" else cases
-                for case, cost, rate, codes in measure(command, port, known, arguments.seconds):
+        running = {name: (start(stack, command, port, cases[0][1]), port)
+                   for name, command, port in servers(rialto, work)}
+        for _ in range(arguments.rounds):
+            for case, questions, options in cases:
+                able = {name: it for name, it in running.items() if name != "unbound" or case == cases[0][0]}
+                for name, cpu, count, codes in measure(able, questions, options, arguments.seconds):
+                    cost, rate = cpu * 1e6 / max(count, 1), count / arguments.seconds
                     # Knot fails where all records together exceed 64 KiB; Rialto sends 256 of them.
                     if "NOERROR" in codes:
                         results.setdefault(case, {}).setdefault(name, []).append(cost)

@@ -3,12 +3,14 @@
 
     RIALTO_BIN=target/release/rialto bench/http2.py [--requests N] [--rounds N] [--grpc]
 
-Needs Debian's `haproxy`, `nginx-light`, `nghttp2-client` and `openssl`. Each pair has a core, load
-and origin the other one. Prints CPU microseconds per request, medians of the rounds, and the ratio to
+Needs Debian's `haproxy`, `nginx-light`, `nghttp2-client` and `openssl`. The pairs take turns on one
+core, and load and origin have the other.
+Prints CPU microseconds per request, medians of the rounds, and the ratio to
 HAProxy, and to Envoy where it is installed or ENVOY_BIN names it; adds each round to the file
 FIGURES, if it is set. With --grpc, grpc-go is both client and server, which needs Go.
 """
 import argparse
+import contextlib
 import json
 import os
 import re
@@ -21,8 +23,16 @@ import time
 from collections.abc import Callable, Iterator
 
 import udp
+from kit import processes, turns
 
-NEAR, FAR, SINK = (udp.text(address) for address in (udp.NEAR, udp.FAR, udp.SINK))
+SINK = udp.text(udp.SINK)
+# Of each pair's source and destination proxy.
+ADDRESSES = {
+    "rialto": (udp.text(udp.NEAR), udp.text(udp.FAR)),
+    "haproxy": ("127.0.1.3:19080", "127.0.1.2:19100"),
+    "envoy": ("127.0.2.3:19080", "127.0.2.2:19100"),
+}
+SETTLE_SECONDS = 2.5
 ENVOY = shutil.which(os.environ.get("ENVOY_BIN", "envoy"))
 
 
@@ -49,10 +59,11 @@ def certificate(work: str) -> str:
 
 
 def haproxy(work):
+    near, far = ADDRESSES["haproxy"]
     pem = certificate(work)
     tls = f"ssl crt {pem} ca-file {pem}.crt verify required alpn h2"
-    for name, bind, server in (("far", f"{FAR} {tls}", f"{SINK} proto h2"),
-                               ("near", f"{NEAR} proto h2", f"{FAR} {tls}")):
+    for name, bind, server in (("far", f"{far} {tls}", f"{SINK} proto h2"),
+                               ("near", f"{near} proto h2", f"{far} {tls}")):
         config = f"{work}/{name}.cfg"
         with open(config, "w", encoding="ascii") as file:
             file.write(f"global\n nbthread 1\ndefaults\n mode http\n timeout connect 5s\n"
@@ -75,6 +86,7 @@ def socket(address: str) -> dict:
 
 
 def envoy(work: str) -> Iterator[tuple[list, None]]:
+    near, far = ADDRESSES["envoy"]
     pem = {"filename": certificate(work)}
     tls = {"tls_certificates": [{"certificate_chain": pem, "private_key": pem}],
            "validation_context": {"trusted_ca": pem}, "alpn_protocols": ["h2"]}
@@ -85,12 +97,12 @@ def envoy(work: str) -> Iterator[tuple[list, None]]:
                     http_filters=[named("filters.http.router.v3.Router", dynamic_stats=False)])
     options = "upstreams.http.v3.HttpProtocolOptions"
     http2 = typed(options, explicit_http_config={"http2_protocol_options": {}})
-    for bind, server in ((FAR, SINK), (NEAR, FAR)):
+    for bind, server in ((far, SINK), (near, far)):
         chain: dict = {"filters": [manager]}
         endpoints = [{"lb_endpoints": [{"endpoint": socket(server)}]}]
         cluster = {"name": "next", "load_assignment": {"cluster_name": "next", "endpoints": endpoints},
                    "typed_extension_protocol_options": {f"envoy.extensions.{options}": http2}}
-        if bind == FAR:
+        if bind == far:
             chain["transport_socket"] = named("transport_sockets.tls.v3.DownstreamTlsContext",
                                               common_tls_context=tls, require_client_certificate=True)
         else:
@@ -101,40 +113,52 @@ def envoy(work: str) -> Iterator[tuple[list, None]]:
                "--config-yaml", json.dumps({"static_resources": resources})], None
 
 
-def load(requests):
-    """How many were answered well."""
-    command = ["taskset", "-c", udp.LOAD_CORE, "h2load", "-n", str(requests), "-c", "8", "-m", "10",
-               f"http://{NEAR}/"]
-    output = subprocess.run(command, capture_output=True, text=True, check=False).stdout
-    found = re.search(r"status codes: (\d+) 2xx", output)
+Client = Callable[[str, int], processes.Command]
+
+
+def h2load(address: str, requests: int) -> processes.Command:
+    return ["h2load", "-n", requests, "-c", 8, "-m", 10, f"http://{address}/"]
+
+
+def served(output: str) -> int:
+    """The successful requests that h2load reports, or the number that the gRPC client prints."""
+    found = re.search(r"status codes: (\d+) 2xx", output) or re.fullmatch(r"(\d+)\s*", output)
     return int(found[1]) if found else 0
 
 
-def grpc_go(work: str) -> tuple[list, Callable[[int], int]]:
-    """Builds the tests' Go programs. Returns the origin's commands, and the load."""
+def grpc_go(work: str) -> tuple[list, Client]:
+    """Builds the tests' Go programs. Returns the origin's commands, and the client."""
     program = f"{work}/grpc-go"
     source = f"{udp.HERE}/../tests/programs/go"
     subprocess.run(["go", "build", "-C", source, "-buildvcs=false", "-o", program, "."], check=True)
 
-    def call(requests: int) -> int:
-        command = ["taskset", "-c", udp.LOAD_CORE, program, "grpc-load", NEAR, str(requests)]
-        return int(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
+    def call(address: str, requests: int) -> processes.Command:
+        return [program, "grpc-load", address, requests]
 
     return [([program, "grpc-server", SINK], None)], call
 
 
-def measure(commands, load, requests):
-    with udp.running(commands) as pair:
-        for _ in range(50):
-            if load(100) == 100:
-                break
-            time.sleep(0.2)
-        else:
-            sys.exit("nothing is answered")
-        load(requests // 10)
-        before = sum(map(udp.cpu_s, pair))
-        answered = load(requests)
-        return (sum(map(udp.cpu_s, pair)) - before) * 1e6 / max(answered, 1), requests - answered
+def warm_up(client: Client, address: str, requests: int) -> None:
+    for _ in range(50):
+        if served(processes.capture(client(address, 100)).stdout) == 100:
+            break
+        time.sleep(0.2)
+    else:
+        sys.exit(f"no response from {address}")
+    processes.capture(client(address, requests), processes.LOAD_CORE)
+
+
+def measure(pairs: dict, client: Client, requests: int, work: str) -> dict[str, turns.Result]:
+    with contextlib.ExitStack() as stack:
+        loads = {}
+        for name, commands in pairs.items():
+            pair = stack.enter_context(udp.running(commands(tempfile.mkdtemp(dir=work))))
+            address = ADDRESSES[name][0]
+            warm_up(client, address, requests // 10)
+            loads[name] = turns.Load(client(address, requests), [it.pid for it in pair])
+        # Until the gateways have chosen their transport, they use QUIC.
+        time.sleep(SETTLE_SECONDS)
+        return turns.run(loads)
 
 
 def main():
@@ -153,13 +177,13 @@ def main():
         pairs["envoy"] = envoy
     found = {name: [] for name in pairs}
     with tempfile.TemporaryDirectory(prefix="rialto-http2-") as work:
-        server, client = grpc_go(work) if arguments.grpc else (origin(work), load)
+        server, client = grpc_go(work) if arguments.grpc else (origin(work), h2load)
         with udp.running(server, udp.LOAD_CORE):
-            for turn in range(arguments.rounds):
-                for name, commands in pairs.items():
-                    folder = f"{work}/{name}-{turn}"
-                    os.mkdir(folder)
-                    cost, failed = measure(commands(folder), client, arguments.requests)
+            for _ in range(arguments.rounds):
+                for name, result in measure(pairs, client, arguments.requests, work).items():
+                    count = served(result.output)
+                    cost = result.server_cpu_seconds * 1e6 / max(count, 1)
+                    failed = arguments.requests - count
                     found[name].append(cost)
                     print(f"{name:8} {cost:6.1f} us a request, {failed} failed", file=sys.stderr)
     medians = {name: statistics.median(costs) for name, costs in found.items()}

@@ -12,6 +12,11 @@ reps="${REPS:-5}"
 mkdir -p "$results"
 : > "$FIGURES"
 
+# The kernel caches a file that was just written in pieces of up to 2 MiB, and maps them whole.
+# Read from disk, as after a reboot, the binary takes the same memory however it was installed.
+sync "$RIALTO_BIN"
+dd if="$RIALTO_BIN" iflag=nocache count=0 status=none
+
 peers="${PEERS:-}"
 if [ -z "$peers" ]; then
   ! command -v haproxy > /dev/null || peers+=haproxy-h2,haproxy-tcp,

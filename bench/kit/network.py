@@ -99,8 +99,15 @@ def _connect() -> None:
     require(["ip", "link", "add", "veth0", "netns", SOURCE, "type", "veth", *peer])
     for name, addresses in (SOURCE, [VETH_SOURCE]), (DESTINATION, [VETH_DESTINATION, VETH_BACKUP]):
         for address in addresses:
-            require(["ip", "-n", name, "addr", "add", f"{address}/29", "dev", "veth0"])
+            require(["ip", "-n", name, "addr", "add", f"{address}/24", "dev", "veth0"])
         require(["ip", "-n", name, "link", "set", "veth0", "up"])
+
+
+def further_addresses(number: int) -> tuple[str, str]:
+    """For pairs that run side by side: where a client reaches one, and its destination's host."""
+    host = f"198.18.0.{10 + number}"
+    require(["ip", "-n", DESTINATION, "addr", "replace", f"{host}/24", "dev", "veth0"])
+    return f"127.0.0.{10 + number}:{SERVICE_PORT}", host
 
 
 def drop_packets_to(address: str) -> None:

@@ -63,7 +63,9 @@ def launch(
 
 
 @contextmanager
-def pair(work: Path, peer: Peer | None, destination_host: str) -> Iterator[Target]:
+def pair(
+    work: Path, peer: Peer | None, destination_host: str, service: str = SERVICE
+) -> Iterator[Target]:
     """A gateway in each namespace. Without a peer, the client dials the origin directly."""
     origin, tunnel = f"{destination_host}:{ORIGIN_PORT}", f"{destination_host}:{TUNNEL_PORT}"
     if peer is None:
@@ -72,6 +74,6 @@ def pair(work: Path, peer: Peer | None, destination_host: str) -> Iterator[Targe
     with Group(work) as group:
         destination = launch(group, work, peer, "gwb", tunnel, origin)
         time.sleep(0.5)
-        source = launch(group, work, peer, "gwa", SERVICE, tunnel)
-        yield Target(origin if peer.transparent else SERVICE, [source.pid, destination.pid])
+        source = launch(group, work, peer, "gwa", service, tunnel)
+        yield Target(origin if peer.transparent else service, [source.pid, destination.pid])
     network.clear_redirects()

@@ -17,7 +17,7 @@ Command = Sequence[object]
 Process = subprocess.Popen[str]
 
 
-def _arguments(command: Command, core: int | None, namespace: str | None) -> list[str]:
+def arguments(command: Command, core: int | None, namespace: str | None) -> list[str]:
     inside = ["ip", "netns", "exec", namespace] if namespace else []
     pinned = [] if core is None else ["taskset", "-c", core]
     return [str(word) for word in (*inside, *pinned, *command)]
@@ -27,8 +27,8 @@ def capture(
     command: Command, core: int | None = None, namespace: str | None = None, timeout: float = 90
 ) -> subprocess.CompletedProcess[str]:
     """Runs a program to its end, whatever its exit status."""
-    arguments = _arguments(command, core, namespace)
-    return subprocess.run(arguments, capture_output=True, text=True, timeout=timeout)
+    line = arguments(command, core, namespace)
+    return subprocess.run(line, capture_output=True, text=True, timeout=timeout)
 
 
 def require(command: Command, namespace: str | None = None) -> str:
@@ -37,6 +37,14 @@ def require(command: Command, namespace: str | None = None) -> str:
     if result.returncode != 0:
         raise SystemExit(f"{' '.join(result.args)}: {result.stderr.strip()}")
     return result.stdout
+
+
+def pin_threads(pid: int, core: int) -> None:
+    """For a server that chooses cores itself: Knot moves its UDP worker to the load's core."""
+    for process in usage.with_descendants([pid]):
+        for thread in os.listdir(f"/proc/{process}/task"):
+            with suppress(ProcessLookupError):
+                os.sched_setaffinity(int(thread), {core})
 
 
 def send_signal(process: Process, number: signal.Signals) -> None:
@@ -79,7 +87,7 @@ class Group:
         """Starts a server in a session of its own, with its output in NAME.log."""
         with (self._logs / f"{name}.log").open("a") as log, interrupts.deferred():
             process = subprocess.Popen(
-                _arguments(command, core, namespace),
+                arguments(command, core, namespace),
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -95,7 +103,7 @@ class Group:
         """Starts a load generator, with its output in a pipe."""
         with interrupts.deferred():
             process = subprocess.Popen(
-                _arguments(command, LOAD_CORE, namespace),
+                arguments(command, LOAD_CORE, namespace),
                 stdout=subprocess.PIPE,
                 text=True,
                 preexec_fn=interrupts.allow,

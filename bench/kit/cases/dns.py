@@ -8,7 +8,7 @@ from pathlib import Path
 from kit.cases import dns_servers
 from kit.options import Options
 from kit.peers import Target
-from kit.processes import LOAD_CORE, PEER_CORE, Group, capture
+from kit.processes import LOAD_CORE, PEER_CORE, Group, capture, pin_threads
 from kit.results import Row, Rows, per, quantile, record
 from kit.schedule import Quiet, alternating
 from kit.usage import CpuMeter, memory_mb
@@ -40,6 +40,8 @@ def _measure(target: Target, queries: Path, seconds: int) -> Row:
         trial = _dnsperf(target, queries, 1, rate=50)
         if trial["done"] > 20 and "NOERROR" in trial["codes"] and not trial["lost"]:
             break
+    for pid in target.pids:
+        pin_threads(pid, PEER_CORE)
     time.sleep(0.5)
     idle_mb = memory_mb(target.pids)
     with CpuMeter(target.pids) as cpu:

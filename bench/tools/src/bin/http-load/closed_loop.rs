@@ -20,6 +20,7 @@ pub fn run(mut client: Client, duration: Duration) -> Report {
     let mut latencies = Latencies::with_capacity(1 << 20);
     let mut events = Events::default();
     let mut is_measuring = false;
+    let mut warm_up_done = 0;
     loop {
         let now = Instant::now();
         if now >= end {
@@ -27,6 +28,7 @@ pub fn run(mut client: Client, duration: Duration) -> Report {
         }
         if !is_measuring && now >= begin {
             is_measuring = true;
+            warm_up_done = latencies.count();
             latencies.clear();
             client.counters = Counters::default();
         }
@@ -49,5 +51,6 @@ pub fn run(mut client: Client, duration: Duration) -> Report {
             }
         }
     }
-    Report { duration: begin.elapsed(), latencies, counters: client.counters, extra: Vec::new() }
+    let extra = vec![("done_with_warm_up", (warm_up_done + latencies.count()) as f64, 0)];
+    Report { duration: begin.elapsed(), latencies, counters: client.counters, extra }
 }
