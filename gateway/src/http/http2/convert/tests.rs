@@ -86,3 +86,15 @@ fn a_websocket_upgrade_has_one_key_whether_or_not_the_client_sent_one() {
     assert_eq!(ask(request()), 1);
     assert_eq!(ask(request().header("sec-websocket-key", "c2Vjb25kIG9uZQ==")), 1);
 }
+
+#[test]
+fn values_arrive_whole_whether_or_not_they_fit_the_shared_buffer() {
+    let max = limits::HTTP2_SHARED_VALUES_BYTES_MAX;
+    let values = [("a", 1), ("b", max), ("c", 0), ("d", max - 1), ("e", 1)];
+    let values = values.map(|(letter, length)| letter.repeat(length));
+    let head = format!("HTTP/1.1 200 OK\r\nX: {}\r\n\r\n", values.join("\r\nX: "));
+    let head = ResponseHead::parse(head.into()).expect("a valid head");
+    let response = to_h2_response(&head, false).expect("fits");
+    let sent: Vec<_> = response.headers().values().map(HeaderValue::as_bytes).collect();
+    assert_eq!(sent, values.each_ref().map(String::as_bytes));
+}
