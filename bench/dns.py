@@ -127,7 +127,7 @@ def responses(output: str) -> tuple[int, str]:
 
 
 def start(stack: contextlib.ExitStack, command: list[str], port: int, questions: str) -> int:
-    """Returns the server's process id once it answers."""
+    """Returns the server's process id once it responds."""
     [process] = stack.enter_context(udp.running([(command, None)], SERVER_CORE))
     for _ in range(40):
         time.sleep(0.25)
@@ -142,6 +142,7 @@ def measure(running: dict[str, tuple[int, int]], questions: str, options: list[s
     """For each server, given with process id and port: CPU seconds, responses and their codes."""
     if options == LARGE:
         for name, (pid, port) in running.items():
+            load_large(port, questions, 0.2)
             with CpuMeter([pid]) as cpu:
                 count, codes = load_large(port, questions, seconds)
             yield name, cpu.seconds, count, codes

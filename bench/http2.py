@@ -59,11 +59,11 @@ def certificate(work: str) -> str:
 
 
 def haproxy(work):
-    near, far = ADDRESSES["haproxy"]
+    source, destination = ADDRESSES["haproxy"]
     pem = certificate(work)
     tls = f"ssl crt {pem} ca-file {pem}.crt verify required alpn h2"
-    for name, bind, server in (("far", f"{far} {tls}", f"{SINK} proto h2"),
-                               ("near", f"{near} proto h2", f"{far} {tls}")):
+    for name, bind, server in (("far", f"{destination} {tls}", f"{SINK} proto h2"),
+                               ("near", f"{source} proto h2", f"{destination} {tls}")):
         config = f"{work}/{name}.cfg"
         with open(config, "w", encoding="ascii") as file:
             file.write(f"global\n nbthread 1\ndefaults\n mode http\n timeout connect 5s\n"
@@ -86,7 +86,7 @@ def socket(address: str) -> dict:
 
 
 def envoy(work: str) -> Iterator[tuple[list, None]]:
-    near, far = ADDRESSES["envoy"]
+    source, destination = ADDRESSES["envoy"]
     pem = {"filename": certificate(work)}
     tls = {"tls_certificates": [{"certificate_chain": pem, "private_key": pem}],
            "validation_context": {"trusted_ca": pem}, "alpn_protocols": ["h2"]}
@@ -97,12 +97,12 @@ def envoy(work: str) -> Iterator[tuple[list, None]]:
                     http_filters=[named("filters.http.router.v3.Router", dynamic_stats=False)])
     options = "upstreams.http.v3.HttpProtocolOptions"
     http2 = typed(options, explicit_http_config={"http2_protocol_options": {}})
-    for bind, server in ((far, SINK), (near, far)):
+    for bind, server in ((destination, SINK), (source, destination)):
         chain: dict = {"filters": [manager]}
         endpoints = [{"lb_endpoints": [{"endpoint": socket(server)}]}]
         cluster = {"name": "next", "load_assignment": {"cluster_name": "next", "endpoints": endpoints},
                    "typed_extension_protocol_options": {f"envoy.extensions.{options}": http2}}
-        if bind == far:
+        if bind == destination:
             chain["transport_socket"] = named("transport_sockets.tls.v3.DownstreamTlsContext",
                                               common_tls_context=tls, require_client_certificate=True)
         else:

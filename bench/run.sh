@@ -13,9 +13,15 @@ mkdir -p "$results"
 : > "$FIGURES"
 
 # The kernel caches a file that was just written in pieces of up to 2 MiB, and maps them whole.
-# Read from disk, as after a reboot, the binary takes the same memory however it was installed.
-sync "$RIALTO_BIN"
-dd if="$RIALTO_BIN" iflag=nocache count=0 status=none
+# Read from disk, as after a reboot, a program takes the same memory however it was installed.
+for program in "$RIALTO_BIN" haproxy nginx "${ENVOY_BIN:-envoy}"; do
+  program="$(command -v "$program")" || continue
+  mapfile -t libraries < <(ldd "$program" 2> /dev/null | grep -o '/[^ ]*')
+  for file in "$program" "${libraries[@]}"; do
+    sync "$file"
+    dd if="$file" iflag=nocache count=0 status=none
+  done
+done
 
 peers="${PEERS:-}"
 if [ -z "$peers" ]; then

@@ -15,15 +15,18 @@ from typing import NamedTuple
 
 from kit import processes
 from kit.processes import LOAD_CORE, Command
-from kit.usage import CpuMeter
+from kit.usage import CpuMeter, is_busy, with_descendants
 
 # A virtual machine's speed changes within seconds, and caches fill within a millisecond.
 TURN_SECONDS = 0.05
+# Servers have finished their open requests when they have been idle this long.
+IDLE_SECONDS = 0.002
 TIMEOUT_SECONDS = 600
 
 
 class Load(NamedTuple):
-    # A single process that ends by itself. If it has a duration, the others' turns count too.
+    # A single process that ends by itself. A duration is wall-clock time, so multiply it by the
+    # number of loads.
     command: Command
     server_pids: Sequence[int]
 
@@ -38,6 +41,7 @@ class Result(NamedTuple):
 class _Generator:
     def __init__(self, stack: ExitStack, load: Load, namespace: str | None) -> None:
         self.seconds = 0.0
+        self._servers = with_descendants(load.server_pids)
         self.cpu = stack.enter_context(CpuMeter(load.server_pids))
         self._output = stack.enter_context(tempfile.TemporaryFile("w+"))  # noqa: SIM115
         arguments = processes.arguments(load.command, LOAD_CORE, namespace)
@@ -52,7 +56,16 @@ class _Generator:
         self.process.send_signal(signal.SIGCONT)
         select.select([self._exit], [], [], TURN_SECONDS)
         self.process.send_signal(signal.SIGSTOP)
-        self.seconds += time.monotonic() - begin
+        self.seconds += self._wait_until_idle() - begin
+
+    def _wait_until_idle(self) -> float:
+        """Keeps open requests out of the next turn. Returns when the servers were last busy."""
+        begin = last_busy = time.monotonic()
+        while (now := time.monotonic()) < min(last_busy + IDLE_SECONDS, begin + 4 * TURN_SECONDS):
+            if any(map(is_busy, self._servers)):
+                last_busy = now
+            time.sleep(IDLE_SECONDS / 4)
+        return last_busy
 
     def output(self) -> str:
         self._output.seek(0)

@@ -37,6 +37,12 @@ def cpu_seconds(pids: Sequence[int]) -> float:
     return ticks / os.sysconf("SC_CLK_TCK")
 
 
+def is_busy(pid: int) -> bool:
+    """Whether one of its threads runs or waits for a core."""
+    threads = Path(f"/proc/{pid}/task").glob("*")
+    return any(") R " in _read(pid, f"task/{it.name}/stat") for it in threads)
+
+
 def memory_mb(pids: Sequence[int], divided_by: int = 1) -> float:
     """Proportional set size: a page that two gateways share counts half for each."""
     rollups = "".join(_read(pid, "smaps_rollup") for pid in with_descendants(pids))

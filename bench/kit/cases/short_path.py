@@ -18,6 +18,7 @@ from kit.usage import CpuMeter, memory_mb
 
 SETTLE_SECONDS = 0.4
 COUNTED_SECONDS = 1.0
+TRANSPORT_CHOICE_SECONDS = 2.5
 
 
 def one_hop(options: Options, work: Path, quiet: Quiet) -> Rows:
@@ -52,8 +53,8 @@ def two_hops(options: Options, work: Path, quiet: Quiet) -> Rows:
             with peers.pair(work, peer, VETH_DESTINATION) as target:
                 row = _measure_alone(target, SOURCE, options.effort, 1000)
             record(rows, "twohop", peer.name if peer else "direct", row)
-        working = [peer for peer in options.two_hops if NOT_READY not in rows[peer.name]]
         for repetition in range(options.effort.reps):
+            working = [it for it in options.two_hops if rows[it.name][repetition] != NOT_READY]
             quiet.wait()
             for name, row in _side_by_side(working, work, options.effort).items():
                 log("twohop", name, row)
@@ -75,8 +76,7 @@ def _side_by_side(subjects: list[Peer], work: Path, effort: Effort) -> dict[str,
         for name, target in targets.items():
             if not tools.becomes_ready(target.address, SOURCE):
                 raise SystemExit(f"{name} does not start beside the other pairs")
-        # Meanwhile, each pair chooses its transport.
-        time.sleep(effort.rate)
+        time.sleep(TRANSPORT_CHOICE_SECONDS)
         return _measure_in_turns(targets, SOURCE, effort)
 
 
@@ -86,7 +86,7 @@ def _wait_for_origin(address: str, namespace: str | None) -> None:
 
 
 def _measure_alone(target: Target, namespace: str | None, effort: Effort, rate: int) -> Row:
-    """Latency needs an uninterrupted load, and memory a program that no other pair shares."""
+    """Latency needs an uninterrupted load, and other pairs would share the binary's memory."""
     if not tools.becomes_ready(target.address, namespace):
         return NOT_READY
     row: Row = {"rss_idle_mb": memory_mb(target.pids) if target.pids else None}
@@ -160,8 +160,7 @@ def _measure_in_turns(
         }
         for name, result in turns.run(loads, namespace).items():
             report = json.loads(result.output)
-            if report["errors"] or report["bad_status"]:
-                log(f"{name} failed requests: {result.output.strip()}")
+            rows[name][f"{rate_key}_err"] = report["errors"] + report["bad_status"]
             served = report["done_with_warm_up"] - report["bad_status"]
             rows[name][rate_key] = round(served / result.seconds, 1)
             rows[name][cost_key] = per(result.server_cpu_seconds, served, unit)

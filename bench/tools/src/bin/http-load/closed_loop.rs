@@ -28,7 +28,7 @@ pub fn run(mut client: Client, duration: Duration) -> Report {
         }
         if !is_measuring && now >= begin {
             is_measuring = true;
-            warm_up_done = latencies.count();
+            warm_up_done = latencies.count().saturating_sub(client.counters.bad_status as usize);
             latencies.clear();
             client.counters = Counters::default();
         }
