@@ -13,7 +13,7 @@ work="$(realpath -m "${CARGO_TARGET_DIR:-target}")/pgo"
 built="$work/$host/release/rialto"
 profdata="${LLVM_PROFDATA:-$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata}"
 export PATH="$PATH:/usr/sbin:/usr/lib/llvm-22/bin"
-# reorder.sh would remove the debug information.
+# BOLT discards debug information, so do not generate it.
 export CARGO_PROFILE_RELEASE_DEBUG=false
 
 fail() { echo "$*" >&2; exit 1; }

@@ -97,7 +97,7 @@ pub(crate) const HTTP2_ANNOUNCED_WINDOW_BYTES: u32 =
 pub(crate) const HTTP2_SEND_BUFFER_BYTES_MAX: usize = 32 * 1024;
 /// Bytes of small frames that are batched into one write.
 pub(crate) const HTTP2_WRITE_BATCH_BYTES: usize = 16 * 1024;
-/// Bytes of a head's values that share one allocation. Each entry of an HPACK table may keep one.
+/// Bytes of header values that share one allocation, which one HPACK table entry can keep alive.
 pub(crate) const HTTP2_SHARED_VALUES_BYTES_MAX: usize = 256;
 /// Bytes that a connection reads before it yields to its streams and to other connections.
 pub(crate) const HTTP2_READ_TURN_BYTES: usize = 64 * 1024;

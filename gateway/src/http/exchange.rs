@@ -283,7 +283,7 @@ pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
     };
     match &mut result {
         Ok(_) => consume_eof(source),
-        // The other gateway may have ended the response at the same deadline, a moment earlier.
+        // After the deadline, it does not matter whether the timer or the upstream was first.
         Err(ExchangeError::Interrupted { timed_out, .. }) if !progress.upgraded.get() => {
             *timed_out = options.deadline.is_some_and(|deadline| deadline <= Instant::now());
         }

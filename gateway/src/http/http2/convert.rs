@@ -219,7 +219,7 @@ pub(super) fn to_h2_trailers<'a>(
     Ok(trailers)
 }
 
-/// Gives a head's short values one allocation. They are copied, because the HPACK table keeps
+/// Gives short header values one allocation. They are copied, because the HPACK table keeps
 /// values for the life of a connection and must not keep whole read buffers with them.
 struct ValueBuffer(BytesMut);
 
