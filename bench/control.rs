@@ -2,8 +2,7 @@
 //! thousands.
 //!
 //! `cargo bench -p rialto-bridge --bench control` prints a table of medians. Some modes run against
-//! a live control plane instead (see `bench/control.sh`). `writes ADDRESS TOKEN OBJECTS
-//! CLIENTS SECONDS` prints acknowledged writes per second. `watchers ADDRESS TOKEN COUNT` prints
+//! a live control plane instead (see `bench/control.sh`). `watchers ADDRESS TOKEN COUNT` prints
 //! the microseconds until the last watcher sees a change; `streams` does the same with ten watchers
 //! on each HTTP/2 connection.
 
@@ -38,19 +37,6 @@ const WATCH_PATH: &str = "/api/v1/workspaces?watch=true";
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    if let [mode, address, token, objects, clients, seconds] = &arguments[..]
-        && mode == "writes"
-    {
-        let objects = objects.parse()?;
-        let clients = clients.parse()?;
-        let target = RestTarget { address, token };
-        // Create every object before the measurement starts.
-        target.write(0..objects, clients, Duration::MAX).await?;
-        let duration = Duration::from_secs(seconds.parse()?);
-        let written = target.write(objects..usize::MAX, clients, duration).await?;
-        println!("{}", written as u64 / duration.as_secs());
-        return Ok(());
-    }
     if let [mode, address, token, count] = &arguments[..]
         && (mode == "watchers" || mode == "streams")
     {
@@ -212,31 +198,6 @@ struct RestTarget<'a> {
 }
 
 impl RestTarget<'_> {
-    /// Each client has one connection, and waits for the response before it writes again.
-    async fn write(
-        self,
-        numbers: std::ops::Range<usize>,
-        clients: usize,
-        duration: Duration,
-    ) -> anyhow::Result<usize> {
-        let began = Instant::now();
-        let numbers = std::sync::Mutex::new(numbers);
-        let next = || numbers.lock().ok().and_then(|mut numbers| numbers.next());
-        let client = async || {
-            let mut stream = BufReader::new(TcpStream::connect(self.address).await?);
-            let mut written = 0;
-            while began.elapsed() < duration
-                && let Some(number) = next()
-            {
-                self.put(&mut stream, number).await?;
-                written += 1;
-            }
-            anyhow::Ok(written)
-        };
-        let written = futures::future::try_join_all((0..clients).map(|_| client())).await?;
-        Ok(written.into_iter().sum())
-    }
-
     async fn watch_by_http1(self, watchers: usize) -> anyhow::Result<Vec<impl Watch>> {
         let Self { address, token } = self;
         let request = format!(

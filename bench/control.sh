@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Measures the control plane: what a change costs beside few and many services, after what time the
-# last of 1,000 watchers knows of one, and replicated writes of 64 clients to three members. Members
-# share core 1, clients have core 0, as the benchmark kit has it for etcd.
+# Measures the control plane: what a change costs beside few and many services, and after what time
+# the last of 1,000 watchers knows of one. Three members share core 1, and clients have core 0, as
+# the benchmark kit has it for etcd.
 # RIALTO_BIN names the binary, CONTROL_BENCH what `cargo bench --no-run --bench control` built;
 # figures are added to the file FIGURES.
 set -euo pipefail
@@ -55,4 +55,3 @@ figure etcd rialto connections1000_last_p50_us "$(client watchers 1000)"
 # A node serves 1,000 watches at most, so it must first notice that those have ended.
 sleep 1
 figure etcd rialto watch1000_last_p50_us "$(client streams 1000)"
-figure etcd rialto put64_rps "$(client writes 10000 64 "${SECONDS_EACH:-5}")"

@@ -95,7 +95,8 @@ FIGURES = [
     dns("A, 1,000 names", "<= 1.0"),
     dns("SRV, 100 endpoints, TCP", "<= 2"),
     dns("SRV, 1000 endpoints, TCP"),
-    Figure("writes a second, 64 clients", "etcd", "rialto", "put64_rps", ">= 2", ("etcd-3",)),
+    Figure("writes a second, 64 clients", "writes", "rialto", "writes_per_s", ">= 2"),
+    Figure("CPU µs per write, on three nodes", "writes", "rialto", "cpu_us"),
     watchers("a connection each", "connections1000_last_p50_us"),
     watchers("on 100 connections", "watch1000_last_p50_us"),
     Figure(

@@ -61,6 +61,7 @@ COLUMNS = {
         "rss_idle_mb": "PSS idle MB",
         "rss_loaded_mb": "PSS loaded MB",
     },
+    "writes": {"writes_per_s": "writes/s 64 clients", "cpu_us": "CPU us/write"},
     "etcd": {
         "put1_rps": "puts/s 1 client",
         "put1_p50_us": "p50 us",

@@ -113,6 +113,18 @@ def start_node(servers: Servers) -> tuple[int, Client]:
     raise SystemExit("the control plane node did not start")
 
 
+def add_node(servers: Servers, admin: Client, name: str) -> int:
+    """Returns the process id of a further control plane node."""
+    token = servers.directory / f"{name}.token"
+    token.write_text(admin.run("join token --member"))
+    config = {"id": name, "data": str(servers.directory / name), "joinTokenFile": str(token)}
+    addresses = dict.fromkeys(("listen", "rest", "admin"), ANY_PORT)
+    node = servers.start("bridge", f"{name}.yaml", config | addresses)
+    if "ready\n" not in (node.stdout or ()):
+        raise SystemExit(f"the {name} control plane node did not start")
+    return node.pid
+
+
 def add_cluster(servers: Servers, admin: Client, name: str, region: str, **spec: object) -> None:
     """Also writes the join token for `start_agent`."""
     admin.put("Cluster", name, {"region": region} | spec)

@@ -21,12 +21,13 @@ class Effort:
     wanbulk: float = 4
     dns: int = 3
     etcd: int = 3
+    writes: int = 5
     edge: float = 4
     reps: int = 3
     failreps: int = 1
 
 
-QUICK = Effort(sat=1, rate=2, bulk=1, conn=1, rounds=4, wanbulk=2, dns=1, etcd=1, edge=1)
+QUICK = Effort(sat=1, rate=2, bulk=1, conn=1, rounds=4, wanbulk=2, dns=1, etcd=1, writes=2, edge=1)
 
 
 @dataclass(frozen=True)

@@ -51,10 +51,10 @@ class _Generator:
         stack.callback(os.close, self._exit)
         self.process.send_signal(signal.SIGSTOP)
 
-    def take_turn(self) -> None:
+    def take_turn(self, seconds: float) -> None:
         begin = time.monotonic()
         self.process.send_signal(signal.SIGCONT)
-        select.select([self._exit], [], [], TURN_SECONDS)
+        select.select([self._exit], [], [], seconds)
         self.process.send_signal(signal.SIGSTOP)
         self.seconds += self._wait_until_idle() - begin
 
@@ -72,7 +72,9 @@ class _Generator:
         return str(self._output.read())
 
 
-def run(loads: Mapping[str, Load], namespace: str | None = None) -> dict[str, Result]:
+def run(
+    loads: Mapping[str, Load], namespace: str | None = None, turn_seconds: float = TURN_SECONDS
+) -> dict[str, Result]:
     deadline = time.monotonic() + TIMEOUT_SECONDS
     with ExitStack() as stack:
         generators = {name: _Generator(stack, load, namespace) for name, load in loads.items()}
@@ -80,7 +82,7 @@ def run(loads: Mapping[str, Load], namespace: str | None = None) -> dict[str, Re
             if time.monotonic() > deadline:
                 raise SystemExit(f"{running[0].process.args!s} did not end")
             for generator in running:
-                generator.take_turn()
+                generator.take_turn(turn_seconds)
         outputs = {name: it.output() for name, it in generators.items()}
     return {
         name: Result(outputs[name], it.cpu.seconds, it.seconds) for name, it in generators.items()

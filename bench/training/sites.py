@@ -102,20 +102,10 @@ def start(servers: Servers) -> Client:
     origins.start_lossy_link((DISTANT.host, LOSSY_PORT), (DISTANT.host, TUNNEL_PORT))
     _, admin = federation.start_node(servers)
     for name in ("second", "third"):
-        _add_node(servers, admin, name)
+        federation.add_node(servers, admin, name)
     for cluster in (SERVER, DISTANT, TCP_CALLER, QUIC_CALLER, AUTO_CALLER):
         _start_cluster(servers, admin, cluster)
     return admin
-
-
-def _add_node(servers: Servers, admin: Client, name: str) -> None:
-    token = servers.directory / f"{name}.token"
-    token.write_text(admin.run("join token --member"))
-    config = {"id": name, "data": str(servers.directory / name), "joinTokenFile": str(token)}
-    addresses = dict.fromkeys(("listen", "rest", "admin"), ANY_PORT)
-    node = servers.start("bridge", f"{name}.yaml", config | addresses)
-    if "ready\n" not in (node.stdout or ()):
-        raise SystemExit(f"the {name} control plane node did not start")
 
 
 def _service(name: str, ports: object) -> dict[str, object]:

@@ -11,7 +11,7 @@ from pathlib import Path
 from kit import tools
 from kit.options import Options
 from kit.peers import Target
-from kit.processes import LOAD_CORE, PEER_CORE, Group, capture
+from kit.processes import LOAD_CORE, PEER_CORE, Command, Group, capture
 from kit.results import Row, Rows, per, quantile, record
 from kit.schedule import Quiet, alternating
 from kit.usage import CpuMeter, memory_mb
@@ -28,7 +28,7 @@ def run(options: Options, work: Path, quiet: Quiet) -> Rows:
     for _, members in alternating((1, 3), options.effort.reps):
         quiet.wait()
         with tempfile.TemporaryDirectory(dir=work) as data, Group(work) as group:
-            leader = _start_cluster(group, Path(data), members)
+            leader = start_cluster(group, Path(data), members)
             row: Row = {"rss_idle_mb": memory_mb(leader.pids, members)}
             for clients in (1, 64):
                 row |= _puts(leader, work, clients, options.effort.etcd)
@@ -46,7 +46,7 @@ def run(options: Options, work: Path, quiet: Quiet) -> Rows:
     return rows
 
 
-def _start_cluster(group: Group, data: Path, members: int) -> Target:
+def start_cluster(group: Group, data: Path, members: int) -> Target:
     """Returns the leader's address and the processes of all members."""
     addresses = [f"127.0.0.1:{FIRST_CLIENT_PORT + n}" for n in range(members)]
     peer_urls = {f"n{n}": f"http://127.0.0.1:{FIRST_PEER_PORT + n}" for n in range(members)}
@@ -78,15 +78,20 @@ def _is_leader(address: str) -> bool:
     return False
 
 
-def _puts(leader: Target, work: Path, clients: int, seconds: int) -> Row:
-    body, requests = work / "put.bin", work / "h2load.log"
+def put_command(leader: Target, work: Path, clients: int, seconds: int) -> Command:
+    body = work / "put.bin"
     body.write_bytes(struct.pack(">BI", 0, len(PUT)) + PUT)
-    requests.write_text("")
-    command = [
+    return [
         *("h2load", "-c", clients, "-m", 1, "-t", 1, "-p", "h2c", "-D", seconds, "-d", body),
-        *("--log-file", requests, "-H", "content-type: application/grpc", "-H", "te: trailers"),
+        *("-H", "content-type: application/grpc", "-H", "te: trailers"),
         f"http://{leader.address}/etcdserverpb.KV/Put",
     ]
+
+
+def _puts(leader: Target, work: Path, clients: int, seconds: int) -> Row:
+    requests = work / "h2load.log"
+    requests.write_text("")
+    command = [*put_command(leader, work, clients, seconds), f"--log-file={requests}"]
     with CpuMeter(leader.pids) as cpu:
         output = capture(command, LOAD_CORE).stdout
     rate = re.search(r"finished in .*?, ([\d.]+) req/s", output)

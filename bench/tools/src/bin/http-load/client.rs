@@ -1,13 +1,14 @@
-//! A fixed number of connections that all send the same request; the caller decides when.
+//! A fixed number of connections that send requests; the caller decides when.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddrV4, TcpStream};
 use std::ops::Range;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use rialto_bench_tools::poll::{Event, Events, Interest, Poll};
 
-use crate::message::Reuse;
+use crate::message::{Requests, Reuse};
 use crate::response::ResponseReader;
 use crate::socket;
 
@@ -42,6 +43,7 @@ pub struct Connection {
     pub due: Instant,
     stream: Option<TcpStream>,
     interest: Interest,
+    request: Rc<[u8]>,
     /// How much of the request is sent.
     sent: usize,
     response: ResponseReader,
@@ -53,12 +55,12 @@ pub struct Client {
     pub reuse: Reuse,
     poll: Poll,
     target: SocketAddrV4,
-    request: Vec<u8>,
+    requests: Requests,
     buffer: Vec<u8>,
 }
 
 impl Client {
-    pub fn new(target: SocketAddrV4, connections: usize, request: Vec<u8>, reuse: Reuse) -> Self {
+    pub fn new(target: SocketAddrV4, connections: usize, requests: Requests, reuse: Reuse) -> Self {
         let now = Instant::now();
         let closed = |_| Connection {
             state: State::Closed,
@@ -66,6 +68,7 @@ impl Client {
             due: now,
             stream: None,
             interest: Interest::Read,
+            request: Rc::default(),
             sent: 0,
             response: ResponseReader::default(),
         };
@@ -75,7 +78,7 @@ impl Client {
             reuse,
             poll: Poll::default(),
             target,
-            request,
+            requests,
             buffer: vec![0; 256 * 1024],
         }
     }
@@ -113,6 +116,7 @@ impl Client {
         connection.state = State::Busy;
         connection.started = Instant::now();
         connection.due = due;
+        connection.request = (self.requests)();
         connection.sent = 0;
         connection.response.reset();
         self.write(index);
@@ -152,15 +156,16 @@ impl Client {
 
     /// Ignores errors, as the next read reports them.
     fn write(&mut self, index: usize) {
-        let Connection { stream: Some(stream), sent, .. } = &mut self.connections[index] else {
+        let Connection { stream: Some(stream), request, sent, .. } = &mut self.connections[index]
+        else {
             return;
         };
-        while *sent < self.request.len()
-            && let Ok(length @ 1..) = stream.write(&self.request[*sent..])
+        while *sent < request.len()
+            && let Ok(length @ 1..) = stream.write(&request[*sent..])
         {
             *sent += length;
         }
-        let is_complete = *sent == self.request.len();
+        let is_complete = *sent == request.len();
         self.set_interest(index, if is_complete { Interest::Read } else { Interest::ReadWrite });
     }
 

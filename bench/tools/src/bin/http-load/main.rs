@@ -26,6 +26,7 @@ http-load rate   TARGET CONNS SECS RPS [METHOD PATH] open loop with Poisson arri
 http-load probe  TARGET SECS RPS                     like rate, with a timeout of 1 s
 http-load burst  TARGET N ROUNDS GAP_MS              N requests at once on new connections
 http-load kburst TARGET N ROUNDS GAP_MS              the same with keep-alive
+http-load writes TARGET CONNS SECS FIRST TOKEN       change a control plane's Workspaces
 
 Addresses are IPV4:PORT. The default request is POST /echo with a body of 1 KiB.
 FB_HOST replaces the Host header. Each run prints one line of JSON.";
@@ -41,7 +42,7 @@ fn main() {
     let number = |index, default: f64| arguments.optional(index).unwrap_or(default);
     let seconds = |index, default| Duration::from_secs_f64(number(index, default));
     let client = |connections, method: &str, path: &str, reuse| {
-        Client::new(address, connections, message::request(method, path, reuse), reuse)
+        Client::new(address, connections, message::repeated(method, path, reuse), reuse)
     };
     let echo = |connections, reuse| client(connections, "POST", "/echo", reuse);
     let custom = |connections, index| {
@@ -69,6 +70,11 @@ fn main() {
             let reuse = if mode == "burst" { Reuse::Close } else { Reuse::KeepAlive };
             let gap = Duration::from_millis(arguments.optional(4).unwrap_or(200));
             burst::run(echo(count(2).unwrap_or(100), reuse), count(3).unwrap_or(10), gap)
+        }
+        "writes" => {
+            let writes = message::workspace_writes(arguments.required(5), arguments.required(4));
+            let client = Client::new(address, arguments.required(2), writes, Reuse::KeepAlive);
+            closed_loop::run(client, seconds(3, 5.0))
         }
         _ => arguments.fail(&format!("unknown mode {mode:?}")),
     };

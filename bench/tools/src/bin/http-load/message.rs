@@ -1,6 +1,13 @@
 //! As much HTTP/1.1 syntax as the client and the origin need.
 
+use std::rc::Rc;
+
 const POST_BYTES: usize = 1024;
+/// The most objects of one kind that a control plane stores.
+const WORKSPACES: u64 = 10_000;
+
+/// Returns the next request to send.
+pub type Requests = Box<dyn FnMut() -> Rc<[u8]>>;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Reuse {
@@ -9,7 +16,30 @@ pub enum Reuse {
     Close,
 }
 
-pub fn request(method: &str, path: &str, reuse: Reuse) -> Vec<u8> {
+pub fn repeated(method: &str, path: &str, reuse: Reuse) -> Requests {
+    let request: Rc<[u8]> = request(method, path, reuse).into();
+    Box::new(move || Rc::clone(&request))
+}
+
+/// Writes the Workspaces in turn. Each write has a new number, so that each is a change.
+pub fn workspace_writes(token: String, mut next_number: u64) -> Requests {
+    Box::new(move || {
+        let (number, name) = (next_number, next_number % WORKSPACES);
+        next_number += 1;
+        let kind = r#""apiVersion":"rialto.dev/v1alpha1","kind":"Workspace""#;
+        let spec = format!(r#"{{"namespaces":["n{number}"]}}"#);
+        let body = format!(r#"{{{kind},"metadata":{{"name":"w{name}"}},"spec":{spec}}}"#);
+        let request = format!(
+            "PUT /api/v1/workspaces/w{name} HTTP/1.1\r\nhost: localhost\r\n\
+             authorization: Bearer {token}\r\ncontent-type: application/json\r\n\
+             content-length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        request.into_bytes().into()
+    })
+}
+
+fn request(method: &str, path: &str, reuse: Reuse) -> Vec<u8> {
     let host = std::env::var("FB_HOST").unwrap_or_else(|_| "echo.test".to_owned());
     let connection = connection_header(reuse == Reuse::Close);
     if method != "POST" {

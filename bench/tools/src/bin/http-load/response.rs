@@ -1,7 +1,11 @@
 //! Finds the status and the end of a response without keeping its body.
 
+use std::ops::Range;
+
 use crate::message;
 
+/// Where the status is in `HTTP/1.1 200 OK`.
+const STATUS: Range<usize> = 9..12;
 /// The benchmarks' bodies never contain this, so the chunks need no parsing.
 const LAST_CHUNK: &[u8] = b"0\r\n\r\n";
 
@@ -28,7 +32,7 @@ impl ResponseReader {
         self.kept.clear();
     }
 
-    /// Whether the status is 200; `None` until the headers have arrived.
+    /// Whether the status is 200 or 201; `None` until the headers have arrived.
     pub fn is_ok(&self) -> Option<bool> {
         (self.expecting != Expecting::Headers).then_some(self.is_ok)
     }
@@ -58,7 +62,7 @@ impl ResponseReader {
         self.kept.extend_from_slice(bytes);
         let Some(offset) = message::body_offset(&self.kept) else { return false };
         let (headers, body) = self.kept.split_at(offset);
-        self.is_ok = headers.starts_with(b"HTTP/1.1 200") || headers.starts_with(b"HTTP/1.0 200");
+        self.is_ok = matches!(headers.get(STATUS), Some(b"200" | b"201"));
         self.expecting = if message::is_chunked(headers) {
             Expecting::LastChunk
         } else {
