@@ -191,6 +191,10 @@ pub(crate) const TUNNEL_DUPLICATE_LOSS: f64 = 0.000_5;
 pub(crate) const TUNNEL_DUPLICATE_DELAY: Duration = Duration::from_millis(1);
 /// Datagrams that one connection duplicates per `TUNNEL_TICK`: 2,000 small requests a second.
 pub(crate) const TUNNEL_DUPLICATES_MAX: usize = 200;
+/// Bytes at the beginning of a burst that are sent twice: about a hundred requests of 1 KiB.
+pub(crate) const TUNNEL_BURST_BYTES_MAX: u64 = 128 * 1024;
+/// The pause that ends a burst. A sender that waits for acknowledgements pauses for one round trip.
+pub(crate) const TUNNEL_BURST_PAUSE_ROUND_TRIPS: u32 = 3;
 /// UDP socket buffers: with the system's default a burst loses packets.
 pub(crate) const TUNNEL_SOCKET_BUFFER_BYTES: usize = 8 * 1024 * 1024;
 /// Unacknowledged bytes per connection on a short path. More would not fit in the CPU cache.

@@ -309,25 +309,19 @@ impl DriverState {
         now: Instant,
     ) -> SendStatus {
         state.send_credit();
-        let mut lone = None;
-        for count in 0..limits::TUNNEL_SENDS_PER_TURN {
+        for _ in 0..limits::TUNNEL_SENDS_PER_TURN {
             self.packets.clear();
             let mtu = state.connection.current_mtu();
             let segments = shared.socket.max_segments(mtu);
             let packets = state.connection.poll_transmit(now, segments, &mut self.packets);
-            let Some(transmit) = packets else {
-                if let Some((transmit, packets)) = lone {
-                    self.duplicates.push(transmit, packets, now);
-                }
-                return SendStatus::Sent;
-            };
+            let Some(transmit) = packets else { return SendStatus::Sent };
             if shared.socket.send(&transmit, &self.packets) == SendStatus::Full {
                 self.unsent = Some(transmit);
                 return SendStatus::Full;
             }
-            let size = TransmitSize::new(&transmit, mtu);
-            lone = (count == 0 && state.should_duplicate(size))
-                .then(|| (transmit, self.packets.clone()));
+            if state.should_duplicate(TransmitSize::new(&transmit, mtu), now) {
+                self.duplicates.push(transmit, self.packets.clone(), now);
+            }
         }
         self.queue_transmit(state);
         SendStatus::Sent

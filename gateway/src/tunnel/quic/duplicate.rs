@@ -1,8 +1,8 @@
-//! Sends small transmits twice to hide tail loss.
+//! Sends small transmits and short bursts twice, so that a lost packet does not delay a request.
 //!
-//! A lost packet is detected when later ones arrive. The last packet of a request or response has
-//! none after it, so its loss costs a probe timeout of more than two round trips. On a long path
-//! with loss, such a transmit is therefore sent again unchanged a moment later. The peer drops the
+//! A lost packet costs its request a round trip. If no later packet reveals the loss, it costs a
+//! probe timeout of more than two. On a long path with loss, the last packets of a message and
+//! those of a short burst are therefore sent again unchanged a moment later. The peer drops the
 //! second copy as a duplicate.
 
 use std::collections::VecDeque;
@@ -19,6 +19,18 @@ pub(super) struct RecentLoss {
     totals: (u64, u64),
     /// Datagrams duplicated since the last tick.
     duplicated: usize,
+    /// When the last large transmit was sent.
+    last_large: Option<Instant>,
+    /// Bytes of the current burst that may still be duplicated.
+    burst_bytes_left: u64,
+}
+
+/// What the connection knows about its path.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct PathState {
+    pub(super) round_trip: Duration,
+    pub(super) round_trip_min: Duration,
+    pub(super) window_bytes: u64,
 }
 
 impl RecentLoss {
@@ -37,20 +49,44 @@ impl RecentLoss {
         self.lost > self.sent * limits::TUNNEL_DUPLICATE_LOSS
     }
 
-    /// Whether to duplicate a transmit that was all the connection had to send. A full last
-    /// datagram suggests a bulk transfer, which more packets will follow.
-    pub(super) fn should_duplicate(&mut self, size: TransmitSize, round_trip: Duration) -> bool {
-        let is_worth = round_trip >= limits::TUNNEL_SHORT_PATH
-            && self.is_lossy()
-            && size.datagrams <= 2
-            && !size.is_full
-            && self.duplicated + size.datagrams <= limits::TUNNEL_DUPLICATES_MAX;
-        if is_worth {
+    /// Whether to duplicate a transmit with stream data.
+    pub(super) fn should_duplicate(
+        &mut self,
+        size: TransmitSize,
+        path: PathState,
+        now: Instant,
+    ) -> bool {
+        if path.round_trip < limits::TUNNEL_SHORT_PATH || !self.is_lossy() {
+            return false;
+        }
+        // A full last datagram suggests that more packets will follow.
+        if size.datagrams > 2 || size.is_full {
+            return self.fits_burst(size, path, now);
+        }
+        let fits = self.duplicated + size.datagrams <= limits::TUNNEL_DUPLICATES_MAX;
+        if fits {
             self.duplicated += size.datagrams;
         }
-        is_worth
+        fits
+    }
+
+    /// A burst begins after a pause in large transmits, which a bulk transfer does not have. Its
+    /// first packets and their copies together fit in the congestion window.
+    fn fits_burst(&mut self, size: TransmitSize, path: PathState, now: Instant) -> bool {
+        let pause = limits::TUNNEL_BURST_PAUSE_ROUND_TRIPS * path.round_trip;
+        if self.last_large.replace(now).is_none_or(|last| now >= last + pause) {
+            self.burst_bytes_left = limits::TUNNEL_BURST_BYTES_MAX.min(path.window_bytes / 2);
+        }
+        // With a queue on the path, the loss may be congestion, which copies would make worse.
+        let has_queue = path.round_trip > path.round_trip_min.mul_f64(QUEUED_ROUND_TRIP);
+        let left = self.burst_bytes_left.checked_sub(size.bytes as u64).filter(|_| !has_queue);
+        self.burst_bytes_left = left.unwrap_or(0);
+        left.is_some()
     }
 }
+
+/// The multiple of the shortest round trip that shows a queue.
+const QUEUED_ROUND_TRIP: f64 = 1.5;
 
 /// Decay factor per tick, for a half-life of 23 s.
 const DECAY: f64 = 0.997;
@@ -58,6 +94,7 @@ const DECAY: f64 = 0.997;
 /// The size of a transmit.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TransmitSize {
+    pub(super) bytes: usize,
     pub(super) datagrams: usize,
     /// Whether the last datagram is as large as the path allows.
     pub(super) is_full: bool,
@@ -69,7 +106,7 @@ impl TransmitSize {
         let last = transmit.size - (transmit.size - 1) / datagram * datagram;
         // Encryption and packet numbers can leave a few bytes of a full packet unused.
         let is_full = last + 64 > usize::from(mtu);
-        Self { datagrams: transmit.size.div_ceil(datagram), is_full }
+        Self { bytes: transmit.size, datagrams: transmit.size.div_ceil(datagram), is_full }
     }
 }
 

@@ -12,7 +12,7 @@ use quinn_proto::coding::Codec;
 use quinn_proto::{ConnectionHandle, Dir, Event, StreamEvent, StreamId, VarInt};
 use rustc_hash::FxHashMap;
 
-use super::duplicate::{RecentLoss, TransmitSize};
+use super::duplicate::{PathState, RecentLoss, TransmitSize};
 use super::windows::{CREDIT_STREAM_INDEX, QuicWindows};
 use super::{CLOSE_NORMAL, to_connection_lost};
 use crate::limits;
@@ -271,15 +271,21 @@ impl QuicState {
         self.is_connected
     }
 
-    /// Whether to send this transmit twice. Only small ones with stream data qualify; a lost
+    /// Whether to send this transmit twice. Only those with stream data qualify; a lost
     /// acknowledgement causes no delay.
-    pub(super) fn should_duplicate(&mut self, size: TransmitSize) -> bool {
+    pub(super) fn should_duplicate(&mut self, size: TransmitSize, now: Instant) -> bool {
         if !self.loss.is_lossy() {
             return false;
         }
-        let frames = self.connection.stats().frame_tx.stream;
+        let stats = self.connection.stats();
+        let frames = stats.frame_tx.stream;
         let has_data = std::mem::replace(&mut self.stream_frames_sent, frames) != frames;
-        has_data && self.loss.should_duplicate(size, self.connection.rtt())
+        let path = PathState {
+            round_trip: stats.path.rtt,
+            round_trip_min: stats.path.min_rtt,
+            window_bytes: stats.path.cwnd,
+        };
+        has_data && self.loss.should_duplicate(size, path, now)
     }
 
     pub(super) fn stream_entry(&mut self, id: StreamId) -> &mut QuicStreamState {

@@ -1,7 +1,10 @@
 use super::*;
 
-const LONG: Duration = Duration::from_millis(20);
-const LONE: TransmitSize = TransmitSize { datagrams: 1, is_full: false };
+const ROUND_TRIP: Duration = Duration::from_millis(20);
+const LONG: PathState =
+    PathState { round_trip: ROUND_TRIP, round_trip_min: ROUND_TRIP, window_bytes: 1_000_000 };
+const SMALL: TransmitSize = TransmitSize { bytes: 100, datagrams: 1, is_full: false };
+const LARGE: TransmitSize = TransmitSize { bytes: 14_000, datagrams: 10, is_full: true };
 
 fn lossy() -> RecentLoss {
     let mut loss = RecentLoss::default();
@@ -9,17 +12,23 @@ fn lossy() -> RecentLoss {
     loss
 }
 
+/// How many of 1,000 transmits at one moment are duplicated.
+fn duplicated(loss: &mut RecentLoss, size: TransmitSize, path: PathState, now: Instant) -> usize {
+    (0..1_000).filter(|_| loss.should_duplicate(size, path, now)).count()
+}
+
 #[test]
-fn only_small_sends_on_a_long_lossy_path_are_duplicated() {
-    assert!(lossy().should_duplicate(LONE, LONG));
-    assert!(lossy().should_duplicate(TransmitSize { datagrams: 2, ..LONE }, LONG));
-    assert!(!lossy().should_duplicate(TransmitSize { datagrams: 3, ..LONE }, LONG));
-    assert!(!lossy().should_duplicate(TransmitSize { is_full: true, ..LONE }, LONG), "bulk");
-    assert!(!lossy().should_duplicate(LONE, Duration::from_millis(1)), "a short path");
+fn nothing_is_duplicated_on_a_short_or_clean_path() {
+    let now = Instant::now();
+    let short = PathState { round_trip: Duration::from_millis(1), ..LONG };
     let mut clean = RecentLoss::default();
     clean.update(100_000, 5);
-    assert!(!clean.should_duplicate(LONE, LONG), "0.005 % is no loss");
-    assert!(!RecentLoss::default().should_duplicate(LONE, LONG), "nothing is known");
+    for size in [SMALL, LARGE] {
+        assert!(lossy().should_duplicate(size, LONG, now));
+        assert!(!lossy().should_duplicate(size, short, now));
+        assert!(!clean.should_duplicate(size, LONG, now), "0.005 % is no loss");
+        assert!(!RecentLoss::default().should_duplicate(size, LONG, now), "nothing is known");
+    }
 }
 
 #[test]
@@ -33,16 +42,35 @@ fn a_path_counts_as_lossless_again_after_minutes_without_loss() {
         }
     };
     pass(&mut loss, 20);
-    assert!(loss.should_duplicate(LONE, LONG));
+    assert!(loss.should_duplicate(SMALL, LONG, Instant::now()));
     pass(&mut loss, 120);
-    assert!(!loss.should_duplicate(LONE, LONG));
+    assert!(!loss.should_duplicate(SMALL, LONG, Instant::now()));
 }
 
 #[test]
-fn duplicates_are_limited_between_two_updates() {
-    let mut loss = lossy();
-    let repeated = std::iter::repeat_with(|| loss.should_duplicate(LONE, LONG)).take(10_000);
-    assert_eq!(repeated.filter(|repeats| *repeats).count(), limits::TUNNEL_DUPLICATES_MAX);
+fn small_duplicates_are_limited_between_two_updates() {
+    let (mut loss, now) = (lossy(), Instant::now());
+    assert_eq!(duplicated(&mut loss, SMALL, LONG, now), limits::TUNNEL_DUPLICATES_MAX);
     loss.update(2_000, 10);
-    assert!(loss.should_duplicate(LONE, LONG));
+    assert!(loss.should_duplicate(SMALL, LONG, now));
+}
+
+#[test]
+fn a_burst_is_duplicated_within_half_the_window_and_not_into_a_queue() {
+    let count = |path| duplicated(&mut lossy(), LARGE, path, Instant::now());
+    assert_eq!(count(LONG), 9);
+    assert_eq!(count(PathState { window_bytes: 60_000, ..LONG }), 2);
+    assert_eq!(count(PathState { round_trip: 2 * ROUND_TRIP, ..LONG }), 0);
+}
+
+#[test]
+fn a_download_is_duplicated_only_at_its_start_and_after_a_pause() {
+    let (mut loss, mut now) = (lossy(), Instant::now());
+    assert_eq!(duplicated(&mut loss, LARGE, LONG, now), 9);
+    for _ in 0..100 {
+        now += ROUND_TRIP;
+        loss.update(1_000, 5);
+        assert_eq!(duplicated(&mut loss, LARGE, LONG, now), 0);
+    }
+    assert_eq!(duplicated(&mut loss, LARGE, LONG, now + 3 * ROUND_TRIP), 9);
 }
