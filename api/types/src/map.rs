@@ -13,6 +13,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::iter::FlatMap;
+use std::ops::Deref;
 use std::slice;
 use std::sync::Arc;
 
@@ -22,13 +23,51 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 const LEAF_ITEMS: usize = 64;
 
 type Item<K, V> = Arc<(K, V)>;
-type Leaf<K, V> = Arc<Vec<Item<K, V>>>;
+type Leaf<K, V> = Arc<LeafItems<K, V>>;
 
 /// An ordered map whose clones share unchanged entries.
 pub struct Map<K, V> {
     /// In order; none is empty.
     leaves: Arc<Vec<Leaf<K, V>>>,
     count: usize,
+}
+
+/// Consecutive items, at least one.
+struct LeafItems<K, V> {
+    /// A copy of the last item's key. It saves the search for a leaf two cache misses in each step.
+    last_key: K,
+    items: Vec<Item<K, V>>,
+}
+
+impl<K: Clone, V> LeafItems<K, V> {
+    fn shared(items: Vec<Item<K, V>>) -> Leaf<K, V> {
+        let last_key = items.last().expect("a leaf is not empty").0.clone();
+        Arc::new(Self { last_key, items })
+    }
+
+    /// Changes which items a leaf has. The caller removes a leaf that becomes empty.
+    fn edit<T>(leaf: &mut Leaf<K, V>, change: impl FnOnce(&mut Vec<Item<K, V>>) -> T) -> T {
+        let leaf = Arc::make_mut(leaf);
+        let result = change(&mut leaf.items);
+        if let Some(last) = leaf.items.last() {
+            leaf.last_key.clone_from(&last.0);
+        }
+        result
+    }
+}
+
+impl<K: Clone, V> Clone for LeafItems<K, V> {
+    fn clone(&self) -> Self {
+        Self { last_key: self.last_key.clone(), items: self.items.clone() }
+    }
+}
+
+impl<K, V> Deref for LeafItems<K, V> {
+    type Target = [Item<K, V>];
+
+    fn deref(&self) -> &Self::Target {
+        &self.items
+    }
 }
 
 /// A key whose value differs between two maps.
@@ -59,7 +98,10 @@ impl<K, V> Map<K, V> {
 
     /// The entries that `keep` accepts, shared with this map.
     #[must_use]
-    pub fn filtered(&self, keep: impl Fn(&K, &V) -> bool) -> Self {
+    pub fn filtered(&self, keep: impl Fn(&K, &V) -> bool) -> Self
+    where
+        K: Clone,
+    {
         let items = self.leaves.iter().flat_map(|leaf| leaf.iter());
         let mut leaves = Vec::new();
         let mut count = 0;
@@ -175,16 +217,15 @@ impl<K: Ord, V> Map<K, V> {
     where
         K: Borrow<Q>,
     {
-        let order = |item: &Item<K, V>| {
-            let existing: &Q = item.0.borrow();
-            existing.cmp(key)
-        };
-        let is_before = |leaf: &Leaf<K, V>| leaf.last().is_some_and(|last| order(last).is_lt());
+        let order = |item: &Item<K, V>| item.0.borrow().cmp(key);
+        let is_before = |leaf: &Leaf<K, V>| leaf.last_key.borrow() < key;
         let at = self.leaves.partition_point(is_before);
         let place = self.leaves.get(at).map_or(Err(0), |leaf| leaf.binary_search_by(order));
         (at, place)
     }
+}
 
+impl<K: Ord + Clone, V> Map<K, V> {
     /// Returns the replaced entry, which clones may still share.
     pub fn insert(&mut self, key: K, value: V) -> Option<Arc<(K, V)>> {
         let (at, place) = self.find(&key);
@@ -195,7 +236,8 @@ impl<K: Ord, V> Map<K, V> {
             push(leaves, item);
             return None;
         };
-        let items = Arc::make_mut(leaf);
+        // The leaf's last key is not less than `key`, so it stays the last unless the leaf splits.
+        let items = &mut Arc::make_mut(leaf).items;
         let place = match place {
             Ok(place) => return Some(std::mem::replace(&mut items[place], item)),
             Err(place) => place,
@@ -203,8 +245,8 @@ impl<K: Ord, V> Map<K, V> {
         self.count += 1;
         items.insert(place, item);
         if items.len() > LEAF_ITEMS {
-            let upper = items.split_off(items.len() / 2);
-            leaves.insert(at + 1, Arc::new(upper));
+            let upper = LeafItems::edit(leaf, |items| items.split_off(items.len() / 2));
+            leaves.insert(at + 1, LeafItems::shared(upper));
         }
         None
     }
@@ -217,13 +259,13 @@ impl<K: Ord, V> Map<K, V> {
         let place = place.ok()?;
         self.count -= 1;
         let leaves = Arc::make_mut(&mut self.leaves);
-        let removed = Arc::make_mut(&mut leaves[at]).remove(place);
+        let removed = LeafItems::edit(&mut leaves[at], |items| items.remove(place));
         let left = leaves[at].len();
         if left == 0 {
             leaves.remove(at);
         } else if leaves.get(at + 1).is_some_and(|next| left + next.len() <= LEAF_ITEMS / 2) {
             let next = leaves.remove(at + 1);
-            Arc::make_mut(&mut leaves[at]).extend(next.iter().cloned());
+            LeafItems::edit(&mut leaves[at], |items| items.extend(next.iter().cloned()));
         }
         Some(removed)
     }
@@ -237,7 +279,7 @@ impl<K: Ord + Clone, V: Clone> Map<K, V> {
         let (at, place) = self.find(key);
         let place = place.ok()?;
         let leaf = &mut Arc::make_mut(&mut self.leaves)[at];
-        Some(&mut Arc::make_mut(&mut Arc::make_mut(leaf)[place]).1)
+        Some(&mut Arc::make_mut(&mut Arc::make_mut(leaf).items[place]).1)
     }
 
     /// Returns the value for `key`, inserting the default if there is none.
@@ -253,10 +295,10 @@ impl<K: Ord + Clone, V: Clone> Map<K, V> {
 }
 
 /// Appends an item. A full leaf is not split, so keys inserted in order waste no space.
-fn push<K, V>(leaves: &mut Vec<Leaf<K, V>>, item: Item<K, V>) {
+fn push<K: Clone, V>(leaves: &mut Vec<Leaf<K, V>>, item: Item<K, V>) {
     match leaves.last_mut().filter(|leaf| leaf.len() < LEAF_ITEMS) {
-        Some(leaf) => Arc::make_mut(leaf).push(item),
-        None => leaves.push(Arc::new(vec![item])),
+        Some(leaf) => LeafItems::edit(leaf, |items| items.push(item)),
+        None => leaves.push(LeafItems::shared(vec![item])),
     }
 }
 
@@ -377,7 +419,7 @@ impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for Map<K, V> {
     }
 }
 
-impl<K: Ord, V> Extend<(K, V)> for Map<K, V> {
+impl<K: Ord + Clone, V> Extend<(K, V)> for Map<K, V> {
     fn extend<I: IntoIterator<Item = (K, V)>>(&mut self, items: I) {
         for (key, value) in items {
             self.insert(key, value);
@@ -385,7 +427,7 @@ impl<K: Ord, V> Extend<(K, V)> for Map<K, V> {
     }
 }
 
-impl<K: Ord, V> FromIterator<(K, V)> for Map<K, V> {
+impl<K: Ord + Clone, V> FromIterator<(K, V)> for Map<K, V> {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(items: I) -> Self {
         let mut map = Self::default();
         map.extend(items);
@@ -401,7 +443,7 @@ impl<K: Serialize, V: Serialize> Serialize for Map<K, V> {
 
 impl<'de, K, V> Deserialize<'de> for Map<K, V>
 where
-    K: Ord + Deserialize<'de>,
+    K: Ord + Clone + Deserialize<'de>,
     V: Deserialize<'de>,
 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

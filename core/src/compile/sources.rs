@@ -349,7 +349,11 @@ fn changed_entries<'a, K: Ord>(
 }
 
 /// Inserts or removes an entry. An equal entry is left in place so that it stays shared.
-fn set_entry<K: Ord>(entries: &mut Map<K, NamedEntry>, key: K, entry: Option<SnapshotEntry>) {
+fn set_entry<K: Ord + Clone>(
+    entries: &mut Map<K, NamedEntry>,
+    key: K,
+    entry: Option<SnapshotEntry>,
+) {
     let Some(entry) = entry else {
         entries.remove(&key);
         return;

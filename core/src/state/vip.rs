@@ -46,7 +46,10 @@ pub(super) fn ports_exhausted_message(cluster: &ClusterName) -> String {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[serde(bound(serialize = "K: Ord + Serialize", deserialize = "K: Ord + Deserialize<'de>"))]
+#[serde(bound(
+    serialize = "K: Ord + Serialize",
+    deserialize = "K: Ord + Clone + Deserialize<'de>"
+))]
 pub(super) struct Allocator<K> {
     /// The last number allocated. The search for a free one starts after it.
     last: u64,

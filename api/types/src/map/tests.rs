@@ -27,6 +27,7 @@ fn check(map: &Map<u16, u8>, model: &BTreeMap<u16, u8>) {
     assert!(map.iter().rev().eq(model.iter().rev()));
     assert_eq!((map.len(), map.is_empty()), (model.len(), model.is_empty()));
     assert!(map.leaves.iter().all(|leaf| !leaf.is_empty() && leaf.len() <= LEAF_ITEMS));
+    assert!(map.leaves.iter().all(|leaf| leaf.last_key == leaf[leaf.len() - 1].0));
     for key in [0, 7, 200, 399] {
         assert_eq!(map.get(&key), model.get(&key));
         assert!(map.starting_at(&key).eq(model.range(key..)));
