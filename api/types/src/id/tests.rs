@@ -104,6 +104,8 @@ proptest! {
     fn a_timestamp_round_trips_through_text(unix_ms in 0..=253_402_300_799_999_u64) {
         let time = Timestamp::from_unix_ms(unix_ms);
         prop_assert_eq!(time.to_string().parse::<Timestamp>(), Ok(time));
+        let civil = UNIX_EPOCH.saturating_add(Duration::from_millis(unix_ms));
+        prop_assert_eq!(time.to_string(), format!("{civil:.3}Z"));
     }
 
     #[test]
