@@ -185,7 +185,7 @@ impl BenchFederation {
         let now = Timestamp { unix_ms: 1_000 + self.index };
         let command = Command { now, actor: "bench".into(), reason: None, action };
         let applied = self.machine.apply(self.index, &command.encode());
-        let outcome = applied.expect("the bench's own command");
+        let outcome = applied.expect("the bench's own command").encode();
         assert!(!outcome.starts_with(b"{\"refused"), "{}", String::from_utf8_lossy(&outcome));
     }
 }

@@ -175,8 +175,10 @@ pub(crate) const RAFT_INFLIGHT_APPENDS_MAX: usize = 64;
 pub(crate) const RAFT_UNCOMMITTED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Bytes of entries applied in one batch, so that messages are handled between batches.
 pub(crate) const RAFT_COMMITTED_BYTES_MAX: u64 = 16 * 1024 * 1024;
-/// Entries applied between two snapshots; a restart replays at most this many.
+/// Entries applied between two snapshots of a small state.
 pub(crate) const RAFT_SNAPSHOT_INTERVAL_ENTRIES: u64 = 10_000;
+/// How many times longer that interval may be for a large state. It limits what a restart replays.
+pub(crate) const RAFT_SNAPSHOT_INTERVAL_FACTOR_MAX: u64 = 5;
 /// Changed objects between two snapshots, times the number of clusters, because each cluster may
 /// need addresses for a changed service. A restart replays this much in about a second.
 pub(crate) const RAFT_REPLAY_WORK_MAX: usize = 1_000_000;

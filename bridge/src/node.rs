@@ -86,7 +86,8 @@ impl Node {
         let command = Command { now: now(), actor, reason, action };
         let applied = self.forwarder.propose(command.encode().into()).await;
         self.metrics.record_proposal(applied.is_ok(), started.elapsed());
-        let outcome = serde_json::from_slice(&applied?.result).map_err(|error| {
+        let outcome = applied?.into_result().or_else(|encoded| serde_json::from_slice(&encoded));
+        let outcome = outcome.map_err(|error| {
             Problem::new(Code::Internal, format!("the leader's response cannot be read: {error}"))
         })?;
         if let CommandOutcome::Refused(problem) = outcome {

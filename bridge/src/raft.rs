@@ -30,6 +30,7 @@ use inbox::{Inbox, InboxError};
 pub use log::fuzz;
 use member::Replica;
 pub use member::{FatalError, RaftStartError};
+pub use result::{AppliedEntry, CommandResult};
 
 pub mod bootstrap;
 pub mod disk;
@@ -40,7 +41,9 @@ mod member;
 mod node;
 pub mod offline;
 mod requests;
+mod result;
 mod snapshot;
+mod snapshot_schedule;
 mod storage;
 #[cfg(test)]
 mod tests;
@@ -73,12 +76,7 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 pub trait StateMachine: Send {
     /// Must be deterministic: the same commands in the same order give the same state and results.
     /// An error means that this node cannot read a command that others can, and must stop.
-    fn apply(&mut self, index: u64, command: &[u8]) -> Result<Vec<u8>, BoxError>;
-
-    /// Like `apply`, for a command whose result nobody on this node waits for.
-    fn apply_without_result(&mut self, index: u64, command: &[u8]) -> Result<(), BoxError> {
-        self.apply(index, command).map(drop)
-    }
+    fn apply(&mut self, index: u64, command: &[u8]) -> Result<Box<dyn CommandResult>, BoxError>;
 
     fn snapshot(&self) -> Vec<u8>;
 
@@ -145,12 +143,6 @@ impl RaftOptions {
             log_sizes: log::Sizes::default(),
         }
     }
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AppliedEntry {
-    pub index: u64,
-    pub result: Bytes,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -3,6 +3,7 @@
 
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
+use bytes::Bytes;
 use rialto_core::state::auth::AuthState;
 use rialto_core::state::command::CommandDecodeError;
 use rialto_core::state::{Action, ApplyResult, Command, State, Success, codec};
@@ -15,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use crate::limits;
-use crate::raft::{BoxError, StateMachine};
+use crate::raft::{BoxError, CommandResult, StateMachine};
 
 /// The result of a command, as the leader sends it to the proposing node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -108,13 +109,8 @@ impl Store {
 }
 
 impl StateMachine for StoreWriter {
-    fn apply(&mut self, index: u64, command: &[u8]) -> Result<Vec<u8>, BoxError> {
-        let outcome = self.execute(index, command)?;
-        Ok(serde_json::to_vec(&outcome).expect("an outcome has text keys only"))
-    }
-
-    fn apply_without_result(&mut self, index: u64, command: &[u8]) -> Result<(), BoxError> {
-        self.execute(index, command).map(drop)
+    fn apply(&mut self, index: u64, command: &[u8]) -> Result<Box<dyn CommandResult>, BoxError> {
+        Ok(Box::new(self.execute(index, command)?))
     }
 
     fn snapshot(&self) -> Vec<u8> {
@@ -208,6 +204,12 @@ fn is_write(action: &Action) -> bool {
             | Action::SetDrained { .. }
             | Action::CreateApiToken { .. }
     )
+}
+
+impl CommandResult for CommandOutcome {
+    fn encode(&self) -> Bytes {
+        serde_json::to_vec(self).expect("an outcome has text keys only").into()
+    }
 }
 
 impl CommandOutcome {

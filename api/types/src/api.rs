@@ -37,10 +37,10 @@ pub struct WriteResponse {
     pub revision: Revision,
     /// The object before; absent if it was created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub before: Option<Document>,
+    pub before: Option<Arc<Document>>,
     /// The object after; absent if it was deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub after: Option<Document>,
+    pub after: Option<Arc<Document>>,
     /// Further routes that the same shift created, changed or deleted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_routes: Vec<Key>,

@@ -3,9 +3,7 @@
 
 use std::io;
 
-use crate::limits::{
-    RAFT_APPEND_BYTES_MAX, RAFT_SNAPSHOT_INTERVAL_BYTES, RAFT_TRAILING_BYTES, RAFT_TRAILING_ENTRIES,
-};
+use crate::limits::{RAFT_APPEND_BYTES_MAX, RAFT_TRAILING_BYTES, RAFT_TRAILING_ENTRIES};
 use bytes::Bytes;
 use raft::eraftpb::ConfState;
 use tokio::sync::oneshot;
@@ -20,6 +18,7 @@ use super::node::{
 };
 use super::requests::{PendingRequests, ProposalOutcome, ProposalReply};
 use super::snapshot::{self, RaftSnapshot};
+use super::snapshot_schedule::SnapshotSchedule;
 use super::storage::{DurableState, SnapshotInfo};
 use super::transport::{NoPeers, Peers};
 use super::{
@@ -94,8 +93,7 @@ pub(super) struct Replica {
     requests: PendingRequests,
     batch: ProposalBatch,
     applied: u64,
-    snapshot_interval: u64,
-    bytes_since_snapshot: usize,
+    snapshot_schedule: SnapshotSchedule,
     /// A received snapshot whose message raft is about to process.
     pending_snapshot: Option<PendingSnapshot>,
 }
@@ -161,8 +159,7 @@ impl Replica {
             machine,
             peers: Box::new(NoPeers),
             applied,
-            snapshot_interval: options.snapshot_interval_entries,
-            bytes_since_snapshot: 0,
+            snapshot_schedule: SnapshotSchedule::new(options.snapshot_interval_entries),
             pending_snapshot: None,
         })
     }
@@ -384,7 +381,7 @@ impl Replica {
             .restore(position.index, &arrived.snapshot.state)
             .map_err(|source| FatalError::Restore { index: position.index, source })?;
         self.applied = position.index;
-        self.bytes_since_snapshot = 0;
+        self.snapshot_schedule.record_snapshot(arrived.snapshot.state.len());
         self.requests.fail_proposals_up_to(position.index);
         tracing::info!(index = position.index, "restored a snapshot from the leader");
         Ok(())
@@ -394,16 +391,12 @@ impl Replica {
         let leader = self.node.leader();
         for Committed { index, id, kind } in committed {
             let outcome = match kind {
-                CommittedKind::Noop => ProposalOutcome::Applied(Bytes::new()),
+                CommittedKind::Noop => ProposalOutcome::without_result(),
                 CommittedKind::Command(command) => {
-                    self.bytes_since_snapshot += command.len();
-                    let applied = if self.requests.waits_for(index) {
-                        self.machine.apply(index, &command)
-                    } else {
-                        self.machine.apply_without_result(index, &command).map(|()| Vec::new())
-                    };
+                    self.snapshot_schedule.record_command(command.len());
+                    let applied = self.machine.apply(index, &command);
                     ProposalOutcome::Applied(
-                        applied.map_err(|source| FatalError::Apply { index, source })?.into(),
+                        applied.map_err(|source| FatalError::Apply { index, source })?,
                     )
                 }
                 CommittedKind::Membership(change) => {
@@ -418,7 +411,7 @@ impl Replica {
                             if self.node.is_removed() {
                                 return Err(FatalError::Removed(self.id));
                             }
-                            ProposalOutcome::Applied(Bytes::new())
+                            ProposalOutcome::without_result()
                         }
                         None => ProposalOutcome::Refused,
                     }
@@ -433,9 +426,8 @@ impl Replica {
 
     fn snapshot_is_due(&self) -> bool {
         let storage = self.node.storage();
-        self.applied - storage.snapshot_info().position.index >= self.snapshot_interval
-            || self.bytes_since_snapshot >= RAFT_SNAPSHOT_INTERVAL_BYTES
-            || storage.snapshot_wanted()
+        let entries = self.applied - storage.snapshot_info().position.index;
+        self.snapshot_schedule.is_due(entries) || storage.snapshot_wanted()
     }
 
     fn take_snapshot(&mut self) -> Result<(), FatalError> {
@@ -458,7 +450,7 @@ impl Replica {
         self.log.append(self.disk.as_mut(), batch)?;
         self.log.compact(self.disk.as_mut())?;
         snapshot::remove_old(self.disk.as_mut(), position)?;
-        self.bytes_since_snapshot = 0;
+        self.snapshot_schedule.record_snapshot(snapshot.state.len());
         let info = SnapshotInfo { position, conf_state: snapshot.conf_state };
         self.node.set_snapshot(info, base);
         tracing::debug!(index = position.index, "took a snapshot");

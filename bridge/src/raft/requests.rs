@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::node::RequestId;
-use super::{AppliedEntry, Error, MemberId, MembershipError};
+use super::{AppliedEntry, CommandResult, Error, MemberId, MembershipError};
 
 #[cfg(test)]
 mod tests;
@@ -21,9 +21,16 @@ pub(super) enum ProposalReply {
 /// How a proposal ended.
 #[derive(Debug)]
 pub(super) enum ProposalOutcome {
-    Applied(Bytes),
+    Applied(Box<dyn CommandResult>),
     /// The change was not valid for the membership at that index.
     Refused,
+}
+
+impl ProposalOutcome {
+    /// For an entry that is not a command.
+    pub(super) fn without_result() -> Self {
+        Self::Applied(Box::new(Bytes::new()))
+    }
 }
 
 pub(super) type ReadReply = oneshot::Sender<Result<u64, Error>>;
@@ -84,10 +91,6 @@ impl PendingRequests {
         if let Some(replaced) = replaced {
             replaced.reply.fail(Error::NotLeader { leader: None });
         }
-    }
-
-    pub(super) fn waits_for(&self, index: u64) -> bool {
-        self.proposals.contains_key(&index)
     }
 
     /// Completes the proposal that waits for `index`, or fails it if another entry was applied
@@ -184,7 +187,7 @@ impl ProposalReply {
                 let _ = reply.send(Ok(AppliedEntry { index, result }));
             }
             (ProposalReply::Command(reply), ProposalOutcome::Refused) => {
-                let _ = reply.send(Ok(AppliedEntry { index, result: Bytes::new() }));
+                let _ = reply.send(Ok(AppliedEntry { index, result: Box::new(Bytes::new()) }));
             }
             (ProposalReply::Membership(reply), ProposalOutcome::Applied(_)) => {
                 let _ = reply.send(Ok(index));

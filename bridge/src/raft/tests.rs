@@ -14,7 +14,7 @@ fn a_single_member_becomes_leader_immediately_and_responds() {
     assert_eq!(cluster.status(1).role, RaftRole::Leader);
     let mut answer = cluster.propose(1, "one");
     let applied = answer.try_recv().expect("an answer").expect("a leader");
-    assert_eq!(applied.result, format!("one at {}", applied.index));
+    assert_eq!(applied.result.encode(), format!("one at {}", applied.index));
     let mut read = cluster.read(1);
     assert_eq!(read.try_recv().expect("an answer"), Ok(applied.index));
 }
@@ -60,7 +60,7 @@ fn a_batch_of_proposals_shares_one_flush_on_every_member() {
     cluster.deliver();
     for (number, answer) in answers.iter_mut().enumerate() {
         let applied = answer.try_recv().expect("an answer").expect("a leader");
-        assert_eq!(applied.result, format!("w{number} at {}", applied.index));
+        assert_eq!(applied.result.encode(), format!("w{number} at {}", applied.index));
     }
     assert_eq!(flushes(&cluster), before.map(|count| count + 1));
 }

@@ -75,7 +75,7 @@ impl PlanApi for PlanService {
                 let WriteResponse { outcome, before, after, warnings, .. } =
                     add_warnings(written, after, &subscribers);
                 let diff =
-                    diff::unified_or_error(&key.to_string(), before.as_ref(), after.as_ref());
+                    diff::unified_or_error(&key.to_string(), before.as_deref(), after.as_deref());
                 PlannedObject { key, outcome, diff, warnings }
             };
             let objects = writes.into_iter().map(describe).collect();

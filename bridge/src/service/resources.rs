@@ -236,9 +236,8 @@ impl ResourceApi for ResourceService {
         let actor = context.user.actor.clone();
         let reason = context.reason.clone();
         let written = write(&self.node, action, context).await?;
-        let key = written.before.as_ref().or(written.after.as_ref()).and_then(Document::key);
+        let key = written.before.as_deref().or(written.after.as_deref()).and_then(Document::key);
         let WriteResponse { revision, before, after, .. } = written;
-        let (before, after) = (before.map(Arc::new), after.map(Arc::new));
         let changes = key.map(|key| ObjectChange { key, before, after }).into_iter().collect();
         Ok(HistoryEntry { revision, time: now(), actor, reason, summary, changes, refused: None })
     }

@@ -117,13 +117,13 @@ pub(super) fn add_warnings(
 
 /// The format that the written object needs, unless every release reads it.
 fn newer_format(written: &WriteResponse, state: &State) -> Option<Format> {
-    let key = written.after.as_ref().and_then(Document::key)?;
+    let key = written.after.as_deref().and_then(Document::key)?;
     state.resource(&key).map(Resource::format).filter(|format| *format > Format::FIRST)
 }
 
 /// Adds a warning for each part of the written object that cannot take effect.
 fn with_problems(written: WriteResponse, state: &State) -> WriteResponse {
-    let key = written.after.as_ref().and_then(Document::key);
+    let key = written.after.as_deref().and_then(Document::key);
     let Some(resource) = key.as_ref().and_then(|key| state.resource(key)) else { return written };
     let warnings = problems::find(state, resource).into_iter().map(|problem| {
         let Problem { detail, field, hint, .. } = problem;

@@ -80,7 +80,7 @@ impl StateMachine for Same {
         &mut self,
         index: u64,
         command: &[u8],
-    ) -> Result<Vec<u8>, Box<dyn std::error::Error + Send + Sync>> {
+    ) -> Result<Box<dyn CommandResult>, Box<dyn std::error::Error + Send + Sync>> {
         let decoded = Command::decode(command)?;
         assert_eq!(decoded.encode(), command);
         self.0.apply(index, command)

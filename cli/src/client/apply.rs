@@ -200,8 +200,8 @@ fn render_outcome(
     style: Style,
 ) -> Result<String, CliError> {
     if dry_run {
-        let before = written.before.as_ref();
-        let after = written.after.as_ref();
+        let before = written.before.as_deref();
+        let after = written.after.as_deref();
         let diff = diff::unified(&key.to_string(), before, after, style)?;
         return Ok(if diff.is_empty() { format!("{key} would not change\n") } else { diff });
     }

@@ -80,7 +80,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     }
     let mut results = WriteBatch::default();
     for written in changed.written {
-        let key = written.before.as_ref().or(written.after.as_ref()).and_then(Document::key);
+        let key = written.before.as_deref().or(written.after.as_deref()).and_then(Document::key);
         let key =
             key.ok_or_else(|| CliError::failed("the control plane's response names no policy"))?;
         results.record(&printer, key, written, change.dry_run)?;

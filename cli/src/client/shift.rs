@@ -126,7 +126,7 @@ pub(super) async fn shift(arguments: ShiftArguments) -> Result<Exit, CliError> {
 
 /// The route that a shift wrote.
 fn route_of(service: &ServiceName, written: &WriteResponse) -> Key {
-    let document = written.after.as_ref().or(written.before.as_ref());
+    let document = written.after.as_deref().or(written.before.as_deref());
     let kind = document.and_then(|document| document.kind.parse().ok()).unwrap_or(Kind::HttpRoute);
     let name = document.map_or(&service.name, |document| &document.metadata.name).clone();
     Key { kind, namespace: Some(service.namespace.clone()), name }

@@ -50,7 +50,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     print_notes(&arguments, &result.warnings, result.written.len());
     let mut results = WriteBatch::default();
     for written in result.written {
-        let key = written.before.as_ref().or(written.after.as_ref()).and_then(Document::key);
+        let key = written.before.as_deref().or(written.after.as_deref()).and_then(Document::key);
         let key =
             key.ok_or_else(|| CliError::failed("the control plane's response names no route"))?;
         results.record(&printer, key, written, change.dry_run)?;

@@ -64,8 +64,8 @@ impl ApplyResult {
             other_routes: self.changed.into_iter().filter(is_other_route).collect(),
             outcome,
             revision: self.revision,
-            before: before.map(Arc::unwrap_or_clone),
-            after: after.map(Arc::unwrap_or_clone),
+            before,
+            after,
             warnings: self.warnings,
         })
     }

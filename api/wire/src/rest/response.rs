@@ -136,7 +136,7 @@ pub(super) fn from_write(written: &WriteResponse, body: &impl Serialize) -> Resp
         WriteOutcome::Changed | WriteOutcome::Unchanged | WriteOutcome::Deleted => StatusCode::OK,
     };
     let mut response = (status, Json(body)).into_response();
-    if let Some(tag) = written.after.as_ref().and_then(etag) {
+    if let Some(tag) = written.after.as_deref().and_then(etag) {
         set_etag(&mut response, &tag);
     }
     response

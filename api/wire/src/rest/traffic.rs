@@ -132,8 +132,8 @@ fn faults_changed(writes: ActionWrites, command: String) -> Json<FaultsChanged> 
 }
 
 fn diff_of(written: &WriteResponse) -> String {
-    let before = written.before.as_ref();
-    let after = written.after.as_ref();
+    let before = written.before.as_deref();
+    let after = written.after.as_deref();
     let subject = before.or(after).map(Document::subject).unwrap_or_default();
     diff::unified_or_error(&subject, before, after)
 }

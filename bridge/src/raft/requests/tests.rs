@@ -7,15 +7,15 @@ fn a_reelected_leader_keeps_current_proposals_and_fails_stale_ones() {
     let mut requests = PendingRequests::new(MemberId::new(1).expect("an id"), 1);
     let mut before = [7, 8, 9].map(|index| propose(&mut requests, index, 1).1);
     let (id, mut now) = propose(&mut requests, 9, 3);
-    let lost = Err(Error::NotLeader { leader: None });
-    assert_eq!(before[2].try_recv(), Ok(lost.clone()), "its place is taken");
+    let lost = || Err(Error::NotLeader { leader: None });
+    assert_eq!(before[2].try_recv(), Ok(lost()), "its place is taken");
 
-    requests.complete_proposal(7, None, ProposalOutcome::Applied(Bytes::new()), None);
-    assert_eq!(before[0].try_recv(), Ok(lost.clone()));
-    assert_eq!(before[1].try_recv(), Ok(lost));
+    requests.complete_proposal(7, None, ProposalOutcome::without_result(), None);
+    assert_eq!(before[0].try_recv(), Ok(lost()));
+    assert_eq!(before[1].try_recv(), Ok(lost()));
     assert!(now.try_recv().is_err());
-    requests.complete_proposal(9, Some(id), ProposalOutcome::Applied(Bytes::new()), None);
-    assert_eq!(now.try_recv(), Ok(Ok(AppliedEntry { index: 9, result: Bytes::new() })));
+    requests.complete_proposal(9, Some(id), ProposalOutcome::without_result(), None);
+    assert_eq!(now.try_recv(), Ok(Ok(AppliedEntry { index: 9, result: Box::new(Bytes::new()) })));
 }
 
 fn propose(requests: &mut PendingRequests, index: u64, term: u64) -> (RequestId, Answer) {

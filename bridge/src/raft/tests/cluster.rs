@@ -13,8 +13,8 @@ use super::super::log::Sizes;
 use super::super::member::{FatalError, RaftStartError, Replica};
 use super::super::transport::{Peers, Unreachable};
 use super::super::{
-    AppliedEntry, Error, MemberId, MembershipChange, MembershipError, RaftEvent, RaftOptions,
-    RaftRole, RaftStatus, RaftTiming, ReceivedSnapshot, StartMode, StateMachine,
+    AppliedEntry, CommandResult, Error, MemberId, MembershipChange, MembershipError, RaftEvent,
+    RaftOptions, RaftRole, RaftStatus, RaftTiming, ReceivedSnapshot, StartMode, StateMachine,
 };
 
 pub(super) type Answer<T> = oneshot::Receiver<T>;
@@ -296,11 +296,11 @@ impl StateMachine for Words {
         &mut self,
         index: u64,
         command: &[u8],
-    ) -> Result<Vec<u8>, Box<dyn std::error::Error + Send + Sync>> {
+    ) -> Result<Box<dyn CommandResult>, Box<dyn std::error::Error + Send + Sync>> {
         let word = String::from_utf8_lossy(command).into_owned();
         let answer = format!("{word} at {index}");
         self.lock().push(word);
-        Ok(answer.into_bytes())
+        Ok(Box::new(Bytes::from(answer)))
     }
 
     fn snapshot(&self) -> Vec<u8> {

@@ -21,7 +21,9 @@ pub(super) fn change_request(change: &MembershipChange) -> Request {
 
 pub(super) fn applied_reply(result: Result<AppliedEntry, Error>) -> RaftReply {
     match result {
-        Ok(AppliedEntry { index, result }) => encode_applied(RaftApplied { index, result }),
+        Ok(AppliedEntry { index, result }) => {
+            encode_applied(RaftApplied { index, result: result.encode() })
+        }
         Err(error) => encode_refusal(&error.into()),
     }
 }
@@ -36,7 +38,7 @@ pub(super) fn membership_reply(result: Result<u64, MembershipError>) -> RaftRepl
 /// `size` is the size of the command, needed for `Error::TooLarge`.
 pub(super) fn decode_applied(reply: RaftReply, size: usize) -> Result<AppliedEntry, Error> {
     match decode_reply(reply, size) {
-        Ok(RaftApplied { index, result }) => Ok(AppliedEntry { index, result }),
+        Ok(RaftApplied { index, result }) => Ok(AppliedEntry { index, result: Box::new(result) }),
         Err(MembershipError::Request(error)) => Err(error),
         // These are not valid replies to a command, so its outcome is unknown.
         Err(

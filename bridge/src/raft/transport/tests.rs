@@ -42,7 +42,7 @@ async fn three_members_over_grpc_survive_the_loss_of_their_leader() {
         let word = format!("from-{member}");
         let applied = members[&member].forward.propose(Bytes::from(word.clone())).await;
         let AppliedEntry { index, result } = applied.expect("a majority");
-        assert_eq!(result, format!("{word} at {index}"));
+        assert_eq!(result.encode(), format!("{word} at {index}"));
         // The write is applied on the member that received the request.
         assert!(members[&member].words.get().contains(&word));
     }
@@ -68,7 +68,7 @@ async fn a_large_response_is_forwarded_through_a_follower() {
     join(&leader, &[2]).await;
     let command = Bytes::from(vec![b'x'; RAFT_COMMAND_BYTES_MAX]);
     let applied = follower.forward.propose(command).await.expect("a majority");
-    assert!(applied.result.len() > USUAL_MAX, "more than gRPC takes by itself");
+    assert!(applied.result.encode().len() > USUAL_MAX, "more than gRPC takes by itself");
     follower.stop().await;
     leader.stop().await;
 }

@@ -1,0 +1,40 @@
+//! Decides when the log has grown enough for a snapshot.
+//!
+//! A snapshot encodes the whole state. With a fixed number of entries between two, each write would
+//! cost more as the state grows, so a large state gets a longer interval.
+
+use crate::limits::{RAFT_SNAPSHOT_INTERVAL_BYTES, RAFT_SNAPSHOT_INTERVAL_FACTOR_MAX};
+
+#[derive(Debug)]
+pub(super) struct SnapshotSchedule {
+    entries_min: u64,
+    /// Zero until this process has written or received a snapshot.
+    snapshot_bytes: usize,
+    /// Of the commands applied since the last snapshot.
+    command_bytes: usize,
+}
+
+impl SnapshotSchedule {
+    pub(super) fn new(entries_min: u64) -> Self {
+        Self { entries_min, snapshot_bytes: 0, command_bytes: 0 }
+    }
+
+    pub(super) fn record_command(&mut self, bytes: usize) {
+        self.command_bytes += bytes;
+    }
+
+    pub(super) fn record_snapshot(&mut self, bytes: usize) {
+        self.snapshot_bytes = bytes;
+        self.command_bytes = 0;
+    }
+
+    /// `entries` is the number of entries applied since the last snapshot.
+    pub(super) fn is_due(&self, entries: u64) -> bool {
+        let log_is_larger = self.command_bytes >= self.snapshot_bytes;
+        let factor = if log_is_larger { 1 } else { RAFT_SNAPSHOT_INTERVAL_FACTOR_MAX };
+        entries >= factor * self.entries_min || self.command_bytes >= RAFT_SNAPSHOT_INTERVAL_BYTES
+    }
+}
+
+#[cfg(test)]
+mod tests;
