@@ -191,7 +191,7 @@ pub(crate) const TUNNEL_DUPLICATE_LOSS: f64 = 0.000_5;
 pub(crate) const TUNNEL_DUPLICATE_DELAY: Duration = Duration::from_millis(1);
 /// Datagrams that one connection duplicates per `TUNNEL_TICK`: 2,000 small requests a second.
 pub(crate) const TUNNEL_DUPLICATES_MAX: usize = 200;
-/// Bytes at the beginning of a burst that are sent twice: about a hundred requests of 1 KiB.
+/// Bytes of bursts that one connection sends twice per `TUNNEL_TICK`: a hundred requests of 1 KiB.
 pub(crate) const TUNNEL_BURST_BYTES_MAX: u64 = 128 * 1024;
 /// The pause that ends a burst. A sender that waits for acknowledgements pauses for one round trip.
 pub(crate) const TUNNEL_BURST_PAUSE_ROUND_TRIPS: u32 = 3;

@@ -309,7 +309,7 @@ impl DriverState {
         now: Instant,
     ) -> SendStatus {
         state.send_credit();
-        for _ in 0..limits::TUNNEL_SENDS_PER_TURN {
+        for count in 0..limits::TUNNEL_SENDS_PER_TURN {
             self.packets.clear();
             let mtu = state.connection.current_mtu();
             let segments = shared.socket.max_segments(mtu);
@@ -319,7 +319,7 @@ impl DriverState {
                 self.unsent = Some(transmit);
                 return SendStatus::Full;
             }
-            if state.should_duplicate(TransmitSize::new(&transmit, mtu), now) {
+            if state.should_duplicate(TransmitSize::new(&transmit, mtu, count), now) {
                 self.duplicates.push(transmit, self.packets.clone(), now);
             }
         }

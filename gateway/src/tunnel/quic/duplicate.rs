@@ -23,6 +23,8 @@ pub(super) struct RecentLoss {
     last_large: Option<Instant>,
     /// Bytes of the current burst that may still be duplicated.
     burst_bytes_left: u64,
+    /// Bytes of bursts duplicated since the last tick.
+    burst_bytes_duplicated: u64,
 }
 
 /// What the connection knows about its path.
@@ -43,6 +45,7 @@ impl RecentLoss {
         self.sent = self.sent * DECAY + new(sent, sent_before);
         self.lost = self.lost * DECAY + new(lost, lost_before);
         self.duplicated = 0;
+        self.burst_bytes_duplicated = 0;
     }
 
     pub(super) fn is_lossy(&self) -> bool {
@@ -60,7 +63,7 @@ impl RecentLoss {
             return false;
         }
         // A full last datagram suggests that more packets will follow.
-        if size.datagrams > 2 || size.is_full {
+        if size.datagrams > 2 || size.is_full || size.follows_another {
             return self.fits_burst(size, path, now);
         }
         let fits = self.duplicated + size.datagrams <= limits::TUNNEL_DUPLICATES_MAX;
@@ -70,20 +73,31 @@ impl RecentLoss {
         fits
     }
 
-    /// A burst begins after a pause in large transmits, which a bulk transfer does not have. Its
-    /// first packets and their copies together fit in the congestion window.
+    /// A burst begins after a pause in large transmits, which a transfer at full speed does not
+    /// have. The copies are not congestion controlled, so they add at most half a window.
     fn fits_burst(&mut self, size: TransmitSize, path: PathState, now: Instant) -> bool {
         let pause = limits::TUNNEL_BURST_PAUSE_ROUND_TRIPS * path.round_trip;
         if self.last_large.replace(now).is_none_or(|last| now >= last + pause) {
-            self.burst_bytes_left = limits::TUNNEL_BURST_BYTES_MAX.min(path.window_bytes / 2);
+            let left_in_tick =
+                limits::TUNNEL_BURST_BYTES_MAX.saturating_sub(self.burst_bytes_duplicated);
+            self.burst_bytes_left = left_in_tick.min(path.window_bytes / 2);
         }
-        // With a queue on the path, the loss may be congestion, which copies would make worse.
-        let has_queue = path.round_trip > path.round_trip_min.mul_f64(QUEUED_ROUND_TRIP);
-        let left = self.burst_bytes_left.checked_sub(size.bytes as u64).filter(|_| !has_queue);
-        self.burst_bytes_left = left.unwrap_or(0);
-        left.is_some()
+        // A queue or heavy loss suggests congestion, which copies would make worse.
+        let is_congested = path.round_trip > path.round_trip_min.mul_f64(QUEUED_ROUND_TRIP)
+            || self.lost > self.sent * CONGESTED_LOSS;
+        let bytes = size.bytes as u64;
+        if is_congested || bytes > self.burst_bytes_left {
+            self.burst_bytes_left = 0;
+            return false;
+        }
+        self.burst_bytes_left -= bytes;
+        self.burst_bytes_duplicated += bytes;
+        true
     }
 }
+
+/// The loss rate that shows congestion without a queue, as behind a policer.
+const CONGESTED_LOSS: f64 = 0.03;
 
 /// The multiple of the shortest round trip that shows a queue.
 const QUEUED_ROUND_TRIP: f64 = 1.5;
@@ -98,15 +112,22 @@ pub(super) struct TransmitSize {
     pub(super) datagrams: usize,
     /// Whether the last datagram is as large as the path allows.
     pub(super) is_full: bool,
+    /// Whether the connection has already sent something in this turn.
+    pub(super) follows_another: bool,
 }
 
 impl TransmitSize {
-    pub(super) fn new(transmit: &Transmit, mtu: u16) -> Self {
+    pub(super) fn new(transmit: &Transmit, mtu: u16, sent_before: usize) -> Self {
         let datagram = transmit.segment_size.unwrap_or(transmit.size).max(1);
         let last = transmit.size - (transmit.size - 1) / datagram * datagram;
         // Encryption and packet numbers can leave a few bytes of a full packet unused.
         let is_full = last + 64 > usize::from(mtu);
-        Self { bytes: transmit.size, datagrams: transmit.size.div_ceil(datagram), is_full }
+        Self {
+            bytes: transmit.size,
+            datagrams: transmit.size.div_ceil(datagram),
+            is_full,
+            follows_another: sent_before > 0,
+        }
     }
 }
 

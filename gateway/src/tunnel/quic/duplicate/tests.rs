@@ -3,8 +3,9 @@ use super::*;
 const ROUND_TRIP: Duration = Duration::from_millis(20);
 const LONG: PathState =
     PathState { round_trip: ROUND_TRIP, round_trip_min: ROUND_TRIP, window_bytes: 1_000_000 };
-const SMALL: TransmitSize = TransmitSize { bytes: 100, datagrams: 1, is_full: false };
-const LARGE: TransmitSize = TransmitSize { bytes: 14_000, datagrams: 10, is_full: true };
+const SMALL: TransmitSize =
+    TransmitSize { bytes: 100, datagrams: 1, is_full: false, follows_another: false };
+const LARGE: TransmitSize = TransmitSize { bytes: 14_000, datagrams: 10, is_full: true, ..SMALL };
 
 fn lossy() -> RecentLoss {
     let mut loss = RecentLoss::default();
@@ -73,4 +74,20 @@ fn a_download_is_duplicated_only_at_its_start_and_after_a_pause() {
         assert_eq!(duplicated(&mut loss, LARGE, LONG, now), 0);
     }
     assert_eq!(duplicated(&mut loss, LARGE, LONG, now + 3 * ROUND_TRIP), 9);
+}
+
+#[test]
+fn frequent_bursts_share_one_limit_between_two_updates() {
+    let (mut loss, now) = (lossy(), Instant::now());
+    assert_eq!(duplicated(&mut loss, LARGE, LONG, now), 9);
+    assert_eq!(duplicated(&mut loss, LARGE, LONG, now + 3 * ROUND_TRIP), 0);
+}
+
+#[test]
+fn neither_a_burst_nor_its_tail_is_duplicated_under_heavy_loss() {
+    let mut loss = RecentLoss::default();
+    loss.update(1_000, 50);
+    for size in [LARGE, TransmitSize { follows_another: true, ..SMALL }] {
+        assert_eq!(duplicated(&mut loss, size, LONG, Instant::now()), 0);
+    }
 }
