@@ -21,7 +21,8 @@ class Effort:
     wanbulk: float = 4
     dns: int = 3
     etcd: int = 3
-    writes: int = 5
+    # Long enough to include a snapshot of the control plane's state.
+    writes: int = 15
     edge: float = 4
     reps: int = 3
     failreps: int = 1

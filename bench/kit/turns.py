@@ -56,12 +56,12 @@ class _Generator:
         self.process.send_signal(signal.SIGCONT)
         select.select([self._exit], [], [], seconds)
         self.process.send_signal(signal.SIGSTOP)
-        self.seconds += self._wait_until_idle() - begin
+        self.seconds += self._wait_until_idle(4 * seconds) - begin
 
-    def _wait_until_idle(self) -> float:
+    def _wait_until_idle(self, seconds_max: float) -> float:
         """Keeps open requests out of the next turn. Returns when the servers were last busy."""
         begin = last_busy = time.monotonic()
-        while (now := time.monotonic()) < min(last_busy + IDLE_SECONDS, begin + 4 * TURN_SECONDS):
+        while (now := time.monotonic()) < min(last_busy + IDLE_SECONDS, begin + seconds_max):
             if any(map(is_busy, self._servers)):
                 last_busy = now
             time.sleep(IDLE_SECONDS / 4)

@@ -42,10 +42,12 @@ def run(options: Options, work: Path, quiet: Quiet) -> Rows:
 
 def _start_control_plane(servers: federation.Servers, seconds: float) -> turns.Load:
     """Creates all Workspaces, so that each measured write changes one."""
+    # The nodes inherit the core, and start as many threads as they have cores.
+    own_cores = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, {PEER_CORE})
     leader, admin = federation.start_node(servers)
     pids = [leader, *(federation.add_node(servers, admin, f"node-{n}") for n in range(1, NODES))]
-    for pid in pids:
-        processes.pin_threads(pid, PEER_CORE)
+    os.sched_setaffinity(0, own_cores)
     address, token = admin.server.removeprefix("http://"), admin.token_file.read_text().strip()
 
     def load(duration: float, first: int) -> Command:
@@ -59,7 +61,7 @@ def _start_control_plane(servers: federation.Servers, seconds: float) -> turns.L
 
 
 def _acknowledged(output: str) -> int:
-    """The writes that h2load or http-load reports. Ends the run if one has failed."""
+    """The writes that h2load or http-load reports. Ends the run if it reports a failure."""
     if found := re.search(r"(\d+) succeeded, 0 failed, 0 errored", output):
         return int(found[1])
     report = json.loads(output) if output.startswith("{") else {}
