@@ -31,6 +31,7 @@ pub use log::fuzz;
 use member::Replica;
 pub use member::{FatalError, RaftStartError};
 pub use result::{AppliedEntry, CommandResult};
+use snapshot_job::SnapshotWorker;
 
 pub mod bootstrap;
 pub mod disk;
@@ -43,6 +44,7 @@ pub mod offline;
 mod requests;
 mod result;
 mod snapshot;
+mod snapshot_job;
 mod snapshot_schedule;
 mod storage;
 #[cfg(test)]
@@ -71,6 +73,18 @@ impl fmt::Display for MemberId {
 
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
+/// Encodes a copy of the state, on any thread.
+pub type StateEncoder = Box<dyn FnOnce() -> Vec<u8> + Send>;
+
+/// When a state machine needs a snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SnapshotRequest {
+    /// Before any further command is applied.
+    Immediate,
+    /// Commands may be applied while it is encoded.
+    Background,
+}
+
 /// The replicated state machine. It runs on the Raft thread, so it must not block. It must behave
 /// the same on every node.
 pub trait StateMachine: Send {
@@ -78,11 +92,12 @@ pub trait StateMachine: Send {
     /// An error means that this node cannot read a command that others can, and must stop.
     fn apply(&mut self, index: u64, command: &[u8]) -> Result<Box<dyn CommandResult>, BoxError>;
 
-    fn snapshot(&self) -> Vec<u8>;
+    /// Copies the state, which must be quick. Later commands must not change the copy.
+    fn snapshot(&self) -> StateEncoder;
 
-    /// Whether a command applied since the last call requires an immediate snapshot.
-    fn take_snapshot_request(&mut self) -> bool {
-        false
+    /// The snapshot that the commands applied since the last call require, if any.
+    fn take_snapshot_request(&mut self) -> Option<SnapshotRequest> {
+        None
     }
 
     /// Replaces the state with one that `snapshot` produced at `index`.
@@ -478,8 +493,10 @@ fn run(
     tick: Duration,
 ) -> Result<(), FatalError> {
     let mut next_tick = Instant::now() + tick;
+    let mut snapshots = SnapshotWorker::default();
     member.process_ready()?;
     loop {
+        snapshots.advance(member)?;
         publish_status(member, status);
         let wait = next_tick.saturating_duration_since(Instant::now());
         // Group commit: all events queued since the last flush share the next one.

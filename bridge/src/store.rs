@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use crate::limits;
-use crate::raft::{BoxError, CommandResult, StateMachine};
+use crate::raft::{BoxError, CommandResult, SnapshotRequest, StateEncoder, StateMachine};
 
 /// The result of a command, as the leader sends it to the proposing node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -113,17 +113,21 @@ impl StateMachine for StoreWriter {
         Ok(Box::new(self.execute(index, command)?))
     }
 
-    fn snapshot(&self) -> Vec<u8> {
+    fn snapshot(&self) -> StateEncoder {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner).clone();
-        codec::encode(&state)
+        Box::new(move || codec::encode(&state))
     }
 
-    fn take_snapshot_request(&mut self) -> bool {
-        let is_due = self.needs_snapshot || self.replay_work >= limits::RAFT_REPLAY_WORK_MAX;
-        if is_due {
-            (self.needs_snapshot, self.replay_work) = (false, 0);
-        }
-        is_due
+    fn take_snapshot_request(&mut self) -> Option<SnapshotRequest> {
+        let request = if self.needs_snapshot {
+            SnapshotRequest::Immediate
+        } else if self.replay_work >= limits::RAFT_REPLAY_WORK_MAX {
+            SnapshotRequest::Background
+        } else {
+            return None;
+        };
+        (self.needs_snapshot, self.replay_work) = (false, 0);
+        Some(request)
     }
 
     fn restore(&mut self, _index: u64, state: &[u8]) -> Result<(), BoxError> {

@@ -18,12 +18,14 @@ use super::node::{
 };
 use super::requests::{PendingRequests, ProposalOutcome, ProposalReply};
 use super::snapshot::{self, RaftSnapshot};
+use super::snapshot_job::{EncodedSnapshot, SnapshotJob};
 use super::snapshot_schedule::SnapshotSchedule;
 use super::storage::{DurableState, SnapshotInfo};
 use super::transport::{NoPeers, Peers};
 use super::{
     BoxError, Error, MemberId, MemberProgress, MembershipChange, MembershipError, RaftEvent,
-    RaftOptions, RaftStatus, ReceivedSnapshot, SnapshotError, StartMode, StateMachine,
+    RaftOptions, RaftStatus, ReceivedSnapshot, SnapshotError, SnapshotRequest, StartMode,
+    StateMachine,
 };
 
 /// A fatal error: the state on disk or in memory can no longer be trusted, so the process must
@@ -231,7 +233,12 @@ impl Replica {
             self.machine.batch_applied(self.applied);
         }
         self.requests.complete_reads(self.applied);
-        if self.machine.take_snapshot_request() || self.snapshot_is_due() {
+        match self.machine.take_snapshot_request() {
+            Some(SnapshotRequest::Immediate) => self.take_snapshot()?,
+            Some(SnapshotRequest::Background) => self.snapshot_schedule.request(),
+            None => {}
+        }
+        if self.node.storage().snapshot_wanted() {
             self.take_snapshot()?;
         }
         Ok(())
@@ -270,7 +277,7 @@ impl Replica {
             leader: self.node.leader(),
             commit: self.node.commit_index(),
             applied: self.applied,
-            snapshot_index: self.node.storage().snapshot_info().position.index,
+            snapshot_index: self.snapshot_index(),
             members,
         }
     }
@@ -381,7 +388,8 @@ impl Replica {
             .restore(position.index, &arrived.snapshot.state)
             .map_err(|source| FatalError::Restore { index: position.index, source })?;
         self.applied = position.index;
-        self.snapshot_schedule.record_snapshot(arrived.snapshot.state.len());
+        self.snapshot_schedule.restart();
+        self.snapshot_schedule.record_size(arrived.file.len());
         self.requests.fail_proposals_up_to(position.index);
         tracing::info!(index = position.index, "restored a snapshot from the leader");
         Ok(())
@@ -424,24 +432,37 @@ impl Replica {
         Ok(())
     }
 
-    fn snapshot_is_due(&self) -> bool {
-        let storage = self.node.storage();
-        let entries = self.applied - storage.snapshot_info().position.index;
-        self.snapshot_schedule.is_due(entries) || storage.snapshot_wanted()
+    /// The caller runs the job and passes its result to `save_snapshot`, before it asks again.
+    pub(super) fn start_due_snapshot(&mut self) -> Option<SnapshotJob> {
+        let entries = self.applied - self.snapshot_index();
+        if self.snapshot_schedule.is_due(entries) { self.start_snapshot() } else { None }
     }
 
-    fn take_snapshot(&mut self) -> Result<(), FatalError> {
-        let storage = self.node.storage();
-        let info = storage.snapshot_info();
-        let Some(position) = storage.position(self.applied) else { return Ok(()) };
-        if position.index <= info.position.index {
+    /// Encodes and saves a snapshot on this thread.
+    pub(super) fn take_snapshot(&mut self) -> Result<(), FatalError> {
+        self.start_snapshot().map_or(Ok(()), |job| self.save_snapshot(job.run()))
+    }
+
+    fn start_snapshot(&mut self) -> Option<SnapshotJob> {
+        self.snapshot_schedule.restart();
+        let position = self.node.storage().position(self.applied)?;
+        (position.index > self.snapshot_index()).then(|| SnapshotJob {
+            info: SnapshotInfo { position, conf_state: self.node.membership().conf_state.clone() },
+            encode_state: self.machine.snapshot(),
+        })
+    }
+
+    pub(super) fn save_snapshot(&mut self, snapshot: EncodedSnapshot) -> Result<(), FatalError> {
+        let EncodedSnapshot { info, file } = snapshot;
+        let position = info.position;
+        // Another snapshot was taken or received while this one was encoded.
+        if position.index <= self.snapshot_index() {
             return Ok(());
         }
+        let storage = self.node.storage();
         let base =
-            storage.compaction_point(self.applied, RAFT_TRAILING_ENTRIES, RAFT_TRAILING_BYTES);
-        let conf_state = self.node.membership().conf_state.clone();
-        let snapshot = RaftSnapshot { position, conf_state, state: self.machine.snapshot() };
-        snapshot::save(self.disk.as_mut(), position, &snapshot.encode())?;
+            storage.compaction_point(position.index, RAFT_TRAILING_ENTRIES, RAFT_TRAILING_BYTES);
+        snapshot::save(self.disk.as_mut(), position, &file)?;
         let batch = LogBatch {
             snapshot_mark: Some(SnapshotMark { snapshot: position, base }),
             hard_state: Some(self.node.hard_state()),
@@ -450,11 +471,14 @@ impl Replica {
         self.log.append(self.disk.as_mut(), batch)?;
         self.log.compact(self.disk.as_mut())?;
         snapshot::remove_old(self.disk.as_mut(), position)?;
-        self.snapshot_schedule.record_snapshot(snapshot.state.len());
-        let info = SnapshotInfo { position, conf_state: snapshot.conf_state };
+        self.snapshot_schedule.record_size(file.len());
         self.node.set_snapshot(info, base);
         tracing::debug!(index = position.index, "took a snapshot");
         Ok(())
+    }
+
+    fn snapshot_index(&self) -> u64 {
+        self.node.storage().snapshot_info().position.index
     }
 }
 
@@ -475,7 +499,7 @@ fn init_storage(
         StartMode::Resume => return Err(RaftStartError::DataLost(member)),
         StartMode::Join => InitialState::default(),
         StartMode::Bootstrap => {
-            bootstrap::initial_state(disk, member, INITIAL_POSITION, machine.snapshot())?
+            bootstrap::initial_state(disk, member, INITIAL_POSITION, machine.snapshot()())?
         }
     };
     let recovered = Recovered {

@@ -12,27 +12,39 @@ pub(super) struct SnapshotSchedule {
     snapshot_bytes: usize,
     /// Of the commands applied since the last snapshot.
     command_bytes: usize,
+    is_requested: bool,
 }
 
 impl SnapshotSchedule {
     pub(super) fn new(entries_min: u64) -> Self {
-        Self { entries_min, snapshot_bytes: 0, command_bytes: 0 }
+        Self { entries_min, snapshot_bytes: 0, command_bytes: 0, is_requested: false }
     }
 
     pub(super) fn record_command(&mut self, bytes: usize) {
         self.command_bytes += bytes;
     }
 
-    pub(super) fn record_snapshot(&mut self, bytes: usize) {
-        self.snapshot_bytes = bytes;
-        self.command_bytes = 0;
+    /// Makes a snapshot due, however short the log is.
+    pub(super) fn request(&mut self) {
+        self.is_requested = true;
+    }
+
+    /// Starts the next interval, because a snapshot will cover all commands so far.
+    pub(super) fn restart(&mut self) {
+        (self.command_bytes, self.is_requested) = (0, false);
+    }
+
+    pub(super) fn record_size(&mut self, snapshot_bytes: usize) {
+        self.snapshot_bytes = snapshot_bytes;
     }
 
     /// `entries` is the number of entries applied since the last snapshot.
     pub(super) fn is_due(&self, entries: u64) -> bool {
         let log_is_larger = self.command_bytes >= self.snapshot_bytes;
         let factor = if log_is_larger { 1 } else { RAFT_SNAPSHOT_INTERVAL_FACTOR_MAX };
-        entries >= factor * self.entries_min || self.command_bytes >= RAFT_SNAPSHOT_INTERVAL_BYTES
+        self.is_requested
+            || entries >= factor * self.entries_min
+            || self.command_bytes >= RAFT_SNAPSHOT_INTERVAL_BYTES
     }
 }
 

@@ -61,7 +61,7 @@ fn a_snapshot_is_requested_once_the_log_would_be_slow_to_replay() {
         machine.apply(index, &command.encode()).expect("a command of this release");
         requests.push(machine.take_snapshot_request());
     }
-    assert_eq!(requests, [false, true, false]);
+    assert_eq!(requests, [None, Some(SnapshotRequest::Background), None]);
 }
 
 #[test]
@@ -86,7 +86,7 @@ impl StateMachine for Same {
         self.0.apply(index, command)
     }
 
-    fn snapshot(&self) -> Vec<u8> {
+    fn snapshot(&self) -> StateEncoder {
         self.0.snapshot()
     }
 
@@ -96,7 +96,7 @@ impl StateMachine for Same {
         state: &[u8],
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         self.0.restore(index, state)?;
-        assert_eq!(self.0.snapshot(), state);
+        assert_eq!(self.0.snapshot()(), state);
         Ok(())
     }
 }

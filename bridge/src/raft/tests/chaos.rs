@@ -32,6 +32,7 @@ impl Run {
     fn new(seed: u64) -> Run {
         let mut cluster = Cluster::of_three();
         cluster.snapshot_interval = 15;
+        cluster.snapshot_ticks = (seed % 4 * 3) as usize;
         Run {
             seed,
             random: Random::new(seed),

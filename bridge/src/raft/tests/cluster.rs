@@ -11,10 +11,12 @@ use super::super::disk::Disk;
 use super::super::disk::memory::MemoryDisk;
 use super::super::log::Sizes;
 use super::super::member::{FatalError, RaftStartError, Replica};
+use super::super::snapshot_job::SnapshotJob;
 use super::super::transport::{Peers, Unreachable};
 use super::super::{
     AppliedEntry, CommandResult, Error, MemberId, MembershipChange, MembershipError, RaftEvent,
-    RaftOptions, RaftRole, RaftStatus, RaftTiming, ReceivedSnapshot, StartMode, StateMachine,
+    RaftOptions, RaftRole, RaftStatus, RaftTiming, ReceivedSnapshot, StartMode, StateEncoder,
+    StateMachine,
 };
 
 pub(super) type Answer<T> = oneshot::Receiver<T>;
@@ -25,6 +27,10 @@ pub(super) struct Cluster {
     pub(super) words: BTreeMap<u64, Words>,
     pub(super) failures: BTreeMap<u64, FatalError>,
     pub(super) snapshot_interval: u64,
+    /// How many ticks a member takes to encode a snapshot.
+    pub(super) snapshot_ticks: usize,
+    /// With the ticks that each still takes.
+    snapshot_jobs: BTreeMap<u64, (SnapshotJob, usize)>,
     network: Network,
     isolated: BTreeSet<u64>,
     /// One in this many messages is lost; zero disables loss.
@@ -68,6 +74,8 @@ impl Cluster {
             words: BTreeMap::new(),
             failures: BTreeMap::new(),
             snapshot_interval: 1_000,
+            snapshot_ticks: 0,
+            snapshot_jobs: BTreeMap::new(),
             network: Network::default(),
             isolated: BTreeSet::new(),
             loss: 0,
@@ -108,6 +116,7 @@ impl Cluster {
         let mut opened = Replica::open(&options, Box::new(disk.clone()), machine)?;
         opened.set_peers(Box::new(Outlet { member, network: self.network.clone(), disk }));
         self.words.insert(member, words);
+        self.snapshot_jobs.remove(&member);
         self.members.insert(member, opened);
         self.settle(member);
         Ok(())
@@ -135,6 +144,9 @@ impl Cluster {
     pub(super) fn tick(&mut self, ticks: usize) {
         for _ in 0..ticks {
             for member in self.running() {
+                if let Some((_, ticks)) = self.snapshot_jobs.get_mut(&member) {
+                    *ticks = ticks.saturating_sub(1);
+                }
                 let ticked = self.members.get_mut(&member).map(Replica::tick);
                 if let Some(Err(failure)) = ticked {
                     self.fail(member, failure);
@@ -154,9 +166,22 @@ impl Cluster {
 
     pub(super) fn settle(&mut self, member: u64) {
         let Some(running) = self.members.get_mut(&member) else { return };
-        if let Err(failure) = running.process_ready() {
+        let processed = running.process_ready();
+        if let Err(failure) = processed.and_then(|()| self.advance_snapshot(member)) {
             self.fail(member, failure);
         }
+    }
+
+    /// Does the work of `SnapshotWorker` without a thread, so that runs are reproducible.
+    fn advance_snapshot(&mut self, member: u64) -> Result<(), FatalError> {
+        let running = self.members.get_mut(&member).expect("a running member");
+        let started = self.snapshot_jobs.remove(&member);
+        match started.or_else(|| Some((running.start_due_snapshot()?, self.snapshot_ticks))) {
+            Some((job, 0)) => running.save_snapshot(job.run())?,
+            Some(unfinished) => drop(self.snapshot_jobs.insert(member, unfinished)),
+            None => {}
+        }
+        Ok(())
     }
 
     /// Delivers messages until none is pending.
@@ -303,8 +328,9 @@ impl StateMachine for Words {
         Ok(Box::new(Bytes::from(answer)))
     }
 
-    fn snapshot(&self) -> Vec<u8> {
-        self.lock().join(" ").into_bytes()
+    fn snapshot(&self) -> StateEncoder {
+        let words = self.get();
+        Box::new(move || words.join(" ").into_bytes())
     }
 
     fn restore(
