@@ -439,7 +439,7 @@ fn tick_connection(entry: &SharedConnection, now: Instant) {
         entry.close(CLOSE_IDLE, b"nothing received", ConnectionLost::IdleTimeout(idle_time), now);
         return;
     }
-    state.loss.update(stats.path.sent_packets, stats.path.lost_packets);
+    state.duplicate_policy.update(stats.path.sent_packets, stats.path.lost_packets);
     if state.resize_windows(&stats.path, now) {
         entry.queue_transmit(&mut state);
     }

@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 use crate::limits;
 use quinn_proto::Transmit;
 
-/// A connection's recent loss rate, and its budget for duplicates.
+/// Decides which transmits to duplicate, from a connection's recent loss rate and two budgets.
 #[derive(Debug, Default)]
-pub(super) struct RecentLoss {
+pub(super) struct DuplicatePolicy {
     sent: f64,
     lost: f64,
     totals: (u64, u64),
@@ -35,7 +35,7 @@ pub(super) struct PathState {
     pub(super) window_bytes: u64,
 }
 
-impl RecentLoss {
+impl DuplicatePolicy {
     /// Updates the loss rate from the connection's packet totals. Called every `TUNNEL_TICK`.
     pub(super) fn update(&mut self, sent: u64, lost: u64) {
         let (sent_before, lost_before) = std::mem::replace(&mut self.totals, (sent, lost));

@@ -12,7 +12,7 @@ use quinn_proto::coding::Codec;
 use quinn_proto::{ConnectionHandle, Dir, Event, StreamEvent, StreamId, VarInt};
 use rustc_hash::FxHashMap;
 
-use super::duplicate::{PathState, RecentLoss, TransmitSize};
+use super::duplicate::{DuplicatePolicy, PathState, TransmitSize};
 use super::windows::{CREDIT_STREAM_INDEX, QuicWindows};
 use super::{CLOSE_NORMAL, to_connection_lost};
 use crate::limits;
@@ -62,7 +62,7 @@ pub(super) struct QuicState {
     /// Whether the connection is queued for the driver's next turn.
     pub(super) is_queued: bool,
     pub(super) liveness: IdleTracker,
-    pub(super) loss: RecentLoss,
+    pub(super) duplicate_policy: DuplicatePolicy,
     /// Out-of-order bytes that readers are buffering.
     pub(super) reorder_bytes: usize,
     pub(super) windows: QuicWindows,
@@ -126,7 +126,7 @@ impl SharedConnection {
             handle,
             is_queued: true,
             liveness: IdleTracker::new(now),
-            loss: RecentLoss::default(),
+            duplicate_policy: DuplicatePolicy::default(),
             reorder_bytes: 0,
             windows,
             accepted: [0; 2],
@@ -274,7 +274,7 @@ impl QuicState {
     /// Whether to send this transmit twice. Only those with stream data qualify; a lost
     /// acknowledgement causes no delay.
     pub(super) fn should_duplicate(&mut self, size: TransmitSize, now: Instant) -> bool {
-        if !self.loss.is_lossy() {
+        if !self.duplicate_policy.is_lossy() {
             return false;
         }
         let stats = self.connection.stats();
@@ -285,7 +285,7 @@ impl QuicState {
             round_trip_min: stats.path.min_rtt,
             window_bytes: stats.path.cwnd,
         };
-        has_data && self.loss.should_duplicate(size, path, now)
+        has_data && self.duplicate_policy.should_duplicate(size, path, now)
     }
 
     pub(super) fn stream_entry(&mut self, id: StreamId) -> &mut QuicStreamState {
