@@ -3,16 +3,17 @@
 import os
 import shutil
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
-from kit import federation, network, peers
+from kit import federation, network, peers, turns
 from kit.options import Effort, Options
 from kit.processes import LOAD_CORE, PEER_CORE, Command, Group, Process, capture
 from kit.results import Row, Rows, log, per, record
-from kit.schedule import Quiet, alternating
+from kit.schedule import Quiet
 from kit.usage import CpuMeter, memory_mb
 
 # The name in the certificate b.crt.
@@ -28,9 +29,16 @@ LOADS = {
 }
 CONNECTIONS_PER_PERIOD, PERIOD_MS = 10, 20
 WARM_UP_REQUESTS = 2000
+# Turns a duration of the effort into a number of requests, which is the same for all proxies.
+REQUESTS_PER_SECOND = 15_000
 READY_SECONDS = 30
 
 Launcher = Callable[[Group], Process]
+
+
+class Proxy(NamedTuple):
+    address: str
+    launch: Launcher
 
 
 class LoadError(Exception):
@@ -40,27 +48,33 @@ class LoadError(Exception):
 def run(options: Options, work: Path, quiet: Quiet) -> Rows:
     rows: Rows = {}
     with ExitStack() as stack:
-        listen, origin = network.free_addresses(2)
+        origin, listen, *peer_addresses = network.free_addresses(2 + len(peers.EDGE))
         _start_origin(stack.enter_context(Group(work)), work, origin)
-        launchers: dict[str, Launcher] = {}
+        proxies: dict[str, Proxy] = {}
         if binary := os.environ.get("RIALTO_BIN"):
-            launchers["rialto"] = stack.enter_context(
-                _rialto(Path(binary).resolve(), work, listen, origin)
-            )
-        for peer in peers.EDGE:
+            launch = stack.enter_context(_rialto(Path(binary).resolve(), work, listen, origin))
+            proxies["rialto"] = Proxy(listen, launch)
+        for peer, address in zip(peers.EDGE, peer_addresses, strict=True):
             if shutil.which(os.environ.get(f"{peer.name.upper()}_BIN", peer.name)):
-                launchers[peer.name] = partial(_start_peer, peer, work, listen, origin)
+                launch = partial(_start_peer, peer, work, address, origin)
+                proxies[peer.name] = Proxy(address, launch)
             else:
                 log(f"{peer.name} is not installed")
-        for _, (name, launch) in alternating(launchers.items(), options.effort.reps):
+        for _ in range(options.effort.reps):
             quiet.wait()
-            with Group(work) as group:
-                try:
-                    row = _measure(launch(group), listen, work, options.effort)
-                except LoadError as error:
-                    raise SystemExit(f"edge: {name}: {error}") from error
-            record(rows, "edge", name, row)
+            for name, row in _measure_in_turns(proxies, work, options.effort).items():
+                with _blaming(name):
+                    row.update(_measure_alone(proxies[name], work, options.effort))
+                record(rows, "edge", name, row)
     return rows
+
+
+@contextmanager
+def _blaming(name: str) -> Iterator[None]:
+    try:
+        yield
+    except LoadError as error:
+        raise SystemExit(f"edge: {name}: {error}") from error
 
 
 def _start_origin(group: Group, work: Path, listen: str) -> None:
@@ -116,7 +130,14 @@ def _rialto(binary: Path, work: Path, listen: str, origin: str) -> Iterator[Laun
             "accessLog": "off",
             "handoverTimeMax": "0s",
         }
-        command = [binary, "edge", "--log", "warn", "--config", servers.write("edge.yaml", config)]
+        command = [
+            binary,
+            "edge",
+            "--log",
+            "warn",
+            "--config",
+            servers.write("edge.yaml", config),
+        ]
         yield lambda group: group.start("rialto", command, PEER_CORE)
 
 
@@ -133,7 +154,10 @@ def write_gateway(servers: federation.Servers, certificates: Path, port: int) ->
     rule = {"backendRefs": [{"name": "origin", "port": 80}]}
     for kind, spec in (
         ("Gateway", {"gatewayClassName": "rialto", "listeners": [listener]}),
-        ("HTTPRoute", {"parentRefs": [{"name": "edge"}], "hostnames": [HOST], "rules": [rule]}),
+        (
+            "HTTPRoute",
+            {"parentRefs": [{"name": "edge"}], "hostnames": [HOST], "rules": [rule]},
+        ),
     ):
         document = {
             "apiVersion": "gateway.networking.k8s.io/v1",
@@ -145,23 +169,57 @@ def write_gateway(servers: federation.Servers, certificates: Path, port: int) ->
     return {"objects": str(objects), "certificates": str(secrets)}
 
 
-def _measure(proxy: Process, address: str, work: Path, effort: Effort) -> Row:
-    load = partial(_load, address, work)
-    _wait_until_ready(proxy, partial(load, HTTP1, ["--requests=1"]))
-    pids = [proxy.pid]
-    row: Row = {"rss_idle_mb": memory_mb(pids)}
-    for name, (protocol, options) in LOADS.items():
-        load(protocol, [*options, f"--requests={WARM_UP_REQUESTS}"])
+def _measure_in_turns(proxies: Mapping[str, Proxy], work: Path, effort: Effort) -> dict[str, Row]:
+    rows: dict[str, Row] = {name: {} for name in proxies}
+    pids = {}
+    with Group(work) as group:
+        for name, proxy in proxies.items():
+            with _blaming(name):
+                pids[name] = _start(proxy, group, work)
+                _send_each_load(proxy.address, work, WARM_UP_REQUESTS)
+        for key, (protocol, options) in LOADS.items():
+            counted = [
+                *options,
+                f"--requests={round(effort.edge * REQUESTS_PER_SECOND)}",
+            ]
+            logs = {name: work / f"edge-{name}-requests.log" for name in proxies}
+            loads = {
+                name: turns.Load(_prepare(proxy.address, logs[name], protocol, counted), pids[name])
+                for name, proxy in proxies.items()
+            }
+            for name, result in turns.run(loads).items():
+                with _blaming(name):
+                    served = _count_responses(result.output, logs[name], protocol)
+                rows[name][f"{key}_cpu_us"] = per(result.server_cpu_seconds, served, 1e6)
+                rows[name][f"{key}_rps"] = round(served / result.seconds)
+    return rows
+
+
+def _measure_alone(proxy: Proxy, work: Path, effort: Effort) -> Row:
+    """Proxies that run together share their libraries' pages, which would lower their memory."""
+    with Group(work) as group:
+        pids = _start(proxy, group, work)
+        row: Row = {"rss_idle_mb": memory_mb(pids)}
+        _send_each_load(proxy.address, work, round(effort.edge * REQUESTS_PER_SECOND))
+        # Each client makes one full handshake and one request.
+        clients = round(effort.conn * 1000 / PERIOD_MS) * CONNECTIONS_PER_PERIOD
+        rate = [f"--rate={CONNECTIONS_PER_PERIOD}", f"--rate-period={PERIOD_MS}ms"]
+        options = [*rate, f"--clients={clients}", f"--requests={clients}"]
         with CpuMeter(pids) as cpu:
-            served = load(protocol, [*options, f"--duration={effort.edge * 1000:.0f}ms"])
-        row[f"{name}_cpu_us"] = per(cpu.seconds, served, 1e6)
-        row[f"{name}_rps"] = round(served / effort.edge)
-    # Each client makes one full handshake and one request.
-    clients = round(effort.conn * 1000 / PERIOD_MS) * CONNECTIONS_PER_PERIOD
-    rate = [f"--rate={CONNECTIONS_PER_PERIOD}", f"--rate-period={PERIOD_MS}ms"]
-    with CpuMeter(pids) as cpu:
-        served = load(HTTP1, [*rate, f"--clients={clients}", f"--requests={clients}"])
-    return row | {"conn_cpu_us": per(cpu.seconds, served, 1e6), "rss_loaded_mb": memory_mb(pids)}
+            served = _load(proxy.address, work, HTTP1, options)
+        row["conn_cpu_us"] = per(cpu.seconds, served, 1e6)
+        return row | {"rss_loaded_mb": memory_mb(pids)}
+
+
+def _start(proxy: Proxy, group: Group, work: Path) -> list[int]:
+    process = proxy.launch(group)
+    _wait_until_ready(process, partial(_load, proxy.address, work, HTTP1, ["--requests=1"]))
+    return [process.pid]
+
+
+def _send_each_load(address: str, work: Path, requests: int) -> None:
+    for protocol, options in LOADS.values():
+        _load(address, work, protocol, [*options, f"--requests={requests}"])
 
 
 def _wait_until_ready(proxy: Process, request: Callable[[], int]) -> None:
@@ -178,16 +236,24 @@ def _wait_until_ready(proxy: Process, request: Callable[[], int]) -> None:
 
 
 def _load(address: str, work: Path, protocol: str, options: Command) -> int:
-    """Returns the number of responses, all of which have status 200."""
     requests = work / "edge-requests.log"
+    result = capture(_prepare(address, requests, protocol, options), LOAD_CORE)
+    return _count_responses(result.stdout + result.stderr, requests, protocol)
+
+
+def _prepare(address: str, requests: Path, protocol: str, options: Command) -> Command:
+    """Empties the log of requests, and returns the command that fills it."""
     requests.write_text("")
-    command = [
+    return [
         *("h2load", f"--connect-to={address}", f"--log-file={requests}", *options),
         *(f"--tls13-ciphers={CIPHER}", f"--groups={KEY_EXCHANGE}"),
         *(["--h1"] if protocol == HTTP1 else []),
         f"https://{HOST}/",
     ]
-    result = capture(command, LOAD_CORE)
+
+
+def _count_responses(output: str, requests: Path, protocol: str) -> int:
+    """Returns the number of responses, all of which have status 200."""
     statuses = [line.split("\t")[1] for line in requests.read_text().splitlines()]
     if others := sorted(set(statuses) - {"200"}):
         raise LoadError(f"responses with status {', '.join(others)}")
@@ -197,8 +263,7 @@ def _load(address: str, work: Path, protocol: str, options: Command) -> int:
         f"Server Temp Key: {KEY_EXCHANGE}",
         f"Application protocol: {protocol}",
     ):
-        if expected not in result.stdout:
-            output = result.stdout + result.stderr
+        if expected not in output:
             raise LoadError(f"h2load did not report `{expected.strip()}`:\n{output}")
     if not statuses:
         raise LoadError("no response")
