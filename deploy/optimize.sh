@@ -41,6 +41,17 @@ build() {
     --package rialto --bin rialto --target "$host" --target-dir "$work" -- "${@:2}"
 }
 
+# Packed relocations take megabytes less of the file and of memory, and need glibc 2.36. BOLT 22
+# updates them correctly only if each segment's offset in the file equals its address.
+linker_options() {
+  local version
+  printf %s --emit-relocs
+  version="$(getconf GNU_LIBC_VERSION 2>/dev/null)" || return 0
+  if printf '%s\n' 'glibc 2.36' "$version" | sort -VC && [ "$host" = x86_64-unknown-linux-gnu ]; then
+    printf %s ,-z,pack-relative-relocs,-z,separate-loadable-segments
+  fi
+}
+
 check_prerequisites
 # The counters are inserted before link-time optimisation, so this build can skip that work.
 build -Cprofile-generate -Copt-level=0
@@ -54,5 +65,5 @@ python3 -B bench/train.py "$built" "$profiles"
 
 # The command line's own code was not optimised in the first build, so its counts do not match.
 build "-Cprofile-use=$profiles/all.profdata" -Cllvm-args=-no-pgo-warn-mismatch \
-  -Cstrip=none -Clink-arg=-Wl,--emit-relocs
+  -Cstrip=none "-Clink-arg=-Wl,$(linker_options)"
 deploy/reorder.sh "$built" "$output"
