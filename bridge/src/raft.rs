@@ -79,7 +79,7 @@ pub type StateEncoder = Box<dyn FnOnce() -> Vec<u8> + Send>;
 /// When a state machine needs a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SnapshotRequest {
-    /// Before any further command is applied.
+    /// Before the next batch of commands is applied.
     Immediate,
     /// Commands may be applied while it is encoded.
     Background,

@@ -172,6 +172,14 @@ impl Cluster {
         }
     }
 
+    /// Saves the snapshot that the member is encoding. Returns whether there was one.
+    pub(super) fn finish_snapshot(&mut self, member: u64) -> bool {
+        let Some((_, ticks)) = self.snapshot_jobs.get_mut(&member) else { return false };
+        *ticks = 0;
+        self.settle(member);
+        true
+    }
+
     /// Does the work of `SnapshotWorker` without a thread, so that runs are reproducible.
     fn advance_snapshot(&mut self, member: u64) -> Result<(), FatalError> {
         let running = self.members.get_mut(&member).expect("a running member");

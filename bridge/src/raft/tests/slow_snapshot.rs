@@ -9,7 +9,8 @@ use tokio::sync::oneshot;
 use super::super::disk::memory::MemoryDisk;
 use super::super::transport::NoPeers;
 use super::super::{
-    BoxError, CommandResult, Raft, RaftOptions, StartMode, StateEncoder, StateMachine,
+    BoxError, CommandResult, MembershipChange, Raft, RaftOptions, StartMode, StateEncoder,
+    StateMachine,
 };
 use super::cluster::{Cluster, Words, id};
 
@@ -52,6 +53,65 @@ fn a_slow_snapshot_does_not_replace_a_later_one() {
     assert_eq!(cluster.words(1), cluster.words(2));
 }
 
+/// Three voters with a short interval, led by member 1. Member 3 is down.
+fn restarted_with_short_interval() -> Cluster {
+    let mut cluster = Cluster::of_three();
+    (1..=3).for_each(|member| cluster.kill(member));
+    cluster.snapshot_interval = 10;
+    for member in [1, 2] {
+        cluster.start(member, StartMode::Resume).expect("its own disk");
+    }
+    cluster.tick(40);
+    cluster
+}
+
+#[test]
+fn a_slow_snapshot_does_not_replace_one_from_the_leader() {
+    let mut cluster = restarted_with_short_interval();
+    cluster.start(3, StartMode::Resume).expect("its own disk");
+    cluster.tick(5);
+    cluster.snapshot_ticks = 100;
+    for number in 0..12 {
+        cluster.propose(1, &format!("early{number}"));
+    }
+    cluster.isolate(3);
+    cluster.snapshot_ticks = 0;
+    for number in 0..2_200 {
+        cluster.propose(1, &format!("w{number}"));
+    }
+    // Members 1 and 2 finish their slow snapshots, and compact their logs with the next ones.
+    for member in [1, 2] {
+        cluster.finish_snapshot(member);
+        cluster.settle(member);
+    }
+    cluster.heal();
+    cluster.tick(20);
+    let received = cluster.status(3).snapshot_index;
+    assert!(received > 2_000);
+    assert!(cluster.finish_snapshot(3), "its own snapshot was still being encoded");
+    assert_eq!(cluster.status(3).snapshot_index, received);
+    cluster.kill(3);
+    cluster.start(3, StartMode::Resume).expect("its own disk");
+    cluster.tick(5);
+    assert_eq!(cluster.words(3), cluster.words(1));
+}
+
+#[test]
+fn a_slow_snapshot_does_not_bring_back_a_removed_member() {
+    let mut cluster = restarted_with_short_interval();
+    cluster.snapshot_ticks = 100;
+    for number in 0..12 {
+        cluster.propose(1, &format!("w{number}"));
+    }
+    let mut removed = cluster.change(1, MembershipChange::Remove(id(3)));
+    let removed_at = removed.try_recv().expect("an answer").expect("a member");
+    assert!(cluster.finish_snapshot(1));
+    assert!(cluster.status(1).snapshot_index < removed_at);
+    cluster.kill(1);
+    cluster.start(1, StartMode::Resume).expect("its own disk");
+    assert_eq!(cluster.voters(1), [1, 2]);
+}
+
 /// Its next snapshot is not encoded until the sender of `release` is dropped.
 #[derive(Clone, Default)]
 struct Blocking {
@@ -68,7 +128,7 @@ impl StateMachine for Blocking {
         let release = self.release.lock().expect("no panic").take();
         let encode = self.words.snapshot();
         Box::new(move || {
-            drop(release.map(oneshot::Receiver::blocking_recv));
+            let _closed = release.map(oneshot::Receiver::blocking_recv);
             encode()
         })
     }
