@@ -11,7 +11,8 @@ cd "$(dirname "$0")/.."
 host="$(rustc --print host-tuple)"
 work="$(realpath -m "${CARGO_TARGET_DIR:-target}")/pgo"
 built="$work/$host/release/rialto"
-profdata="${LLVM_PROFDATA:-$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata}"
+tools="$(rustc --print sysroot)/lib/rustlib/$host/bin"
+profdata="${LLVM_PROFDATA:-$tools/llvm-profdata}"
 export PATH="$PATH:/usr/sbin:/usr/lib/llvm-22/bin"
 # BOLT discards debug information, so do not generate it.
 export CARGO_PROFILE_RELEASE_DEBUG=false
@@ -26,7 +27,7 @@ check_prerequisites() {
   [ "$("$profdata" merge --version 2>/dev/null | llvm_major)" = "$llvm" ] ||
     fail "llvm-profdata $llvm is missing: run \`rustup component add llvm-tools\`," \
       "or set LLVM_PROFDATA"
-  for program in python3 nginx h2load dig dnsperf openssl llvm-bolt merge-fdata; do
+  for program in python3 nginx h2load dig dnsperf openssl llvm-bolt merge-fdata readelf; do
     command -v "$program" >/dev/null || fail "$program is missing: run \`make setup-optimized\`"
   done
 }
@@ -41,15 +42,11 @@ build() {
     --package rialto --bin rialto --target "$host" --target-dir "$work" -- "${@:2}"
 }
 
-# Packed relocations take megabytes less of the file and of memory, and need glibc 2.36. BOLT 22
-# updates them correctly only if each segment's offset in the file equals its address.
-linker_options() {
-  local version
-  printf %s --emit-relocs
-  version="$(getconf GNU_LIBC_VERSION 2>/dev/null)" || return 0
-  if printf '%s\n' 'glibc 2.36' "$version" | sort -VC && [ "$host" = x86_64-unknown-linux-gnu ]; then
-    printf %s ,-z,pack-relative-relocs,-z,separate-loadable-segments
-  fi
+# Packed relocations take megabytes less of the file and of memory. They need glibc 2.36, and the
+# layout that reorder.sh checks. Only lld has an option for it, and Rust uses lld only on x86-64.
+can_pack_relocations() {
+  [ "$host" = x86_64-unknown-linux-gnu ] && [ -d "$tools/gcc-ld" ] &&
+    printf '%s\n' 'glibc 2.36' "$(getconf GNU_LIBC_VERSION)" | sort -VC
 }
 
 check_prerequisites
@@ -63,7 +60,9 @@ python3 -B bench/train.py "$built" "$profiles"
 # Without --sparse, functions that did not run, such as those for Kubernetes, would count as cold.
 "$profdata" merge --sparse --output "$profiles/all.profdata" "$profiles"/*.profraw
 
+link=--emit-relocs
+! can_pack_relocations || link+=,-z,pack-relative-relocs,-z,separate-loadable-segments
 # The command line's own code was not optimised in the first build, so its counts do not match.
 build "-Cprofile-use=$profiles/all.profdata" -Cllvm-args=-no-pgo-warn-mismatch \
-  -Cstrip=none "-Clink-arg=-Wl,$(linker_options)"
+  -Cstrip=none "-Clink-arg=-Wl,$link"
 deploy/reorder.sh "$built" "$output"

@@ -20,6 +20,20 @@ functions_of() {
     "$work/$1"-*.fdata | sort -rn | cut -d ' ' -f 2
 }
 
+# BOLT 22 takes the address of a packed relocation for its offset in the file, and would silently
+# overwrite other data if the two differed.
+offsets_are_addresses() {
+  local type offset address
+  while read -r type offset address _; do
+    [ "$type" != LOAD ] || ((offset == address)) || return 1
+  done < <(readelf --wide --segments "$binary")
+}
+
+if [[ "$(readelf --dynamic "$binary")" == *"(RELR)"* ]] && ! offsets_are_addresses; then
+  echo "BOLT cannot rewrite the packed relocations of $binary; link it with Rust's own lld" >&2
+  exit 1
+fi
+
 bolt -o "$work/rialto" --instrument --instrumentation-file="$work/process" \
   --instrumentation-file-append-pid
 python3 -B "$(dirname "$0")/../bench/train.py" "$work/rialto" "$work"
