@@ -31,7 +31,7 @@ pub use log::fuzz;
 use member::Replica;
 pub use member::{FatalError, RaftStartError};
 pub use result::{AppliedEntry, CommandResult};
-use snapshot_job::SnapshotWorker;
+use snapshot_worker::SnapshotWorker;
 
 pub mod bootstrap;
 pub mod disk;
@@ -46,6 +46,7 @@ mod result;
 mod snapshot;
 mod snapshot_job;
 mod snapshot_schedule;
+mod snapshot_worker;
 mod storage;
 #[cfg(test)]
 mod tests;
