@@ -179,6 +179,8 @@ pub(crate) const RAFT_COMMITTED_BYTES_MAX: u64 = 16 * 1024 * 1024;
 pub(crate) const RAFT_SNAPSHOT_INTERVAL_ENTRIES: u64 = 10_000;
 /// How many times longer that interval may be for a large state. It limits what a restart replays.
 pub(crate) const RAFT_SNAPSHOT_INTERVAL_FACTOR_MAX: u64 = 5;
+/// Ticks between two checks of a snapshot file whose transfers fail.
+pub(crate) const RAFT_SNAPSHOT_CHECK_TICKS: usize = 50;
 /// Changed objects between two snapshots, times the number of clusters, because each cluster may
 /// need addresses for a changed service. A restart replays this much in about a second.
 pub(crate) const RAFT_REPLAY_WORK_MAX: usize = 1_000_000;

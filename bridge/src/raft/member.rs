@@ -174,6 +174,7 @@ impl Replica {
         self.propose_batch();
         self.node.tick();
         self.requests.tick();
+        self.snapshot_schedule.tick();
         // Raft does not need a durable commit index, but it lets a node that restarts without a
         // quorum serve what it knows.
         let hard_state = self.node.hard_state();
@@ -199,6 +200,9 @@ impl Replica {
             RaftEvent::Unreachable { member } => self.node.report_unreachable(member),
             RaftEvent::SnapshotSent { member, delivered } => {
                 self.node.report_snapshot(member, delivered);
+                if !delivered && self.snapshot_schedule.start_check() {
+                    self.replace_damaged_snapshot()?;
+                }
             }
             RaftEvent::TransferLeadership => {
                 self.propose_batch();
@@ -475,6 +479,23 @@ impl Replica {
         self.node.set_snapshot(info, base);
         tracing::debug!(index = position.index, "took a snapshot");
         Ok(())
+    }
+
+    /// No peer can catch up from a damaged or missing file, but the state in memory is intact.
+    fn replace_damaged_snapshot(&mut self) -> Result<(), FatalError> {
+        let info = self.node.storage().snapshot_info().clone();
+        let position = info.position;
+        let path = match snapshot::load(self.disk.as_ref(), position) {
+            Err(snapshot::Error::Damaged { path, .. } | snapshot::Error::Missing { path }) => path,
+            // An I/O error may be temporary, and a write that failed too would stop the node.
+            Ok(_) | Err(snapshot::Error::Io { .. }) => return Ok(()),
+        };
+        tracing::warn!(path = %path.display(), "replacing a damaged or missing snapshot file");
+        if self.applied > position.index {
+            return self.take_snapshot();
+        }
+        let encoded = SnapshotJob { info, encode_state: self.machine.snapshot() }.run();
+        Ok(snapshot::save(self.disk.as_mut(), position, &encoded.file)?)
     }
 
     fn snapshot_index(&self) -> u64 {

@@ -1,9 +1,11 @@
-//! Decides when the log has grown enough for a snapshot.
+//! Decides when the log has grown enough for a snapshot, and when the last one may be checked.
 //!
 //! A snapshot encodes the whole state. With a fixed number of entries between two, each write would
 //! cost more as the state grows, so a large state gets a longer interval.
 
-use crate::limits::{RAFT_SNAPSHOT_INTERVAL_BYTES, RAFT_SNAPSHOT_INTERVAL_FACTOR_MAX};
+use crate::limits::{
+    RAFT_SNAPSHOT_CHECK_TICKS, RAFT_SNAPSHOT_INTERVAL_BYTES, RAFT_SNAPSHOT_INTERVAL_FACTOR_MAX,
+};
 
 #[derive(Debug)]
 pub(super) struct SnapshotSchedule {
@@ -13,11 +15,18 @@ pub(super) struct SnapshotSchedule {
     /// Of the commands applied since the last snapshot.
     command_bytes: usize,
     is_requested: bool,
+    ticks_until_check: usize,
 }
 
 impl SnapshotSchedule {
     pub(super) fn new(entries_min: u64) -> Self {
-        Self { entries_min, snapshot_bytes: 0, command_bytes: 0, is_requested: false }
+        Self {
+            entries_min,
+            snapshot_bytes: 0,
+            command_bytes: 0,
+            is_requested: false,
+            ticks_until_check: 0,
+        }
     }
 
     pub(super) fn record_command(&mut self, bytes: usize) {
@@ -36,6 +45,19 @@ impl SnapshotSchedule {
 
     pub(super) fn record_size(&mut self, snapshot_bytes: usize) {
         self.snapshot_bytes = snapshot_bytes;
+    }
+
+    pub(super) fn tick(&mut self) {
+        self.ticks_until_check = self.ticks_until_check.saturating_sub(1);
+    }
+
+    /// Whether the file may be checked now. That reads all of it, so the next check has to wait.
+    pub(super) fn start_check(&mut self) -> bool {
+        let is_allowed = self.ticks_until_check == 0;
+        if is_allowed {
+            self.ticks_until_check = RAFT_SNAPSHOT_CHECK_TICKS;
+        }
+        is_allowed
     }
 
     /// `entries` is the number of entries applied since the last snapshot.

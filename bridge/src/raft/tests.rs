@@ -223,6 +223,35 @@ fn a_member_that_is_too_far_behind_gets_a_snapshot() {
 }
 
 #[test]
+fn a_leader_replaces_its_damaged_or_missing_snapshot() {
+    for (is_missing, later_writes) in [(false, 0), (false, 3), (true, 0), (true, 3)] {
+        let mut cluster = Cluster::of_three();
+        cluster.kill(3);
+        while cluster.status(1).snapshot_index < 2_500 {
+            cluster.propose(1, "word");
+        }
+        for _ in 0..later_writes {
+            cluster.propose(1, "later");
+        }
+        let mut disk = cluster.disks[&1].clone();
+        let name = disk.names().into_iter().rfind(|name| name.starts_with("snapshot-"));
+        let name = name.expect("a snapshot");
+        if is_missing {
+            disk.remove(&name).expect("a file");
+        } else {
+            let mut bytes = disk.content(&name);
+            bytes[100] ^= 1;
+            disk.replace(&name, bytes);
+        }
+        cluster.start(3, StartMode::Resume).expect("its own disk");
+        cluster.tick(20);
+        assert_eq!(cluster.words(3), cluster.words(1));
+        cluster.kill(1);
+        cluster.start(1, StartMode::Resume).expect("the replaced snapshot");
+    }
+}
+
+#[test]
 fn a_snapshot_that_did_not_arrive_is_sent_again() {
     let mut cluster = Cluster::new();
     cluster.start(1, StartMode::Bootstrap).expect("an empty disk");

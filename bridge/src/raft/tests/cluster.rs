@@ -11,6 +11,7 @@ use super::super::disk::Disk;
 use super::super::disk::memory::MemoryDisk;
 use super::super::log::Sizes;
 use super::super::member::{FatalError, RaftStartError, Replica};
+use super::super::snapshot::RaftSnapshot;
 use super::super::snapshot_job::SnapshotJob;
 use super::super::transport::{Peers, Unreachable};
 use super::super::{
@@ -201,7 +202,8 @@ impl Cluster {
                 || self.isolated.contains(&sent.from)
                 || self.isolated.contains(&sent.to)
                 || !self.members.contains_key(&sent.to);
-            let delivered = !cut;
+            let is_intact = sent.file.as_ref().is_none_or(|it| RaftSnapshot::decode(it).is_ok());
+            let delivered = !cut && is_intact;
             let from = sent.from;
             let to = sent.to;
             let is_snapshot = sent.file.is_some();
@@ -367,7 +369,7 @@ impl Peers for Outlet {
 
     fn send_snapshot(&self, to: MemberId, message: Bytes, file: PathBuf) {
         let name = file.to_str().expect("a name made of digits");
-        let file = Some(self.disk.read(name).expect("a snapshot just taken"));
+        let file = Some(self.disk.read(name).unwrap_or_default());
         self.network.lock().push_back(Sent { from: self.member, to: to.get(), message, file });
     }
 }
