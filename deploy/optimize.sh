@@ -42,7 +42,7 @@ build() {
     --package rialto --bin rialto --target "$host" --target-dir "$work" -- "${@:2}"
 }
 
-# Packed relocations take megabytes less of the file and of memory. They need glibc 2.36, and the
+# Packed relocations make the file smaller and take less memory. They need glibc 2.36, and the
 # layout that reorder.sh checks. Only lld has an option for it, and Rust uses lld only on x86-64.
 can_pack_relocations() {
   [ "$host" = x86_64-unknown-linux-gnu ] && [ -d "$tools/gcc-ld" ] &&
