@@ -37,6 +37,9 @@ impl Admin for BridgeAdmin {
         if status.role == RaftRole::Learner {
             pending.push("promotion from learner to member".to_string());
         }
+        if status.lag > limits::RAFT_PROMOTE_LAG_MAX {
+            pending.push(format!("{} entries from the leader", status.lag));
+        }
         if self.node.store.read().federation().is_none() {
             pending.push("the federation's state".to_string());
         }

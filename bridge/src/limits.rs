@@ -195,7 +195,8 @@ pub(crate) const RAFT_SNAPSHOT_CHUNK_BYTES: usize = 256 * 1024;
 /// How long a stopping node waits for the leadership transfer and for in-flight requests: a few
 /// round trips, and less than an election would take.
 pub(crate) const RAFT_HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
-/// A learner this many entries behind, or fewer, may be promoted: it catches up within a second.
+/// A node this many entries behind, or fewer, catches up within a second. It is ready, and may be
+/// promoted if it is a learner.
 pub(crate) const RAFT_PROMOTE_LAG_MAX: u64 = 1_000;
 /// Events queued for the Raft thread. Above this, messages are dropped and requests fail as
 /// overloaded.

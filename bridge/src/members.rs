@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use crate::limits;
 use futures::future::join_all;
 use rialto_core::liveness::{self, LivenessReport, MemberReport};
+use rialto_core::members::no_response_warning;
 use rialto_core::state::trust::Member;
 use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::error::Problem;
@@ -153,7 +154,7 @@ impl Members {
             match report {
                 Some(report) => reports.push(report),
                 None if self.mark_unreachable(&known) <= limits::LEASE => {
-                    gathered.warnings.push(format!("node {} does not respond", known.name));
+                    gathered.warnings.push(no_response_warning(&known.name));
                 }
                 None => {}
             }

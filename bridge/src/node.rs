@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use rialto_core::liveness::{self, LivenessReport, MemberReport, NodeDiagnostics};
+use rialto_core::members::read_timeout_problem;
 use rialto_core::rbac::Permissions;
 use rialto_core::state::command::{Action, Command, Precondition};
 use rialto_core::upgrade;
 use rialto_core::visibility::Visibility;
 use rialto_types::api::{MemberRole, MemberStatus};
-use rialto_types::cluster::ContactState;
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
 use rialto_types::id::InstanceId;
@@ -149,24 +149,12 @@ impl Node {
     pub(crate) async fn read_barrier(&self) -> ApiResult<()> {
         match self.raft.read_index().await {
             Ok(_) => Ok(()),
-            Err(raft::Error::Timeout) => Err(self.no_quorum_problem().await),
+            Err(raft::Error::Timeout) => {
+                let members = self.member_statuses(&self.gather_liveness().await);
+                Err(read_timeout_problem(&self.id, &members))
+            }
             Err(error) => Err(error.into()),
         }
-    }
-
-    /// Builds the error for a lost quorum, naming the unreachable nodes.
-    async fn no_quorum_problem(&self) -> Problem {
-        let gathered = self.gather_liveness().await;
-        let members = self.member_statuses(&gathered);
-        let is_unreachable = |member: &&MemberStatus| member.state != ContactState::Connected;
-        let unreachable = members.iter().filter(is_unreachable).map(|member| member.id.to_string());
-        let unreachable = unreachable.collect::<Vec<_>>().join(", ");
-        let text = "no quorum of control plane nodes responds, so the latest state is unknown";
-        if unreachable.is_empty() {
-            return Problem::new(Code::NoLeader, text);
-        }
-        Problem::new(Code::NoLeader, format!("{text}; unreachable: {unreachable}"))
-            .with_hint("start them again; use `rialto recover` only if they are permanently lost")
     }
 
     /// Where clusters reach the control plane.

@@ -234,6 +234,8 @@ pub struct RaftStatus {
     pub leader: Option<MemberId>,
     pub commit: u64,
     pub applied: u64,
+    /// Entries that the leader had committed at the last read, and that are not applied here.
+    pub lag: u64,
     pub snapshot_index: u64,
     pub members: Vec<MemberProgress>,
 }

@@ -1,4 +1,4 @@
-//! Validates the addresses of control plane nodes, and checks that removing one keeps a quorum.
+//! Decisions about control plane nodes: their addresses, their quorum, and who is behind.
 
 use std::net::SocketAddr;
 
@@ -7,6 +7,7 @@ use rialto_types::cluster::ContactState;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::InstanceId;
 
+use crate::limits;
 use crate::state::trust::Member;
 
 /// The node addresses to put in a join token. Skips nodes that listen on a wildcard address and
@@ -65,6 +66,43 @@ pub fn check_removal(members: &[MemberStatus], removed: &InstanceId) -> Result<(
         ),
         _ => Ok(()),
     }
+}
+
+/// How many entries a reachable node is behind, if its users would notice.
+pub(crate) fn noticeable_lag(member: &MemberStatus) -> Option<u64> {
+    let is_connected = member.state == ContactState::Connected;
+    member.lag.filter(|lag| is_connected && *lag > limits::LAG_WARNING_ENTRIES)
+}
+
+/// Whether the reachable voters are a quorum with `member`, and none without it.
+pub(crate) fn quorum_depends_on(member: &MemberStatus, members: &[MemberStatus]) -> bool {
+    let voters = || members.iter().filter(|it| it.role != MemberRole::Learner);
+    let others = voters().filter(|it| it.id != member.id && it.state == ContactState::Connected);
+    member.role != MemberRole::Learner && others.count() == voters().count() / 2
+}
+
+/// The warning for a node that has just stopped responding.
+pub fn no_response_warning(node: &InstanceId) -> String {
+    format!("node {node} does not respond")
+}
+
+/// Explains why the node `own` could not read the latest state in time.
+pub fn read_timeout_problem(own: &InstanceId, members: &[MemberStatus]) -> Problem {
+    let has_leader = members.iter().any(|member| member.role == MemberRole::Leader);
+    let lag = members.iter().find(|member| member.id == *own).and_then(noticeable_lag);
+    if let Some(lag) = lag.filter(|_| has_leader) {
+        let text = format!("node {own} is {lag} entries behind, so it lacks the latest state");
+        return Problem::new(Code::NoLeader, text)
+            .with_hint("ask another node, or try again later");
+    }
+    let disconnected = members.iter().filter(|member| member.state != ContactState::Connected);
+    let unreachable: Vec<String> = disconnected.map(|member| member.id.to_string()).collect();
+    let text = "no quorum of control plane nodes responds, so the latest state is unknown";
+    if unreachable.is_empty() {
+        return Problem::new(Code::NoLeader, text);
+    }
+    Problem::new(Code::NoLeader, format!("{text}; unreachable: {}", unreachable.join(", ")))
+        .with_hint("start them again; use `rialto recover` only if they are permanently lost")
 }
 
 #[cfg(test)]

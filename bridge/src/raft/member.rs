@@ -281,6 +281,7 @@ impl Replica {
             leader: self.node.leader(),
             commit: self.node.commit_index(),
             applied: self.applied,
+            lag: self.requests.last_read_index().saturating_sub(self.applied),
             snapshot_index: self.snapshot_index(),
             members,
         }

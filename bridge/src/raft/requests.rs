@@ -58,6 +58,7 @@ struct Reads {
     in_flight: BTreeMap<RequestId, ReadBatch>,
     /// Keyed by the index that must be applied first.
     confirmed: BTreeMap<u64, Vec<ReadReply>>,
+    last_index: u64,
 }
 
 #[derive(Debug)]
@@ -144,9 +145,16 @@ impl PendingRequests {
     }
 
     pub(super) fn confirm_reads(&mut self, id: RequestId, index: u64) {
+        self.reads.last_index = self.reads.last_index.max(index);
         if let Some(batch) = self.reads.in_flight.remove(&id) {
             self.reads.confirmed.entry(index).or_default().extend(batch.replies);
         }
+    }
+
+    /// Only reads tell a follower how far ahead the leader is. A heartbeat's commit index never
+    /// exceeds the follower's own log.
+    pub(super) fn last_read_index(&self) -> u64 {
+        self.reads.last_index
     }
 
     pub(super) fn complete_reads(&mut self, applied: u64) {

@@ -1,6 +1,6 @@
 //! Health checks of control plane nodes, clusters, gateways and DNS proxies.
 
-use crate::limits;
+use crate::members;
 use rialto_types::api::{ClusterSummary, FederationStatus, MemberRole};
 use rialto_types::cluster::{ContactState, SubscriberStatus};
 use rialto_types::error::Code;
@@ -26,11 +26,15 @@ pub(super) fn check_control_plane(status: &FederationStatus) -> Vec<CheckOutcome
     for member in &status.members {
         let id = &member.id;
         let finding = |level, text| finding(level, text).with_subject(format!("member {id}"));
-        match (member.state, member.lag) {
-            (ContactState::Connected, Some(lag)) if lag > limits::LAG_WARNING_ENTRIES => {
-                let text = format!("{id} is {lag} entries behind");
-                findings
-                    .push(finding(Level::Warning, text).with_fix("check its disk and its network"));
+        match (member.state, members::noticeable_lag(member)) {
+            (ContactState::Connected, Some(lag)) => {
+                let mut text = format!("{id} is {lag} entries behind");
+                if members::quorum_depends_on(member, &status.members) {
+                    text += "; the quorum needs it, so changes wait until it has caught up";
+                }
+                let fix = "it catches up by itself after a restart; if the number does not fall, \
+                           see its log and the leader's, then its disk and its network";
+                findings.push(finding(Level::Warning, text).with_fix(fix));
             }
             (ContactState::Connected, _) => reached += 1,
             (ContactState::Silent | ContactState::Unknown, _) => {
@@ -50,7 +54,11 @@ pub(super) fn check_control_plane(status: &FederationStatus) -> Vec<CheckOutcome
         let text = format!("{total} nodes tolerate no more failures than {}", total - 1);
         findings.push(finding(Level::Warning, text).with_fix("run three or five"));
     }
-    let warnings = status.warnings.iter();
+    // An unreachable node has a finding of its own.
+    let is_repeated = |warning: &String| {
+        status.members.iter().any(|member| *warning == members::no_response_warning(&member.id))
+    };
+    let warnings = status.warnings.iter().filter(|warning| !is_repeated(warning));
     findings.extend(warnings.map(|warning| finding(Level::Warning, warning.clone())));
     findings
 }

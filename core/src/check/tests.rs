@@ -374,3 +374,16 @@ fn an_old_gateway_is_reported_if_an_edge_of_another_cluster_may_dial_it() {
     assert!(!check("east", 7).contains(warning) && !check("vms", 8).contains(warning));
     assert!(check("vms", 8).contains("shop/public in vms: 1 of 1 connected"));
 }
+
+#[test]
+fn one_lost_node_and_one_that_is_behind_are_each_reported_once() {
+    let mut status = status();
+    let behind = json!({
+        "id": "bridge-3", "address": "", "role": "follower", "state": "Connected", "lag": 900,
+    });
+    status.members.push(serde_json::from_value(behind).expect("a member"));
+    status.warnings.push(crate::members::no_response_warning(&status.members[1].id));
+    let report = render(&components::check_control_plane(&status));
+    assert_eq!(report.matches("bridge-2").count(), 1, "{report}");
+    assert!(report.contains("bridge-3 is 900 entries behind; the quorum needs it"), "{report}");
+}

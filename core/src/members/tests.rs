@@ -78,3 +78,28 @@ fn a_join_token_lists_reachable_member_addresses() {
     }
     assert_eq!(reached(&[]), Ok(Vec::new()));
 }
+
+#[test]
+fn a_quorum_depends_on_a_member_only_if_no_other_can_replace_it() {
+    let cases = [
+        ("a b c", false),
+        ("a b c!", true),
+        ("a b! c!", false),
+        ("a b c+", true),
+        ("a+ b c!", false),
+    ];
+    for (words, expected) in cases {
+        let members = members(words);
+        assert_eq!(quorum_depends_on(&members[0], &members), expected, "{words}");
+    }
+}
+
+#[test]
+fn a_node_that_is_behind_a_leader_does_not_blame_the_quorum() {
+    let mut members = members("a b c!");
+    members[0].lag = Some(5_000);
+    let detail = |members: &[MemberStatus]| read_timeout_problem(&members[0].id, members).detail;
+    assert!(detail(&members).ends_with("the latest state is unknown; unreachable: c"));
+    members[1].role = MemberRole::Leader;
+    assert_eq!(detail(&members), "node a is 5000 entries behind, so it lacks the latest state");
+}

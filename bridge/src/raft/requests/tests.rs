@@ -18,6 +18,17 @@ fn a_reelected_leader_keeps_current_proposals_and_fails_stale_ones() {
     assert_eq!(now.try_recv(), Ok(Ok(AppliedEntry { index: 9, result: Box::new(Bytes::new()) })));
 }
 
+#[test]
+fn the_leaders_commit_index_outlasts_a_read_that_timed_out() {
+    let mut requests = PendingRequests::new(MemberId::new(1).expect("an id"), 1);
+    requests.queue_read(oneshot::channel().0);
+    let id = requests.start_read_batch().expect("a read waits");
+    requests.confirm_reads(id, 5_000);
+    requests.tick();
+    requests.confirm_reads(id, 4_000);
+    assert_eq!(requests.last_read_index(), 5_000);
+}
+
 fn propose(requests: &mut PendingRequests, index: u64, term: u64) -> (RequestId, Answer) {
     let (reply, answer) = oneshot::channel();
     let id = requests.next_id();
