@@ -2,7 +2,7 @@
 # Starts one gateway of a measured pair from files alone, by the contract of the benchmark kit:
 # FB_ROLE (gwa, gwb), FB_LISTEN, FB_UPSTREAM, FB_UPSTREAM2, FB_CERTS, FB_WORK, FB_VARIANT (tcp, http,
 # two: tcp with two workers, on all cores; policies: http with a policy for everything; early: tcp
-# with `tunnel.earlyData`).
+# with `tunnel.earlyData`; tls: tcp over the TCP transport).
 # The kit's certificates are of a form that our gateways refuse (no `/rialto/gateway/ID`), so a pair
 # of issuers is made beside them; both roles take their identities from there.
 set -euo pipefail
@@ -15,6 +15,7 @@ early=
 case "$variant" in
   default) variant=tcp ;;
   early) variant=tcp early="earlyData: true" ;;
+  tls) variant=tcp RIALTO_BENCH_TRANSPORT=tcp ;;
   policies) variant=http more=(--policies) ;;
   two) variant=tcp workers=2; taskset -pc "0-$(($(nproc --all) - 1))" $$ > /dev/null ;;
 esac

@@ -53,6 +53,10 @@ def dns(key: str, goal: str = "<") -> Figure:
     return Figure(f"DNS, {key}: CPU µs per query", "dns", "rialto", key, goal)
 
 
+def tcp_transport(text: str, key: str, goal: str = "<", among: tuple[str, ...] = ()) -> Figure:
+    return Figure(f"20 ms, TCP transport: {text}", "wan-bbr", "rialto-tls", key, goal, among)
+
+
 def watchers(text: str, key: str) -> Figure:
     title = f"last of 1,000 watchers, {text}, µs"
     return Figure(title, "etcd", "rialto", key, "<= 0.8", ("etcd-3",))
@@ -77,6 +81,9 @@ FIGURES = [
     Figure("20 ms: one download, Mbit/s", "wan-bbr", TCP, "bulk1_mbit_s", ">= 0.97"),
     Figure("20 ms, peer with Cubic: one download, Mbit/s", "wan-cubic", TCP, "bulk1_mbit_s", ">"),
     Figure("20 ms: CPU s per GiB", "wan-bbr", TCP, "bulk1_cpu_s_per_gib", "<= 1.3"),
+    tcp_transport("one download, Mbit/s", "bulk1_mbit_s", ">"),
+    tcp_transport("CPU s per GiB", "bulk1_cpu_s_per_gib"),
+    tcp_transport("small requests beside a download, p99, ms", "mixed_p99_ms", among=(TCP,)),
     Figure("100 ms: one download, Mbit/s", "wan-far", TCP, "bulk1_mbit_s", ">= 1.4"),
     latency("small requests beside a download, p50", TCP, "mixed_p50_ms", "<= 1.3"),
     latency("small requests beside a download, p99", TCP, "mixed_p99_ms", "<= 1.7"),

@@ -48,7 +48,8 @@ kit() { # RESULT CASES REPS OPTIONS...
 few=$(((reps + 1) / 2))
 kit short "$(asked twohop)" "$reps" --extra rialto-two="$here/launch.sh":two \
   --extra rialto-policies="$here/launch.sh":policies "$@"
-kit long "$(asked wan-bbr)" "$reps" --extra rialto-early="$here/launch.sh":early "$@"
+kit long "$(asked wan-bbr)" "$reps" --extra rialto-early="$here/launch.sh":early \
+  --extra rialto-tls="$here/launch.sh":tls "$@"
 kit far "$(asked wan-far)" "$reps" "$@"
 # Cases that tell little new: what peers make of loss with Cubic, and who notices a lost gateway.
 kit more "$(asked wan-cubic failover)" "$few" "$@"
