@@ -41,7 +41,7 @@ pub(crate) mod fuzz;
 mod head;
 mod head_reader;
 mod hop;
-mod http2;
+pub(crate) mod http2;
 pub(crate) mod inbound;
 mod local_response;
 pub(crate) mod outbound;

@@ -42,6 +42,7 @@ mod traffic;
 pub mod tunnel;
 mod udp;
 mod udp_flows;
+mod waker;
 mod worker;
 mod workers;
 
@@ -49,6 +50,7 @@ mod workers;
 #[doc(hidden)]
 pub mod fuzz {
     pub use crate::http::fuzz::messages;
+    pub use crate::http::http2::fuzz::http2;
     pub use crate::tunnel::fuzz::frames;
 }
 

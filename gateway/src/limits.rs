@@ -5,6 +5,10 @@ use std::time::Duration;
 
 pub(crate) use rialto_types::limits::*;
 
+mod http2;
+
+pub(crate) use http2::*;
+
 // health and load balancing
 
 /// Interval between health summaries to peer gateways. A change is also sent immediately.
@@ -51,11 +55,6 @@ pub(crate) const HTTP2_ACK_TIME_MAX: Duration = Duration::from_secs(5);
 /// The same timeout for a retryable request on a pooled connection. A new connection would have
 /// shown immediately that the endpoint is gone.
 pub(crate) const HTTP_POOLED_ACK_TIME_MAX: Duration = HTTP2_ACK_TIME_MAX;
-/// Interval between HTTP/2 pings. gRPC servers close connections that ping more often than every 5
-/// minutes.
-pub(crate) const HTTP2_PING_INTERVAL: Duration = Duration::from_secs(310);
-/// Timeout for a ping's acknowledgement, which may be queued behind body data.
-pub(crate) const HTTP2_PING_TIME_MAX: Duration = Duration::from_secs(60);
 /// Idle connections kept to one endpoint, and to all endpoints of a worker.
 pub(crate) const HTTP_UPSTREAM_IDLE_PER_ENDPOINT_MAX: usize = 256;
 pub(crate) const HTTP_UPSTREAM_IDLE_MAX: usize = 4_096;
@@ -80,48 +79,6 @@ pub(crate) const HTTP_PENDING_READ_BYTES: usize = 64 * 1024;
 /// the window that all streams of an older peer's connection share.
 pub(crate) const HTTP_PENDING_STREAM_BYTES_MAX: usize = 8 * 1024 * 1024;
 pub(crate) const HTTP_PENDING_UNREAD_BYTES_MAX: usize = 96 * 1024 * 1024;
-/// Default number of concurrent streams on a client's connection: an eighth of `FLOWS_MAX`. gRPC
-/// servers set no limit, and a channel that reaches one blocks instead of opening a new connection.
-pub(crate) const HTTP2_STREAMS_MAX: u32 = 4_096;
-/// Default window of a stream, as in nginx and HAProxy: 1 Gbit/s at the 0.5 ms between a workload
-/// and its gateway.
-pub(crate) const HTTP2_STREAM_WINDOW_BYTES: u32 = 64 * 1024;
-/// The largest connection window (RFC 9113 section 6.9.1). The windows of all streams fit into it,
-/// so stalled streams never block another one.
-pub(crate) const HTTP2_CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
-/// The connection window that is announced. Dubbo starts counting at 8 MiB instead of 64 KiB, and
-/// ends a connection whose window then exceeds the largest.
-pub(crate) const HTTP2_ANNOUNCED_WINDOW_BYTES: u32 =
-    HTTP2_CONNECTION_WINDOW_BYTES - 64 * 1024 * 1024;
-/// Bytes of one stream that wait for a blocked socket: two frames.
-pub(crate) const HTTP2_SEND_BUFFER_BYTES_MAX: usize = 32 * 1024;
-/// Bytes of small frames that are batched into one write.
-pub(crate) const HTTP2_WRITE_BATCH_BYTES: usize = 16 * 1024;
-/// Bytes of header values that share one allocation, which one HPACK table entry can keep alive.
-pub(crate) const HTTP2_SHARED_VALUES_BYTES_MAX: usize = 256;
-/// Bytes that a connection reads before it yields to its streams and to other connections.
-pub(crate) const HTTP2_READ_TURN_BYTES: usize = 64 * 1024;
-/// Default size of an HTTP/2 message's headers or trailers: gRPC puts error details there.
-pub(crate) const HTTP2_HEADER_BYTES_MAX: u32 = 128 * 1024;
-/// Default header count in HTTP/2. Browsers send each cookie as a separate header.
-pub(crate) const HTTP2_HEADER_COUNT_MAX: u32 = 1_024;
-/// Default number of streams that a client may open and reset at once, each second. A cancelled
-/// fan-out has hundreds; a rapid reset attack has hundreds of thousands.
-pub(crate) const HTTP2_RESETS_PER_SECOND_MAX: u32 = 5_000;
-/// Frames that are in flight for a stream which the gateway reset are ignored for this long.
-pub(crate) const HTTP2_RESET_STREAM_TTL: Duration = Duration::from_secs(10);
-/// Streams on which a client may cause a protocol error before its connection is closed.
-pub(crate) const HTTP2_STREAM_ERRORS_MAX: usize = 16_384;
-/// Empty DATA frames that a client may send in a row. Every other frame earns it one more.
-pub(crate) const HTTP2_EMPTY_FRAMES_MAX: usize = 1_000;
-/// Streams on one connection to an endpoint (the minimum that RFC 9113 recommends), and cancelled
-/// streams after which it takes no new ones. The sum is below the 200 resets at which Netty, the
-/// strictest common server, closes a connection that all callers share.
-pub(crate) const HTTP2_UPSTREAM_STREAMS_MAX: usize = 100;
-pub(crate) const HTTP2_UPSTREAM_CANCELS_MAX: usize = 96;
-/// Idle timeout of an HTTP/2 connection to an endpoint. It can be long, because servers send GOAWAY
-/// before they close.
-pub(crate) const HTTP2_UPSTREAM_IDLE: Duration = Duration::from_secs(60);
 /// Bytes read from a socket at once.
 pub(crate) const HTTP_READ_BYTES_MAX: usize = 32 * 1024;
 /// Bytes of a request body that are buffered for retries.

@@ -16,6 +16,8 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 use rialto_core::memory::{MemoryUsage, default_budget};
 
+use crate::limits;
+
 mod cgroup;
 mod trim;
 
@@ -62,6 +64,15 @@ impl MemoryBudget {
     /// Charges a buffer until its last slice is dropped, in whichever queue that is.
     pub fn track(&self, buffer: Vec<u8>) -> Bytes {
         Bytes::from_owner(TrackedBuffer { _reservation: self.reserve(buffer.capacity()), buffer })
+    }
+
+    /// Like [`Self::track`], but leaves the shared counter alone for a small buffer.
+    pub(crate) fn track_if_large(&self, buffer: Vec<u8>) -> Bytes {
+        if buffer.len() > limits::READ_COPIED_BYTES_MAX {
+            self.track(buffer)
+        } else {
+            buffer.into()
+        }
     }
 }
 

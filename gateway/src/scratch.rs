@@ -1,7 +1,7 @@
 //! A read buffer shared by all sockets of a worker. Most connections are idle most of the time, so
 //! a buffer per connection would waste memory.
 
-use std::cell::RefCell;
+use std::cell::{RefCell, RefMut};
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
@@ -31,19 +31,32 @@ impl ScratchBuffer {
         socket: &mut (impl AsyncRead + Unpin),
         bytes_max: usize,
     ) -> impl Future<Output = io::Result<Bytes>> {
-        poll_fn(move |context| self.poll_read(Pin::new(socket), context, bytes_max))
+        poll_fn(move |context| self.poll_read(socket, context, bytes_max))
+    }
+
+    /// Like [`Self::read`], but lends the buffer itself. Drop it before anything else reads.
+    pub(crate) fn poll_borrow(
+        &self,
+        socket: &mut (impl AsyncRead + Unpin),
+        context: &mut Context<'_>,
+        bytes_max: usize,
+    ) -> Poll<io::Result<RefMut<'_, Vec<u8>>>> {
+        let mut buffer = self.buffer.borrow_mut();
+        let bytes_max = self.budget.usage().read_size(bytes_max);
+        buffer.clear();
+        buffer.reserve_exact(bytes_max);
+        ready!(poll_read_buf(Pin::new(socket), context, &mut (&mut *buffer).limit(bytes_max)))?;
+        Poll::Ready(Ok(buffer))
     }
 
     fn poll_read(
         &self,
-        socket: Pin<&mut impl AsyncRead>,
+        socket: &mut (impl AsyncRead + Unpin),
         context: &mut Context<'_>,
         bytes_max: usize,
     ) -> Poll<io::Result<Bytes>> {
-        let mut buffer = self.buffer.borrow_mut();
-        let bytes_max = self.budget.usage().read_size(bytes_max);
-        buffer.reserve_exact(bytes_max);
-        let count = ready!(poll_read_buf(socket, context, &mut (&mut *buffer).limit(bytes_max)))?;
+        let mut buffer = ready!(self.poll_borrow(socket, context, bytes_max))?;
+        let count = buffer.len();
         let chunk = if count <= limits::READ_COPIED_BYTES_MAX {
             Bytes::copy_from_slice(&buffer)
         } else if 2 * count < buffer.capacity() {
@@ -52,7 +65,6 @@ impl ScratchBuffer {
         } else {
             self.budget.track(std::mem::take(&mut *buffer))
         };
-        buffer.clear();
         Poll::Ready(Ok(chunk))
     }
 }

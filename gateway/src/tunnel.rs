@@ -41,7 +41,6 @@ pub mod pool;
 pub mod quic;
 mod stream;
 pub mod tls;
-mod waker;
 
 use std::fmt;
 use std::net::SocketAddr;

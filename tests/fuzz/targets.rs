@@ -11,8 +11,9 @@ use rialto_wire::identity::token;
 
 pub(crate) type FuzzTarget = fn(&[u8]);
 
-pub(crate) const TARGETS: [(&str, FuzzTarget); 6] = [
+pub(crate) const TARGETS: [(&str, FuzzTarget); 7] = [
     ("http", rialto_gateway::fuzz::messages),
+    ("http2", rialto_gateway::fuzz::http2),
     ("tunnel", rialto_gateway::fuzz::frames),
     ("dns", rialto_dns::fuzz::queries),
     ("log", rialto_bridge::raft::fuzz::records),

@@ -95,7 +95,6 @@ fn third_party_types_stay_in_their_adapter_modules() {
         ("hickory_proto::", &["agent/src/dns_query"]),
         ("axum::", &["api/wire/src/rest", "api/wire/src/admin", "api/wire/src/openapi"]),
         ("tonic::", exceptions::GRPC),
-        ("h2::", &["gateway/src/http/http2"]),
         ("httparse::", &["gateway/src/http/head", "api/wire/src/proxy"]),
         ("rcgen::", &["api/wire/src/identity"]),
         ("x509_parser::", &["api/wire/src/identity"]),
@@ -134,6 +133,7 @@ fn limits_are_defined_in_one_place() {
     let outsiders = files.iter().filter(|file| {
         file.kind == Kind::Product
             && !file.path.ends_with("/limits.rs")
+            && !file.path.contains("/src/limits/")
             && !exceptions::BOUNDS.iter().any(|(path, _)| file.path == *path)
     });
     let findings = search(outsiders, |line| {

@@ -126,7 +126,6 @@ pub enum InvalidLimit {
 impl HttpConfig {
     pub(super) fn check(&self) -> Result<(), InvalidLimit> {
         const BYTES: RangeInclusive<u32> = 1024..=16 << 20;
-        // A header map of the `http` crate holds 24,576 names.
         const COUNT: RangeInclusive<u32> = 16..=16_384;
         let year = Duration::from_secs(365 * 24 * 3_600);
         let Self { http1, http2, .. } = self;

@@ -10,9 +10,10 @@
 //! Unlike chunked encoding, this allows a `content-length` together with trailers, and a reset that
 //! keeps its code and does not overtake the data before it.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use std::collections::VecDeque;
 
-use super::chunks::Chunks;
+use bytes::{BufMut, Bytes, BytesMut};
+
 use super::error::CodecError;
 use crate::limits;
 
@@ -130,90 +131,90 @@ fn trailers_or_end(left: usize) -> FrameState {
     if left == 0 { FrameState::Ended } else { FrameState::Trailers { left } }
 }
 
-/// Encodes a body as frames into a queue of chunks.
-///
-/// Small pieces of data are copied into one frame. Otherwise each would keep its whole read buffer
-/// alive.
+/// Encodes a message into a queue of chunks. Small pieces of data are joined into one frame.
 #[derive(Debug, Default)]
 pub(crate) struct FrameEncoder {
-    chunks: Chunks,
+    chunks: VecDeque<Bytes>,
+    /// The total size of `chunks`.
+    chunk_bytes: usize,
     /// Follows `chunks`.
     tail: BytesMut,
-    /// Whether `tail` is one DATA frame that more data may be added to.
-    is_tail_open: bool,
+    /// Where the DATA frame at the end of `tail` begins. More data may be added to it.
+    open_frame: Option<usize>,
 }
 
 impl FrameEncoder {
-    pub(crate) fn push_data(&mut self, data: Bytes) {
-        if data.len() > limits::READ_COPIED_BYTES_MAX {
-            self.close_tail();
-            put_header(DATA, data.len(), &mut self.tail);
-            self.close_tail();
-            self.chunks.push(data);
-            return;
-        }
+    pub(crate) fn push_data(&mut self, data: &[u8]) {
         if data.is_empty() {
             return;
         }
-        if !self.is_tail_open || self.tail.len() > limits::READ_COPIED_BYTES_MAX {
-            self.close_tail();
-            // Most bodies end with their first piece, and their trailers are short.
-            self.tail.reserve(data.len() + 64);
+        self.make_room(HEADER_BYTES + data.len());
+        let start = *self.open_frame.get_or_insert_with(|| {
             put_header(DATA, 0, &mut self.tail);
-            self.is_tail_open = true;
-        }
-        self.tail.put_slice(&data);
-        let length = self.tail.len() - HEADER_BYTES;
-        put_header(DATA, length, &mut &mut self.tail[..HEADER_BYTES]);
-    }
-
-    /// Queues bytes without a frame around them.
-    pub(crate) fn push_raw(&mut self, bytes: &[u8]) {
-        if self.tail.len() > limits::READ_COPIED_BYTES_MAX {
-            self.close_tail();
-        }
-        self.is_tail_open = false;
-        self.tail.put_slice(bytes);
-    }
-
-    pub(crate) fn push_end<'a>(&mut self, trailers: impl Iterator<Item = (&'a [u8], &'a [u8])>) {
-        self.is_tail_open = false;
-        let start = self.tail.len();
-        put_header(END, 0, &mut self.tail);
-        for (name, value) in trailers {
-            super::hop::write_header(name, value, &mut self.tail);
-        }
+            self.tail.len() - HEADER_BYTES
+        });
+        self.tail.extend_from_slice(data);
         let length = self.tail.len() - start - HEADER_BYTES;
-        put_header(END, length, &mut &mut self.tail[start..start + HEADER_BYTES]);
+        put_header(DATA, length, &mut &mut self.tail[start..]);
+    }
+
+    /// Returns the buffer to append about `size_hint` bytes to, without a frame around them.
+    pub(crate) fn unframed(&mut self, size_hint: usize) -> &mut BytesMut {
+        self.make_room(size_hint);
+        self.open_frame = None;
+        &mut self.tail
+    }
+
+    /// `trailers` is a sequence of lines.
+    pub(crate) fn push_end(&mut self, trailers: &[u8]) {
+        let buffer = self.unframed(HEADER_BYTES + trailers.len());
+        put_header(END, trailers.len(), buffer);
+        buffer.extend_from_slice(trailers);
     }
 
     pub(crate) fn push_reset(&mut self, code: u32) {
-        self.is_tail_open = false;
-        put_header(RESET, 4, &mut self.tail);
-        self.tail.put_u32(code);
+        let buffer = self.unframed(HEADER_BYTES + 4);
+        put_header(RESET, 4, buffer);
+        buffer.put_u32(code);
     }
 
     pub(crate) fn pop(&mut self) -> Option<Bytes> {
-        if self.chunks.is_empty() {
-            self.close_tail();
-        }
-        self.chunks.pop()
+        let Some(chunk) = self.chunks.pop_front() else { return self.take_tail() };
+        self.chunk_bytes -= chunk.len();
+        Some(chunk)
     }
 
     /// Puts back a chunk that was popped.
     pub(crate) fn push_front(&mut self, chunk: Bytes) {
-        self.chunks.push_front(chunk);
+        if !chunk.is_empty() {
+            self.chunk_bytes += chunk.len();
+            self.chunks.push_front(chunk);
+        }
     }
 
     pub(crate) fn queued_bytes(&self) -> usize {
-        self.chunks.remaining() + self.tail.len()
+        self.chunk_bytes + self.tail.len()
     }
 
-    fn close_tail(&mut self) {
-        self.is_tail_open = false;
-        if !self.tail.is_empty() {
-            self.chunks.push(std::mem::take(&mut self.tail).freeze());
+    /// Only a small tail grows. Growing a large one would copy it and leave half of it unused.
+    fn make_room(&mut self, bytes: usize) {
+        let needed = self.tail.len() + bytes;
+        if needed <= self.tail.capacity() {
+            return;
         }
+        if needed > limits::READ_COPIED_BYTES_MAX
+            && let Some(chunk) = self.take_tail()
+        {
+            self.chunk_bytes += chunk.len();
+            self.chunks.push_back(chunk);
+        }
+        // Most bodies end with their first piece, and their trailers are short.
+        self.tail.reserve(bytes + 64);
+    }
+
+    fn take_tail(&mut self) -> Option<Bytes> {
+        self.open_frame = None;
+        (!self.tail.is_empty()).then(|| std::mem::take(&mut self.tail).freeze())
     }
 }
 

@@ -14,7 +14,7 @@ pub(crate) mod neutral;
 mod request;
 mod response;
 
-pub(crate) use headers::{HeaderKind, HeaderList, WEBSOCKET, classify, is_token};
+pub(crate) use headers::{HeaderKind, HeaderList, WEBSOCKET, classify, is_token, parse_length};
 pub(crate) use request::RequestHead;
 pub(crate) use response::{ResponseHead, reason_phrase};
 

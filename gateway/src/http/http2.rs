@@ -1,25 +1,28 @@
-//! HTTP/2 termination, towards clients and towards endpoints.
+//! HTTP/2 termination (RFC 9113), towards clients and towards endpoints.
 //!
 //! A received message enters the gateway in the neutral form (`head::neutral`, `frames`). A message
 //! to send is in that form or in HTTP/1.1, depending on its original sender.
 //!
 //! ```text
-//!   client's stream --> message::RecvBody --> exchange --> message::SendBody --> endpoint's stream
-//!   client's stream <-- message::SendBody <-- exchange <-- message::RecvBody <-- endpoint's stream
+//!   server, upstream     serve requests, each with a `stream` handle
+//!   socket               reads and writes for one connection
+//!   session              the connection's streams and flow control, without I/O
+//!   decode, encode       header blocks to and from the gateway's heads
+//!   frame, hpack         the wire format
 //! ```
 
-use std::io;
-
-mod convert;
+mod decode;
+mod encode;
+mod error;
+mod frame;
+pub(crate) mod fuzz;
+mod hpack;
 mod keep_alive;
-mod message;
 mod response;
+mod send_body;
 pub(crate) mod server;
-mod settings;
+mod session;
 mod socket;
+mod stream;
 pub(crate) mod upstream;
 mod window;
-
-fn io_error(error: h2::Error) -> io::Error {
-    io::Error::other(error)
-}

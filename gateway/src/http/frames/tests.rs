@@ -4,33 +4,32 @@ use super::*;
 fn small_data_and_the_end_frame_share_one_chunk() {
     let mut writer = FrameEncoder::default();
     for piece in ["a", "", "bc"] {
-        writer.push_data(piece.into());
+        writer.push_data(piece.as_bytes());
     }
-    writer.push_end([(&b"x"[..], &b"1"[..])].into_iter());
+    writer.push_end(b"x: 1\r\n");
     assert_eq!(writer.pop().expect("a chunk"), &b"\0\0\0\0\x03abc\x01\0\0\0\x06x: 1\r\n"[..]);
     assert_eq!(writer.pop(), None);
 }
 
 #[test]
-fn large_data_is_not_copied() {
-    let large = Bytes::from(vec![7; 16_384]);
+fn each_large_piece_gets_a_chunk_of_its_own() {
     let mut writer = FrameEncoder::default();
-    writer.push_data(large.clone());
-    assert_eq!(writer.pop().expect("its header"), &b"\0\0\0\x40\0"[..]);
-    assert_eq!(writer.pop().expect("its data").as_ptr(), large.as_ptr());
+    (0..2).for_each(|_| writer.push_data(&[7; 16_384]));
+    let frame = [&b"\0\0\0\x40\0"[..], &[7; 16_384]].concat();
+    assert_eq!(std::iter::from_fn(|| writer.pop()).collect::<Vec<_>>(), [&frame[..]; 2]);
 }
 
 #[test]
 fn a_window_of_one_byte_writes_has_little_overhead() {
     let mut writer = FrameEncoder::default();
-    (0..65_536).for_each(|_| writer.push_data("x".into()));
+    (0..65_536).for_each(|_| writer.push_data(b"x"));
     assert!(writer.queued_bytes() < 65_536 + 64, "{}", writer.queued_bytes());
 }
 
 #[test]
 fn a_reset_keeps_its_code_and_follows_the_data() {
     let mut writer = FrameEncoder::default();
-    writer.push_data("ab".into());
+    writer.push_data(b"ab");
     writer.push_reset(0x0102_030b);
     let mut bytes = writer.pop().expect("a chunk");
     let mut reader = FrameDecoder::new(Some(9));

@@ -318,7 +318,7 @@ pub(crate) fn classify(name: &[u8]) -> HeaderKind {
 }
 
 /// Accepts digits only, and only values that fit a signed 64-bit parser.
-fn parse_length(value: &[u8]) -> Result<u64, CodecError> {
+pub(crate) fn parse_length(value: &[u8]) -> Result<u64, CodecError> {
     const DIGITS_MAX: usize = 18;
     if value.is_empty() || value.len() > DIGITS_MAX || !value.iter().all(u8::is_ascii_digit) {
         return Err(CodecError::ContentLength);

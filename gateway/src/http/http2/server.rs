@@ -6,30 +6,31 @@ use std::io;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::rc::Rc;
-use std::task::{Context, Poll, Waker};
+use std::task::Poll;
 use std::time::Duration;
 
-use ::http::Request;
 use bytes::Bytes;
 use futures::FutureExt;
-use h2::server::{Connection, SendResponse};
-use h2::{Reason, RecvStream};
 use rialto_core::choose;
 use rialto_core::detect::{self, DownstreamProtocol};
 use rialto_types::id::{EndpointName, ServiceName};
 use rialto_types::service::AppProtocol;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
-use super::message::{RecvBody, SendBody, invalid_data};
-use super::socket::Http2Socket;
-use super::window::StreamWindow;
-use super::{convert, io_error, keep_alive, settings};
+use super::error::{ErrorCode, StreamFailure, Violation};
+use super::send_body::{SendBody, invalid_data};
+use super::session::{Http2Session, MessageEnd, NewRequest, PeerRole};
+use super::socket::{ConnectionEnd, Http2Socket};
+use super::stream::{Http2Stream, SharedSession};
+use super::{encode, keep_alive};
 use crate::edge::EdgeClient;
 use crate::grpc;
 use crate::http::HttpContext;
 use crate::http::alarm::LazyAlarm;
 use crate::http::chunks::Chunks;
 use crate::http::client::{ClientHandler, ClientInfo};
+use crate::http::exchange::RequestLimits;
+use crate::http::frames::FrameEncoder;
 use crate::http::head::{Framing, HeaderLimits, RequestHead, ResponseHead};
 use crate::http::head_reader::HeadReader;
 use crate::http::hop::ClientConnection;
@@ -37,10 +38,11 @@ use crate::http::local_response::LocalResponse;
 use crate::http::stream_pool::StreamPool;
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::ingress::Downstream;
-use crate::memory::MemoryBudget;
 use crate::metrics::Side;
 use crate::prefetch::prefetched;
 use crate::shared::FlowGuard;
+
+const TOO_MANY_RESETS: Violation = Violation::flood("too many streams were reset");
 
 /// Serves a connection until it closes. `prefix` holds the bytes that were already read from it.
 pub(crate) async fn serve(http: &Rc<HttpContext>, incoming: Downstream, prefix: Bytes) {
@@ -49,7 +51,6 @@ pub(crate) async fn serve(http: &Rc<HttpContext>, incoming: Downstream, prefix: 
         http.shared.tables.with(|tables| choose::port_protocol(&tables.snapshot, &service, port));
     let is_translated = protocol == Some(AppProtocol::Http);
     let tls = edge.as_ref().and_then(|edge| edge.tls.clone());
-    let socket = Http2Socket::for_client(stream, tls, prefix);
     let address = source.ip();
     let caller = Http2Client {
         address,
@@ -61,77 +62,80 @@ pub(crate) async fn serve(http: &Rc<HttpContext>, incoming: Downstream, prefix: 
         active: Cell::new(0),
         pool: RefCell::default(),
     };
-    let window =
-        StreamWindow::new(http.http2.stream_window_bytes, http.shared.metrics.memory.usage());
-    let settings = settings::for_client(&http.http2, window.bytes());
-    let handshake = timeout(http.limits.get().header_timeout, settings.handshake(socket.clone()));
-    let Ok(Ok(connection)) = socket.drive(handshake).await else {
-        return tracing::debug!("a client's HTTP/2 connection failed during its handshake");
+    let caller = Rc::new(caller);
+    let budget = &http.shared.metrics.memory;
+    let mut session = Http2Session::new(PeerRole::Client, http.http2, budget);
+    let started = session.receive(&prefix);
+    drop(prefix);
+    let mut socket = Http2Socket::new(stream, tls, session, budget);
+    let end = match started {
+        Ok(()) => drive(http, &caller, &mut socket).await,
+        Err(violation) => Some(violation.into()),
     };
-    socket.drive(accept_streams(http, &Rc::new(caller), connection, window, &socket)).await;
+    if let Some(end) = end {
+        log_end(&caller, &end);
+        socket.close(&end, &http.shared.scratch).await;
+    }
 }
 
-async fn accept_streams(
+/// Runs the connection until it ends. Returns `None` if the client has stopped responding.
+async fn drive(
     http: &Rc<HttpContext>,
     caller: &Rc<Http2Client>,
-    mut connection: Connection<Http2Socket, Bytes>,
-    mut window: StreamWindow,
-    socket: &Http2Socket,
-) {
+    socket: &mut Http2Socket,
+) -> Option<ConnectionEnd> {
     let shared = &http.shared;
+    let session = Rc::clone(&socket.session);
     let Http2Client { service, port, .. } = &**caller;
-    let idle_max = http.limits.get().keep_alive_timeout;
+    let RequestLimits { header_timeout, keep_alive_timeout: idle_max, .. } = http.limits.get();
     let upstream = shared.tables.with(|it| {
         detect::upstream_protocol(&it.snapshot, service, *port, DownstreamProtocol::Http2)
     });
     let mut draining = pin!(shared.flows.drain_started().fuse());
     let mut is_ending = false;
     let mut last_request = Instant::now();
-    let mut idle = pin!(sleep_until(last_request + idle_max));
+    let mut idle = pin!(sleep_until(last_request + header_timeout.min(idle_max)));
     let mut guard = FloodGuard::new(last_request);
-    let pings = connection.ping_pong();
-    let activity = || socket.activity();
-    let mut ping_timeout =
-        pin!(keep_alive::timed_out(pings, &http.http2, &caller.active, activity));
+    let mut ping_timeout = pin!(keep_alive::timed_out(&session, &http.http2, &caller.active));
     loop {
-        let accept = poll_fn(|context| {
-            let usage = shared.metrics.memory.usage();
-            window.update(usage, |it| connection.set_initial_window_size(it));
-            pin!(connection.accept()).poll(context)
+        let turn = poll_fn(|context| {
+            let polled = socket.poll_turn(context, &shared.scratch);
+            if polled.is_ready() || !session.borrow().has_requests() {
+                return polled;
+            }
+            last_request = Instant::now();
+            if let Err(violation) = accept_requests(http, caller, &session, &mut guard) {
+                session.borrow_mut().abort(violation);
+                return Poll::Ready(violation.into());
+            }
+            // With a gateway of an earlier release, the client's next connection is forwarded
+            // unparsed.
+            if caller.edge.is_none() && !shared.pool.all_support(upstream.min_format()) {
+                session.borrow_mut().shut_down();
+            }
+            Poll::Pending
         });
         tokio::select! {
             biased;
-            accepted = accept => {
-                let (request, mut respond) = match accepted {
-                    Some(Ok(stream)) => stream,
-                    Some(Err(error)) => return log_failure(caller, &error),
-                    None => return,
-                };
-                last_request = Instant::now();
-                if respond.poll_reset(&mut Context::from_waker(Waker::noop())).is_pending() {
-                    dispatch_request(http, caller, request, respond);
-                    guard.warn_if_full(http, caller);
-                } else if guard.record_reset(http, caller, last_request) {
-                    connection.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
-                }
-                // With a gateway of an earlier release, the client's next connection is forwarded
-                // unparsed.
-                if caller.edge.is_none() && !shared.pool.all_support(upstream.min_format()) {
-                    connection.graceful_shutdown();
-                }
-            }
+            end = turn => return Some(end),
             // Open streams continue; new requests use another connection.
-            () = &mut draining => connection.graceful_shutdown(),
-            () = &mut ping_timeout => return log_ping_timeout(service),
+            () = &mut draining => session.borrow_mut().shut_down(),
+            () = &mut ping_timeout => {
+                log_ping_timeout(service);
+                return None;
+            }
             () = &mut idle => {
+                if !session.borrow().has_preface() {
+                    return None;
+                }
                 if last_request.elapsed() >= idle_max {
                     if caller.active.get() == 0 {
                         // A client that is still connected one idle period after GOAWAY is
                         // considered dead.
                         if std::mem::replace(&mut is_ending, true) {
-                            return;
+                            return None;
                         }
-                        connection.graceful_shutdown();
+                        session.borrow_mut().shut_down();
                     }
                     last_request = Instant::now();
                 }
@@ -139,6 +143,24 @@ async fn accept_streams(
             }
         }
     }
+}
+
+fn accept_requests(
+    http: &Rc<HttpContext>,
+    caller: &Rc<Http2Client>,
+    session: &SharedSession,
+    guard: &mut FloodGuard,
+) -> Result<(), Violation> {
+    for request in std::iter::from_fn(|| session.borrow_mut().accept()) {
+        let stream = Http2Stream::new(session, request.key);
+        if stream.has_failed() {
+            guard.record_reset(http, Instant::now())?;
+        } else {
+            dispatch_request(http, caller, request, stream);
+        }
+    }
+    guard.warn_if_full(http, caller);
+    Ok(())
 }
 
 fn log_ping_timeout(service: &ServiceName) {
@@ -149,12 +171,20 @@ fn log_ping_timeout(service: &ServiceName) {
     );
 }
 
-fn log_failure(caller: &Http2Client, error: &h2::Error) {
-    if error.is_library() && error.reason() == Some(Reason::ENHANCE_YOUR_CALM) {
+fn log_end(caller: &Http2Client, end: &ConnectionEnd) {
+    if let ConnectionEnd::Violation(error) = end
+        && error.code == ErrorCode::ENHANCE_YOUR_CALM
+    {
         let service = &caller.service;
-        tracing::info!(%service, %error, "closed the HTTP/2 connection of a client that floods it");
+        let limit = (*error == TOO_MANY_RESETS).then_some("http.http2.resetsPerSecondMax");
+        tracing::info!(
+            %service,
+            %error,
+            limit,
+            "closed the HTTP/2 connection of a client that floods it"
+        );
     } else {
-        tracing::debug!(%error, "a client's HTTP/2 connection broke");
+        tracing::debug!(reason = %end, "a client's HTTP/2 connection ended");
     }
 }
 
@@ -171,24 +201,18 @@ impl FloodGuard {
         Self { window_start: now, resets: 0, has_logged_full: false }
     }
 
-    /// Counts a stream that was reset before it was accepted. Returns `true` once, when the limit
-    /// is exceeded.
-    fn record_reset(&mut self, http: &HttpContext, caller: &Http2Client, now: Instant) -> bool {
+    /// Counts a stream that was reset before it was accepted.
+    fn record_reset(&mut self, http: &HttpContext, now: Instant) -> Result<(), Violation> {
         if now.duration_since(self.window_start) >= Duration::from_secs(1) {
             self.window_start = now;
             self.resets = 0;
         }
         self.resets += 1;
-        if self.resets != http.http2.resets_per_second_max + 1 {
-            return false;
+        if self.resets <= http.http2.resets_per_second_max {
+            return Ok(());
         }
         http.shared.metrics.count_refusal(Side::Near, "too_many_resets");
-        tracing::info!(
-            service = %caller.service,
-            limit = "http.http2.resetsPerSecondMax",
-            "closing the HTTP/2 connection of a client that resets too many streams"
-        );
-        true
+        Err(TOO_MANY_RESETS)
     }
 
     /// Logs once when the stream limit is reached. The client queues further calls without an
@@ -223,65 +247,38 @@ struct Http2Client {
 fn dispatch_request(
     http: &Rc<HttpContext>,
     caller: &Rc<Http2Client>,
-    request: Request<RecvStream>,
-    mut respond: SendResponse<Bytes>,
+    request: NewRequest,
+    stream: Http2Stream,
 ) {
-    // A stream that its client has reset is free for `h2` at once, while its task may still be
+    // A stream that its client has reset is closed at once, while its task may still be
     // connecting. Without this, resets would get a client around the stream limit.
     let has_capacity = caller.active.get() < 2 * http.http2.streams_max as usize;
     let Some(guard) = has_capacity.then(|| http.shared.flows.track(Side::Near)).flatten() else {
         http.shared.metrics.count_refusal(Side::Near, "too_many_flows");
         // REFUSED_STREAM lets the client retry any request safely.
-        return respond.send_reset(Reason::REFUSED_STREAM);
+        return stream.reset(ErrorCode::REFUSED_STREAM);
     };
     caller.active.update(|active| active + 1);
-    let has_body = !request.body().is_end_stream();
-    let accepted = AcceptedRequest {
-        is_websocket: convert::is_websocket(&request),
-        head: convert::encode_request_head(&request, has_body),
-        has_body,
-        stream: request.into_body(),
-        respond,
-        caller: Rc::clone(caller),
-        _guard: guard,
-    };
+    let accepted = AcceptedRequest { request, stream, caller: Rc::clone(caller), _guard: guard };
     http.http2_requests
         .submit(accepted, || http.shared.flows.spawn(serve_requests(Rc::clone(http))));
 }
 
 /// An accepted request that waits for a pooled task.
 pub(crate) struct AcceptedRequest {
-    head: Bytes,
-    is_websocket: bool,
-    has_body: bool,
-    stream: RecvStream,
-    respond: SendResponse<Bytes>,
+    request: NewRequest,
+    stream: Http2Stream,
     caller: Rc<Http2Client>,
     _guard: FlowGuard,
 }
 
 /// A pooled task: serves requests from any connection, one at a time.
 async fn serve_requests(http: Rc<HttpContext>) {
-    let budget = &http.shared.metrics.memory;
     let timer = pin!(LazyAlarm::timer());
     let mut alarm = LazyAlarm::new(timer);
     while let Some(accepted) = http.http2_requests.next().await {
-        let AcceptedRequest { head, stream, respond, caller, _guard, .. } = accepted;
-        let body = RefCell::new(match (accepted.is_websocket, accepted.has_body) {
-            (true, _) => RecvBody::for_websocket(stream, budget),
-            (false, true) => RecvBody::new(stream, Framing::Frames(None), budget),
-            (false, false) => RecvBody::new(stream, Framing::None, budget),
-        });
-        let served = pin!(serve_request(&http, &caller, head, &body, respond, &mut alarm));
-        let mut served = pin!(prefetched(served));
-        poll_fn(|context| {
-            let polled = served.as_mut().poll(context);
-            if polled.is_pending() {
-                body.borrow_mut().poll_fill(context);
-            }
-            polled
-        })
-        .await;
+        let AcceptedRequest { request, stream, caller, _guard } = accepted;
+        prefetched(pin!(serve_request(&http, &caller, request, &stream, &mut alarm))).await;
         caller.active.update(|active| active - 1);
     }
 }
@@ -289,18 +286,15 @@ async fn serve_requests(http: Rc<HttpContext>) {
 async fn serve_request(
     http: &Rc<HttpContext>,
     caller: &Http2Client,
-    head: Bytes,
-    body: &RefCell<RecvBody<'_>>,
-    respond: SendResponse<Bytes>,
+    request: NewRequest,
+    stream: &Http2Stream,
     alarm: &mut LazyAlarm<'_>,
 ) {
-    let began = Instant::now();
-    let parsed = RequestHead::parse(head);
+    let parsed = RequestHead::parse(request.head);
     let sink = ResponseSink {
-        budget: &http.shared.metrics.memory,
-        respond,
+        stream,
         is_head_request: parsed.as_ref().is_ok_and(RequestHead::is_head_request),
-        is_websocket: !body.borrow().is_framed,
+        is_websocket: request.is_websocket,
         head: response_head_reader(),
         parsed: None,
         body: None,
@@ -315,7 +309,7 @@ async fn serve_request(
         listener: None,
     };
     let edge = caller.edge.as_deref();
-    let mut client = ClientHandler::new(http, downstream, edge, RequestSource(body), sink);
+    let mut client = ClientHandler::new(http, downstream, edge, RequestSource(stream), sink);
     let head = match &parsed {
         Ok(head) => head,
         Err(error) => {
@@ -332,46 +326,42 @@ async fn serve_request(
         client.reject_head(reply).await;
         return;
     }
+    let timeout = head.grpc_timeout().map(|time_max| (Instant::now(), time_max));
     client.pool = caller.pool.borrow().clone();
     let ending = client.serve_request(head, alarm).await;
     caller.pool.replace(client.pool.take());
     if !client.sink.body.as_ref().is_some_and(SendBody::has_ended) {
         tracing::debug!(?ending, "a response was aborted");
-        let is_over = head.grpc_timeout().is_some_and(|time_max| began.elapsed() >= time_max);
+        let is_over = timeout.is_some_and(|(began, time_max)| began.elapsed() >= time_max);
         let status = if is_over { grpc::DEADLINE_EXCEEDED } else { grpc::UNAVAILABLE };
-        client.sink.abort(head.is_grpc().then_some(status)).await;
+        client.sink.abort(head.is_grpc().then_some(status));
     }
 }
 
 /// The body of a client's request.
-struct RequestSource<'a, 'b>(&'a RefCell<RecvBody<'b>>);
+struct RequestSource<'a>(&'a Http2Stream);
 
-impl RequestSource<'_, '_> {
-    fn poll_read(&self, context: &mut Context<'_>, out: &mut Chunks) -> Poll<io::Result<bool>> {
-        let body = &mut *self.0.borrow_mut();
-        let is_framed = body.is_framed;
-        body.poll_read(context, out, |end, queue| {
-            let trailers = end.map_err(io_error)?;
-            if is_framed {
-                queue.push_end(trailers.iter().flat_map(convert::header_pairs));
-            }
+fn queue_end(end: MessageEnd, queue: &mut FrameEncoder) -> Result<(), StreamFailure> {
+    match end {
+        MessageEnd::Trailers(lines) => {
+            queue.push_end(&lines);
             Ok(())
-        })
+        }
+        MessageEnd::FailedBeforeHead(failure) | MessageEnd::FailedInBody(failure) => Err(failure),
     }
 }
 
-impl ChunkSource for RequestSource<'_, '_> {
+impl ChunkSource for RequestSource<'_> {
     async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool> {
-        self.0.borrow_mut().release_capacity();
-        poll_fn(|context| self.poll_read(context, chunks)).await
+        poll_fn(|context| self.0.poll_read(context, queue_end, chunks)).await
     }
 
     fn try_read(&mut self, chunks: &mut Chunks) -> Option<io::Result<bool>> {
-        poll_fn(|context| self.poll_read(context, chunks)).now_or_never()
+        self.0.try_read(queue_end, chunks)
     }
 
     fn unread(&mut self, chunk: Bytes) {
-        self.0.borrow_mut().queue.push_front(chunk);
+        self.0.unread(chunk);
     }
 
     fn sends_neutral(&self) -> bool {
@@ -381,8 +371,7 @@ impl ChunkSource for RequestSource<'_, '_> {
 
 /// Sends a response, in the neutral form or in HTTP/1.1, on the client's stream.
 struct ResponseSink<'a> {
-    budget: &'a MemoryBudget,
-    respond: SendResponse<Bytes>,
+    stream: &'a Http2Stream,
     is_head_request: bool,
     is_websocket: bool,
     head: HeadReader,
@@ -398,36 +387,27 @@ fn response_head_reader() -> HeadReader {
 
 impl ResponseSink<'_> {
     fn send_head(&mut self, head: &ResponseHead) -> io::Result<()> {
-        let response = convert::to_h2_response(head, self.is_websocket).map_err(invalid_data)?;
+        let framing = head.framing(self.is_head_request);
+        let ends_stream = framing == Framing::None && !head.is_interim();
+        let encode = |out: &mut _| encode::response(head, self.is_websocket, out);
+        self.stream.send_headers(ends_stream, encode)?;
         if head.is_interim() {
             self.head = response_head_reader();
-            return self.respond.send_informational(response).map_err(io_error);
+        } else {
+            self.body = Some(SendBody::new(self.stream, framing));
         }
-        let framing = head.framing(self.is_head_request);
-        let stream = self.respond.send_response(response, framing == Framing::None);
-        self.body = Some(SendBody::new(stream.map_err(io_error)?, framing, self.budget));
         Ok(())
     }
 
     /// Aborts the response. A gRPC client gets `grpc_status` in trailers if the head was already
     /// sent.
-    async fn abort(&mut self, grpc_status: Option<u16>) {
-        let Some(body) = &mut self.body else {
-            return self.respond.send_reset(Reason::INTERNAL_ERROR);
+    fn abort(&self, grpc_status: Option<u16>) {
+        let Some(status) = grpc_status.filter(|_| self.body.is_some()) else {
+            return self.stream.reset(ErrorCode::INTERNAL_ERROR);
         };
         let message = "the response was interrupted; see the gateway's access log";
-        let trailers = grpc_status.map(|status| convert::grpc_trailers(status, message));
-        if trailers.is_none_or(|trailers| body.stream.send_trailers(trailers).is_err()) {
-            body.reset(Reason::INTERNAL_ERROR).await;
-        }
-    }
-
-    fn poll_reset(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        let reset = match &mut self.body {
-            Some(body) => body.stream.poll_reset(context),
-            None => self.respond.poll_reset(context),
-        };
-        reset.map(drop)
+        // This only fails if the stream has already ended.
+        let _ = self.stream.send_headers(true, |out| encode::grpc_trailers(status, message, out));
     }
 }
 
@@ -461,10 +441,10 @@ impl ChunkSink for ResponseSink<'_> {
     }
 
     fn is_closed(&mut self) -> bool {
-        self.closed().now_or_never().is_some()
+        self.stream.has_failed()
     }
 
     async fn closed(&mut self) {
-        poll_fn(|context| self.poll_reset(context)).await;
+        self.stream.failed().await;
     }
 }

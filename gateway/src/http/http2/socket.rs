@@ -1,220 +1,197 @@
-//! The TCP socket under an HTTP/2 connection.
+//! Moves bytes between a TCP socket and its HTTP/2 session.
 //!
-//! `h2` flushes after nearly every frame and reads for as long as there is input. This socket
-//! batches the frames of one turn (one poll of the connection) into one write, and limits the bytes
-//! read per turn.
+//! Requests only append to the session's output and wake the connection's task. That task runs
+//! after them, so the frames of many streams leave in one write.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::net::Shutdown;
-use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
-use bytes::Bytes;
 use socket2::SockRef;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 
+use super::error::Violation;
+use super::session::Http2Session;
+use super::stream::SharedSession;
 use crate::limits;
+use crate::memory::{MemoryBudget, Reservation};
+use crate::scratch::ScratchBuffer;
+use crate::socket::poll_send_slices;
 use crate::socket::tls::{ClientTls, PlainReader};
-use crate::socket::{TcpStats, poll_send_slices};
 
-mod empty_frames;
-
-use empty_frames::EmptyFrames;
-
-/// Clones share the same connection. I/O only works inside [`Http2Socket::drive`].
-#[derive(Debug, Clone)]
-pub(super) struct Http2Socket(Rc<RefCell<Http2SocketState>>);
-
+/// Dropping the socket fails the session's open streams.
 #[derive(Debug)]
-struct Http2SocketState {
-    stream: TcpStream,
+pub(super) struct Http2Socket {
+    pub(super) session: SharedSession,
+    /// The pool of upstream connections also reads the socket's statistics.
+    pub(super) stream: Rc<RefCell<TcpStream>>,
     /// Set if an edge terminates the client's TLS.
     tls: Option<Rc<ClientTls>>,
-    /// Read before the connection was known to be HTTP/2.
-    prefix: Bytes,
-    /// The remaining read budget of this turn.
-    read_bytes_left: usize,
-    empty_frames: EmptyFrames,
-    unsent: Vec<u8>,
     is_blocked: bool,
-    /// The error of an end-of-turn write, which `h2` has not seen yet.
-    failure: Option<io::ErrorKind>,
-    activity: u64,
+    reservation: Reservation,
+}
+
+/// Why a connection has ended.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ConnectionEnd {
+    #[error("its last stream finished after a GOAWAY")]
+    Drained,
+    #[error("the peer closed it")]
+    ClosedByPeer,
+    #[error(transparent)]
+    Violation(#[from] Violation),
+    #[error(transparent)]
+    Broken(#[from] io::Error),
 }
 
 impl Http2Socket {
-    /// `prefix` holds the bytes already read, from the start of the preface.
-    pub(super) fn for_client(stream: TcpStream, tls: Option<Rc<ClientTls>>, prefix: Bytes) -> Self {
-        let socket = Self::new(stream, prefix, EmptyFrames::for_client());
-        socket.0.borrow_mut().tls = tls;
-        socket
-    }
-
-    pub(super) fn for_endpoint(stream: TcpStream) -> Self {
-        Self::new(stream, Bytes::new(), EmptyFrames::for_endpoint())
-    }
-
-    fn new(stream: TcpStream, prefix: Bytes, empty_frames: EmptyFrames) -> Self {
-        Self(Rc::new(RefCell::new(Http2SocketState {
-            stream,
-            tls: None,
-            prefix,
-            read_bytes_left: 0,
-            empty_frames,
-            unsent: Vec::new(),
+    pub(super) fn new(
+        stream: TcpStream,
+        tls: Option<Rc<ClientTls>>,
+        session: Http2Session,
+        budget: &MemoryBudget,
+    ) -> Self {
+        Self {
+            session: Rc::new(RefCell::new(session)),
+            stream: Rc::new(RefCell::new(stream)),
+            tls,
             is_blocked: false,
-            failure: None,
-            activity: 0,
-        })))
-    }
-
-    /// Runs `connection`. Each poll of it is a turn, at whose end its frames are sent.
-    pub(super) async fn drive<T>(&self, connection: impl Future<Output = T>) -> T {
-        let mut connection = pin!(connection);
-        poll_fn(|context| {
-            self.0.borrow_mut().read_bytes_left = limits::HTTP2_READ_TURN_BYTES;
-            let polled = connection.as_mut().poll(context);
-            let mut state = self.0.borrow_mut();
-            if let Poll::Ready(Err(error)) = state.poll_send_unsent(context) {
-                state.failure = Some(error.kind());
-                state.unsent.clear();
-                context.waker().wake_by_ref();
-            }
-            polled
-        })
-        .await
-    }
-
-    /// A counter that increases whenever the peer sends data or unblocks a full socket.
-    pub(super) fn activity(&self) -> u64 {
-        self.0.borrow().activity
-    }
-
-    pub(super) fn tcp_info(&self) -> Option<TcpStats> {
-        TcpStats::from_socket(&self.0.borrow().stream)
-    }
-
-    /// Shuts down both directions, which ends the task that drives the connection.
-    pub(super) fn shut_down(&self) {
-        // This only fails if the connection is already closed.
-        let _ = SockRef::from(&self.0.borrow().stream).shutdown(Shutdown::Both);
-    }
-}
-
-impl Http2SocketState {
-    fn poll_send_unsent(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while !self.unsent.is_empty() {
-            ready!(self.poll_send(context, &[]))?;
-        }
-        match &self.tls {
-            Some(tls) if self.failure.is_none() => tls.poll_flush(&self.stream, context),
-            Some(_) | None => Poll::Ready(Ok(())),
+            reservation: budget.reserve(0),
         }
     }
 
-    /// Writes the buffered bytes and then `more` in one system call. Returns how many bytes of
-    /// `more` were written.
-    fn poll_send(
+    /// Runs one turn: reads a limited number of bytes, and then writes all that it can.
+    pub(super) fn poll_turn(
         &mut self,
         context: &mut Context<'_>,
-        more: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let more = |index: usize| more.get(index).copied().unwrap_or(IoSlice::new(&[]));
-        let slices = [IoSlice::new(&self.unsent), more(0), more(1)];
-        let polled = match &self.tls {
-            None => poll_send_slices(&self.stream, context, &slices),
-            Some(tls) => tls.poll_encrypt(&self.stream, context, &slices),
+        scratch: &ScratchBuffer,
+    ) -> Poll<ConnectionEnd> {
+        let session = Rc::clone(&self.session);
+        let session = &mut *session.borrow_mut();
+        session.set_driver(None);
+        let has_more = match self.read(session, context, scratch) {
+            Ok(has_more) => has_more,
+            Err(end) => return Poll::Ready(end),
         };
-        let was_blocked = std::mem::replace(&mut self.is_blocked, polled.is_pending());
-        let count = ready!(polled)?;
-        if count == 0 {
-            return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+        session.adapt_window();
+        match self.poll_flush(session, context) {
+            // A client may still be reading its last response, but an endpoint has responded.
+            flushed if session.is_drained() && (flushed.is_ready() || !session.serves_client()) => {
+                return Poll::Ready(ConnectionEnd::Drained);
+            }
+            Poll::Ready(Ok(())) | Poll::Pending => {}
+            // Responses or a GOAWAY may have arrived before the failure, so read on until EOF.
+            Poll::Ready(Err(_)) => {
+                let unsent = session.output().len();
+                session.consume_output(unsent);
+                shut_down(&self.stream.borrow(), Shutdown::Both);
+            }
         }
-        self.activity += u64::from(was_blocked);
-        let of_unsent = count.min(self.unsent.len());
-        self.unsent.drain(..of_unsent);
-        Poll::Ready(Ok(count - of_unsent))
-    }
-}
-
-impl AsyncRead for Http2Socket {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let state = &mut *self.0.borrow_mut();
-        if state.read_bytes_left == 0 {
+        self.reservation.resize(session.buffered_bytes());
+        if has_more && session.wants_input() {
             context.waker().wake_by_ref();
-            return Poll::Pending;
         }
-        let start = buffer.filled().len();
-        if state.prefix.is_empty() {
-            let mut reader = PlainReader { socket: &mut state.stream, tls: state.tls.as_deref() };
-            let polled = Pin::new(&mut reader).poll_read(context, buffer);
-            if let (Poll::Pending, Some(failure)) = (&polled, state.failure) {
-                return Poll::Ready(Err(failure.into()));
+        session.set_driver(Some(context.waker()));
+        Poll::Pending
+    }
+
+    /// Returns whether it stopped before the socket was empty.
+    fn read(
+        &self,
+        session: &mut Http2Session,
+        context: &mut Context<'_>,
+        scratch: &ScratchBuffer,
+    ) -> Result<bool, ConnectionEnd> {
+        let socket = &mut *self.stream.borrow_mut();
+        let reader = &mut PlainReader { socket, tls: self.tls.as_deref() };
+        let mut bytes_left = limits::HTTP2_READ_TURN_BYTES;
+        if session.should_yield() && session.wants_input() {
+            session.resume()?;
+        }
+        while bytes_left > 0 && session.wants_input() && !session.should_yield() {
+            let Poll::Ready(input) = scratch.poll_borrow(reader, context, bytes_left)? else {
+                return Ok(false);
+            };
+            if input.is_empty() {
+                return Err(ConnectionEnd::ClosedByPeer);
             }
-            ready!(polled)?;
+            bytes_left -= input.len();
+            session.receive(&input)?;
+        }
+        Ok(true)
+    }
+
+    fn poll_flush(
+        &mut self,
+        session: &mut Http2Session,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<()>> {
+        let stream = &*self.stream.borrow();
+        while let output @ [_, ..] = session.output() {
+            let slices = &[IoSlice::new(output)];
+            let polled = match &self.tls {
+                None => poll_send_slices(stream, context, slices),
+                Some(tls) => tls.poll_encrypt(stream, context, slices),
+            };
+            let was_blocked = std::mem::replace(&mut self.is_blocked, polled.is_pending());
+            session.consume_output(ready!(polled)?);
+            if was_blocked {
+                session.record_activity();
+            }
+        }
+        self.tls.as_ref().map_or(Poll::Ready(Ok(())), |tls| tls.poll_flush(stream, context))
+    }
+
+    /// Sends the remaining output and waits for the peer's FIN. Input for a closed socket
+    /// would reset the connection, which can destroy the last response or the GOAWAY.
+    pub(super) async fn close(mut self, end: &ConnectionEnd, scratch: &ScratchBuffer) {
+        let session = Rc::clone(&self.session);
+        session.borrow_mut().close();
+        let may_be_reading =
+            matches!(end, ConnectionEnd::Drained) && session.borrow().serves_client();
+        let time_max = if may_be_reading {
+            limits::HTTP2_DRAINED_LINGER_TIME_MAX
         } else {
-            buffer.put_slice(&state.prefix.split_to(state.prefix.len().min(buffer.remaining())));
-        }
-        let read = &mut buffer.filled_mut()[start..];
-        state.empty_frames.mask_empty_frames(read);
-        state.read_bytes_left = state.read_bytes_left.saturating_sub(read.len());
-        state.activity += 1;
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl AsyncWrite for Http2Socket {
-    fn poll_write(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        self.poll_write_vectored(context, &[IoSlice::new(bytes)])
-    }
-
-    fn poll_write_vectored(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        slices: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let state = &mut *self.0.borrow_mut();
-        if let Some(failure) = state.failure {
-            return Poll::Ready(Err(failure.into()));
-        }
-        let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
-        while state.unsent.len() + bytes > limits::HTTP2_WRITE_BATCH_BYTES {
-            let count = ready!(state.poll_send(context, slices))?;
-            if count > 0 {
-                return Poll::Ready(Ok(count));
+            limits::HTTP2_LINGER_TIME_MAX
+        };
+        let close = async {
+            poll_fn(|context| self.poll_flush(&mut session.borrow_mut(), context)).await?;
+            if let Some(tls) = &self.tls {
+                poll_fn(|context| tls.poll_close(&self.stream.borrow(), context)).await?;
             }
-        }
-        slices.iter().for_each(|slice| state.unsent.extend_from_slice(slice));
-        Poll::Ready(Ok(bytes))
+            shut_down(&self.stream.borrow(), Shutdown::Write);
+            poll_fn(|context| self.poll_discard_input(context, scratch)).await
+        };
+        // The connection has ended either way.
+        let _ = timeout(time_max, close).await;
     }
 
-    fn is_write_vectored(&self) -> bool {
-        true
-    }
-
-    /// Buffered bytes are sent at the end of the turn.
-    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_discard_input(
+        &self,
+        context: &mut Context<'_>,
+        scratch: &ScratchBuffer,
+    ) -> Poll<io::Result<()>> {
+        let socket = &mut *self.stream.borrow_mut();
+        let bytes_max = limits::HTTP2_READ_TURN_BYTES;
+        while !ready!(scratch.poll_borrow(socket, context, bytes_max))?.is_empty() {}
         Poll::Ready(Ok(()))
     }
+}
 
-    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let state = &mut *self.0.borrow_mut();
-        ready!(state.poll_send_unsent(context))?;
-        if let Some(tls) = &state.tls {
-            ready!(tls.poll_close(&state.stream, context))?;
-        }
-        Pin::new(&mut state.stream).poll_shutdown(context)
+impl Drop for Http2Socket {
+    fn drop(&mut self) {
+        self.session.borrow_mut().close();
     }
 }
+
+pub(super) fn shut_down(stream: &TcpStream, directions: Shutdown) {
+    // This only fails if the connection is already closed.
+    let _ = SockRef::from(stream).shutdown(directions);
+}
+
+#[cfg(test)]
+mod tests;

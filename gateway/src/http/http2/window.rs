@@ -1,8 +1,7 @@
 //! Adapts a connection's stream window to the memory budget.
 //!
-//! HTTP/2 has one initial window for all streams of a connection, and `h2` cannot grow one stream's
-//! window beyond it. So the window has two sizes: the configured one, and a reduced one under
-//! memory pressure.
+//! HTTP/2 has one initial window for all streams of a connection. It has two sizes here: the
+//! configured one, and a reduced one under memory pressure.
 
 use rialto_core::memory::{MemoryUsage, Priority};
 
@@ -19,27 +18,18 @@ impl StreamWindow {
         Self { full, is_reduced: false }.for_usage(usage)
     }
 
-    /// `h2` sends no WINDOW_UPDATE for less than a third of a window, and does not re-evaluate when
-    /// the window shrinks. A reduction to a third or less could therefore stall a stream forever.
     pub(super) fn bytes(self) -> u32 {
         if self.is_reduced { self.full / 8 * 3 } else { self.full }
     }
 
-    /// Calls `announce` if the window has to change. That fails while the peer has not acknowledged
-    /// the last change, and is tried again by the next call.
-    pub(super) fn update<E>(
-        &mut self,
-        usage: MemoryUsage,
-        announce: impl FnOnce(u32) -> Result<(), E>,
-    ) {
-        let wanted = self.for_usage(usage);
-        if wanted != *self && announce(wanted.bytes()).is_ok() {
-            *self = wanted;
-        }
+    /// The smallest WINDOW_UPDATE. Even that of the full window is below the reduced window, or a
+    /// reduction could stall a stream forever.
+    pub(super) fn update_threshold(self) -> u32 {
+        self.bytes() / 3
     }
 
     /// It is restored at a lower usage than it is reduced at, so that it does not flap.
-    fn for_usage(self, usage: MemoryUsage) -> Self {
+    pub(super) fn for_usage(self, usage: MemoryUsage) -> Self {
         let priority = if self.is_reduced { Priority::Low } else { Priority::Normal };
         Self { is_reduced: usage.free(priority) == 0, ..self }
     }

@@ -33,7 +33,7 @@ use super::windows::QuicWindows;
 use super::{CLOSE_IDLE, CLOSE_NORMAL, QuicOptions, idle_timeout};
 use crate::memory::MemoryBudget;
 use crate::tunnel::ConnectionLost;
-use crate::tunnel::waker::WakerSet;
+use crate::waker::WakerSet;
 
 /// State shared by the endpoint's handles and its driver.
 pub(super) struct EndpointShared {

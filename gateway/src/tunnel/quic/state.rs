@@ -19,7 +19,7 @@ use crate::limits;
 use crate::tunnel::ConnectionLost;
 use crate::tunnel::credit::StreamCredit;
 use crate::tunnel::liveness::IdleTracker;
-use crate::tunnel::waker::{WakerSet, store_waker};
+use crate::waker::{WakerSet, store_waker};
 
 /// The connections that have data to send, and the waker of the driver.
 #[derive(Debug, Default)]

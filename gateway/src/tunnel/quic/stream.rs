@@ -13,8 +13,8 @@ use super::QuicConnection;
 use super::reorder::ReorderBuffer;
 use super::state::{QuicState, SharedConnection};
 use crate::limits;
-use crate::tunnel::waker::store_waker;
 use crate::tunnel::{ChunksWritten, ResetCode, StreamError};
+use crate::waker::store_waker;
 
 #[derive(Debug)]
 pub(in crate::tunnel) struct QuicSendStream {
@@ -322,7 +322,7 @@ impl QuicRecvStream {
     }
 }
 
-/// While its reader waits, each chunk holds a packet's allocation, and in `h2` a frame as well.
+/// While its reader waits, each chunk holds a packet's allocation.
 /// When memory is short, the chunks are copied into one. Returns how many are left.
 fn compact_if_low_memory(chunks: &mut [Bytes], usage: MemoryUsage) -> usize {
     if usage.has_room_for(limits::TUNNEL_RECEIVE_BYTES) {

@@ -17,8 +17,8 @@ use super::record::RecordBuilder;
 use crate::limits;
 use crate::memory::MemoryBudget;
 use crate::tunnel::credit::{CreditKind, CreditUpdate, FlowControl};
-use crate::tunnel::waker::store_waker;
 use crate::tunnel::{ChunksWritten, ConnectionLost, ResetCode, StreamError, TunnelVersion};
+use crate::waker::store_waker;
 
 mod probe;
 mod shared_window;

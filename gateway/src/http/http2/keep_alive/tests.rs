@@ -1,29 +1,32 @@
+use std::cell::RefCell;
+use std::pin::pin;
+use std::rc::Rc;
+
 use super::*;
-use crate::limits;
+use crate::http::http2::frame::{self, flag};
+use crate::http::http2::session::{Http2Session, PeerRole};
+use crate::memory::MemoryBudget;
 
 #[tokio::test(start_paused = true)]
 async fn an_unresponsive_peer_is_detected_while_requests_are_pending() {
-    let (outbound, inbound) = tokio::io::duplex(4_096);
-    let (client, server) =
-        tokio::join!(h2::client::handshake(outbound), h2::server::handshake(inbound));
-    let (_requests, mut client) = client.expect("begun");
-    let mut server = server.expect("begun");
-    let busy = Cell::new(1);
-    let long = 3 * limits::HTTP2_PING_INTERVAL + limits::HTTP2_PING_TIME_MAX;
     let config = Http2Config::default();
-    let is_reading = Cell::new(true);
-    let reads = Cell::new(0);
-    let signs_of_life = || reads.replace(reads.get() + u64::from(is_reading.get()));
-    let mut unanswered = Box::pin(timed_out(client.ping_pong(), &config, &busy, signs_of_life));
-    tokio::spawn(client);
-    tokio::select! {
-        _ = server.accept() => panic!("nothing is asked"),
-        found = timeout(long, &mut unanswered) => found.expect_err("it answers"),
-    };
-    busy.set(0);
-    timeout(long, &mut unanswered).await.expect_err("nobody waits for it");
-    busy.set(1);
-    timeout(long, &mut unanswered).await.expect_err("the ping waits behind data that is read");
-    is_reading.set(false);
-    timeout(long, unanswered).await.expect("found");
+    let session = Http2Session::new(PeerRole::Endpoint, config, &MemoryBudget::default());
+    let session = Rc::new(RefCell::new(session));
+    let receive = |bytes: &[u8]| session.borrow_mut().receive(bytes).expect("valid");
+    receive(&frame::header(frame::SETTINGS, 0, 0, 0));
+    let active = Cell::new(1);
+    let (short, long) = (config.ping_time_max / 2, 3 * config.ping_interval);
+    let mut detected = pin!(timed_out(&session, &config, &active));
+
+    timeout(config.ping_interval + short, &mut detected).await.expect_err("the ping is recent");
+    assert!(session.borrow_mut().output().ends_with(b"liveness"));
+    for _ in 0..10 {
+        session.borrow_mut().record_activity();
+        timeout(short, &mut detected).await.expect_err("the ping waits behind data that is read");
+    }
+    receive(&[&frame::header(frame::PING, flag::ACK, 0, 8)[..], b"liveness"].concat());
+    active.set(0);
+    timeout(long, &mut detected).await.expect_err("no request waits");
+    active.set(1);
+    timeout(long, detected).await.expect("the next ping times out");
 }

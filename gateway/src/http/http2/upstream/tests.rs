@@ -20,12 +20,12 @@ async fn requests_to_a_dead_host_fail_with_its_connection() {
     let client =
         async { connections.dial(endpoint, TcpStream::connect(endpoint)).await.expect("HTTP/2") };
     let test = async {
-        let ((_server, kernel), mut room) = tokio::join!(server, client);
+        let ((_server, kernel), slot) = tokio::join!(server, client);
         // From here on the server's kernel drops all packets of this connection and sends no
         // replies.
         kernel.attach_filter(&[SockFilter::new(0x06, 0, 0, 0)]).expect("a filter");
-        let request = ::http::Request::get("http://a/").body(()).expect("a request");
-        let (response, _) = room.requests.send_request(request, true).expect("room for it");
+        let head = RequestHead::parse("\x10GET /\r\n\r\n".into()).expect("a request");
+        let stream = slot.send_request(&head, None).expect("valid").expect("room for it");
         let sweep = async {
             let mut turns = interval(Duration::from_millis(50));
             loop {
@@ -34,7 +34,7 @@ async fn requests_to_a_dead_host_fail_with_its_connection() {
             }
         };
         tokio::select! {
-            ended = response => assert!(ended.is_err(), "nobody answered"),
+            () = stream.failed() => {}
             () = sweep => {}
         }
         assert!(connections.checkout(endpoint).is_none());

@@ -103,7 +103,7 @@ async fn calls_continue_both_ways_while_the_memory_budget_resizes_windows() {
         let content = &*"x".repeat(300_000).leak();
         for used in [0, budget.usage().limit, 0] {
             let (response, mut stream) = caller.begin(grpc("/upload")).await;
-            // Just below the threshold at which `h2` sends a window update.
+            // Just below the threshold at which the gateway sends a window update.
             stream.send_data(content[..21_000].into(), false).expect("open");
             caller.call(grpc("/sync"), "").await;
             let _others = budget.reserve(used);
