@@ -20,7 +20,8 @@ const BATCH_MESSAGES: usize = 8;
 /// Batch buffers and offload state, shared by the UDP sockets of one worker.
 pub(crate) struct UdpBatcher {
     state: UdpSocketState,
-    recv_buffers: RefCell<[Box<[u8]>; BATCH_MESSAGES]>,
+    /// Allocated for the first datagram, because most gateways carry no UDP.
+    recv_buffers: RefCell<[Vec<u8>; BATCH_MESSAGES]>,
     send_buffer: RefCell<Vec<u8>>,
 }
 
@@ -39,9 +40,7 @@ impl UdpBatcher {
         let probe = open(Ipv4Addr::UNSPECIFIED.into())?;
         Ok(Self {
             state: UdpSocketState::new(UdpSockRef::from(&probe))?,
-            recv_buffers: RefCell::new(std::array::from_fn(|_| {
-                vec![0; limits::UDP_RECEIVE_BYTES].into()
-            })),
+            recv_buffers: RefCell::default(),
             send_buffer: RefCell::default(),
         })
     }
@@ -58,6 +57,7 @@ impl UdpBatcher {
         let count = loop {
             ready!(socket.poll_recv_ready(context))?;
             let mut count = 0;
+            buffers.iter_mut().for_each(|bytes| bytes.resize(limits::UDP_RECEIVE_BYTES, 0));
             let mut slices = buffers.each_mut().map(|bytes| IoSliceMut::new(bytes));
             let receive = || {
                 count = self.state.recv(UdpSockRef::from(socket), &mut slices, &mut meta)?;

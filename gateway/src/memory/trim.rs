@@ -8,6 +8,8 @@ use crate::limits;
 /// Runs forever. Trims the heap whenever resident memory is well above its lowest value.
 pub(crate) async fn trim_periodically() {
     configure();
+    // Parsing the command line and the configuration has left free pages behind.
+    trim();
     let mut lowest = usize::MAX;
     loop {
         let resident = resident_bytes();

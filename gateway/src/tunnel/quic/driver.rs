@@ -9,6 +9,7 @@
 //! Each turn sends first and then receives. Received data wakes flows, and what they write is sent
 //! with the acknowledgements in the next turn, in as few packets and system calls as possible.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -34,6 +35,11 @@ use super::{CLOSE_IDLE, CLOSE_NORMAL, QuicOptions, idle_timeout};
 use crate::memory::MemoryBudget;
 use crate::tunnel::ConnectionLost;
 use crate::waker::WakerSet;
+
+thread_local! {
+    /// Shared by a worker's sockets, since each datagram is copied out at once.
+    static RECEIVE_BUFFERS: RefCell<ReceiveBuffers> = RefCell::default();
+}
 
 /// State shared by the endpoint's handles and its driver.
 pub(super) struct EndpointShared {
@@ -146,7 +152,6 @@ impl QuicDriver {
             received: Vec::new(),
             deadlines: DeadlineQueue::default(),
             next_tick: super::now(),
-            buffers: ReceiveBuffers::default(),
             packets: Vec::new(),
             unsent: None,
             duplicates: DuplicateQueue::default(),
@@ -193,7 +198,6 @@ struct DriverState {
     received: Vec<ConnectionHandle>,
     deadlines: DeadlineQueue,
     next_tick: Instant,
-    buffers: ReceiveBuffers,
     packets: Vec<u8>,
     /// The transmit in `packets` for which the socket buffer had no room.
     unsent: Option<Transmit>,
@@ -213,7 +217,9 @@ impl DriverState {
         self.handle_timeouts(table, now);
         let is_full = self.send(shared, table, now) == SendStatus::Full;
         let next_read = self.batching.next_read(now);
-        let has_received = next_read.is_none() && self.receive(shared, table, context);
+        let has_received = next_read.is_none()
+            && RECEIVE_BUFFERS
+                .with_borrow_mut(|buffers| self.receive(shared, table, context, buffers));
         if table.handles == 0 && table.is_empty() {
             return Poll::Ready(());
         }
@@ -334,11 +340,12 @@ impl DriverState {
         shared: &EndpointShared,
         table: &mut ConnectionTable,
         context: &mut Context<'_>,
+        buffers: &mut ReceiveBuffers,
     ) -> bool {
         let mut has_received = false;
         let mut is_empty = false;
         for _ in 0..limits::TUNNEL_RECEIVES_PER_TURN {
-            let received = shared.socket.poll_receive(context, &mut self.buffers);
+            let received = shared.socket.poll_receive(context, buffers);
             let Poll::Ready(count) = received else {
                 is_empty = true;
                 break;
@@ -348,7 +355,7 @@ impl DriverState {
             // congestion controller keeps the minimum, and its window would stay too small.
             let now = super::now();
             for message in 0..count {
-                self.handle_message(message, shared, table, now);
+                self.handle_message(message, buffers, shared, table, now);
             }
         }
         if !has_received {
@@ -372,12 +379,13 @@ impl DriverState {
     fn handle_message(
         &mut self,
         message: usize,
+        buffers: &ReceiveBuffers,
         shared: &EndpointShared,
         table: &mut ConnectionTable,
         now: Instant,
     ) {
-        let meta = self.buffers.meta[message];
-        let received = &self.buffers.bytes[message][..meta.len];
+        let meta = buffers.meta[message];
+        let received = &buffers.bytes[message][..meta.len];
         if received.is_empty() {
             self.stray_datagrams.count_unrouted(received, self.ids);
             return;
