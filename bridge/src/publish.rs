@@ -170,8 +170,9 @@ impl Publisher {
     pub async fn run(&self) {
         let mut revision = self.shared.store.watch();
         loop {
+            let has_subscribers = !lock(&self.shared.clusters).is_empty();
             tokio::select! {
-                changed = revision.changed() => if changed.is_err() { return },
+                changed = revision.changed(), if has_subscribers => if changed.is_err() { return },
                 () = self.subscribed.notified() => {}
             }
             revision.borrow_and_update();

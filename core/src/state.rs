@@ -458,8 +458,7 @@ impl State {
 
     /// The newest revision in the history. An event has one, but does not advance the state's.
     pub fn newest_revision(&self) -> Revision {
-        let newest = self.history.entries().next().map(|entry| entry.revision);
-        newest.unwrap_or_default().max(self.revision)
+        self.history.newest_revision().unwrap_or_default().max(self.revision)
     }
 
     /// The revision up to which entries after `last` may be missing from `entries_to_log`; `None`

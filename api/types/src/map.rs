@@ -219,16 +219,21 @@ impl<K: Ord, V> Map<K, V> {
     {
         let order = |item: &Item<K, V>| item.0.borrow().cmp(key);
         let is_before = |leaf: &Leaf<K, V>| leaf.last_key.borrow() < key;
-        let at = self.leaves.partition_point(is_before);
-        let place = self.leaves.get(at).map_or(Err(0), |leaf| leaf.binary_search_by(order));
-        (at, place)
+        // The last leaf needs no comparison, and a small map has no other.
+        let Some((_, earlier)) = self.leaves.split_last() else { return (0, Err(0)) };
+        let at = earlier.partition_point(is_before);
+        match self.leaves[at].binary_search_by(order) {
+            Err(end) if end == self.leaves[at].len() => (at + 1, Err(0)),
+            place => (at, place),
+        }
     }
 }
 
 impl<K: Ord + Clone, V> Map<K, V> {
     /// Returns the replaced entry, which clones may still share.
     pub fn insert(&mut self, key: K, value: V) -> Option<Arc<(K, V)>> {
-        let (at, place) = self.find(&key);
+        let is_last = self.leaves.last().is_none_or(|leaf| leaf.last_key < key);
+        let (at, place) = if is_last { (self.leaves.len(), Err(0)) } else { self.find(&key) };
         let item = Arc::new((key, value));
         let leaves = Arc::make_mut(&mut self.leaves);
         let Some(leaf) = leaves.get_mut(at) else {
@@ -256,7 +261,15 @@ impl<K: Ord + Clone, V> Map<K, V> {
         K: Borrow<Q>,
     {
         let (at, place) = self.find(key);
-        let place = place.ok()?;
+        Some(self.remove_at(at, place.ok()?))
+    }
+
+    /// Removes the entry with the least key.
+    pub fn pop_first(&mut self) -> Option<Arc<(K, V)>> {
+        (!self.is_empty()).then(|| self.remove_at(0, 0))
+    }
+
+    fn remove_at(&mut self, at: usize, place: usize) -> Item<K, V> {
         self.count -= 1;
         let leaves = Arc::make_mut(&mut self.leaves);
         let removed = LeafItems::edit(&mut leaves[at], |items| items.remove(place));
@@ -267,7 +280,7 @@ impl<K: Ord + Clone, V> Map<K, V> {
             let next = leaves.remove(at + 1);
             LeafItems::edit(&mut leaves[at], |items| items.extend(next.iter().cloned()));
         }
-        Some(removed)
+        removed
     }
 }
 

@@ -35,6 +35,8 @@ pub(crate) const REST_BODY_TIMEOUT: Duration = Duration::from_secs(15);
 pub(crate) const REST_PEEK_BYTES: usize = 512;
 /// Bytes that an HTTP/2 connection collects for one write: one TLS record.
 pub(crate) const REST_BATCH_BYTES: usize = 16 * 1024;
+/// The initial buffer for the response to a write, which has the object before and after it.
+pub(crate) const REST_WRITE_RESPONSE_BYTES: usize = 1024;
 /// Concurrent requests and watches on one HTTP/2 connection.
 pub(crate) const REST_STREAMS_MAX: u32 = 200;
 /// How long a closing listener waits for TCP handshakes in progress: one round trip within a site.

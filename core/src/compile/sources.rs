@@ -97,7 +97,15 @@ impl Compilation {
     /// Like `new`, and collects the problems of the entries that it recompiles.
     pub(super) fn with_problems(state: &State, before: &Self, problems: &mut Vec<Problem>) -> Self {
         let StateDiff {
-            clusters, services, mut routes, mut failover, access, traffic, hosts, ..
+            clusters,
+            services,
+            mut routes,
+            mut failover,
+            access,
+            traffic,
+            hosts,
+            owners,
+            ..
         } = state.diff(&before.state);
         let mut compiled = Self { state: state.clone(), ..before.clone() };
         for cluster in clusters {
@@ -136,12 +144,19 @@ impl Compilation {
             let entry = state.host_entry(&hostname).map(SnapshotEntry::Host);
             set_entry(&mut compiled.hosts, hostname, entry);
         }
-        let owners = Some(traffic::namespace_owners(state)).filter(|owners| !owners.is_empty());
-        let owners = owners.map(|workspaces| SnapshotEntry::Owners(OwnersEntry { workspaces }));
-        if owners.as_ref() != compiled.owners.as_ref().map(|named| &*named.entry) {
-            compiled.owners = owners.map(NamedEntry::new);
+        if owners {
+            compiled.compile_owners();
         }
         compiled
+    }
+
+    fn compile_owners(&mut self) {
+        let owners =
+            Some(traffic::namespace_owners(&self.state)).filter(|owners| !owners.is_empty());
+        let owners = owners.map(|workspaces| SnapshotEntry::Owners(OwnersEntry { workspaces }));
+        if owners.as_ref() != self.owners.as_ref().map(|named| &*named.entry) {
+            self.owners = owners.map(NamedEntry::new);
+        }
     }
 
     /// A partial compilation that defines only these services, which is enough for their routes.

@@ -103,12 +103,13 @@ fn compile_fallback(fallback: &Fallback, namespace: &Namespace) -> Option<Fallba
 
 /// Maps each name and pattern to the workspace that owns it.
 pub(super) fn namespace_owners(state: &State) -> NamespaceOwners {
-    let owned = state.resources(Kind::Workspace).flat_map(|resource| {
-        let Spec::Workspace(spec) = &resource.spec else { return Vec::new() };
+    let mut owned = Vec::new();
+    for resource in state.resources(Kind::Workspace) {
+        let Spec::Workspace(spec) = &resource.spec else { continue };
         let owner = &resource.metadata.name;
-        spec.namespaces.iter().map(|namespace| (namespace.clone(), owner.clone())).collect()
-    });
-    owned.collect()
+        owned.extend(spec.namespaces.iter().map(|namespace| (namespace.clone(), owner.clone())));
+    }
+    owned.into_iter().collect()
 }
 
 /// Merges the sections of one policy into one service's entry.

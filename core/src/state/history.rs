@@ -1,8 +1,7 @@
 //! The change history and the audit log: replicated ring buffers of who changed what, and when.
 
-use std::borrow::Cow;
+use std::borrow::{Borrow, Cow};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use crate::limits;
 use rialto_types::api::{self, HistoryEntry, ObjectChange};
@@ -11,15 +10,17 @@ use rialto_types::map::Map;
 use rialto_types::object::{Key, Kind};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+mod packed;
+
+use packed::PackedEntry;
+
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct HistoryLog {
     /// Changes to objects, which `revert` can undo.
     #[serde(with = "listed")]
-    changes: Map<Revision, HistoryEntry>,
+    changes: Map<Revision, PackedEntry>,
     changes_bytes: usize,
-    #[serde(skip)]
-    change_sizes: ChangeSizes,
     /// Changes that cannot be reverted: reports, tokens and membership. A separate ring keeps a
     /// noisy agent from evicting what `revert` needs. Before the eighth format, also the events.
     #[serde(with = "listed")]
@@ -43,29 +44,16 @@ pub(super) struct HistoryLog {
     events_floor: Option<Revision>,
 }
 
-/// The encoded size of each change since the state was decoded, so that evicting a change does not
-/// encode it again. A cache; ignored by `PartialEq`.
-#[derive(Debug, Clone, Default)]
-struct ChangeSizes(Map<Revision, usize>);
-
-impl PartialEq for ChangeSizes {
-    fn eq(&self, _: &Self) -> bool {
-        true
-    }
-}
-
 impl HistoryLog {
     pub(super) fn record_change(&mut self, entry: HistoryEntry) {
-        let size = encoded_len(&entry);
-        self.changes_bytes += size;
-        self.change_sizes.0.insert(entry.revision, size);
-        self.changes.insert(entry.revision, entry);
+        let (revision, packed) = (entry.revision, PackedEntry::from(entry));
+        self.changes_bytes += packed.size();
+        self.changes.insert(revision, packed);
         while self.changes.len() > limits::HISTORY_ENTRIES_MAX
             || self.changes_bytes > limits::HISTORY_BYTES_MAX
         {
-            let evicted = pop_first(&mut self.changes).expect("above a bound");
-            let cached = self.change_sizes.0.remove(&evicted.0);
-            self.changes_bytes -= cached.map_or_else(|| encoded_len(&evicted.1), |it| it.1);
+            let evicted = self.changes.pop_first().expect("above a bound");
+            self.changes_bytes -= evicted.1.size();
             self.floor = evicted.0;
         }
     }
@@ -73,7 +61,7 @@ impl HistoryLog {
     pub(super) fn record_audit(&mut self, entry: HistoryEntry) {
         self.audit.insert(entry.revision, entry);
         if self.audit.len() > limits::AUDIT_ENTRIES_MAX {
-            pop_first(&mut self.audit);
+            self.audit.pop_first();
         }
     }
 
@@ -84,7 +72,7 @@ impl HistoryLog {
         let evicted = if own.count() + 1 >= limits::EVENT_ENTRIES_PER_ACTOR_MAX {
             own_oldest.and_then(|revision| self.events.remove(&revision))
         } else if self.events.len() >= limits::EVENT_ENTRIES_MAX {
-            pop_first(&mut self.events)
+            self.events.pop_first()
         } else {
             None
         };
@@ -92,7 +80,7 @@ impl HistoryLog {
         let Some(evicted) = evicted else { return };
         self.evicted_events.insert(evicted.0, evicted.1.clone());
         if self.evicted_events.len() > limits::EVENT_ENTRIES_EVICTED_MAX {
-            let dropped = pop_first(&mut self.evicted_events).map(|it| it.0);
+            let dropped = self.evicted_events.pop_first().map(|it| it.0);
             self.events_floor = self.events_floor.max(dropped);
         }
     }
@@ -108,7 +96,7 @@ impl HistoryLog {
         self.journal_keys += keys.len();
         self.journal.insert(revision, keys);
         while self.journal_keys > limits::JOURNAL_KEYS_MAX {
-            let evicted = pop_first(&mut self.journal).expect("keys are counted");
+            let evicted = self.journal.pop_first().expect("keys are counted");
             self.journal_keys -= evicted.1.len();
             self.journal_floor = evicted.0;
         }
@@ -120,15 +108,9 @@ impl HistoryLog {
         show: impl Fn(&HistoryEntry) -> Option<Cow<'_, HistoryEntry>>,
     ) {
         self.evicted_events = Map::default();
-        for ring in [&mut self.changes, &mut self.audit, &mut self.events] {
-            for (revision, entry) in &ring.clone() {
-                match show(entry) {
-                    Some(Cow::Borrowed(_)) => {}
-                    Some(Cow::Owned(shown)) => drop(ring.insert(*revision, shown)),
-                    None => drop(ring.remove(revision)),
-                }
-            }
-        }
+        restrict_ring(&mut self.changes, &show);
+        restrict_ring(&mut self.audit, &show);
+        restrict_ring(&mut self.events, &show);
         self.journal_floor = self.journal.keys().next_back().copied().unwrap_or(self.journal_floor);
         (self.journal, self.journal_keys) = (Map::default(), 0);
     }
@@ -147,6 +129,11 @@ impl HistoryLog {
         evicted.max(Some(self.floor)).max(self.events_floor).filter(|through| *through > last)
     }
 
+    pub(super) fn newest_revision(&self) -> Option<Revision> {
+        let others = self.audit.keys().next_back().max(self.events.keys().next_back());
+        self.changes.keys().next_back().max(others).copied()
+    }
+
     /// The newest entries, newest first.
     pub(super) fn newest(&self, count: usize) -> api::History {
         api::History { items: self.entries().take(count).cloned().collect(), oldest: self.floor }
@@ -154,7 +141,8 @@ impl HistoryLog {
 
     /// The entries of all rings, newest first.
     pub(super) fn entries(&self) -> impl Iterator<Item = &HistoryEntry> {
-        let changes = merge(self.changes.values().rev(), self.audit.values().rev());
+        let changes =
+            merge(self.changes.values().rev().map(PackedEntry::get), self.audit.values().rev());
         merge(changes, self.events.values().rev())
     }
 
@@ -190,12 +178,17 @@ impl HistoryLog {
 
     /// The object changes of one revision; empty if it made none.
     pub(super) fn changes_at(&self, revision: Revision) -> &[ObjectChange] {
-        self.changes.get(&revision).map_or(&[], |entry| &entry.changes)
+        self.changes.get(&revision).map_or(&[], |entry| &entry.get().changes)
     }
 
     /// For each object changed after `revision`, its first such change, which has its value then.
     pub(super) fn first_changes_after(&self, revision: Revision) -> BTreeMap<Key, &ObjectChange> {
-        let later = self.changes.values().rev().take_while(|entry| entry.revision > revision);
+        let later = self
+            .changes
+            .values()
+            .rev()
+            .map(PackedEntry::get)
+            .take_while(|entry| entry.revision > revision);
         let changes = later.flat_map(|entry| entry.changes.iter());
         changes.map(|change| (change.key.clone(), change)).collect()
     }
@@ -214,9 +207,17 @@ fn merge<'a>(
     })
 }
 
-fn pop_first<T>(ring: &mut Map<Revision, T>) -> Option<Arc<(Revision, T)>> {
-    let first = ring.keys().next().copied()?;
-    ring.remove(&first)
+fn restrict_ring<T: Borrow<HistoryEntry> + From<HistoryEntry>>(
+    ring: &mut Map<Revision, T>,
+    show: impl Fn(&HistoryEntry) -> Option<Cow<'_, HistoryEntry>>,
+) {
+    for (revision, entry) in &ring.clone() {
+        match show(entry.borrow()) {
+            Some(Cow::Borrowed(_)) => {}
+            Some(Cow::Owned(shown)) => drop(ring.insert(*revision, shown.into())),
+            None => drop(ring.remove(revision)),
+        }
+    }
 }
 
 /// Serializes a ring as a list of entries, each of which contains its revision.
@@ -224,17 +225,17 @@ mod listed {
     use super::*;
 
     pub(super) fn serialize<S: Serializer>(
-        ring: &Map<Revision, HistoryEntry>,
+        ring: &Map<Revision, impl Serialize>,
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(ring.values())
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+    pub(super) fn deserialize<'de, D: Deserializer<'de>, T: From<HistoryEntry>>(
         deserializer: D,
-    ) -> Result<Map<Revision, HistoryEntry>, D::Error> {
+    ) -> Result<Map<Revision, T>, D::Error> {
         let entries = Vec::<HistoryEntry>::deserialize(deserializer)?;
-        Ok(entries.into_iter().map(|entry| (entry.revision, entry)).collect())
+        Ok(entries.into_iter().map(|entry| (entry.revision, entry.into())).collect())
     }
 }
 
@@ -254,12 +255,6 @@ mod paired {
     ) -> Result<Map<Revision, Vec<Key>>, D::Error> {
         Ok(Vec::<(Revision, Vec<Key>)>::deserialize(deserializer)?.into_iter().collect())
     }
-}
-
-fn encoded_len(entry: &HistoryEntry) -> usize {
-    let mut text = Vec::with_capacity(limits::HISTORY_ENTRY_BYTES_TYPICAL);
-    serde_json::to_writer(&mut text, &entry.changes).expect("documents have text keys");
-    text.len()
 }
 
 #[cfg(test)]

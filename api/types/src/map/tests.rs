@@ -17,6 +17,9 @@ fn write(map: &mut Map<u16, u8>, model: &mut BTreeMap<u16, u8>, writes: &[(u16, 
                 let replaced = map.insert(*key, *value).map(|item| item.1);
                 assert_eq!(replaced, model.insert(*key, *value));
             }
+            None if key % 5 == 0 => {
+                assert_eq!(map.pop_first().map(|item| *item), model.pop_first())
+            }
             None => assert_eq!(map.remove(key).map(|item| item.1), model.remove(key)),
         }
     }

@@ -135,7 +135,11 @@ pub(super) fn from_write(written: &WriteResponse, body: &impl Serialize) -> Resp
         WriteOutcome::Created => StatusCode::CREATED,
         WriteOutcome::Changed | WriteOutcome::Unchanged | WriteOutcome::Deleted => StatusCode::OK,
     };
-    let mut response = (status, Json(body)).into_response();
+    // `Json` would grow its buffer from 128 bytes, through a slower writer.
+    let mut text = Vec::with_capacity(crate::limits::REST_WRITE_RESPONSE_BYTES);
+    serde_json::to_writer(&mut text, body).expect("responses have text keys");
+    let json = [(CONTENT_TYPE, HeaderValue::from_static("application/json"))];
+    let mut response = (status, json, axum::body::Body::from(text)).into_response();
     if let Some(tag) = written.after.as_deref().and_then(etag) {
         set_etag(&mut response, &tag);
     }
