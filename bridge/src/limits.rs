@@ -205,6 +205,12 @@ pub(crate) const RAFT_EVENTS_MAX: usize = 4_096;
 pub(crate) const RAFT_REQUESTS_MAX: usize = 2_048;
 /// Events handled before one flush: the size of a group commit.
 pub(crate) const RAFT_EVENTS_PER_BATCH_MAX: usize = 512;
+/// With this many concurrent writers, the leader lets them run before it begins the next commit.
+pub(crate) const RAFT_PAUSE_WRITERS_MIN: usize = 8;
+/// How often it gives up its core for them. On an idle core, that takes a few microseconds in all.
+pub(crate) const RAFT_PAUSE_YIELDS_MAX: usize = 16;
+/// On a busy core, it does not yield again after this time, in which about 100 writes arrive.
+pub(crate) const RAFT_PAUSE_TIME_MAX: Duration = Duration::from_millis(5);
 /// Messages waiting for one peer; above it they are dropped and the peer is probed.
 pub(crate) const RAFT_PEER_QUEUE_MAX: usize = 1_024;
 /// The delay before reconnecting to a node: a fraction of the election timeout. There are too few

@@ -35,6 +35,7 @@ use snapshot_worker::SnapshotWorker;
 
 pub mod bootstrap;
 pub mod disk;
+mod group_commit;
 mod inbox;
 mod log;
 mod logger;
@@ -499,11 +500,16 @@ fn run(
     let mut snapshots = SnapshotWorker::default();
     member.process_ready()?;
     loop {
-        snapshots.advance(member)?;
+        if member.awaited_writers().is_none() {
+            snapshots.advance(member)?;
+        }
         publish_status(member, status);
         let wait = next_tick.saturating_duration_since(Instant::now());
         // Group commit: all events queued since the last flush share the next one.
-        let batch = inbox.receive(wait, member.deferrable_bytes());
+        let batch = match member.awaited_writers() {
+            Some(count) => inbox.receive_after_yielding(count),
+            None => inbox.receive(wait, member.deferrable_bytes()),
+        };
         let now = Instant::now();
         // Without a handle, nobody could stop the thread.
         let mut stopping = Arc::strong_count(inbox) == 1;
@@ -522,7 +528,8 @@ fn run(
         }
         member.process_ready()?;
         if stopping {
-            return Ok(());
+            // This ends a pause, so that the followers learn of the last commit.
+            return member.process_ready();
         }
     }
 }

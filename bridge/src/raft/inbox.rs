@@ -5,10 +5,12 @@
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::RaftEvent;
-use crate::limits::{RAFT_EVENTS_MAX, RAFT_EVENTS_PER_BATCH_MAX};
+use crate::limits::{
+    RAFT_EVENTS_MAX, RAFT_EVENTS_PER_BATCH_MAX, RAFT_PAUSE_TIME_MAX, RAFT_PAUSE_YIELDS_MAX,
+};
 use crate::mutex::lock;
 
 #[derive(Debug, Default)]
@@ -48,6 +50,11 @@ impl EventQueue {
         self.events.push_back(event);
         Ok(before.is_some() && self.deferrable_bytes.is_none())
     }
+
+    fn take_batch(&mut self) -> Vec<RaftEvent> {
+        let count = self.events.len().min(RAFT_EVENTS_PER_BATCH_MAX);
+        self.events.drain(..count).collect()
+    }
 }
 
 impl Inbox {
@@ -69,8 +76,20 @@ impl Inbox {
                 self.woken.wait_timeout(queue, timeout).unwrap_or_else(PoisonError::into_inner);
             queue.deferrable_bytes = None;
         }
-        let count = queue.events.len().min(RAFT_EVENTS_PER_BATCH_MAX);
-        queue.events.drain(..count).collect()
+        queue.take_batch()
+    }
+
+    /// Lets other threads use this core until `expected` events are queued, and takes those that
+    /// are. It never sleeps, so on an idle core it returns at once.
+    pub(super) fn receive_after_yielding(&self, expected: usize) -> Vec<RaftEvent> {
+        let deadline = Instant::now() + RAFT_PAUSE_TIME_MAX;
+        for _ in 0..RAFT_PAUSE_YIELDS_MAX {
+            if lock(&self.queue).events.len() >= expected || Instant::now() >= deadline {
+                break;
+            }
+            std::thread::yield_now();
+        }
+        lock(&self.queue).take_batch()
     }
 
     /// Refuses further events. The queued ones are dropped, which their senders notice.

@@ -3,18 +3,19 @@
 
 use std::io;
 
-use crate::limits::{RAFT_APPEND_BYTES_MAX, RAFT_TRAILING_BYTES, RAFT_TRAILING_ENTRIES};
+use crate::limits::{RAFT_TRAILING_BYTES, RAFT_TRAILING_ENTRIES};
 use bytes::Bytes;
 use raft::eraftpb::ConfState;
 use tokio::sync::oneshot;
 
 use super::bootstrap;
 use super::disk::Disk;
+use super::group_commit::GroupCommit;
 use super::log::{
     self, InitialState, LogBatch, LogPosition, Membership, Recovered, SnapshotMark, Wal,
 };
 use super::node::{
-    Committed, CommittedKind, OutgoingRaftMessage, RaftNode, ReadyBatch, RequestId, StepError,
+    Committed, CommittedKind, MessageKind, OutgoingRaftMessage, RaftNode, ReadyBatch, StepError,
 };
 use super::requests::{PendingRequests, ProposalOutcome, ProposalReply};
 use super::snapshot::{self, RaftSnapshot};
@@ -93,19 +94,11 @@ pub(super) struct Replica {
     machine: Box<dyn StateMachine>,
     peers: Box<dyn Peers>,
     requests: PendingRequests,
-    batch: ProposalBatch,
+    batch: GroupCommit,
     applied: u64,
     snapshot_schedule: SnapshotSchedule,
     /// A received snapshot whose message raft is about to process.
     pending_snapshot: Option<PendingSnapshot>,
-}
-
-/// Proposals that raft has not been given yet. They wait until the previous batch is committed,
-/// or until the next tick, so that concurrent writers share each member's flush.
-#[derive(Default)]
-struct ProposalBatch {
-    proposals: Vec<(RequestId, Bytes, ProposalReply)>,
-    bytes: u64,
 }
 
 struct PendingSnapshot {
@@ -155,7 +148,7 @@ impl Replica {
             id,
             node,
             requests: PendingRequests::new(id, log.owner().boot_count),
-            batch: ProposalBatch::default(),
+            batch: GroupCommit::default(),
             log,
             disk,
             machine,
@@ -220,6 +213,9 @@ impl Replica {
             self.node.read_index(id);
         }
         let applied_before = self.applied;
+        let is_idle_leader = self.node.is_leader() && !self.node.is_replicating();
+        let committed = if is_idle_leader { self.node.commit_index() - self.applied } else { 0 };
+        self.batch.begin_round(committed as usize);
         while let Some(mut output) = self.next_ready() {
             let mut dropped = self.send(std::mem::take(&mut output.messages));
             for (id, index) in std::mem::take(&mut output.reads) {
@@ -232,6 +228,10 @@ impl Replica {
             for member in dropped {
                 self.node.report_unreachable(member);
             }
+        }
+        // If a pause has ended without a new append, the commit still has to be announced.
+        for member in self.send(Vec::new()) {
+            self.node.report_unreachable(member);
         }
         if self.applied > applied_before {
             self.machine.batch_applied(self.applied);
@@ -250,11 +250,16 @@ impl Replica {
 
     /// How many bytes of proposals would only be added to the waiting batch.
     pub(super) fn deferrable_bytes(&self) -> u64 {
-        if self.node.is_replicating() { RAFT_APPEND_BYTES_MAX - self.batch.bytes } else { 0 }
+        if self.node.is_replicating() { self.batch.room() } else { 0 }
+    }
+
+    /// Set during a [pause](super::group_commit), which the next `process_ready` ends.
+    pub(super) fn awaited_writers(&self) -> Option<usize> {
+        self.batch.awaited_writers()
     }
 
     fn next_ready(&mut self) -> Option<ReadyBatch> {
-        if !self.node.is_replicating() {
+        if !self.node.is_replicating() && self.awaited_writers().is_none() {
             self.propose_batch();
         }
         self.node.take_ready()
@@ -293,15 +298,14 @@ impl Replica {
         reply: oneshot::Sender<Result<super::AppliedEntry, Error>>,
     ) {
         let id = self.requests.next_id();
-        self.batch.bytes += command.len() as u64;
-        self.batch.proposals.push((id, command, ProposalReply::Command(reply)));
-        if self.batch.bytes >= RAFT_APPEND_BYTES_MAX {
+        self.batch.push(id, command, ProposalReply::Command(reply));
+        if self.batch.room() == 0 {
             self.propose_batch();
         }
     }
 
     fn propose_batch(&mut self) {
-        let ProposalBatch { proposals, .. } = std::mem::take(&mut self.batch);
+        let proposals = self.batch.take();
         let commands = proposals.iter().map(|(id, command, _)| (*id, command.clone()));
         match self.node.propose(commands) {
             Ok(first) => {
@@ -359,10 +363,10 @@ impl Replica {
     }
 
     /// Sends the messages. Returns the members whose messages were dropped.
-    fn send(&self, messages: Vec<OutgoingRaftMessage>) -> Vec<MemberId> {
+    fn send(&mut self, messages: Vec<OutgoingRaftMessage>) -> Vec<MemberId> {
         let mut dropped = Vec::new();
-        for OutgoingRaftMessage { to, message, snapshot } in messages {
-            if let Some(position) = snapshot {
+        for OutgoingRaftMessage { to, message, kind } in self.batch.coalesce(messages) {
+            if let MessageKind::Snapshot(position) = kind {
                 let file = snapshot::file_path(self.disk.as_ref(), position);
                 self.peers.send_snapshot(to, message, file);
             } else if self.peers.send(to, message).is_err() && !dropped.contains(&to) {

@@ -37,8 +37,17 @@ pub(super) struct RequestId {
 pub(super) struct OutgoingRaftMessage {
     pub(super) to: MemberId,
     pub(super) message: Bytes,
-    /// The file that must arrive before the message.
-    pub(super) snapshot: Option<LogPosition>,
+    pub(super) kind: MessageKind,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum MessageKind {
+    Append,
+    /// Usually announces a commit.
+    EmptyAppend,
+    /// Names the file that must arrive before the message.
+    Snapshot(LogPosition),
+    Other,
 }
 
 /// Messages to send immediately, and data to persist before calling `on_persisted`.
@@ -157,7 +166,9 @@ impl RaftNode {
         message: &[u8],
         has_snapshot: Option<LogPosition>,
     ) -> Result<(), StepError> {
-        let message = Message::parse_from_bytes(message).map_err(|_| StepError::Unreadable)?;
+        // The entries share one copy. The transport's buffer is too large to stay in the log.
+        let message = Message::parse_from_carllerche_bytes(&Bytes::copy_from_slice(message));
+        let message = message.map_err(|_| StepError::Unreadable)?;
         self.validate_message(from, &message, has_snapshot)?;
         self.raw.step(message).map_err(|_| StepError::UnknownMember(from))
     }
@@ -529,12 +540,18 @@ impl RequestId {
 fn encode_messages(messages: Vec<Message>) -> Vec<OutgoingRaftMessage> {
     let convert = |message: Message| {
         let to = MemberId::new(message.to)?;
-        let snapshot = (message.get_msg_type() == MessageType::MsgSnapshot).then(|| {
+        let kind = if message.msg_type == MessageType::MsgSnapshot {
             let metadata = message.get_snapshot().get_metadata();
-            LogPosition { index: metadata.index, term: metadata.term }
-        });
+            MessageKind::Snapshot(LogPosition { index: metadata.index, term: metadata.term })
+        } else if message.msg_type != MessageType::MsgAppend {
+            MessageKind::Other
+        } else if message.entries.is_empty() {
+            MessageKind::EmptyAppend
+        } else {
+            MessageKind::Append
+        };
         let message = message.write_to_bytes().expect("raft's messages have no required fields");
-        Some(OutgoingRaftMessage { to, message: message.into(), snapshot })
+        Some(OutgoingRaftMessage { to, message: message.into(), kind })
     };
     messages.into_iter().filter_map(convert).collect()
 }

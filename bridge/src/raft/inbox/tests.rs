@@ -40,3 +40,10 @@ fn closing_fails_queued_and_later_requests() {
     assert_eq!(response.try_recv(), Err(TryRecvError::Closed));
     assert_eq!(inbox.try_send(RaftEvent::Stop), Err(InboxError::Closed));
 }
+
+#[test]
+fn a_pause_ends_although_the_writers_do_not_return() {
+    let inbox = Inbox::default();
+    inbox.try_send(proposal(1)).expect("room");
+    assert_eq!(inbox.receive_after_yielding(64).len(), 1);
+}

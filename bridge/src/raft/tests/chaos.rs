@@ -33,6 +33,7 @@ impl Run {
         let mut cluster = Cluster::of_three();
         cluster.snapshot_interval = 15;
         cluster.snapshot_ticks = (seed % 4 * 3) as usize;
+        cluster.holds_pauses = seed.is_multiple_of(3);
         Run {
             seed,
             random: Random::new(seed),
@@ -99,10 +100,15 @@ impl Run {
         for member in 1..=MEMBERS {
             let running = self.cluster.members.get(&member);
             if running.is_some_and(|running| running.status().role == RaftRole::Leader) {
-                self.proposed += 1;
-                let word = format!("w{}", self.proposed);
-                let answer = self.cluster.propose(member, &word);
-                self.waiting.push((word, answer));
+                let is_burst = self.random.below(6) == 0;
+                for _ in 0..if is_burst { crate::limits::RAFT_PAUSE_WRITERS_MIN } else { 1 } {
+                    self.proposed += 1;
+                    let word = format!("w{}", self.proposed);
+                    let answer = self.cluster.submit(member, &word);
+                    self.waiting.push((word, answer));
+                }
+                self.cluster.settle(member);
+                self.cluster.deliver();
             }
         }
     }

@@ -30,6 +30,8 @@ pub(super) struct Cluster {
     pub(super) snapshot_interval: u64,
     /// How many ticks a member takes to encode a snapshot.
     pub(super) snapshot_ticks: usize,
+    /// Whether a leader's pause lasts until it is settled again, instead of ending at once.
+    pub(super) holds_pauses: bool,
     /// With the ticks that each still takes.
     snapshot_jobs: BTreeMap<u64, (SnapshotJob, usize)>,
     network: Network,
@@ -76,6 +78,7 @@ impl Cluster {
             failures: BTreeMap::new(),
             snapshot_interval: 1_000,
             snapshot_ticks: 0,
+            holds_pauses: false,
             snapshot_jobs: BTreeMap::new(),
             network: Network::default(),
             isolated: BTreeSet::new(),
@@ -167,7 +170,10 @@ impl Cluster {
 
     pub(super) fn settle(&mut self, member: u64) {
         let Some(running) = self.members.get_mut(&member) else { return };
-        let processed = running.process_ready();
+        let mut processed = running.process_ready();
+        if running.awaited_writers().is_some() && !self.holds_pauses {
+            processed = processed.and_then(|()| running.process_ready());
+        }
         if let Err(failure) = processed.and_then(|()| self.advance_snapshot(member)) {
             self.fail(member, failure);
         }
@@ -218,7 +224,12 @@ impl Cluster {
         }
     }
 
-    pub(super) fn propose(
+    pub(super) fn messages_to(&self, member: u64) -> usize {
+        self.network.lock().iter().filter(|sent| sent.to == member).count()
+    }
+
+    /// Queues a proposal, and processes nothing.
+    pub(super) fn submit(
         &mut self,
         member: u64,
         word: &str,
@@ -226,6 +237,15 @@ impl Cluster {
         let (reply, answer) = oneshot::channel();
         let command = Bytes::copy_from_slice(word.as_bytes());
         self.event(member, RaftEvent::Propose { command, reply });
+        answer
+    }
+
+    pub(super) fn propose(
+        &mut self,
+        member: u64,
+        word: &str,
+    ) -> Answer<Result<AppliedEntry, Error>> {
+        let answer = self.submit(member, word);
         self.settle(member);
         self.deliver();
         answer
