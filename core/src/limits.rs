@@ -342,6 +342,8 @@ pub const MEMORY_BUDGET_BYTES_MIN: usize = 16 * 1024 * 1024;
 pub(crate) const MEMORY_SHARE_DIVISOR: usize = 8;
 /// Bytes read from a socket at once when the budget is used up: one page.
 pub(crate) const MEMORY_READ_BYTES_MIN: usize = 4 * 1024;
+/// HTTP/2 headers that are accepted even when the budget is used up; few requests have more.
+pub(crate) const MEMORY_HEADER_BYTES_MIN: usize = 8 * 1024;
 /// Bytes that a new stream may send without credit. The tunnel protocol fixes it.
 pub(crate) const WINDOW_INITIAL_BYTES: usize = 32 * 1024;
 /// The window that every stream gets regardless of the budget, so that no call waits for another.
@@ -359,8 +361,13 @@ pub(crate) const WINDOW_UNPROVEN_BYTES: usize = 6 * 1024 * 1024;
 /// The fastest link that windows are sized for: 10 Gbit/s.
 pub(crate) const WINDOW_LINK_BYTES_PER_US: usize = 1_250;
 /// A window holds what the reader takes in so many round trips: one for the data, one for credit
-/// that is not yet granted, and two for lost packets.
-pub(crate) const WINDOW_ROUND_TRIPS: usize = 4;
+/// that is not yet granted, and two for lost packets. That is doubled, because a loss also pauses
+/// the reader, whose rate then seems lower, and because the rate doubles in slow start.
+pub(crate) const WINDOW_ROUND_TRIPS: usize = 8;
+/// A window is at most this multiple of what its reader has taken without falling behind.
+pub(crate) const WINDOW_STREAK_FACTOR: usize = 4;
+/// From this round trip on the multiple is doubled, to keep up with the sender's faster start.
+pub(crate) const WINDOW_LONG_PATH: Duration = Duration::from_millis(50);
 /// The reader's rate is measured over at least this time: busy hosts delay credit for as long.
 pub(crate) const WINDOW_SAMPLE_TIME_MIN: Duration = Duration::from_millis(10);
 /// When the budget is short, a window is at most this fraction of what its reader has consumed

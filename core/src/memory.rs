@@ -60,6 +60,18 @@ impl MemoryUsage {
         wanted.min(current.saturating_add(self.buffer_limit(Priority::Shared)))
     }
 
+    /// How much a connection may buffer for retransmission. Only a mostly free budget gives it more
+    /// than the usual share, so that a few senders do not use up what receive windows need.
+    pub fn send_window_limit(self) -> usize {
+        self.buffer_limit(Priority::Shared).max(self.free(Priority::Normal) / 2)
+    }
+
+    /// Whether to accept HTTP/2 headers of this decoded size. Flow control does not cover them,
+    /// and a few bytes of HPACK can expand to a large block.
+    pub fn admits_headers(self, bytes: usize) -> bool {
+        bytes <= limits::MEMORY_HEADER_BYTES_MIN || self.used < self.limit
+    }
+
     /// How many bytes to read from a socket at once. A flow holds them while its writer is blocked.
     pub fn read_size(self, wanted: usize) -> usize {
         let minimum = match self.free(Priority::High) {

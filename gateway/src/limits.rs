@@ -156,8 +156,11 @@ pub(crate) const TUNNEL_BURST_PAUSE_ROUND_TRIPS: u32 = 3;
 pub(crate) const TUNNEL_SOCKET_BUFFER_BYTES: usize = 8 * 1024 * 1024;
 /// Unacknowledged bytes per connection on a short path. More would not fit in the CPU cache.
 pub(crate) const TUNNEL_SEND_WINDOW_BYTES: u64 = 1024 * 1024;
-/// The same on a long path: 1 Gbit/s at 100 ms, doubled for retransmissions.
-pub(crate) const TUNNEL_SEND_WINDOW_BYTES_MAX: u64 = 24 * 1024 * 1024;
+/// The same on a long path, in congestion windows. Data behind a lost packet stays buffered, so it
+/// takes one for what is in flight, two for a packet that is lost twice, and one to write ahead.
+pub(crate) const TUNNEL_SEND_WINDOW_FLIGHTS: u64 = 4;
+/// That many round trips of 1 Gbit/s at 100 ms.
+pub(crate) const TUNNEL_SEND_WINDOW_BYTES_MAX: u64 = 48 * 1024 * 1024;
 /// Bytes that one stream may have in flight or unread: 1 Gbit/s at 115 ms. `quinn-proto` closes the
 /// connection if unread data has more than 1,024 gaps. Data that was read leaves no gaps, so that
 /// takes a reader that stalls at full speed while every eleventh packet is lost.
@@ -312,8 +315,14 @@ pub(crate) const TRANSPORT_RETRY_MAX: Duration = Duration::from_secs(60);
 
 /// Initial congestion window: enough for a burst of a hundred new flows.
 pub(crate) const CONGESTION_INITIAL_WINDOW_PACKETS: u32 = 200;
-/// Target queueing delay. With less, 1 ms timers would leave the link idle at times.
-pub(crate) const CONGESTION_QUEUE_TARGET: Duration = Duration::from_micros(1_500);
+/// At this round trip, the initial window is about 120 Mbit/s. On a longer path the window grows
+/// fourfold in each round until it has that rate, or so many times its initial size.
+pub(crate) const CONGESTION_FAST_START_ROUND_TRIP: Duration = Duration::from_millis(20);
+pub(crate) const CONGESTION_FAST_START_FACTOR_MAX: f64 = 5.0;
+/// The range of the queueing delay that the window allows for, so that late acknowledgements do not
+/// leave the link idle. Within it, the delay is an eighth of the round trip.
+pub(crate) const CONGESTION_QUEUE_TARGET_MIN: Duration = Duration::from_micros(1_500);
+pub(crate) const CONGESTION_QUEUE_TARGET_MAX: Duration = Duration::from_micros(2_500);
 /// Smaller delays are attributed to the hosts, not to a queue.
 pub(crate) const CONGESTION_QUEUE_THRESHOLD: Duration = Duration::from_millis(2);
 /// Intervals between RTT probes: normally, after a probe suggested competing traffic, and while

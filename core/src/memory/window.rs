@@ -31,7 +31,10 @@ impl PathRtt {
     /// buffers make every reader look fast at first, so the window grows faster than the reader's
     /// progress only where a round trip is expensive.
     fn window_for_streak(self, streak: usize) -> usize {
-        let quarters = (micros(self.round_trip_min) / 250).clamp(1, 4 * limits::WINDOW_ROUND_TRIPS);
+        let quarters =
+            (micros(self.round_trip_min) / 250).clamp(1, 4 * limits::WINDOW_STREAK_FACTOR);
+        let is_long = self.round_trip_min >= limits::WINDOW_LONG_PATH;
+        let quarters = if is_long { 2 * quarters } else { quarters };
         (streak.saturating_mul(quarters) / 4).min(self.window_max())
     }
 }
@@ -122,7 +125,7 @@ impl ReceiveWindow {
         let proven = self.streak.saturating_sub(limits::WINDOW_UNPROVEN_BYTES);
         // The last third stays for the spare credit that new streams borrow.
         let share = others.free(Priority::Low) / 3 * 2;
-        share.min(proven.saturating_mul(limits::WINDOW_ROUND_TRIPS))
+        share.min(proven.saturating_mul(limits::WINDOW_STREAK_FACTOR))
     }
 
     /// The sender took credit from the connection's spare credit.

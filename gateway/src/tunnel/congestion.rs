@@ -28,6 +28,8 @@ use rtt::RttTracker;
 
 /// Packets added to the BDP, so aggregated acknowledgements do not leave the link idle.
 const SPARE_PACKETS: f64 = 8.0;
+/// The smallest window of `Drain`, as a fraction of the BDP.
+const DRAIN_GAIN_MIN: f64 = 0.85;
 /// Fraction of the competing traffic's queue that counts as path. Below 1, or a lone sender would
 /// maintain a queue and mistake it for another's.
 const CONTESTED_QUEUE: f64 = 0.9;
@@ -67,7 +69,7 @@ pub(crate) struct CongestionController {
 /// The controller's phases, in order. Each lasts at least one round trip.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum CongestionPhase {
-    /// Doubles the bytes in flight until the delivery rate stops growing.
+    /// Multiplies the bytes in flight until the delivery rate stops growing.
     Startup {
         best: f64,
         stalls: u8,
@@ -356,7 +358,7 @@ impl CongestionController {
         let gain = match self.phase {
             CongestionPhase::Startup { .. } => 2.0,
             CongestionPhase::ProbeBandwidth { .. } => 1.25,
-            CongestionPhase::Drain { .. } => 0.85,
+            CongestionPhase::Drain { .. } => self.drain_gain(),
             CongestionPhase::Cruise { .. } | CongestionPhase::CheckRtt { .. } => 1.0,
             CongestionPhase::ProbeRtt { .. } => 0.5,
         };
@@ -379,16 +381,42 @@ impl CongestionController {
             }
             (Some(ceiling), _) => window.min(ceiling.bytes()),
             (None, CongestionPhase::Startup { .. }) => {
-                window.max(self.window).max(self.initial_window)
+                window.max(self.window).max(self.initial_window).max(self.fast_start_window())
             }
             (None, _) => window,
         };
         self.window = window.max(4.0 * self.packet_bytes);
     }
 
+    /// On a long path the initial window is a low rate, and each round of doubling is expensive.
+    fn fast_start_window(&self) -> f64 {
+        if self.round.is_app_limited() {
+            return 0.0;
+        }
+        let length = self.rtt.min_rtt().div_duration_f64(limits::CONGESTION_FAST_START_ROUND_TRIP);
+        let window_max = self.initial_window * length.min(limits::CONGESTION_FAST_START_FACTOR_MAX);
+        (self.round.window + 3.0 * (self.round.acked - self.round.app_limited)).min(window_max)
+    }
+
+    /// After an overflow, a deeper drain leaves room for other flows. Otherwise it would only leave
+    /// a long path idle, and draining most of the target queue is enough.
+    fn drain_gain(&self) -> f64 {
+        if self.ceiling.is_some() {
+            return DRAIN_GAIN_MIN;
+        }
+        let (path, queue) = (self.rtt.min_rtt(), self.queue_target());
+        (path + queue / 3).div_duration_f64(path + queue).max(DRAIN_GAIN_MIN)
+    }
+
+    /// The queueing delay that the window allows for. A queue that overflows has little to spare.
+    fn queue_target(&self) -> Duration {
+        let wanted = if self.ceiling.is_some() { Duration::ZERO } else { self.rtt.min_rtt() / 8 };
+        wanted.clamp(limits::CONGESTION_QUEUE_TARGET_MIN, limits::CONGESTION_QUEUE_TARGET_MAX)
+    }
+
     /// The bandwidth-delay product, including the target queue.
     fn bdp(&self) -> f64 {
-        self.rate.max_rate() * (self.rtt.min_rtt() + limits::CONGESTION_QUEUE_TARGET).as_secs_f64()
+        self.rate.max_rate() * (self.rtt.min_rtt() + self.queue_target()).as_secs_f64()
     }
 
     /// Xorshift, which is random enough to desynchronize controllers.

@@ -86,7 +86,7 @@ fn a_window_settles_at_a_few_round_trips_of_what_the_reader_takes() {
         for _ in 0..100 {
             gateway.round(&mut window, per_round);
         }
-        assert!((4 * per_round..=12 * per_round).contains(&window.size), "{window:?}");
+        assert!((8 * per_round..=24 * per_round).contains(&window.size), "{window:?}");
     }
     for _ in 0..1_000 {
         gateway.round(&mut window, 2 * KIB);

@@ -24,6 +24,19 @@ fn a_lossy_path_is_saturated_and_its_queue_stays_short() {
 }
 
 #[test]
+fn a_long_path_is_filled_within_a_second_and_stays_full() {
+    let round_trip = Duration::from_millis(100);
+    let mut world = World::new(Link { mbit: 300.0, round_trip, ..link(7_500_000.0) }, 7);
+    world.add(ours(world.start, 1), Duration::ZERO);
+    for (seconds, mbit_min) in [(1, 170.0), (8, 290.0)] {
+        let time = Duration::from_secs(seconds);
+        world.mark();
+        world.run(time);
+        assert!(world.mbit(0, time) > mbit_min, "{}", world.mbit(0, time));
+    }
+}
+
+#[test]
 fn late_transport_timers_cost_little_throughput() {
     let late = Duration::from_millis(2);
     let seen = run(Link { late, loss: 0.005, ..link(DEEP) }, &[ours], 8);

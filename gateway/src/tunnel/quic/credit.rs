@@ -119,13 +119,31 @@ impl QuicState {
         }
     }
 
+    /// Called before a large write. In slow start, a tick is too late for the next round trip.
+    pub(super) fn grow_send_window(&mut self) {
+        self.set_send_window(self.wanted_send_window().max(self.windows.send_window));
+    }
+
+    fn wanted_send_window(&self) -> u64 {
+        let Self { connection, windows, .. } = self;
+        let congestion_window = connection.congestion_state().window();
+        send_window(
+            connection.rtt(),
+            congestion_window,
+            windows.send_window_min,
+            windows.budget.usage(),
+        )
+    }
+
+    fn set_send_window(&mut self, bytes: u64) {
+        self.windows.send_window = bytes;
+        self.connection.set_send_window(bytes);
+    }
+
     /// Called every `TUNNEL_TICK`. Returns whether there is something to send.
     pub(super) fn resize_windows(&mut self, stats: &PathStats, now: Instant) -> bool {
+        self.set_send_window(self.wanted_send_window());
         let windows = &mut self.windows;
-        let usage = windows.budget.usage();
-        windows.send_window =
-            send_window(path_rtt(stats), stats.cwnd, windows.send_window_min, usage);
-        self.connection.set_send_window(windows.send_window);
         let has_flows = self.streams.keys().any(|id| id.dir() == Dir::Bi);
         if !has_flows {
             self.streams.shrink_to(limits::TUNNEL_STREAM_TABLE_ENTRIES);

@@ -54,6 +54,7 @@ impl QuicSendStream {
         let written = if wanted < limits::TUNNEL_SMALL_WRITE_BYTES {
             state.with_double_window(|state| write(state, self.id, chunks, wanted))
         } else {
+            state.grow_send_window();
             write(&mut state, self.id, chunks, wanted)
         };
         shared.queue_credit(&mut state);

@@ -1,8 +1,10 @@
 //! The flow control windows of a QUIC connection. `credit` resizes them.
 
+use std::time::Duration;
+
 use bytes::BytesMut;
 use quinn_proto::{Dir, StreamId};
-use rialto_core::memory::{MemoryUsage, PathRtt, Priority};
+use rialto_core::memory::MemoryUsage;
 
 use crate::limits;
 use crate::memory::{MemoryBudget, Reservation};
@@ -71,17 +73,17 @@ impl QuicWindows {
 
 /// On a long path, the sender must buffer what is in flight and what may need retransmission.
 pub(super) fn send_window(
-    path: PathRtt,
+    round_trip: Duration,
     congestion_window: u64,
     minimum: u64,
     usage: MemoryUsage,
 ) -> u64 {
-    if path.round_trip < limits::TUNNEL_SHORT_PATH {
+    if round_trip < limits::TUNNEL_SHORT_PATH {
         return minimum;
     }
-    let maximum =
-        limits::TUNNEL_SEND_WINDOW_BYTES_MAX.min(usage.buffer_limit(Priority::Shared) as u64);
-    congestion_window.saturating_mul(2).min(maximum).max(minimum)
+    let share = usage.send_window_limit() as u64;
+    let wanted = congestion_window.saturating_mul(limits::TUNNEL_SEND_WINDOW_FLIGHTS);
+    wanted.min(share).min(limits::TUNNEL_SEND_WINDOW_BYTES_MAX).max(minimum)
 }
 
 #[cfg(test)]
