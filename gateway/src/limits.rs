@@ -205,6 +205,9 @@ pub(crate) const MIGRATIONS_PENDING_MAX: usize = 64;
 pub(crate) const EARLY_DATA_BYTES_MAX: usize = 16 * 1024;
 /// Flows that a peer may have open on one connection.
 pub(crate) const TUNNEL_STREAMS_MAX: u32 = 4_096;
+/// The limit of a QUIC connection until a quarter of it is used. `quinn-proto` allocates for every
+/// permitted stream, which is over 300 KB for each connection at the full limit.
+pub(crate) const QUIC_STREAMS_INITIAL: u32 = 800;
 /// Capacity that a connection's stream table keeps when it has no flows.
 pub(crate) const TUNNEL_STREAM_TABLE_ENTRIES: usize = 64;
 /// Concurrent handshakes in total, and the number above which peers must validate their address.

@@ -117,6 +117,32 @@ async fn a_thousand_streams_run_concurrently() {
 }
 
 #[tokio::test]
+async fn a_peer_can_open_the_full_limit_of_streams() {
+    on_each_transport(async |transport| {
+        let (outbound, inbound) = connected(transport).await;
+        let count = crate::limits::TUNNEL_STREAMS_MAX;
+        let open = async {
+            let mut streams = Vec::new();
+            for _ in 0..count {
+                let (send, _) = streams.push_mut(outbound.open().await.expect("opens"));
+                send.write_chunk("x".into()).await.expect("writes");
+            }
+            streams
+        };
+        let accept = async {
+            let mut streams = Vec::new();
+            for _ in 0..count {
+                streams.push(inbound.accept().await.expect("accepts"));
+            }
+            streams
+        };
+        let _streams = tokio::join!(open, accept);
+        assert!(outbound.open().now_or_never().is_none());
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn bulk_data_arrives_intact_and_in_order() {
     on_each_transport(async |transport| {
         const CHUNK: usize = 61_441;

@@ -312,7 +312,7 @@ fn transport_config(options: &QuicOptions) -> TransportConfig {
     let idle = VarInt::from_u32(limits::TUNNEL_IDLE_TIMEOUT_MS).into();
     let mut transport = TransportConfig::default();
     transport
-        .max_concurrent_bidi_streams(limits::TUNNEL_STREAMS_MAX.into())
+        .max_concurrent_bidi_streams(limits::QUIC_STREAMS_INITIAL.into())
         // One for credit and one for messages.
         .max_concurrent_uni_streams(2u32.into())
         // Raised once the handshake has negotiated the version. It cannot be lowered.

@@ -227,6 +227,7 @@ impl SharedConnection {
                     state.accepted[direction as usize] = id.index() + 1;
                     if direction == Dir::Bi {
                         self.handle_opened(&mut state);
+                        self.raise_stream_limit(&mut state);
                     }
                     Poll::Ready(Ok(id))
                 }
@@ -235,6 +236,18 @@ impl SharedConnection {
             }
         })
         .await
+    }
+
+    /// Grants the full limit to a peer that has many streams open.
+    fn raise_stream_limit(&self, state: &mut QuicState) {
+        let initial = u64::from(limits::QUIC_STREAMS_INITIAL);
+        let connection = &mut state.connection;
+        if connection.max_concurrent_streams(Dir::Bi) == initial
+            && connection.streams().remote_open_streams(Dir::Bi) >= initial / 4
+        {
+            connection.set_max_concurrent_streams(Dir::Bi, limits::TUNNEL_STREAMS_MAX.into());
+            self.queue_transmit(state);
+        }
     }
 
     fn handle_opened(&self, state: &mut QuicState) {
