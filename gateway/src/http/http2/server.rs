@@ -100,6 +100,7 @@ async fn drive(
     loop {
         let turn = poll_fn(|context| {
             let polled = socket.poll_turn(context, &shared.scratch);
+            guard.report_refused_headers(http, caller, &session);
             if polled.is_ready() || !session.borrow().has_requests() {
                 return polled;
             }
@@ -188,17 +189,18 @@ fn log_end(caller: &Http2Client, end: &ConnectionEnd) {
     }
 }
 
-/// Detects rapid reset floods on a connection, and logs when it reaches its stream limit.
+/// Detects rapid reset floods on a connection, and reports the limits that it reaches.
 struct FloodGuard {
     /// The start of the current one-second window, in which `resets` streams arrived already reset.
     window_start: Instant,
     resets: u32,
     has_logged_full: bool,
+    has_logged_memory: bool,
 }
 
 impl FloodGuard {
     fn new(now: Instant) -> Self {
-        Self { window_start: now, resets: 0, has_logged_full: false }
+        Self { window_start: now, resets: 0, has_logged_full: false, has_logged_memory: false }
     }
 
     /// Counts a stream that was reset before it was accepted.
@@ -213,6 +215,24 @@ impl FloodGuard {
         }
         http.shared.metrics.count_refusal(Side::Near, "too_many_resets");
         Err(TOO_MANY_RESETS)
+    }
+
+    /// Counts each stream that was reset for lack of memory, and logs the first.
+    fn report_refused_headers(
+        &mut self,
+        http: &HttpContext,
+        caller: &Http2Client,
+        session: &SharedSession,
+    ) {
+        for _ in 0..session.borrow_mut().take_refused_blocks() {
+            http.shared.metrics.count_refusal(Side::Near, "no_memory_for_headers");
+            if !std::mem::replace(&mut self.has_logged_memory, true) {
+                tracing::warn!(
+                    service = %caller.service,
+                    "refusing HTTP/2 requests with large headers while the memory budget is used up"
+                );
+            }
+        }
     }
 
     /// Logs once when the stream limit is reached. The client queues further calls without an

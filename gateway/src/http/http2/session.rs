@@ -79,6 +79,7 @@ pub(super) struct Http2Session {
     block: HeaderBlock,
     /// The size of the headers since the session last yielded.
     decoded_bytes: usize,
+    refused_blocks: usize,
     floods: FloodCounters,
     stream_window: StreamWindow,
     awaits_settings_ack: bool,
@@ -150,6 +151,7 @@ impl Http2Session {
             hpack: HpackDecoder::default(),
             block: HeaderBlock::default(),
             decoded_bytes: 0,
+            refused_blocks: 0,
             floods: FloodCounters::default(),
             stream_window: StreamWindow::new(config.stream_window_bytes, budget.usage()),
             awaits_settings_ack: false,

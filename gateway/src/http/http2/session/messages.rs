@@ -23,7 +23,7 @@ impl Http2Session {
             self.last_stream = id;
             self.handle_request(id, ends_stream)?;
         } else if let Some(key) = self.find_stream(id)? {
-            let delivered = if is_client && !self.has_memory_for_block() {
+            let delivered = if is_client && !self.admit_block() {
                 Err(Violation::flood("the memory budget has no room for large trailers"))
             } else {
                 self.streams[key].inbox.push_block(&self.block, ends_stream, size_max, &self.budget)
@@ -36,20 +36,25 @@ impl Http2Session {
         Ok(())
     }
 
-    fn has_room_for_request(&self) -> bool {
+    fn admit_request(&mut self) -> bool {
         matches!(self.phase, Phase::Open | Phase::GoingAway)
             && self.open.len() < self.config.streams_max as usize
-            && self.has_memory_for_block()
+            && self.admit_block()
     }
 
-    /// Flow control does not cover headers, and a few bytes of HPACK can expand to a large block.
-    fn has_memory_for_block(&self) -> bool {
-        let usage = self.budget.usage();
-        self.block.head_size_hint() <= limits::READ_COPIED_BYTES_MAX || usage.used < usage.limit
+    fn admit_block(&mut self) -> bool {
+        let is_admitted = self.budget.usage().admits_headers(self.block.head_size_hint());
+        self.refused_blocks += usize::from(!is_admitted);
+        is_admitted
+    }
+
+    /// The header blocks that were refused for lack of memory since the last call.
+    pub(in crate::http::http2) fn take_refused_blocks(&mut self) -> usize {
+        std::mem::take(&mut self.refused_blocks)
     }
 
     fn handle_request(&mut self, id: StreamId, ends_stream: bool) -> Result<(), Violation> {
-        if !self.has_room_for_request() {
+        if !self.admit_request() {
             self.send_reset(id, ErrorCode::REFUSED_STREAM);
             return Ok(());
         }

@@ -33,6 +33,7 @@ fn large_blocks_are_charged_and_only_they_are_refused_without_memory() {
     let _pressure = session.budget.reserve(session.budget.usage().limit);
     session.feed(&[expanding(3, "", 10), expanding(7, POST, 10), expanding(9, POST, 1)].concat());
     assert_eq!(session.sent(), ["3 reset ENHANCE_YOUR_CALM", "7 reset REFUSED_STREAM"]);
+    assert_eq!([session.take_refused_blocks(), session.take_refused_blocks()], [2, 0]);
 }
 
 /// A client whose open stream 1 has put a value of 4,000 bytes into the dynamic table.
