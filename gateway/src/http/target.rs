@@ -2,6 +2,8 @@
 //!
 //! `rialto_core::authorize` decides whether a path is safe to match against rules.
 
+use std::net::Ipv6Addr;
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::error::CodecError;
@@ -61,7 +63,7 @@ pub(crate) fn check_host(host: &[u8]) -> Result<(), CodecError> {
             let close =
                 inside.iter().position(|&byte| byte == b']').ok_or(CodecError::HostInvalid)?;
             let address = &inside[..close];
-            if !address.iter().all(|byte| byte.is_ascii_hexdigit() || matches!(byte, b':' | b'.')) {
+            if !str::from_utf8(address).is_ok_and(|text| text.parse::<Ipv6Addr>().is_ok()) {
                 return Err(CodecError::HostInvalid);
             }
             (address, &inside[close + 1..])

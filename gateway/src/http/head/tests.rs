@@ -34,6 +34,7 @@ fn malicious_requests_get_the_expected_status_and_reason() {
         ("GET / HTTP/1.1\r\nHost: a:x\r\n\r\n", 400, CodecError::HostInvalid),
         ("GET / HTTP/1.1\r\nHost: [::1\r\n\r\n", 400, CodecError::HostInvalid),
         ("GET / HTTP/1.1\r\nHost: [::1]x\r\n\r\n", 400, CodecError::HostInvalid),
+        ("GET / HTTP/1.1\r\nHost: [:::::]\r\n\r\n", 400, CodecError::HostInvalid),
         ("GET http://user@a/ HTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::HostInvalid),
         ("GET /\r\nHost: a\r\n\r\n", 400, CodecError::RequestLine),
         ("GET  / HTTP/1.1\r\nHost: a\r\n\r\n", 400, CodecError::RequestLine),
