@@ -149,6 +149,10 @@ impl AccessLog {
         }
     }
 
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.writer.is_some()
+    }
+
     /// Queues the buffered lines for the writer thread.
     pub fn flush(&self) {
         let lines = self.buffer.take();

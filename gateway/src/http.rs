@@ -113,7 +113,7 @@ impl HttpContext {
             limits: Cell::new(config.into()),
             linger_time_max: config.http1.linger_time_max,
             http2: config.http2,
-            http2_requests: TaskPool::default(),
+            http2_requests: TaskPool::new(limits::TASKS_IDLE_MAX),
         }
     }
 

@@ -14,6 +14,7 @@
 
 pub mod access_log;
 mod call;
+mod clock;
 pub mod config;
 mod control;
 mod datagrams;

@@ -431,6 +431,8 @@ pub(crate) const FLOWS_MAX: i64 = 32_768;
 pub(crate) const FLOW_OPEN_TIME_MAX: Duration = Duration::from_secs(10);
 /// Idle tasks that a task pool keeps for reuse: enough for a burst on one core.
 pub(crate) const TASKS_IDLE_MAX: usize = 128;
+/// The same for tasks that serve clients' connections, which arrive in smaller bursts.
+pub(crate) const CLIENT_TASKS_IDLE_MAX: usize = 16;
 /// Timeout for the header of a stream that a peer opened.
 pub(crate) const STREAM_HEADER_TIME_MAX: Duration = Duration::from_secs(5);
 /// Connect timeout for a local endpoint, after which it is skipped. A server with a full backlog
@@ -439,6 +441,9 @@ pub(crate) const ENDPOINT_CONNECT_TIME_MAX: Duration = Duration::from_millis(1_2
 /// Reads up to this size are copied out of the worker's buffer. That takes at most a microsecond,
 /// and a dedicated buffer would be mostly empty.
 pub(crate) const READ_COPIED_BYTES_MAX: usize = 8 * 1024;
+/// The lists of headers that a thread keeps for reuse, and their length. Few messages have more.
+pub(crate) const HTTP_POOLED_HEADER_LISTS_MAX: usize = 128;
+pub(crate) const HTTP_POOLED_HEADERS: usize = 24;
 /// Up to this size, copying chunks into one buffer costs less than a vectored send.
 pub(crate) const SEND_JOINED_BYTES_MAX: usize = 2 * 1024;
 /// Chunks that one system call sends: enough for most messages, and for one read of a stream.

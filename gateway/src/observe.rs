@@ -17,6 +17,7 @@ use rialto_wire::identity;
 use tokio::time::Instant;
 
 use crate::access_log::{AccessRecord, EdgeRecord, HttpRecord};
+use crate::clock;
 use crate::metrics::{FlowLabels, Side};
 use crate::shared::{Tables, WorkerState};
 use crate::trace::{self, RequestTrace};
@@ -78,14 +79,14 @@ pub(crate) struct Observer<'a> {
 impl Observer<'_> {
     /// The whole request has been sent.
     pub(crate) fn on_request_sent(&self) {
-        let now = std::time::Instant::now();
+        let now = clock::precise();
         self.timing.sent_at.set(Some(now));
         self.limit_sample.inspect(|sample| sample.record_sent(now));
         self.endpoint_load.inspect(|load| load.record_sent(now));
     }
 
     pub(crate) fn on_response(&self, status: u16) {
-        let now = std::time::Instant::now();
+        let now = clock::precise();
         self.timing.response.set(Some((status, now)));
         self.timing.pending.take();
         self.endpoint_load.inspect(|load| load.record_response(now));
@@ -101,7 +102,7 @@ impl Observer<'_> {
     }
 
     pub(crate) fn on_body_wait(&self) {
-        self.timing.stalled_since.set(Some(std::time::Instant::now()));
+        self.timing.stalled_since.set(Some(clock::coarse()));
     }
 
     pub(crate) fn on_body_data(&self) {
@@ -175,7 +176,7 @@ impl FlowInfo {
             side: Side::Near,
             id,
             time: identity::now(),
-            started: Instant::now(),
+            started: clock::for_timer(clock::precise()),
             caller,
             caller_address: Some(source),
             service,
@@ -310,7 +311,7 @@ impl FlowInfo {
         }
         self.timing = AttemptTiming::default();
         if self.transport == Transport::Tcp {
-            let now = std::time::Instant::now();
+            let now = clock::coarse();
             // Release the previous endpoint before counting towards the next.
             self.endpoint_load = None;
             let Operation { service, backend, .. } = self.as_call().operation;
@@ -387,6 +388,9 @@ impl FlowInfo {
                 metrics.flows.get_or_create(&labels).inc();
                 metrics.count_refusal(side, reason);
             }
+        }
+        if trace.is_none() && !telemetry.access_log.is_enabled() {
+            return;
         }
         let traceparent = trace.as_ref().map(|trace| trace.traceparent());
         let http = http.map(|http| HttpRecord {

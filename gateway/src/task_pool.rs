@@ -3,49 +3,54 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::task::{Poll, Waker};
 
-use tokio::sync::Notify;
-
-use crate::limits;
-
-/// A queue of jobs and a count of idle tasks.
+/// A queue of jobs, and the tasks that wait for one.
 pub(crate) struct TaskPool<Job> {
     jobs: RefCell<VecDeque<Job>>,
-    /// Idle tasks that have not been assigned a job.
-    idle: Cell<usize>,
-    arrived: Notify,
+    /// A stack of the idle tasks, each with the ticket of its wait.
+    idle: RefCell<Vec<(u64, Waker)>>,
+    idle_max: usize,
+    next_ticket: Cell<u64>,
 }
 
 impl<Job> TaskPool<Job> {
+    pub(crate) fn new(idle_max: usize) -> Self {
+        let (jobs, idle, next_ticket) = Default::default();
+        Self { jobs, idle, idle_max, next_ticket }
+    }
+
     /// Hands the job to a waiting task. If there is none, calls `spawn`, which must start a task
     /// that takes jobs from [`Self::next`].
     pub(crate) fn submit(&self, job: Job, spawn: impl FnOnce()) {
         self.jobs.borrow_mut().push_back(job);
-        match self.idle.get().checked_sub(1) {
-            Some(idle) => {
-                self.idle.set(idle);
-                // The task that became idle last probably still has its memory in the cache.
-                self.arrived.notify_last();
-            }
-            None => spawn(),
-        }
+        // The task that became idle last probably still has its memory in the cache.
+        let idle = self.idle.borrow_mut().pop();
+        idle.map_or_else(spawn, |(_, task)| task.wake());
     }
 
     /// Waits for the next job. Returns `None` if enough tasks are idle and this one should exit.
-    pub(crate) async fn next(&self) -> Option<Job> {
-        loop {
-            let job = self.jobs.borrow_mut().pop_front();
-            if job.is_some() || self.idle.get() == limits::TASKS_IDLE_MAX {
-                return job;
+    /// Not cancel-safe: a job would be handed to the cancelled task.
+    pub(crate) fn next(&self) -> impl Future<Output = Option<Job>> {
+        let ticket = self.next_ticket.replace(self.next_ticket.get() + 1);
+        let mut position = 0;
+        poll_fn(move |context| {
+            let mut idle = self.idle.borrow_mut();
+            // A timer or socket of the previous job can still wake the task.
+            if idle.get(position).is_some_and(|(waiting, _)| *waiting == ticket) {
+                return Poll::Pending;
             }
-            self.idle.update(|idle| idle + 1);
-            self.arrived.notified().await;
-        }
+            let job = self.jobs.borrow_mut().pop_front();
+            if job.is_some() || idle.len() == self.idle_max {
+                return Poll::Ready(job);
+            }
+            position = idle.len();
+            idle.push((ticket, context.waker().clone()));
+            Poll::Pending
+        })
     }
 }
 
-impl<Job> Default for TaskPool<Job> {
-    fn default() -> Self {
-        Self { jobs: RefCell::default(), idle: Cell::new(0), arrived: Notify::new() }
-    }
-}
+#[cfg(test)]
+mod tests;

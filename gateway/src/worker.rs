@@ -26,12 +26,13 @@ use tokio::time::Instant;
 use crate::config::CaptureMode;
 use crate::datagrams::UdpBatcher;
 use crate::http::HttpContext;
-use crate::ingress::IngressListeners;
+use crate::ingress::{Downstream, IngressListeners};
 use crate::jwt::TokenVerifier;
 use crate::metrics::{PeerEvent, Side, SideCounters};
 use crate::scratch::ScratchBuffer;
 use crate::shared::{
-    DemandTracker, FlowTelemetry, FlowTracker, HealthTracker, TableStore, Tables, WorkerState,
+    DemandTracker, FlowGuard, FlowTelemetry, FlowTracker, HealthTracker, TableStore, Tables,
+    WorkerState,
 };
 use crate::task_pool::TaskPool;
 use crate::traffic::TrafficCounters;
@@ -65,6 +66,7 @@ pub(crate) struct Worker {
     is_edge: bool,
     listeners: RefCell<IngressListeners>,
     streams: TaskPool<InboundStream>,
+    clients: TaskPool<(Downstream, FlowGuard)>,
     detector: detect::ProtocolDetector,
     /// Makes `run` send a health summary to the peers immediately.
     summary_due: Notify,
@@ -135,7 +137,8 @@ impl Worker {
                 capture,
                 is_edge,
                 listeners: RefCell::new(IngressListeners::new(capture, on_accept, spawn_udp)),
-                streams: TaskPool::default(),
+                streams: TaskPool::new(limits::TASKS_IDLE_MAX),
+                clients: TaskPool::new(limits::CLIENT_TASKS_IDLE_MAX),
                 detector: detect::ProtocolDetector::default(),
                 summary_due: Notify::new(),
                 refusal_warnings: Cell::new((Instant::now(), 0)),

@@ -12,6 +12,7 @@ use rialto_types::service::Transport;
 
 use super::permit::{AdmissionRequest, CheckedPermit};
 use super::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, RequestView, as_call};
+use crate::clock;
 use crate::observe::FlowInfo;
 use crate::shared::{Tables, WorkerState};
 use crate::tunnel::header::OpenHeader;
@@ -90,7 +91,7 @@ fn choose(
             return named::find_endpoint(&tables.snapshot, &tables.local, &request, hostname);
         }
         let health = shared.health.state.borrow();
-        choose_endpoint(&tables.snapshot, &tables.local, &health, &request, Instant::now(), draw)
+        choose_endpoint(&tables.snapshot, &tables.local, &health, &request, clock::coarse(), draw)
     };
     let excluded = retries.excluded();
     let endpoints = || tables.local.services.get(backend).map_or(&[][..], |held| &**held);

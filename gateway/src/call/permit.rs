@@ -15,6 +15,7 @@ use rialto_types::service::Transport;
 use tokio::time::{sleep, sleep_until};
 
 use super::{CallAbort, CallProtocol, HoldReason, token_without_key};
+use crate::clock;
 use crate::jwt::RequestToken;
 use crate::observe::FlowInfo;
 use crate::shared::WorkerState;
@@ -51,7 +52,7 @@ impl AdmissionRequest<'_> {
         // A token needs keys only once, so this runs at most twice.
         loop {
             flow.audit_access(call, shared);
-            let now = Instant::now();
+            let now = clock::coarse();
             let admission =
                 shared.tables.with(|it| admission::admit(it.view(), call, transport, tokens, now));
             // Read before any wait, so that an export removed during the wait is noticed.

@@ -15,6 +15,7 @@ use super::transport::{ChunkSink, ChunkSource};
 use super::upstream::{self, UpstreamConnection};
 use super::{HttpContext, policy};
 use crate::call::{self, EndpointAttempt};
+use crate::clock;
 use crate::limits;
 use crate::observe::Observer;
 use crate::throttle::Throttle;
@@ -93,7 +94,7 @@ impl<'a> EndpointCall<'a> {
     ) {
         let EndpointAttempt { address, flow, tables, .. } = *self.attempt;
         let shared = &self.http.shared;
-        let now = Instant::now();
+        let now = clock::precise();
         let outcome = self.outcome(result, options, now);
         observer.on_end(outcome, now);
         if let Some(took) = flow.timing.response_wait(now) {

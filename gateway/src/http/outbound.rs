@@ -5,6 +5,7 @@ use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
+use crate::clock;
 use crate::limits;
 use bytes::Bytes;
 use futures::FutureExt;
@@ -126,7 +127,7 @@ async fn next_request(
     idle: &mut IdleTimer<'_, impl FusedFuture<Output = ()>>,
 ) -> Result<ClientInput, LocalResponse> {
     let mut inbox = Chunks::default();
-    let mut deadline = Instant::now() + client.limits.keep_alive_timeout;
+    let mut deadline = clock::for_timer(clock::coarse()) + client.limits.keep_alive_timeout;
     let has_begun = {
         let mut begin = pin!(client.source.read(&mut inbox));
         poll_fn(|context| match begin.as_mut().poll(context) {

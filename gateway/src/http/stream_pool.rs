@@ -7,6 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
 
+use crate::clock;
 use crate::limits;
 use rialto_types::id::{EndpointName, ServiceName, SpiffeId};
 use tokio::time::Instant;
@@ -80,7 +81,7 @@ impl StreamPools {
         let is_expired = self.is_closed.get()
             || opened.send.has_migrated()
             || opened.recv.has_migrated()
-            || opened_at.elapsed() >= limits::HTTP_STREAM_TIME_MAX;
+            || clock::for_timer(clock::coarse()) - opened_at >= limits::HTTP_STREAM_TIME_MAX;
         if is_expired || self.count.get() >= limits::HTTP_STREAMS_IDLE_MAX {
             return close(opened);
         }

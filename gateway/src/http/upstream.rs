@@ -22,6 +22,7 @@ use super::head::RequestHead;
 use super::http2::upstream as http2;
 use super::replay;
 use super::transport::{ChunkSink, ChunkSource, TcpSource};
+use crate::clock;
 use crate::config;
 use crate::limits::{self, ENDPOINT_ACK_TIME_MAX};
 use crate::memory::MemoryBudget;
@@ -139,9 +140,10 @@ impl UpstreamPool {
     fn checkout(&self, endpoint: SocketAddr, idle_max: Duration) -> Option<TcpStream> {
         let mut idle = self.idle.borrow_mut();
         let connections = idle.get_mut(&endpoint)?;
+        let now = clock::for_timer(clock::coarse());
         // The last is the most recent. One that is too old for this request may still suit the
         // next.
-        while connections.last().is_some_and(|idle| idle.since.elapsed() < idle_max) {
+        while connections.last().is_some_and(|idle| now - idle.since < idle_max) {
             let IdleConnection { stream, .. } = connections.pop()?;
             self.count.set(self.count.get() - 1);
             if is_quiet(&stream) {
@@ -158,7 +160,7 @@ impl UpstreamPool {
         let mut idle = self.idle.borrow_mut();
         let connections = idle.entry(endpoint).or_default();
         if connections.len() < limits::HTTP_UPSTREAM_IDLE_PER_ENDPOINT_MAX {
-            connections.push(IdleConnection { stream, since: Instant::now() });
+            connections.push(IdleConnection { stream, since: clock::for_timer(clock::coarse()) });
             self.count.set(self.count.get() + 1);
         }
     }

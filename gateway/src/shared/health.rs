@@ -7,6 +7,7 @@ use std::time::Instant;
 use rialto_core::health::{EndpointOutcome, Health, HealthEvent, HealthNotice};
 use rialto_types::service::Transport;
 
+use crate::clock;
 use crate::limits;
 
 /// Feeds events and the time to `core`'s state machine, and delivers its notices.
@@ -22,7 +23,7 @@ impl HealthTracker {
     }
 
     pub(crate) fn observe(&self, event: HealthEvent<'_>) {
-        self.state.borrow_mut().observe(event, Instant::now());
+        self.state.borrow_mut().observe(event, clock::coarse());
     }
 
     /// Records the outcome of a request or connection to a local endpoint.
@@ -54,6 +55,6 @@ impl HealthTracker {
     /// The current time, capped shortly after the last tick. After the process was suspended, the
     /// first flow must not mistake the pause for unresponsive peers.
     pub(crate) fn now_capped(&self) -> Instant {
-        Instant::now().min(self.last_tick.get() + 2 * limits::WORKER_TICK)
+        clock::coarse().min(self.last_tick.get() + 2 * limits::WORKER_TICK)
     }
 }

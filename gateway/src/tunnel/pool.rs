@@ -20,6 +20,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::clock;
 use crate::limits;
 use rialto_types::api::ExplainStep;
 use rialto_types::cluster::GatewayAddress;
@@ -288,7 +289,7 @@ impl TunnelPool {
 
     /// Until when a flow should wait for this peer while it is being dialled.
     pub fn wait_deadline(&self, peer: &PeerId) -> Option<Instant> {
-        self.inner.peers.borrow().get(peer)?.wait_deadline(Instant::now())
+        self.inner.peers.borrow().get(peer)?.wait_deadline(clock::for_timer(clock::coarse()))
     }
 
     /// The latest such deadline among lost peers.
@@ -355,12 +356,19 @@ impl TunnelPool {
 
     /// Opens a stream to a gateway. Write its header immediately.
     pub async fn open(&self, peer: &PeerId) -> Result<OpenedStream, OpenError> {
-        let connection = {
-            let peers = self.inner.peers.borrow();
-            let best = peers.get(peer).and_then(PeerState::best_connection);
-            best.map(|entry| entry.connection.clone())
-        };
-        let connection = connection.ok_or_else(|| OpenError::NotConnected(peer.clone()))?;
+        Self::open_on(self.best_connection(peer)?, peer).await
+    }
+
+    fn best_connection(&self, peer: &PeerId) -> Result<TunnelConnection, OpenError> {
+        let peers = self.inner.peers.borrow();
+        let best = peers.get(peer).and_then(PeerState::best_connection);
+        best.map(|it| it.connection.clone()).ok_or_else(|| OpenError::NotConnected(peer.clone()))
+    }
+
+    async fn open_on(
+        connection: TunnelConnection,
+        peer: &PeerId,
+    ) -> Result<OpenedStream, OpenError> {
         match connection.open().await {
             Ok((send, recv)) => Ok(OpenedStream { send, recv, connection }),
             Err(source) => Err(OpenError::Lost { peer: peer.clone(), source }),
@@ -374,7 +382,9 @@ impl TunnelPool {
         peer: &PeerId,
         header: &OpenHeader,
     ) -> Result<OpenedStream, OpenError> {
-        let opened = timeout(limits::OPEN_RESPONSE_TIME_MIN, self.open(peer)).await;
+        let connection = self.best_connection(peer)?;
+        // In a burst, the peer takes a round trip to raise its stream limit.
+        let opened = timeout(connection.response_timeout(), Self::open_on(connection, peer)).await;
         let mut opened = opened.map_err(|_| OpenError::NotConnected(peer.clone()))??;
         let source = match opened.send.write_chunk(header.encode()).await {
             Ok(()) => return Ok(opened),

@@ -47,30 +47,36 @@ impl Worker {
                 super::edge::serve(&worker.http, view, client).await;
             });
         }
-        shared.flows.spawn(async move {
-            let _guard = guard;
-            let Self { shared, http, detector, .. } = &*worker;
-            // A pooled client looks up no name before its next request, however late that comes.
-            let _call = shared.begin_call(&client.service);
-            // Only in Kubernetes: pods come and go constantly, while a static file lists its
-            // callers in advance.
-            if worker.capture == CaptureMode::Ports {
-                shared.tables.wait_for_caller(client.source.ip()).await;
-            }
-            let mut client = client;
-            let mut protocol = detector.detect(shared, &client).await;
-            loop {
-                let detection = match &protocol {
-                    DetectedProtocol::Http => return http::outbound::serve(http, client).await,
-                    DetectedProtocol::Tcp => None,
-                    DetectedProtocol::Undecided(detection) => Some(&**detection),
-                };
-                let returned = tcp::outbound::serve(shared, client, detection).await;
-                let Some(returned) = returned else { return };
-                client = returned;
-                protocol = detector.wait_for_client(shared, &client).await;
-            }
-        });
+        self.clients.submit((client, guard), || shared.flows.spawn(worker.serve_clients()));
+    }
+
+    async fn serve_clients(self: Rc<Self>) {
+        while let Some((client, _guard)) = self.clients.next().await {
+            self.serve_workload(client).await;
+        }
+    }
+
+    async fn serve_workload(&self, mut client: Downstream) {
+        let Self { shared, http, detector, .. } = self;
+        // A pooled client looks up no name before its next request, however late that comes.
+        let _call = shared.begin_call(&client.service);
+        // Only in Kubernetes: pods come and go constantly, while a static file lists its
+        // callers in advance.
+        if self.capture == CaptureMode::Ports {
+            shared.tables.wait_for_caller(client.source.ip()).await;
+        }
+        let mut protocol = detector.detect(shared, &client).await;
+        loop {
+            let detection = match &protocol {
+                DetectedProtocol::Http => return http::outbound::serve(http, client).await,
+                DetectedProtocol::Tcp => None,
+                DetectedProtocol::Undecided(detection) => Some(&**detection),
+            };
+            let returned = tcp::outbound::serve(shared, client, detection).await;
+            let Some(returned) = returned else { return };
+            client = returned;
+            protocol = detector.wait_for_client(shared, &client).await;
+        }
     }
 
     /// Serves a stream that a peer gateway opened, in a task of its own.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{AcceptTimeout, ExchangeError, ExchangeOptions, ExchangeProgress};
+use crate::clock;
 use crate::http::alarm::LazyAlarm;
 use crate::limits;
 
@@ -14,8 +15,12 @@ pub(super) async fn wait_for_timeout(
     options: &ExchangeOptions<'_>,
     alarm: &mut LazyAlarm<'_>,
 ) -> ExchangeError {
-    let mut watchdog =
-        Watchdog { progress, alarm, deadline: options.deadline, now: Instant::now() };
+    let mut watchdog = Watchdog {
+        progress,
+        alarm,
+        deadline: options.deadline,
+        now: clock::for_timer(clock::coarse()),
+    };
     match watchdog.run(options).await {
         Ok(failure) => failure,
         Err(DeadlineExceeded) => progress.or_interrupted(ExchangeError::TimedOut),

@@ -7,6 +7,10 @@ use rialto_core::normalize::{MethodOverride, is_override_header};
 use super::{ByteRange, HttpVersion, neutral};
 use crate::http::error::CodecError;
 
+mod entries;
+
+use entries::HeaderEntries;
+
 /// How a header is forwarded. It is determined once, during parsing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum HeaderKind {
@@ -33,7 +37,7 @@ pub(crate) struct HeaderEntry {
 #[derive(Debug)]
 pub(crate) struct HeaderList {
     pub(super) head: Bytes,
-    list: Vec<HeaderEntry>,
+    list: HeaderEntries,
     pub(super) content_length: Option<u64>,
     pub(super) chunked: bool,
     pub(super) close: bool,
@@ -54,7 +58,7 @@ impl HeaderList {
         parsed: &[httparse::Header<'_>],
         version: HttpVersion,
     ) -> Result<Self, CodecError> {
-        let mut list = Vec::with_capacity(parsed.len());
+        let mut list = HeaderEntries::new();
         for header in parsed {
             let name = header.name.as_bytes();
             list.push(HeaderEntry {
@@ -71,14 +75,16 @@ impl HeaderList {
 
     /// Reads the header `lines` of a neutral head, up to and including its empty line.
     pub(super) fn parse_neutral(head: &Bytes, mut lines: &[u8]) -> Result<Self, CodecError> {
-        let mut list = Vec::with_capacity(12);
+        let mut list = HeaderEntries::new();
         while lines != b"\r\n" {
             let (line, rest) = neutral::split_line(lines)?;
-            let colon = line.iter().position(|&byte| byte == b':').ok_or(CodecError::HeaderName)?;
-            let name = &line[..colon];
+            let (name @ [_, ..], [b':', value @ ..]) = line.split_at(count_token_bytes(line))
+            else {
+                return Err(CodecError::HeaderName);
+            };
             list.push(HeaderEntry {
                 name: ByteRange::locate(name, head),
-                value: ByteRange::locate(line[colon + 1..].trim_ascii(), head),
+                value: ByteRange::locate(value.trim_ascii(), head),
                 kind: classify_neutral(name)?,
             });
             lines = rest;
@@ -88,7 +94,7 @@ impl HeaderList {
         Ok(headers)
     }
 
-    fn unchecked(head: Bytes, list: Vec<HeaderEntry>) -> Self {
+    fn unchecked(head: Bytes, list: HeaderEntries) -> Self {
         Self {
             has_method_override: list.iter().any(|it| is_override_header(it.name.get(&head))),
             head,
@@ -264,7 +270,7 @@ impl HeaderList {
         if MUST_FORWARD.iter().any(|name| option.eq_ignore_ascii_case(name)) {
             return Err(CodecError::Connection);
         }
-        for header in &mut self.list {
+        for header in self.list.iter_mut() {
             if header.name.get(head).eq_ignore_ascii_case(option) {
                 header.kind = HeaderKind::HopByHop;
             }
@@ -279,9 +285,6 @@ fn is_comma(byte: &u8) -> bool {
 
 /// HTTP/2 has no hop-by-hop headers: those that it does not forbid belong to the application.
 fn classify_neutral(name: &[u8]) -> Result<HeaderKind, CodecError> {
-    if !is_token(name) {
-        return Err(CodecError::HeaderName);
-    }
     match classify(name) {
         HeaderKind::Connection | HeaderKind::Upgrade => Err(CodecError::Connection),
         HeaderKind::TransferEncoding => Err(CodecError::TransferEncoding),
@@ -358,6 +361,11 @@ pub(super) fn diagnose(head: &[u8], space: SpaceBeforeColon) -> CodecError {
 
 /// RFC 9110 section 5.6.2.
 pub(crate) fn is_token(name: &[u8]) -> bool {
+    !name.is_empty() && count_token_bytes(name) == name.len()
+}
+
+/// The length of the token that `text` begins with.
+fn count_token_bytes(text: &[u8]) -> usize {
     const IS_TOKEN: [bool; 256] = {
         let allowed = b"!#$%&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyz";
         let mut table = [false; 256];
@@ -369,5 +377,5 @@ pub(crate) fn is_token(name: &[u8]) -> bool {
         }
         table
     };
-    !name.is_empty() && name.iter().all(|byte| IS_TOKEN[usize::from(*byte)])
+    text.iter().position(|byte| !IS_TOKEN[usize::from(*byte)]).unwrap_or(text.len())
 }

@@ -18,6 +18,7 @@ use super::session::{Http2Session, PeerRole};
 use super::socket::{self, Http2Socket};
 use super::stream::{Http2Stream, SharedSession};
 use super::{encode, keep_alive};
+use crate::clock;
 use crate::http::alarm::LazyAlarm;
 use crate::http::error::CodecError;
 use crate::http::exchange::{self, ExchangeError, ExchangeOptions, ProxyRequest, Response};
@@ -100,7 +101,7 @@ impl Http2Connection {
         if self.is_retired() || self.state.active.get() >= streams_max {
             return None;
         }
-        self.last_used = Instant::now();
+        self.last_used = clock::for_timer(clock::coarse());
         Some(StreamSlot::new(&self.state))
     }
 

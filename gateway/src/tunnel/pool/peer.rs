@@ -83,7 +83,19 @@ impl PeerState {
     /// The best connection for a new flow.
     pub(super) fn best_connection(&self) -> Option<&PeerConnection> {
         let usable = self.connections.iter().filter(|entry| entry.is_usable());
-        usable.min_by_key(|entry| entry.rank(self.preference.transport()))
+        usable.min_by_key(|entry| (entry.rank(self.preference.transport()), self.load_of(entry)))
+    }
+
+    /// On a short path without loss, connections to the same worker count as equally loaded. Small
+    /// flows then share the first, and with it their TLS records and system calls.
+    fn load_of(&self, entry: &PeerConnection) -> usize {
+        let halves = |entry: &PeerConnection| entry.connection.load().halves();
+        let is_short = self.preference.report().because == TransportReason::ShortPath;
+        let Some(remote) = entry.remote.filter(|_| is_short) else { return halves(entry) };
+        let has_same_worker =
+            |other: &&PeerConnection| other.remote.is_some_and(|it| it.worker == remote.worker);
+        let open = self.connections.iter().filter(|other| !other.connection.is_closed());
+        open.filter(has_same_worker).map(halves).sum()
     }
 
     /// The transport of new flows, and the gateway that relays them.
@@ -190,13 +202,13 @@ impl PeerConnection {
     }
 
     /// Lower is better. Most new flows are small, so they avoid bulk transfers.
-    fn rank(&self, preferred: TransportKind) -> ([bool; 5], [usize; 3]) {
+    fn rank(&self, preferred: TransportKind) -> ([bool; 5], [usize; 2]) {
         let load = self.connection.load();
         let is_other = self.connection.transport() != preferred;
         // At the stream limit, a new flow would have to wait for another to end.
         let is_full = load.halves() >= limits::TUNNEL_STREAMS_MAX as usize;
         let drawbacks =
             [self.is_suspect(), is_full, self.relay.is_some(), self.is_borrowed(), is_other];
-        (drawbacks, [load.bulk(), load.blocked(), load.halves()])
+        (drawbacks, [load.bulk(), load.blocked()])
     }
 }

@@ -662,6 +662,32 @@ async fn tcp_is_used_when_udp_gets_no_response() {
 }
 
 #[tokio::test]
+async fn small_flows_share_one_connection_only_on_a_short_path() {
+    once(async {
+        for (mode, shares) in [(TransportMode::Auto, true), (TransportKind::Tcp.into(), false)] {
+            let authority = Authority::new();
+            let west = Gateway::start(mode, &authority, "west", "w1");
+            let mut east = Gateway::start(mode, &authority, "east", "e1");
+            east.dial(&west);
+            east.up(2).await;
+            if shares {
+                be_outbound(&east);
+            }
+            let has_both = || {
+                let peers = east.pool.inner.peers.borrow();
+                let usable = peers[&west.id].connections.iter().filter(|it| it.is_usable());
+                usable.filter(|it| it.connection.transport() == TransportKind::Tcp).count() == 2
+            };
+            until("two TCP connections", has_both).await;
+            let first = east.pool.open(&west.id).await.expect("opens");
+            let second = east.pool.open(&west.id).await.expect("opens");
+            assert_eq!(first.connection.id() == second.connection.id(), shares);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn on_a_short_path_new_flows_use_tcp_and_existing_flows_continue() {
     once(async {
         let authority = Authority::new();

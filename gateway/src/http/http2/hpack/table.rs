@@ -11,25 +11,28 @@ pub(crate) const TABLE_BYTES: usize = 4_096;
 pub(super) struct HeaderTable {
     /// The newest entry is first.
     entries: VecDeque<TableEntry>,
+    /// Their names and values, oldest first. Those of evicted entries are removed in bulk.
+    text: Vec<u8>,
     size: usize,
     capacity: usize,
 }
 
 #[derive(Debug)]
 struct TableEntry {
-    name_and_value: Vec<u8>,
+    start: usize,
     name_bytes: usize,
+    value_bytes: usize,
 }
 
 impl TableEntry {
-    fn split(&self) -> (&[u8], &[u8]) {
-        self.name_and_value.split_at(self.name_bytes)
+    fn read<'a>(&self, text: &'a [u8]) -> (&'a [u8], &'a [u8]) {
+        text[self.start..][..self.name_bytes + self.value_bytes].split_at(self.name_bytes)
     }
 }
 
 impl Default for HeaderTable {
     fn default() -> Self {
-        Self { entries: VecDeque::new(), size: 0, capacity: TABLE_BYTES }
+        Self { entries: VecDeque::new(), text: Vec::new(), size: 0, capacity: TABLE_BYTES }
     }
 }
 
@@ -38,28 +41,47 @@ impl HeaderTable {
         let position = index.checked_sub(1)?;
         match STATIC_TABLE.get(position) {
             Some((name, value)) => Some((name.as_bytes(), value.as_bytes())),
-            None => self.entries.get(position - STATIC_TABLE.len()).map(TableEntry::split),
+            None => self.entries.get(position - STATIC_TABLE.len()).map(|it| it.read(&self.text)),
         }
     }
 
     /// An entry that is larger than the table leaves it empty.
     pub(super) fn insert(&mut self, name: &[u8], value: &[u8]) {
-        let entry = TableEntry { name_and_value: [name, value].concat(), name_bytes: name.len() };
-        self.entries.push_front(entry);
-        self.size += entry_size(name, value);
-        self.evict();
+        let size = entry_size(name, value);
+        self.evict_to(self.capacity.saturating_sub(size));
+        if size > self.capacity {
+            return;
+        }
+        if self.text.len() + size > 2 * TABLE_BYTES {
+            self.compact();
+        }
+        let start = self.text.len();
+        self.entries.push_front(TableEntry {
+            start,
+            name_bytes: name.len(),
+            value_bytes: value.len(),
+        });
+        self.text.extend_from_slice(name);
+        self.text.extend_from_slice(value);
+        self.size += size;
+    }
+
+    fn compact(&mut self) {
+        let evicted = self.entries.back().map_or(self.text.len(), |oldest| oldest.start);
+        self.text.drain(..evicted);
+        self.entries.iter_mut().for_each(|entry| entry.start -= evicted);
     }
 
     pub(super) fn resize(&mut self, capacity: usize) {
         self.capacity = capacity;
-        self.evict();
+        self.evict_to(capacity);
     }
 
-    fn evict(&mut self) {
-        while self.size > self.capacity
+    fn evict_to(&mut self, size: usize) {
+        while self.size > size
             && let Some(oldest) = self.entries.pop_back()
         {
-            let (name, value) = oldest.split();
+            let (name, value) = oldest.read(&self.text);
             self.size -= entry_size(name, value);
         }
     }

@@ -65,6 +65,22 @@ fn credentials_are_marked_and_long_values_compressed() {
 
 proptest! {
     #[test]
+    fn the_table_keeps_the_newest_entries_that_fit(
+        lengths in vec(prop_oneof![9 => 0..300usize, 1 => 3_900..4_200usize], 0..200),
+    ) {
+        let (mut table, mut model) = (HeaderTable::default(), Vec::new());
+        for (number, length) in lengths.into_iter().enumerate() {
+            model.insert(0, (number.to_string().into_bytes(), vec![number as u8; length]));
+            table.insert(&model[0].0, &model[0].1);
+            while model.iter().map(|it| entry_size(&it.0, &it.1)).sum::<usize>() > TABLE_BYTES {
+                model.pop();
+            }
+            let entries = (62..).map_while(|index| table.get(index));
+            prop_assert!(entries.eq(model.iter().map(|it| (&it.0[..], &it.1[..]))));
+        }
+    }
+
+    #[test]
     fn any_header_survives_encoding(name in "[a-zA-Z-]{1,200}", value in "[ -~]{0,1500}") {
         round_trip(name.as_bytes(), value.as_bytes());
     }
