@@ -326,6 +326,8 @@ pub(crate) const CONGESTION_FAST_START_FACTOR_MAX: f64 = 5.0;
 /// leave the link idle. Within it, the delay is an eighth of the round trip.
 pub(crate) const CONGESTION_QUEUE_TARGET_MIN: Duration = Duration::from_micros(1_500);
 pub(crate) const CONGESTION_QUEUE_TARGET_MAX: Duration = Duration::from_micros(2_500);
+/// The smallest window while the queue drains, as a fraction of the usual one.
+pub(crate) const CONGESTION_DRAIN_GAIN_MIN: f64 = 0.85;
 /// Smaller delays are attributed to the hosts, not to a queue.
 pub(crate) const CONGESTION_QUEUE_THRESHOLD: Duration = Duration::from_millis(2);
 /// Intervals between RTT probes: normally, after a probe suggested competing traffic, and while

@@ -372,8 +372,7 @@ impl FlowInfo {
         let common = &telemetry.counters[side as usize];
         common.bytes_to_service.inc_by(self.bytes.from_client);
         common.bytes_to_caller.inc_by(self.bytes.to_client);
-        // A caller that cancels a streaming response counts as served; only the access log shows
-        // the cancellation.
+        // A cancelled streaming response counts as served; only the access log shows that.
         match self.failure.filter(|_| outcome != Outcome::Served) {
             None if http.is_some() => common.http_served.inc(),
             None if self.transport == Transport::Udp => common.udp_served.inc(),

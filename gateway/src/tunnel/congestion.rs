@@ -28,8 +28,6 @@ use rtt::RttTracker;
 
 /// Packets added to the BDP, so aggregated acknowledgements do not leave the link idle.
 const SPARE_PACKETS: f64 = 8.0;
-/// The smallest window of `Drain`, as a fraction of the BDP.
-const DRAIN_GAIN_MIN: f64 = 0.85;
 /// Fraction of the competing traffic's queue that counts as path. Below 1, or a lone sender would
 /// maintain a queue and mistake it for another's.
 const CONTESTED_QUEUE: f64 = 0.9;
@@ -402,10 +400,10 @@ impl CongestionController {
     /// a long path idle, and draining most of the target queue is enough.
     fn drain_gain(&self) -> f64 {
         if self.ceiling.is_some() {
-            return DRAIN_GAIN_MIN;
+            return limits::CONGESTION_DRAIN_GAIN_MIN;
         }
         let (path, queue) = (self.rtt.min_rtt(), self.queue_target());
-        (path + queue / 3).div_duration_f64(path + queue).max(DRAIN_GAIN_MIN)
+        (path + queue / 3).div_duration_f64(path + queue).max(limits::CONGESTION_DRAIN_GAIN_MIN)
     }
 
     /// The queueing delay that the window allows for. A queue that overflows has little to spare.
