@@ -443,9 +443,7 @@ impl Raft {
             drop(self.request_permits.acquire_many(all).await);
         };
         if tokio::time::timeout(RAFT_HANDOVER_TIMEOUT, handed_over).await.is_err() {
-            tracing::info!(
-                "the leadership transfer timed out; in-flight requests may get no response"
-            );
+            tracing::info!("stopping with requests or a leadership transfer still in progress");
         }
     }
 
