@@ -69,7 +69,11 @@ impl MemoryUsage {
     /// Whether to accept HTTP/2 headers of this decoded size. Flow control does not cover them,
     /// and a few bytes of HPACK can expand to a large block.
     pub fn admits_headers(self, bytes: usize) -> bool {
-        bytes <= limits::MEMORY_HEADER_BYTES_MIN || self.used < self.limit
+        bytes <= limits::MEMORY_HEADER_BYTES_MIN || !self.is_used_up()
+    }
+
+    pub fn is_used_up(self) -> bool {
+        self.used >= self.limit
     }
 
     /// How many bytes to read from a socket at once. A flow holds them while its writer is blocked.

@@ -15,6 +15,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 use rialto_core::memory::{MemoryUsage, default_budget};
+use rialto_types::finding::{Finding, FindingLevel};
 
 use crate::limits;
 
@@ -64,6 +65,15 @@ impl MemoryBudget {
     /// Charges a buffer until its last slice is dropped, in whichever queue that is.
     pub fn track(&self, buffer: Vec<u8>) -> Bytes {
         Bytes::from_owner(TrackedBuffer { _reservation: self.reserve(buffer.capacity()), buffer })
+    }
+
+    /// The warning for `rialto check` while the budget is used up.
+    pub(crate) fn finding(&self) -> Option<Finding> {
+        let text = "the memory budget is used up: transfers are slow, and HTTP/2 requests with \
+             large headers are refused";
+        let fix = "raise `memoryBudgetBytes`, or find the callers that have stopped reading";
+        let warning = || Finding::new("memory", FindingLevel::Warning, text).with_fix(fix);
+        self.usage().is_used_up().then(warning)
     }
 
     /// Like [`Self::track`], but leaves the shared counter alone for a small buffer.

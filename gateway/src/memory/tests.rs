@@ -14,6 +14,15 @@ fn a_reservation_is_charged_until_it_is_dropped() {
 }
 
 #[test]
+fn there_is_a_finding_only_while_the_budget_is_used_up() {
+    let budget = MemoryBudget::new(1_000);
+    let mut reservation = budget.reserve(1_000);
+    assert!(budget.finding().is_some());
+    reservation.resize(999);
+    assert!(budget.finding().is_none());
+}
+
+#[test]
 fn a_slice_keeps_its_whole_buffer_charged() {
     let budget = MemoryBudget::default();
     let slice = budget.track(vec![7; 4_096]).slice(..1);

@@ -157,6 +157,7 @@ impl Worker {
             findings.extend(edge.iter().flat_map(|edge| edge.findings(&snapshot)));
             findings.extend(missing_load_finding(rate::services_without_usage(&snapshot, &local)));
             findings.extend(self.shared.tokens.keys.findings());
+            findings.extend(self.shared.metrics.memory.finding());
             self.shared.metrics.set_findings(findings);
         }
     }
