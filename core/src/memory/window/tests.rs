@@ -74,8 +74,8 @@ fn a_fast_reader_fills_a_gigabit_link_of_20_ms_in_its_second_round_trip() {
     gateway.usage.used = window.reserved_bytes();
     assert!(gateway.round(&mut window, 2_500_000) > 1_500_000);
     assert_eq!(gateway.round(&mut window, 2_500_000), 2_500_000);
-    // Without spare credit it takes four more.
-    assert_eq!(gateway.rounds_to_reach(2_500_000), 6);
+    // Without spare credit it takes three more.
+    assert_eq!(gateway.rounds_to_reach(2_500_000), 5);
 }
 
 #[test]
