@@ -54,7 +54,8 @@ kit far "$(asked wan-far)" "$reps" "$@"
 # Cases that tell little new: what peers make of loss with Cubic, and who notices a lost gateway.
 kit more "$(asked wan-cubic failover)" "$few" "$@"
 kit edge "$(asked edge)" "$reps" "$@"
-[ -z "$(asked http2)" ] || "$here/http2.py" --rounds "$few"
+# A round takes only seconds, and single rounds differ by a tenth.
+[ -z "$(asked http2)" ] || "$here/http2.py" --rounds "$((reps > 5 ? reps : 5))"
 [ -z "$(asked grpc)" ] || "$here/http2.py" --rounds "$few" --grpc --requests 20000
 [ -z "${RIALTO_RELEASED:-}" ] || "$here/compare.py" --rounds "$reps"
 [ -z "$(asked udp)" ] || "$here/udp.py" --rounds "$few"
