@@ -358,6 +358,9 @@ pub(crate) const WINDOW_BYTES_MAX: usize = 48 * 1024 * 1024;
 pub(crate) const WINDOW_GRANT_BYTES_MAX: usize = 1024 * 1024;
 /// A reader may seem to take this much without reading: Linux's usual largest receive buffer.
 pub(crate) const WINDOW_UNPROVEN_BYTES: usize = 6 * 1024 * 1024;
+/// The same on a long path, where waiting for more proof costs much time. A receive buffer grows
+/// beyond this only if its application reads, or sets the size.
+pub(crate) const WINDOW_LONG_PATH_UNPROVEN_BYTES: usize = 512 * 1024;
 /// The fastest link that windows are sized for: 10 Gbit/s.
 pub(crate) const WINDOW_LINK_BYTES_PER_US: usize = 1_250;
 /// A window holds what the reader takes in so many round trips: one for the data, one for credit
@@ -366,8 +369,13 @@ pub(crate) const WINDOW_LINK_BYTES_PER_US: usize = 1_250;
 pub(crate) const WINDOW_ROUND_TRIPS: usize = 8;
 /// A window is at most this multiple of what its reader has taken without falling behind.
 pub(crate) const WINDOW_STREAK_FACTOR: usize = 4;
-/// From this round trip on the multiple is doubled, to keep up with the sender's faster start.
+/// From this round trip on, a new sender's rate can grow eightfold in a round trip, and a lost
+/// packet hides that from the reader for another. The multiple is larger there, and so is the
+/// number of round trips during a stream's first bytes.
 pub(crate) const WINDOW_LONG_PATH: Duration = Duration::from_millis(50);
+pub(crate) const WINDOW_LONG_PATH_STREAK_FACTOR: usize = 16;
+pub(crate) const WINDOW_START_ROUND_TRIPS: usize = 24;
+pub(crate) const WINDOW_START_BYTES: u64 = 8 * 1024 * 1024;
 /// The reader's rate is measured over at least this time: busy hosts delay credit for as long.
 pub(crate) const WINDOW_SAMPLE_TIME_MIN: Duration = Duration::from_millis(10);
 /// When the budget is short, a window is at most this fraction of what its reader has consumed

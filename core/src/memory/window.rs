@@ -33,9 +33,13 @@ impl PathRtt {
     fn window_for_streak(self, streak: usize) -> usize {
         let quarters =
             (micros(self.round_trip_min) / 250).clamp(1, 4 * limits::WINDOW_STREAK_FACTOR);
-        let is_long = self.round_trip_min >= limits::WINDOW_LONG_PATH;
-        let quarters = if is_long { 2 * quarters } else { quarters };
+        let quarters =
+            if self.is_long() { 4 * limits::WINDOW_LONG_PATH_STREAK_FACTOR } else { quarters };
         (streak.saturating_mul(quarters) / 4).min(self.window_max())
+    }
+
+    fn is_long(self) -> bool {
+        self.round_trip_min >= limits::WINDOW_LONG_PATH
     }
 }
 
@@ -109,23 +113,32 @@ impl ReceiveWindow {
         let wanted = self.update_target_size(path, now).min(path.window_for_streak(self.streak));
         let earned =
             usage.buffer_limit(Priority::High).min(self.streak / limits::WINDOW_STREAK_DIVISOR);
-        let allowed = usage.buffer_limit(Priority::Normal).max(earned).max(self.bulk_limit(usage));
+        let allowed =
+            usage.buffer_limit(Priority::Normal).max(earned).max(self.bulk_limit(path, usage));
         self.size = wanted.max(limits::WINDOW_STEADY_BYTES).min(allowed).max(self.minimum);
         let grant = (self.consumed + self.size as u64).saturating_sub(self.limit);
         self.limit += grant;
-        self.next_update = self.consumed + self.read_size() as u64;
+        // A young window grows much with each update, so it must not wait long for the next.
+        let step = (self.streak / 4).max(limits::WINDOW_STEADY_BYTES).min(self.read_size());
+        self.next_update = self.consumed + step as u64;
         usize::try_from(grant).unwrap_or(usize::MAX)
     }
 
     /// A reader that has taken more than socket buffers hold is really fast. While the budget is
     /// mostly free, it may have the window that one download needs on a long path with loss.
-    fn bulk_limit(&self, usage: MemoryUsage) -> usize {
+    fn bulk_limit(&self, path: PathRtt, usage: MemoryUsage) -> usize {
         let others =
             MemoryUsage { used: usage.used.saturating_sub(self.reserved_bytes()), ..usage };
-        let proven = self.streak.saturating_sub(limits::WINDOW_UNPROVEN_BYTES);
+        let (unproven, factor) = if path.is_long() {
+            (limits::WINDOW_LONG_PATH_UNPROVEN_BYTES, limits::WINDOW_LONG_PATH_STREAK_FACTOR)
+        } else {
+            (limits::WINDOW_UNPROVEN_BYTES, limits::WINDOW_STREAK_FACTOR)
+        };
         // The last third stays for the spare credit that new streams borrow.
-        let share = others.free(Priority::Low) / 3 * 2;
-        share.min(proven.saturating_mul(limits::WINDOW_STREAK_FACTOR))
+        let free = others.free(Priority::Low);
+        let share =
+            if self.streak < limits::WINDOW_UNPROVEN_BYTES { free / 2 } else { free / 3 * 2 };
+        share.min(self.streak.saturating_sub(unproven).saturating_mul(factor))
     }
 
     /// The sender took credit from the connection's spare credit.
@@ -152,7 +165,10 @@ impl ReceiveWindow {
         let period = path.round_trip.max(limits::WINDOW_SAMPLE_TIME_MIN);
         let elapsed = now.saturating_duration_since(*self.sample_start.get_or_insert(now));
         let per_period = self.sample.saturating_mul(micros(period)) / micros(elapsed.max(period));
-        let needed = per_period.saturating_mul(limits::WINDOW_ROUND_TRIPS);
+        let is_starting = path.is_long() && self.consumed < limits::WINDOW_START_BYTES;
+        let round_trips =
+            if is_starting { limits::WINDOW_START_ROUND_TRIPS } else { limits::WINDOW_ROUND_TRIPS };
+        let needed = per_period.saturating_mul(round_trips);
         if elapsed < period {
             return needed.max(self.size);
         }

@@ -133,6 +133,18 @@ fn one_download_over_100_ms_gets_three_round_trips_of_a_gigabit_link() {
 }
 
 #[test]
+fn on_a_long_path_only_a_fast_reader_gets_a_large_window_early() {
+    assert!(Gateway::new(100_000).stall_after(2_500_000).size > 2 * 12_500_000);
+    assert!(Gateway::new(100_000).stall_after(300 * KIB).size < 5 * MIB);
+    let mut gateway = Gateway::new(100_000);
+    let mut slow = gateway.open();
+    for _ in 0..200 {
+        gateway.round(&mut slow, 100 * KIB);
+        assert!(slow.size < 8 * MIB, "{slow:?}");
+    }
+}
+
+#[test]
 fn a_moved_flow_keeps_its_window() {
     let mut gateway = Gateway::new(20_000);
     let previous = gateway.stall_after(20 * MIB);
