@@ -1,6 +1,8 @@
 """Lookups and calls. Each load has a fixed size, so that its weight is the same on any machine."""
 
+import itertools
 import socket
+import struct
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -87,6 +89,19 @@ def _call_service(address: str, requests: int, body: Path) -> None:
         _load(200, *clients, "--clients=200", url)
     _load(requests, *HTTP2, *GRPC, f"--data={body}", f"{urls['grpc']}/trailers/Get")
     _send_datagrams(address, requests // 2)
+    for protocol in ("tcp", "http"):
+        _abandon_requests((address, origins.PORTS[protocol]), requests // 200)
+
+
+def _abandon_requests(address: tuple[str, int], count: int) -> None:
+    """Clients that leave before or during a response, with a FIN or with a reset."""
+    ways = itertools.product(("/", "/download"), (0, 1, 1_000_000), (False, True))
+    for path, read_bytes, resets in itertools.islice(itertools.cycle(ways), count):
+        with socket.create_connection(address, READY_SECONDS) as client:
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", resets, 0))
+            client.sendall(f"GET {path} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n".encode())
+            with client.makefile("rb") as response:
+                response.read(read_bytes)
 
 
 def _send_datagrams(address: str, count: int) -> None:

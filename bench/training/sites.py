@@ -150,7 +150,7 @@ def _start_cluster(servers: Servers, admin: Client, cluster: Cluster) -> None:
         tunnel["advertise"] = f"{cluster.host}:{LOSSY_PORT}"
     log = {"file": str(servers.directory / "access.log")} if cluster == AUTO_CALLER else "off"
     proxy = {"workers": 2 if cluster == AUTO_CALLER else 1, "accessLog": log, "drainTimeMax": "1s"}
-    start_component("gateway", tunnel=tunnel, **proxy)
+    start_component("gateway", tunnel=tunnel, capture="bind", **proxy)
     start_component("dns", listen=[f"{cluster.host}:{DNS_PORT}"], upstreams=[])
     if cluster == SERVER:
         listener = {"gateway": f"{NAMESPACE}/edge", "addresses": [cluster.host]}
