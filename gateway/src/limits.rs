@@ -318,12 +318,15 @@ pub(crate) const TRANSPORT_RETRY_MAX: Duration = Duration::from_secs(60);
 
 /// Initial congestion window: enough for a burst of a hundred new flows.
 pub(crate) const CONGESTION_INITIAL_WINDOW_PACKETS: u32 = 200;
-/// At this round trip, the initial window is about 120 Mbit/s. On a longer path the window grows
-/// fourfold in each round until it has that rate, or so many times its initial size.
-pub(crate) const CONGESTION_FAST_START_ROUND_TRIP: Duration = Duration::from_millis(20);
-pub(crate) const CONGESTION_FAST_START_FACTOR_MAX: f64 = 5.0;
+/// In slow start, a window leaves in a burst that takes this part of the round trip, but no less
+/// than this time, in which the hosts' delays are small.
+pub(crate) const CONGESTION_BURST_DIVISOR: u32 = 8;
+pub(crate) const CONGESTION_BURST_TIME_MIN: Duration = Duration::from_millis(5);
+/// Bursts are no faster than 1.2 Gbit/s. Above that, the window only doubles.
+pub(crate) const CONGESTION_BURST_BYTES_PER_SECOND_MAX: f64 = 150e6;
 /// The range of the queueing delay that the window allows for, so that late acknowledgements do not
-/// leave the link idle. Within it, the delay is an eighth of the round trip.
+/// leave the link idle. Within it, the delay is an eighth of the round trip. A long path
+/// exceeds it, with a sixteenth.
 pub(crate) const CONGESTION_QUEUE_TARGET_MIN: Duration = Duration::from_micros(1_500);
 pub(crate) const CONGESTION_QUEUE_TARGET_MAX: Duration = Duration::from_micros(2_500);
 /// The smallest window while the queue drains, as a fraction of the usual one.
@@ -511,6 +514,8 @@ pub(crate) const REFUSAL_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) const UDP_PAYLOAD_BYTES_MAX: usize = 65_507;
 /// Maximum factor that compensates for late timers: about 5 ms with bursts of 2 ms.
 pub(crate) const PACING_SLACK_MAX: f64 = 4.0;
+/// From this round trip on, a path without overflows is paced 1.5 times as fast.
+pub(crate) const PACING_LONG_PATH: Duration = Duration::from_millis(50);
 /// The least time between two fetches of a key set. Any client can cause one with a made-up `kid`.
 pub(crate) const JWKS_FETCH_INTERVAL_MIN: Duration = Duration::from_secs(2);
 /// How long a request with an unknown `kid` waits for keys. It is longer than

@@ -12,9 +12,13 @@
 //! backs off belongs to competing traffic, which would starve such a window; the controller then
 //! counts most of the queue as part of the path.
 //!
+//! A new connection sends each window in a burst, and `bursts` derives the link's rate from its
+//! acknowledgements. That fills a long path in three round trips, where doubling takes seven.
+//!
 //! The controller does no I/O: the caller passes in the time and a random seed. The transport does
 //! the pacing.
 
+mod bursts;
 mod losses;
 mod rate;
 mod rtt;
@@ -22,6 +26,7 @@ mod rtt;
 use std::time::{Duration, Instant};
 
 use crate::limits;
+use bursts::BurstRate;
 use losses::{LossTracker, WindowCeiling};
 use rate::DeliveryRate;
 use rtt::RttTracker;
@@ -40,6 +45,11 @@ const HEAVY_LOSS: f64 = 0.05;
 /// A sender that fills less of its window had nothing more to send, even if the transport does not
 /// say so. A pacer with late timers fills more.
 const IDLE_FILL: f64 = 0.125;
+/// The largest window in startup, as a multiple of what bursts have shown the path to hold. It
+/// still nearly doubles the rate in each round, and limits the final overshoot.
+const BURST_HEADROOM: f64 = 1.5;
+/// The transport's pacer sends this many windows in a round trip.
+const PACER_GAIN: f64 = 1.25;
 
 #[derive(Debug, Clone)]
 pub(crate) struct CongestionController {
@@ -53,7 +63,13 @@ pub(crate) struct CongestionController {
     initial_window: f64,
     phase: CongestionPhase,
     round: RoundStats,
+    /// Exact after each acknowledgement, and slightly too high in between.
+    in_flight: u64,
     rate: DeliveryRate,
+    /// Only until the controller first cruises, when `rate` has caught up.
+    bursts: Option<BurstRate>,
+    /// Losses of packets that were sent until then are blamed on the bursts.
+    bursts_stopped: Option<Instant>,
     rtt: RttTracker,
     losses: LossTracker,
     ceiling: Option<WindowCeiling>,
@@ -142,7 +158,10 @@ impl CongestionController {
             initial_window,
             phase: CongestionPhase::Startup { best: 0.0, stalls: 0 },
             round: RoundStats::new(initial_window, now),
+            in_flight: 0,
             rate: DeliveryRate::new(now),
+            bursts: Some(BurstRate::default()),
+            bursts_stopped: None,
             rtt: RttTracker::default(),
             losses: LossTracker::default(),
             ceiling: None,
@@ -158,16 +177,45 @@ impl CongestionController {
         (self.window * self.slack) as u64
     }
 
+    /// The window to report to a transport that also derives its pacing rate from it. For faster
+    /// pacing, it is larger than [`Self::window`] until that is full.
+    pub(crate) fn pacing_window(&self) -> u64 {
+        let window = self.window();
+        if self.in_flight >= window || self.ceiling.is_some() {
+            return window;
+        }
+        if !matches!(self.phase, CongestionPhase::Startup { .. }) {
+            // A pacer that runs late does not catch up, and the gap returns in every round trip.
+            let is_long = self.rtt.min_rtt() >= limits::PACING_LONG_PATH;
+            return if is_long { window + window / 2 } else { window };
+        }
+        if self.bursts.is_none() {
+            return window;
+        }
+        let rate = self.window / self.burst_time().as_secs_f64();
+        let rate = rate.min(limits::CONGESTION_BURST_BYTES_PER_SECOND_MAX);
+        window.max((rate * self.rtt.min_rtt().as_secs_f64() / PACER_GAIN) as u64)
+    }
+
+    fn burst_time(&self) -> Duration {
+        (self.rtt.min_rtt() / limits::CONGESTION_BURST_DIVISOR)
+            .max(limits::CONGESTION_BURST_TIME_MIN)
+    }
+
     pub(crate) fn set_packet_bytes(&mut self, bytes: u16) {
         self.packet_bytes = f64::from(bytes);
     }
 
-    pub(crate) fn on_sent(&mut self, now: Instant) {
+    pub(crate) fn on_sent(&mut self, bytes: u64, now: Instant) {
+        self.in_flight += bytes;
         self.rate.on_sent(now);
     }
 
     /// `app_limited` means that the sender had nothing more to send.
     pub(crate) fn on_acked(&mut self, bytes: u64, app_limited: bool, sent: Instant) {
+        if let Some(bursts) = &mut self.bursts {
+            bursts.on_acked(bytes, sent);
+        }
         let bytes = bytes as f64;
         self.round.acked += bytes;
         self.round.batch += bytes;
@@ -179,6 +227,7 @@ impl CongestionController {
 
     /// Called after `on_acked` was called for every packet of an acknowledgement.
     pub(crate) fn on_acks_end(&mut self, in_flight: u64, now: Instant) {
+        self.in_flight = in_flight;
         let outstanding = in_flight as f64 + self.round.batch;
         self.round.batch = 0.0;
         self.round.fill = self.round.fill.max(outstanding / self.window);
@@ -187,6 +236,10 @@ impl CongestionController {
         };
         let rtt = now.saturating_duration_since(sent);
         self.rtt.observe(rtt);
+        let period = self.burst_time();
+        if let Some(bursts) = &mut self.bursts {
+            bursts.sample(period, rtt.saturating_sub(self.rtt.min_rtt()));
+        }
         self.round.min_rtt = self.round.min_rtt.min(rtt);
         self.losses.on_delivered(self.packet_bytes, self.rtt.is_queue_full());
         if sent >= self.round.started {
@@ -202,6 +255,9 @@ impl CongestionController {
     }
 
     pub(crate) fn on_lost(&mut self, bytes: u64, sent: Instant, now: Instant) {
+        if self.is_from_stopped_burst(sent) {
+            return;
+        }
         let is_queue_full = self.rtt.is_queue_full();
         self.round.lost += bytes as f64;
         self.losses.on_lost(bytes as f64, is_queue_full);
@@ -213,12 +269,19 @@ impl CongestionController {
     }
 
     pub(crate) fn on_ecn_mark(&mut self, sent: Instant, now: Instant) {
-        self.reduce_window(0.0, sent, now);
+        if !self.is_from_stopped_burst(sent) {
+            self.reduce_window(0.0, sent, now);
+        }
+    }
+
+    fn is_from_stopped_burst(&self, sent: Instant) -> bool {
+        self.bursts_stopped.is_some_and(|stopped| sent <= stopped)
     }
 
     /// Handles persistent congestion, after which the path estimates may be wrong.
     pub(crate) fn on_outage(&mut self, now: Instant) {
         self.rate.reset();
+        self.bursts = None;
         self.initial_window = SPARE_PACKETS * self.packet_bytes;
         self.window = self.initial_window;
         self.phase = CongestionPhase::Startup { best: 0.0, stalls: 0 };
@@ -229,8 +292,24 @@ impl CongestionController {
         if self.ceiling.as_ref().is_some_and(|ceiling| !ceiling.may_cut(sent, share)) {
             return;
         }
-        // Startup may have overshot the measured capacity by far.
-        let known = (1.25 * self.bdp()).clamp(self.window / 2.0, self.window);
+        // A second cut shows that the bursts were wrong.
+        let was_cut = self.ceiling.is_some();
+        if self.bursts.take_if(|bursts| was_cut || !bursts.has_filled_link()).is_some()
+            && 2.0 * self.bdp() < self.window
+            && self.rtt.min_rtt() > limits::CONGESTION_BURST_TIME_MIN
+            && let CongestionPhase::Startup { .. } = self.phase
+        {
+            return self.restart_without_bursts(now);
+        }
+        // A probe's losses are noticed only while its queue drains.
+        let is_draining = matches!(self.phase, CongestionPhase::Drain { .. });
+        let is_at_ceiling = self.ceiling.as_ref().is_some_and(|it| it.bytes() <= self.window);
+        let gain = if is_draining && !is_at_ceiling { self.drain_gain() } else { 1.0 };
+        let before_drain = self.window / gain;
+        // Startup may have overshot the measured capacity by far. A burst may also have overflowed
+        // a short queue while the window was still below the capacity.
+        let known = (1.25 * self.bdp()).clamp(self.window / 2.0, before_drain);
+        let known = known.max(1.25 * self.burst_bdp());
         let top = if self.is_contested { self.window } else { known };
         self.ceiling = Some(WindowCeiling::after_loss(top, now));
         if self.is_contested && now >= self.next_probe {
@@ -244,7 +323,24 @@ impl CongestionController {
         self.update_window();
     }
 
+    /// A policer or a small buffer drops a burst without delaying it. That says nothing about the
+    /// window that the path can hold if it is paced.
+    fn restart_without_bursts(&mut self, now: Instant) {
+        self.bursts_stopped = Some(now);
+        self.round.lost = 0.0;
+        self.window = self.initial_window;
+        self.update_window();
+    }
+
     fn end_round(&mut self, now: Instant) {
+        if matches!(self.phase, CongestionPhase::Cruise { .. } | CongestionPhase::ProbeRtt { .. }) {
+            self.bursts = None;
+        }
+        if self.ceiling.is_none() && self.rtt.shows_empty_queue(self.round.min_rtt) {
+            // An RTT probe would only confirm that, and leave the link half idle.
+            self.may_be_contested = false;
+            self.next_probe = self.next_probe.max(now + limits::CONGESTION_PROBE_INTERVAL);
+        }
         self.phase = self.next_phase(now);
         if let Some(ceiling) = &mut self.ceiling {
             ceiling.grow(self.packet_bytes, now);
@@ -363,7 +459,7 @@ impl CongestionController {
         let min_rtt = self.rtt.min_rtt();
         let bdp = self.bdp();
         let spare = (bdp / 16.0).clamp(2.0 * self.packet_bytes, SPARE_PACKETS * self.packet_bytes);
-        let window = gain * bdp + spare;
+        let window = (gain * bdp + spare).max(self.burst_bdp());
         let window = match (&self.ceiling, self.phase) {
             (Some(ceiling), phase) if self.is_contested => {
                 let queue = self.rtt.last().saturating_sub(min_rtt).mul_f64(CONTESTED_QUEUE);
@@ -379,21 +475,18 @@ impl CongestionController {
             }
             (Some(ceiling), _) => window.min(ceiling.bytes()),
             (None, CongestionPhase::Startup { .. }) => {
-                window.max(self.window).max(self.initial_window).max(self.fast_start_window())
+                let limit = self.bursts.as_ref().map(|_| BURST_HEADROOM * self.burst_bdp());
+                window.min(limit.unwrap_or(window)).max(self.window).max(self.initial_window)
             }
             (None, _) => window,
         };
         self.window = window.max(4.0 * self.packet_bytes);
     }
 
-    /// On a long path the initial window is a low rate, and each round of doubling is expensive.
-    fn fast_start_window(&self) -> f64 {
-        if self.round.is_app_limited() {
-            return 0.0;
-        }
-        let length = self.rtt.min_rtt().div_duration_f64(limits::CONGESTION_FAST_START_ROUND_TRIP);
-        let window_max = self.initial_window * length.min(limits::CONGESTION_FAST_START_FACTOR_MAX);
-        (self.round.window + 3.0 * (self.round.acked - self.round.app_limited)).min(window_max)
+    /// The bandwidth-delay product according to the bursts.
+    fn burst_bdp(&self) -> f64 {
+        let rate = self.bursts.as_ref().map_or(0.0, BurstRate::max_rate);
+        rate * (self.rtt.min_rtt() + self.queue_target()).as_secs_f64()
     }
 
     /// After an overflow, a deeper drain leaves room for other flows. Otherwise it would only leave
@@ -409,7 +502,9 @@ impl CongestionController {
     /// The queueing delay that the window allows for. A queue that overflows has little to spare.
     fn queue_target(&self) -> Duration {
         let wanted = if self.ceiling.is_some() { Duration::ZERO } else { self.rtt.min_rtt() / 8 };
-        wanted.clamp(limits::CONGESTION_QUEUE_TARGET_MIN, limits::CONGESTION_QUEUE_TARGET_MAX)
+        wanted
+            .clamp(limits::CONGESTION_QUEUE_TARGET_MIN, limits::CONGESTION_QUEUE_TARGET_MAX)
+            .max(wanted / 2)
     }
 
     /// The bandwidth-delay product, including the target queue.

@@ -60,6 +60,11 @@ impl RttTracker {
         rtt > min_rtt + (min_rtt / 4).max(limits::CONGESTION_QUEUE_THRESHOLD)
     }
 
+    pub(super) fn shows_empty_queue(&self, rtt: Duration) -> bool {
+        let min_rtt = self.min_rtt();
+        rtt <= min_rtt + min_rtt / 32
+    }
+
     /// Whether the last packet saw more than half of the maximum queueing delay.
     pub(super) fn is_queue_full(&self) -> bool {
         let min_rtt = self.min_rtt();

@@ -13,6 +13,7 @@ use neighbours::{Bbr, Cubic};
 /// that, the shallow queue a fifth of it.
 const DEEP: f64 = 400.0 * 1024.0;
 const SHALLOW: f64 = 50.0 * 1024.0;
+const LONG_ROUND_TRIP: Duration = Duration::from_millis(100);
 
 #[test]
 fn a_lossy_path_is_saturated_and_its_queue_stays_short() {
@@ -24,16 +25,41 @@ fn a_lossy_path_is_saturated_and_its_queue_stays_short() {
 }
 
 #[test]
-fn a_long_path_is_filled_within_a_second_and_stays_full() {
-    let round_trip = Duration::from_millis(100);
-    let mut world = World::new(Link { mbit: 300.0, round_trip, ..link(7_500_000.0) }, 7);
-    world.add(ours(world.start, 1), Duration::ZERO);
-    for (seconds, mbit_min) in [(1, 170.0), (8, 290.0)] {
-        let time = Duration::from_secs(seconds);
-        world.mark();
-        world.run(time);
-        assert!(world.mbit(0, time) > mbit_min, "{}", world.mbit(0, time));
+fn a_long_path_is_filled_in_three_round_trips_without_overflowing_its_queue() {
+    for mbit in [30.0, 100.0, 300.0, 1_000.0] {
+        let mut world = alone_on(long_link(mbit, 1.0));
+        // The first acknowledgement takes one more.
+        world.run(4 * LONG_ROUND_TRIP);
+        for rounds in [3, 20] {
+            let rate = rate_over(&mut world, rounds * LONG_ROUND_TRIP);
+            assert!(rate > 0.95 * mbit, "{mbit}: {rate}");
+        }
+        assert_eq!(world.dropped, 0, "{mbit}");
     }
+}
+
+#[test]
+fn a_short_queue_or_a_policer_that_drops_the_first_bursts_is_still_filled() {
+    for is_policer in [false, true] {
+        for mbit in [30.0, 100.0, 300.0] {
+            let mut world = alone_on(Link { is_policer, ..long_link(mbit, 0.2) });
+            for rounds in [40, 200] {
+                let rate = rate_over(&mut world, rounds * LONG_ROUND_TRIP);
+                assert!(rate > 0.78 * mbit, "{is_policer}, {mbit}: {rate}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_burst_is_paced_faster_but_does_not_exceed_the_window() {
+    let now = Instant::now();
+    let mut sender = Ours(CongestionController::new(1_500, 1, now));
+    sender.shake_hands(now, LONG_ROUND_TRIP);
+    let window = sender.0.window();
+    assert!(sender.window() > 6 * window);
+    sender.sent(now, window);
+    assert_eq!(sender.window(), window);
 }
 
 #[test]
@@ -50,7 +76,7 @@ fn a_trickle_of_requests_does_not_shrink_the_window() {
     let initial = controller.window();
     for _ in 0..50 {
         let sent = now;
-        controller.on_sent(sent);
+        controller.on_sent(10_000, sent);
         now += Duration::from_millis(100);
         // The transport does not always notice that the sender has nothing more to send.
         controller.on_acked(10_000, false, sent);
@@ -114,9 +140,28 @@ fn link(queue_bytes: f64) -> Link {
         mbit: 100.0,
         round_trip: Duration::from_millis(20),
         queue_bytes,
+        is_policer: false,
         loss: 0.0,
         late: Duration::from_micros(500),
     }
+}
+
+/// `queue` is a multiple of the bandwidth-delay product.
+fn long_link(mbit: f64, queue: f64) -> Link {
+    let product = mbit * 1e6 / 8.0 * LONG_ROUND_TRIP.as_secs_f64();
+    Link { mbit, round_trip: LONG_ROUND_TRIP, ..link(queue * product) }
+}
+
+fn alone_on(link: Link) -> World {
+    let mut world = World::new(link, 7);
+    world.add(ours(world.start, 1), Duration::ZERO);
+    world
+}
+
+fn rate_over(world: &mut World, time: Duration) -> f64 {
+    world.mark();
+    world.run(time);
+    world.mbit(0, time)
 }
 
 struct Ours(CongestionController);
@@ -134,8 +179,14 @@ fn bbr(now: Instant, _seed: u64) -> Box<dyn Sender> {
 }
 
 impl Sender for Ours {
-    fn sent(&mut self, now: Instant, _bytes: u64) {
-        self.0.on_sent(now);
+    fn shake_hands(&mut self, now: Instant, round_trip: Duration) {
+        let sent = now.checked_sub(round_trip).expect("the machine has run for longer");
+        self.sent(sent, link::PACKET);
+        self.acked(now, sent, link::PACKET, 0);
+    }
+
+    fn sent(&mut self, now: Instant, bytes: u64) {
+        self.0.on_sent(bytes, now);
     }
 
     fn acked(&mut self, now: Instant, sent: Instant, bytes: u64, in_flight: u64) {
@@ -148,11 +199,11 @@ impl Sender for Ours {
     }
 
     fn window(&self) -> u64 {
-        self.0.window()
+        self.0.pacing_window()
     }
 
     /// Paces the same way as `quinn-proto`.
     fn pace(&self, smoothed: Duration) -> Option<f64> {
-        Some(1.25 * self.0.window() as f64 / smoothed.as_secs_f64())
+        Some(1.25 * self.0.pacing_window() as f64 / smoothed.as_secs_f64())
     }
 }

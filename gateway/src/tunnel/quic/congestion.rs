@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use quinn_proto::RttEstimator;
-use quinn_proto::congestion::{Controller, ControllerFactory};
+use quinn_proto::congestion::{Controller, ControllerFactory, ControllerMetrics};
 
 use crate::tunnel::congestion;
 
@@ -27,8 +27,8 @@ struct CongestionAdapter {
 }
 
 impl Controller for CongestionAdapter {
-    fn on_sent(&mut self, now: Instant, _bytes: u64, _last_packet_number: u64) {
-        self.controller.on_sent(now);
+    fn on_sent(&mut self, now: Instant, bytes: u64, _last_packet_number: u64) {
+        self.controller.on_sent(bytes, now);
     }
 
     fn on_ack(
@@ -74,7 +74,13 @@ impl Controller for CongestionAdapter {
     }
 
     fn window(&self) -> u64 {
-        self.controller.window()
+        self.controller.pacing_window()
+    }
+
+    fn metrics(&self) -> ControllerMetrics {
+        let mut metrics = ControllerMetrics::default();
+        metrics.congestion_window = self.controller.window();
+        metrics
     }
 
     fn clone_box(&self) -> Box<dyn Controller> {

@@ -126,7 +126,7 @@ impl QuicState {
 
     fn wanted_send_window(&self) -> u64 {
         let Self { connection, windows, .. } = self;
-        let congestion_window = connection.congestion_state().window();
+        let congestion_window = connection.congestion_state().metrics().congestion_window;
         send_window(
             connection.rtt(),
             congestion_window,

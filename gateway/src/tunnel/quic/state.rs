@@ -296,7 +296,7 @@ impl QuicState {
         let path = PathState {
             round_trip: stats.path.rtt,
             round_trip_min: stats.path.min_rtt,
-            window_bytes: stats.path.cwnd,
+            window_bytes: self.connection.congestion_state().metrics().congestion_window,
         };
         has_data && self.duplicate_policy.should_duplicate(size, path, now)
     }

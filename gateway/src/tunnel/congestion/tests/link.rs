@@ -12,6 +12,8 @@ const BURST_SECONDS: f64 = 0.8 * 0.002;
 /// A flow's congestion controller: it receives packet events and provides the window and the pacing
 /// rate.
 pub(super) trait Sender {
+    /// A handshake has just measured the round trip.
+    fn shake_hands(&mut self, _now: Instant, _round_trip: Duration) {}
     fn sent(&mut self, now: Instant, bytes: u64);
     fn acked(&mut self, now: Instant, sent: Instant, bytes: u64, in_flight: u64);
     fn lost(&mut self, now: Instant, sent: Instant, bytes: u64);
@@ -25,6 +27,8 @@ pub(super) struct Link {
     pub(super) mbit: f64,
     pub(super) round_trip: Duration,
     pub(super) queue_bytes: f64,
+    /// A policer has a token bucket of `queue_bytes` instead of a queue, and delays nothing.
+    pub(super) is_policer: bool,
     pub(super) loss: f64,
     /// The maximum delay of the senders' timers.
     pub(super) late: Duration,
@@ -66,6 +70,8 @@ pub(super) struct World {
     flows: Vec<Flow>,
     waited: Duration,
     queued: u32,
+    /// Packets that found the queue full.
+    pub(super) dropped: u32,
 }
 
 impl World {
@@ -80,11 +86,13 @@ impl World {
             flows: Vec::new(),
             waited: Duration::ZERO,
             queued: 0,
+            dropped: 0,
         }
     }
 
-    pub(super) fn add(&mut self, sender: Box<dyn Sender>, after: Duration) {
+    pub(super) fn add(&mut self, mut sender: Box<dyn Sender>, after: Duration) {
         let starts = self.start + after;
+        sender.shake_hands(starts, self.link.round_trip);
         self.flows.push(Flow {
             sender,
             flying: VecDeque::new(),
@@ -143,10 +151,14 @@ impl World {
         let has_room = wait.as_secs_f64() * bytes_per_second + SIZE <= self.link.queue_bytes;
         let acked = (!is_lost && has_room).then(|| {
             self.free_at = self.free_at.max(now) + Duration::from_secs_f64(SIZE / bytes_per_second);
+            if self.link.is_policer {
+                return now + self.link.round_trip;
+            }
             self.waited += wait;
             self.queued += 1;
             self.free_at + self.link.round_trip
         });
+        self.dropped += u32::from(!has_room);
         self.flows[index].send(now, acked);
     }
 
