@@ -13,6 +13,7 @@
 //! `throttle` and `observe`; `shared`; `edge`, `jwt` and `tunnel`.
 
 pub mod access_log;
+mod arena;
 mod call;
 mod clock;
 pub mod config;

@@ -280,6 +280,9 @@ pub(crate) const TLS_FRAMES_BYTES_MAX: usize = 64 * 1024;
 pub(crate) const TLS_CLOSE_BYTES_MAX: usize = 512;
 /// Payloads up to this size are copied after their frame header, which is cheaper than a slice.
 pub(crate) const TLS_COPIED_BYTES_MAX: usize = 1024;
+/// Writes up to this size are framed at once, while such frames fill less than one record.
+pub(crate) const TLS_DIRECT_WRITE_BYTES_MAX: usize = 2 * 1024;
+pub(crate) const TLS_DIRECT_FRAMES_BYTES_MAX: usize = 15 * 1024;
 /// Bytes read from a connection's socket at once: one system call for eight records.
 pub(crate) const TLS_READ_BYTES_MAX: usize = 128 * 1024;
 /// Bytes that a connection reads before it yields to other tasks on its thread.
@@ -446,6 +449,9 @@ pub(crate) const ENDPOINT_CONNECT_TIME_MAX: Duration = Duration::from_millis(1_2
 /// Reads up to this size are copied out of the worker's buffer. That takes at most a microsecond,
 /// and a dedicated buffer would be mostly empty.
 pub(crate) const READ_COPIED_BYTES_MAX: usize = 8 * 1024;
+/// Small buffers are cut from blocks. A block is small, because one long request can hold it.
+pub(crate) const ARENA_BLOCK_BYTES: usize = 4 * 1024;
+pub(crate) const ARENA_PIECE_BYTES_MAX: usize = 1024;
 /// The lists of headers that a thread keeps for reuse, and their length. Few messages have more.
 pub(crate) const HTTP_POOLED_HEADER_LISTS_MAX: usize = 128;
 pub(crate) const HTTP_POOLED_HEADERS: usize = 24;

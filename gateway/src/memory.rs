@@ -9,7 +9,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;
@@ -77,11 +77,11 @@ impl MemoryBudget {
     }
 
     /// Like [`Self::track`], but leaves the shared counter alone for a small buffer.
-    pub(crate) fn track_if_large(&self, buffer: Vec<u8>) -> Bytes {
+    pub(crate) fn track_if_large(&self, buffer: BytesMut) -> Bytes {
         if buffer.len() > limits::READ_COPIED_BYTES_MAX {
-            self.track(buffer)
+            self.track(buffer.into())
         } else {
-            buffer.into()
+            buffer.freeze()
         }
     }
 }

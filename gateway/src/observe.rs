@@ -79,7 +79,8 @@ pub(crate) struct Observer<'a> {
 impl Observer<'_> {
     /// The whole request has been sent.
     pub(crate) fn on_request_sent(&self) {
-        let now = clock::precise();
+        // Only an attempt at an endpoint is a sample of latency.
+        let now = if self.limit_sample.is_some() { clock::precise() } else { clock::coarse() };
         self.timing.sent_at.set(Some(now));
         self.limit_sample.inspect(|sample| sample.record_sent(now));
         self.endpoint_load.inspect(|load| load.record_sent(now));

@@ -14,7 +14,7 @@ mod send;
 mod stats;
 pub(crate) mod tls;
 
-pub(crate) use send::{poll_send, poll_send_slices};
+pub(crate) use send::{poll_send, poll_send_slices, try_send_with_fin};
 pub(crate) use stats::{AckTimer, TcpStats};
 
 /// Sets `TCP_NODELAY`, a low limit on unsent bytes, and keepalive.

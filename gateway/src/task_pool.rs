@@ -6,6 +6,8 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::task::{Poll, Waker};
 
+use crate::prefetch::prefetch_task;
+
 /// A queue of jobs, and the tasks that wait for one.
 pub(crate) struct TaskPool<Job> {
     jobs: RefCell<VecDeque<Job>>,
@@ -19,6 +21,11 @@ impl<Job> TaskPool<Job> {
     pub(crate) fn new(idle_max: usize) -> Self {
         let (jobs, idle, next_ticket) = Default::default();
         Self { jobs, idle, idle_max, next_ticket }
+    }
+
+    /// Prepares the tasks that will get the next `count` jobs.
+    pub(crate) fn prefetch(&self, count: usize) {
+        self.idle.borrow().iter().rev().take(count).for_each(|(_, task)| prefetch_task(task));
     }
 
     /// Hands the job to a waiting task. If there is none, calls `spawn`, which must start a task

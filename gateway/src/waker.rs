@@ -2,6 +2,8 @@
 
 use std::task::{Context, Poll, Waker};
 
+use crate::prefetch::prefetch_task;
+
 /// Stores the waker, without cloning it if the slot already wakes the same task.
 pub(crate) fn store_waker(slot: &mut Option<Waker>, waker: &Waker) {
     match slot {
@@ -14,6 +16,21 @@ pub(crate) fn store_waker(slot: &mut Option<Waker>, waker: &Waker) {
 pub(crate) fn wake(slot: &mut Option<Waker>) {
     if let Some(waker) = slot.take() {
         waker.wake();
+    }
+}
+
+/// Tasks to wake a little later. Waking one at once would wait for a cache miss.
+#[derive(Debug, Default)]
+pub(crate) struct WakeBatch(Vec<Waker>);
+
+impl WakeBatch {
+    /// Takes the task out of the slot, if there is one.
+    pub(crate) fn push(&mut self, slot: &mut Option<Waker>) {
+        self.0.extend(slot.take().inspect(prefetch_task));
+    }
+
+    pub(crate) fn wake(&mut self) {
+        self.0.drain(..).for_each(Waker::wake);
     }
 }
 

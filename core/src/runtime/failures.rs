@@ -34,6 +34,12 @@ impl RecentFailures {
         cell.store(tag << FLOW_SHIFT | earlier | fingerprint(endpoint), Relaxed);
     }
 
+    /// The memory that a lookup of this flow reads. It is seldom in the cache, so a caller can
+    /// prefetch it.
+    pub fn address_of(&self, flow: u128) -> *const AtomicU64 {
+        self.cell(flow).0
+    }
+
     /// Those of `endpoints` at which this flow has failed.
     pub fn failed_endpoints<'a>(
         &self,
@@ -53,7 +59,8 @@ impl RecentFailures {
 
     /// Flow ids are random, so their bits need no mixing.
     fn cell(&self, flow: u128) -> (&AtomicU64, u64) {
-        let index = usize::try_from(flow % self.0.len() as u128).expect("below a length");
+        let index =
+            usize::try_from(flow % limits::RECENT_FAILURES_MAX as u128).expect("below a length");
         let tag = u64::try_from(flow >> 112).expect("16 bits");
         (&self.0[index], tag.max(1))
     }

@@ -26,15 +26,16 @@ pub(crate) struct Inbound<'a> {
 
 impl Inbound<'_> {
     pub(crate) async fn run<P: CallProtocol>(self, protocol: &mut P) -> Result<P::Done, CallAbort> {
-        let Self { shared, flow, open, request } = self;
+        let Self { shared, flow, open, ref request } = self;
         let transport = open.mode.transport();
         let token = request.and_then(|request| request.token);
         let port = open.target().1;
         // The source gateway enforces the deadline of a queued request.
-        let call = &as_call(flow, request);
-        let admission = AdmissionRequest { shared, call, transport, token };
-        let CheckedPermit { permit, checked_version, .. } =
-            admission.admit(protocol, flow, RateLimitCharge::Due, None).await?;
+        let CheckedPermit { permit, checked_version, .. } = {
+            let call = &as_call(flow, *request);
+            let admission = AdmissionRequest { shared, call, transport, token };
+            admission.admit(protocol, flow, RateLimitCharge::Due, None).await?
+        };
         // The low bits of a UDP flow's id hash its client, so a client returns to the same
         // endpoint.
         let draw = match transport {
@@ -46,7 +47,7 @@ impl Inbound<'_> {
             let tables = &shared.tables.current();
             let address = choose(shared, tables, open, &retries, draw)?;
             flow.start_endpoint_attempt(tables, port, address);
-            let call = &as_call(flow, request);
+            let call = &as_call(flow, *request);
             let attempt =
                 EndpointAttempt { address, port, flow, permit: &permit, tables, retry: None };
             let admission = AdmissionRequest { shared, call, transport, token };

@@ -18,6 +18,7 @@ use tokio::time::timeout;
 use super::chunks::Chunks;
 use super::transport::{ChunkSink, send_all};
 use crate::socket::tls::ClientTls;
+use crate::socket::try_send_with_fin;
 
 /// Ready when the peer has sent a FIN or a reset, whether or not data is unread. Sockets are not
 /// registered for priority data, so only the closed state wakes this interest.
@@ -29,6 +30,7 @@ pub(super) struct ClientSink<'a> {
     tls: Option<&'a ClientTls>,
     position: WritePosition,
     fin: Fin,
+    is_last_write: bool,
     half_close_time_max: Duration,
 }
 
@@ -52,7 +54,14 @@ enum Fin {
 impl<'a> ClientSink<'a> {
     pub(super) fn new(half: WriteHalf<'a>, half_close_time_max: Duration) -> Self {
         let position = WritePosition::BeforeHead;
-        Self { half, tls: None, position, fin: Fin::NotSeen, half_close_time_max }
+        Self {
+            half,
+            tls: None,
+            position,
+            fin: Fin::NotSeen,
+            is_last_write: false,
+            half_close_time_max,
+        }
     }
 
     /// Sets the TLS state with which to encrypt what is written.
@@ -96,10 +105,17 @@ impl ChunkSink for ClientSink<'_> {
         if self.fin == Fin::Seen {
             self.fin = Fin::Probed;
         }
+        if self.is_last_write && self.tls.is_none() {
+            try_send_with_fin(self.half.as_ref(), chunks);
+        }
         match self.tls {
             None => send_all(self.half.as_ref(), chunks).await,
             Some(tls) => tls.send_all(self.half.as_ref(), chunks).await,
         }
+    }
+
+    fn expect_last_write(&mut self) {
+        self.is_last_write = true;
     }
 
     /// The response headers already announced that the connection closes.

@@ -94,7 +94,9 @@ impl<'a> EndpointCall<'a> {
     ) {
         let EndpointAttempt { address, flow, tables, .. } = *self.attempt;
         let shared = &self.http.shared;
-        let now = clock::precise();
+        // A response has its own exact time.
+        let is_timed = result.is_ok() && options.deadline.is_none();
+        let now = if is_timed { clock::coarse() } else { clock::precise() };
         let outcome = self.outcome(result, options, now);
         observer.on_end(outcome, now);
         if let Some(took) = flow.timing.response_wait(now) {

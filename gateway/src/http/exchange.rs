@@ -482,6 +482,7 @@ async fn download(
         is_exact: true,
         observer: options.observer,
         has_length: framing.length().is_some(),
+        keep_alive,
     };
     transfer.relay(source, client, progress).await?;
     if !keep_alive {

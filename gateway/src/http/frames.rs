@@ -15,12 +15,15 @@ use std::collections::VecDeque;
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::error::CodecError;
+use crate::arena;
 use crate::limits;
 
 const DATA: u8 = 0;
 const END: u8 = 1;
 const RESET: u8 = 2;
 const HEADER_BYTES: usize = 5;
+/// Most bodies end with their first piece, and their trailers are short.
+const END_BYTES_HINT: usize = 64;
 
 /// What a [`FrameDecoder`] found at the front of its input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -165,6 +168,14 @@ impl FrameEncoder {
         &mut self.tail
     }
 
+    /// Like [`Self::unframed`], for the first bytes of a message.
+    pub(crate) fn for_head(&mut self, size_hint: usize) -> &mut BytesMut {
+        if self.tail.is_empty() {
+            self.tail = arena::with_capacity(size_hint + END_BYTES_HINT);
+        }
+        self.unframed(size_hint)
+    }
+
     /// `trailers` is a sequence of lines.
     pub(crate) fn push_end(&mut self, trailers: &[u8]) {
         let buffer = self.unframed(HEADER_BYTES + trailers.len());
@@ -208,8 +219,11 @@ impl FrameEncoder {
             self.chunk_bytes += chunk.len();
             self.chunks.push_back(chunk);
         }
-        // Most bodies end with their first piece, and their trailers are short.
-        self.tail.reserve(bytes + 64);
+        // `reserve` would turn a piece of the arena into a buffer of a whole block's size.
+        let extra = (bytes + END_BYTES_HINT).max(self.tail.len());
+        let mut grown = BytesMut::with_capacity(self.tail.len() + extra);
+        grown.extend_from_slice(&self.tail);
+        self.tail = grown;
     }
 
     fn take_tail(&mut self) -> Option<Bytes> {

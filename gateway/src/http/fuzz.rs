@@ -6,6 +6,7 @@ use bytes::Bytes;
 use super::body::{BodyDecoder, BodyOutput};
 use super::chunks::Chunks;
 use super::error::CodecError;
+use super::head::neutral::Flags;
 use super::head::{RequestHead, ResponseHead};
 use super::head_reader::HeadReader;
 
@@ -13,8 +14,14 @@ use super::head_reader::HeadReader;
 pub fn messages(bytes: &[u8]) {
     let Some((&split, message)) = bytes.split_first() else { return };
     let (first, second) = message.split_at(usize::from(split).min(message.len()));
-    assert_eq!(decode_request(&[first, second]), decode_request(&[message]));
-    assert_eq!(decode_response(&[first, second]), decode_response(&[message]));
+    // A whole neutral head skips the reader's checks, so the parser may name another defect.
+    let is_neutral = Flags::parse(message).is_some();
+    for decode in [decode_request, decode_response] {
+        let (in_two, whole) = (decode(&[first, second]), decode(&[message]));
+        if !(is_neutral && in_two.is_err() && whole.is_err()) {
+            assert_eq!(in_two, whole);
+        }
+    }
 }
 
 fn decode_request(pieces: &[&[u8]]) -> Result<Vec<u8>, CodecError> {

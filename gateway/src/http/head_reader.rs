@@ -1,7 +1,10 @@
 //! Finds the end of a message head in incoming chunks, with strict line validation and without
 //! copying body bytes.
 
+use std::sync::LazyLock;
+
 use bytes::{Buf, Bytes, BytesMut};
+use memchr::memmem::Finder;
 
 use super::error::CodecError;
 use super::head::neutral::Flags;
@@ -88,6 +91,10 @@ impl HeadReader {
     /// Consumes head bytes from `chunk` and returns the head once it is complete. Bytes after the
     /// head stay in `chunk`.
     pub(crate) fn push(&mut self, chunk: &mut Bytes) -> Result<Option<Bytes>, CodecError> {
+        if let Some(length) = self.whole_neutral_head(chunk) {
+            self.state = HeadState::LastCr;
+            return Ok(Some(chunk.split_to(length)));
+        }
         let mut position = 0;
         while let Some(&byte) = chunk.get(position) {
             if self.scanned >= self.limit().bytes {
@@ -121,6 +128,18 @@ impl HeadReader {
         }
         chunk.clear();
         Ok(None)
+    }
+
+    /// The length of a neutral head at the start of `chunk`, if it is complete and too short to
+    /// exceed a limit. Its parser checks every byte, so only its end has to be found.
+    fn whole_neutral_head(&self, chunk: &[u8]) -> Option<usize> {
+        const END: &[u8] = b"\r\n\r\n";
+        const SHORTEST_HEADER: &[u8] = b"a:\r\n";
+        static END_FINDER: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(END));
+        Flags::parse(chunk).filter(|_| self.neutral_allowed && self.scanned == 0)?;
+        let HeaderLimit { bytes, count } = self.limits.http2;
+        let length_max = bytes.min(count.saturating_mul(SHORTEST_HEADER.len()));
+        Some(END_FINDER.find(&chunk[..chunk.len().min(length_max)])? + END.len())
     }
 
     fn limit(&self) -> HeaderLimit {

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::limits;
+use crate::prefetch::prefetch;
 use rialto_core::authorize::CallerInfo;
 use rialto_core::choose::{self, affinity::EndpointId};
 use rialto_core::refusal::Rejection;
@@ -42,15 +43,14 @@ use crate::tunnel::header::{
 use crate::tunnel::pool::PeerId;
 use crate::tunnel::{RecvStream, ResetCode, SendStream};
 
-/// Serves the requests on a stream. The first one is already admitted.
+/// Serves the requests on a stream. The first one is already admitted. The stream is boxed, or
+/// the future would keep room for a second copy of it, and prefetch that for every request.
 pub(crate) async fn serve(
     http: &HttpContext,
     peer: &PeerId,
-    admitted: AdmittedStream,
-    send: SendStream,
-    recv: RecvStream,
+    stream: Box<(AdmittedStream, SendStream, RecvStream)>,
 ) {
-    let AdmittedStream { guard, open, caller } = admitted;
+    let (AdmittedStream { guard, open, caller }, send, recv) = *{ stream };
     let limits = http.limits.get();
     let timer = pin!(LazyAlarm::timer());
     let sends_endpoint_header = open.affinity.is_some()
@@ -130,6 +130,7 @@ impl InboundHttpStream<'_> {
             self.caller = peer::verify_caller(&tables, self.peer, &self.open)?;
             self.tables = tables;
         }
+        prefetch(self.tables.runtime.failures().address_of(next.flow));
         self.open.flow = next.flow;
         self.open.deadline_ms = next.deadline_ms;
         Ok(guard)

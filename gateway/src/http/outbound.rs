@@ -25,7 +25,6 @@ use super::transport::{ChunkSource, TcpSource};
 use super::{HttpContext, exchange, http2};
 use crate::ingress::Downstream;
 use crate::prefetch::prefetched;
-use crate::shared::FlowTracker;
 use crate::socket::reset_on_drop;
 
 /// Serves a local workload's connection until it closes, and hands it over if it turns out to be
@@ -81,19 +80,12 @@ type TcpClient<'a> = ClientHandler<'a, TcpSource<'a>, ClientSink<'a>>;
 /// Ends the wait for a client's next request, on idle timeout or drain.
 struct IdleTimer<'a, D> {
     alarm: LazyAlarm<'a>,
-    flows: &'a FlowTracker,
     draining: Pin<&'a mut D>,
-    is_watching: bool,
 }
 
 impl<D: FusedFuture<Output = ()>> IdleTimer<'_, D> {
     fn poll_expired(&mut self, deadline: &mut Instant, context: &mut Context<'_>) -> Poll<()> {
-        // Polling takes a lock, and one poll is enough to register the waker.
-        let is_due = !std::mem::replace(&mut self.is_watching, true) || self.flows.is_draining();
-        if is_due
-            && !self.draining.is_terminated()
-            && self.draining.as_mut().poll(context).is_ready()
-        {
+        if !self.draining.is_terminated() && self.draining.as_mut().poll(context).is_ready() {
             // A grace period: a client that is about to send gets its response, with `connection:
             // close`.
             *deadline = Instant::now() + limits::HTTP_DRAIN_IDLE;
@@ -106,7 +98,7 @@ async fn serve_requests(client: &mut TcpClient<'_>) -> ConnectionAction {
     let flows = &*client.http.shared.flows;
     let timer = pin!(LazyAlarm::timer());
     let draining = pin!(flows.drain_started().fuse());
-    let mut idle = IdleTimer { alarm: LazyAlarm::new(timer), flows, draining, is_watching: false };
+    let mut idle = IdleTimer { alarm: LazyAlarm::new(timer), draining };
     loop {
         client.sink.expect_response();
         let close = match next_request(client, &mut idle).await {

@@ -1,5 +1,6 @@
 //! The replay buffer, which stores a request body for retries.
 
+use crate::arena;
 use crate::limits;
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -25,7 +26,8 @@ impl ReplayBuffer {
             return;
         }
         self.bytes += chunk.len();
-        self.chunks.push(chunk.clone());
+        let is_first = self.chunks.is_empty();
+        self.chunks.push(if is_first { chunk.clone() } else { arena::detach(chunk.clone()) });
         if self.bytes <= limits::REPLAY_BYTES_MAX {
             return;
         }

@@ -82,6 +82,9 @@ pub(crate) trait ChunkSink {
     /// sink that converts heads need not parse them again.
     fn offer_parsed(&mut self, _: ResponseHead) {}
 
+    /// Announces that the connection closes after the next write.
+    fn expect_last_write(&mut self) {}
+
     /// Signals that no further message follows, on transports that do not signal it by closing.
     fn finish(&mut self);
 

@@ -1,7 +1,10 @@
 //! A worker's open flows and their tasks, and the drain that waits for them.
 
 use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::pin::pin;
 use std::rc::Rc;
+use std::task::{Poll, Waker};
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -83,8 +86,21 @@ impl FlowTracker {
     }
 
     /// Resolves when the drain starts.
-    pub(crate) fn drain_started(&self) -> impl Future<Output = ()> {
-        wait_until(&self.changed, || self.is_draining())
+    pub(crate) async fn drain_started(&self) {
+        let mut changed = pin!(self.changed.notified());
+        let mut registered: Option<Waker> = None;
+        poll_fn(|context| {
+            if self.is_draining() {
+                return Poll::Ready(());
+            }
+            // Polling takes a lock. Nothing is notified before the drain, so once is enough.
+            if !registered.as_ref().is_some_and(|it| it.will_wake(context.waker())) {
+                registered = Some(context.waker().clone());
+                return changed.as_mut().poll(context);
+            }
+            Poll::Pending
+        })
+        .await;
     }
 
     /// Resolves during the drain, when no flow of this side is left.

@@ -2,10 +2,11 @@
 //! path through the kernel's file layer adds about 3 % to the cost of a small request.
 
 use std::io::{self, IoSlice};
+use std::net::Shutdown;
 use std::task::{Context, Poll, ready};
 
-use bytes::Bytes;
-use nix::libc::MSG_NOSIGNAL;
+use bytes::{Buf, Bytes};
+use nix::libc::{MSG_MORE, MSG_NOSIGNAL};
 use smallvec::SmallVec;
 use socket2::SockRef;
 use tokio::io::Interest;
@@ -63,6 +64,21 @@ pub(crate) fn poll_send_slices(
             Err(_) if sent == 0 => {}
             Ok(()) | Err(_) => return Poll::Ready(Ok(sent)),
         }
+    }
+}
+
+/// Sends the last bytes of a connection in one segment with its FIN, which saves both hosts a
+/// packet. The caller must send what is left in `data` as usual, and then also gets any error.
+pub(crate) fn try_send_with_fin(stream: &TcpStream, data: &mut impl Buf) {
+    let socket = SockRef::from(stream);
+    let mut slices = [IoSlice::new(&[]); limits::SEND_SLICES_FEW];
+    let count = data.chunks_vectored(&mut slices);
+    let sent = socket.send_vectored_with_flags(&slices[..count], MSG_NOSIGNAL | MSG_MORE);
+    data.advance(sent.unwrap_or(0));
+    if !data.has_remaining() {
+        // Closing instead would discard the held bytes if there is unread input. This only fails
+        // if the peer has reset the connection.
+        let _ = socket.shutdown(Shutdown::Write);
     }
 }
 

@@ -385,35 +385,42 @@ pub enum FirstHeader {
 
 /// Reads the first header and leaves the following bytes in the stream.
 pub async fn read_first(stream: &mut RecvStream) -> Result<FirstHeader, HeaderReadError> {
-    let (kind, fields) = read_frame(stream).await?;
-    let start = match kind {
-        KIND_OPEN => OpenHeader::decode(&fields).map(FirstHeader::Flow),
-        KIND_MIGRATION => MigrationHeader::decode(&fields).map(FirstHeader::Migration),
-        KIND_RELAY => RelayHeader::decode(&fields).map(FirstHeader::Relay),
-        KIND_RELAYED => relay::check_relayed(&fields).map(|()| FirstHeader::Relayed),
+    let decode = |kind, fields: &[u8]| match kind {
+        KIND_OPEN => OpenHeader::decode(fields).map(FirstHeader::Flow),
+        KIND_MIGRATION => MigrationHeader::decode(fields).map(FirstHeader::Migration),
+        KIND_RELAY => RelayHeader::decode(fields).map(FirstHeader::Relay),
+        KIND_RELAYED => relay::check_relayed(fields).map(|()| FirstHeader::Relayed),
         other => Err(Error::Kind(other)),
     };
-    start.map_err(HeaderReadError::Header)
+    read_frame(stream, decode).await
 }
 
 /// Reads the response to an open header and leaves the following bytes in the stream.
 pub async fn read_response(stream: &mut RecvStream) -> Result<OpenResponse, HeaderReadError> {
-    let (kind, fields) = read_frame(stream).await?;
-    if kind != KIND_ACCEPTED && kind != KIND_REFUSED {
-        return Err(HeaderReadError::Header(Error::Kind(kind)));
-    }
-    OpenResponse::decode(kind, &fields).map_err(HeaderReadError::Header)
+    let decode = |kind, fields: &[u8]| match kind {
+        KIND_ACCEPTED | KIND_REFUSED => OpenResponse::decode(kind, fields),
+        _ => Err(Error::Kind(kind)),
+    };
+    read_frame(stream, decode).await
 }
 
 /// Cancel-safe: the bytes of an incomplete header stay in the stream.
-async fn read_frame(stream: &mut RecvStream) -> Result<(u8, Bytes), HeaderReadError> {
+async fn read_frame<T>(
+    stream: &mut RecvStream,
+    decode: impl FnOnce(u8, &[u8]) -> Result<T, Error>,
+) -> Result<T, HeaderReadError> {
     loop {
         let buffered = &mut stream.unread;
         if let Some((kind, length)) = decode_prefix(buffered).map_err(HeaderReadError::Header)?
             && buffered.len() >= PREFIX_BYTES + length
         {
-            buffered.advance(PREFIX_BYTES);
-            return Ok((kind, buffered.split_to(length)));
+            let decoded = decode(kind, &buffered[PREFIX_BYTES..][..length]);
+            buffered.advance(PREFIX_BYTES + length);
+            if buffered.is_empty() {
+                // An empty slice would still keep its buffer allocated.
+                *buffered = Bytes::new();
+            }
+            return decoded.map_err(HeaderReadError::Header);
         }
         match stream.fill_buffer().await {
             Ok(true) => {}

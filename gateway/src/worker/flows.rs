@@ -123,8 +123,8 @@ impl Worker {
             StreamMode::Tcp => tcp::inbound::serve(shared, admitted, send, recv).await,
             StreamMode::Udp => udp::inbound::serve(shared, admitted, send, recv).await,
             StreamMode::Http | StreamMode::HttpReusable | StreamMode::Http2Reusable => {
-                prefetched(pin!(http::inbound::serve(&self.http, &peer, admitted, send, recv)))
-                    .await;
+                let stream = Box::new((admitted, send, recv));
+                prefetched(pin!(http::inbound::serve(&self.http, &peer, stream))).await;
             }
         }
     }

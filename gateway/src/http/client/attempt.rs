@@ -18,6 +18,7 @@ use super::ClientInfo;
 use super::filters::RouteResponse;
 use crate::call::outbound::{self, PeerAttempt, PeerProtocol, RetryContext};
 use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason};
+use crate::clock;
 use crate::http::alarm::LazyAlarm;
 use crate::http::endpoint::EndpointCall;
 use crate::http::exchange::{
@@ -103,8 +104,7 @@ impl<R: ChunkSource, W: ChunkSink> CallProtocol for OutboundRequest<'_, '_, '_, 
         attempt: &EndpointAttempt<'_>,
     ) -> Result<Self::Done, AttemptError> {
         let retry = attempt.retry.expect("the outbound loop has a plan");
-        let should_retry =
-            |status| retry.retries.try_retry_status(status, Instant::now().into_std());
+        let should_retry = |status| retry.retries.try_retry_status(status, clock::coarse());
         let session =
             self.session.map(|it| SessionHeaders::for_endpoint(it, self.downstream.port, attempt));
         let options = ExchangeOptions {
@@ -156,21 +156,21 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         let streams = &self.http.streams;
         let pool = self.stream_pool(attempt);
         let deadline_ms = retry.deadline.map(milliseconds_until);
-        let (opened, opened_at, next) = match streams.checkout(&pool) {
-            Some((opened, opened_at)) => {
-                (opened, opened_at, NextRequestHeader { flow: flow.id, deadline_ms }.encode())
-            }
-            None => {
-                let mode = if self.downstream.is_http2 {
-                    StreamMode::Http2Reusable
-                } else {
-                    StreamMode::HttpReusable
-                };
-                let opened = attempt.open(mode, deadline_ms).await;
-                (opened.map_err(|_| ExchangeError::NotSent)?, Instant::now(), Bytes::new())
-            }
-        };
-        let OpenedStream { send, recv, connection } = opened;
+        let (OpenedStream { send, recv, connection }, opened_at, next) =
+            match streams.checkout(&pool) {
+                Some((opened, opened_at)) => {
+                    (opened, opened_at, NextRequestHeader { flow: flow.id, deadline_ms }.encode())
+                }
+                None => {
+                    let mode = if self.downstream.is_http2 {
+                        StreamMode::Http2Reusable
+                    } else {
+                        StreamMode::HttpReusable
+                    };
+                    let opened = attempt.open(mode, deadline_ms).await;
+                    (opened.map_err(|_| ExchangeError::NotSent)?, Instant::now(), Bytes::new())
+                }
+            };
         let accept_timeout = AcceptTimeout {
             time_max: connection.response_timeout(),
             bytes_received: &|| connection.stats().bytes_received,
@@ -180,9 +180,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         let options = ExchangeOptions {
             session: session.as_ref(),
             accept_timeout: Some(accept_timeout),
-            should_retry: Some(&|status| {
-                retry.retries.try_retry_status(status, Instant::now().into_std())
-            }),
+            should_retry: Some(&|status| retry.retries.try_retry_status(status, clock::coarse())),
             observer: Some(&flow.observer(None)),
             ..self.options.for_attempt(deadline)
         };

@@ -33,7 +33,7 @@ pub(super) struct RoutedRequest<'a> {
     headers: Vec<(&'a str, &'a [u8])>,
     changes: Option<RouteFilters<'a>>,
     /// The head after filters, parsed again so that policies evaluate what the service gets.
-    filtered: Option<RequestHead>,
+    filtered: Option<Box<RequestHead>>,
     /// The rule of the Gateway that sent the request here, and its timeout.
     pub(super) edge_rule: Option<(RouteFilters<'a>, Option<Duration>)>,
 }
@@ -59,7 +59,7 @@ impl<'a> RoutedRequest<'a> {
         let bytes = hop::encode_request(original, default_host.as_bytes(), &filters);
         let filtered = changes
             .filter(RouteFilters::modifies_request)
-            .map(|_| RequestHead::parse(bytes.clone()))
+            .map(|_| RequestHead::parse(bytes.clone()).map(Box::new))
             .transpose()
             .map_err(|it| RequestAbort::Local(LocalResponse::from_error(it)))?;
         let edge_rule = None;
@@ -70,7 +70,7 @@ impl<'a> RoutedRequest<'a> {
 
     /// The request head after filters.
     pub(super) fn head(&self) -> &RequestHead {
-        self.filtered.as_ref().unwrap_or(self.original)
+        self.filtered.as_deref().unwrap_or(self.original)
     }
 
     /// The edge's rule and then the service's. The first retry policy applies, and the shortest

@@ -26,6 +26,8 @@ pub(super) struct BodyRelay<'a> {
     /// A body with a declared length counts as stalled while it pauses. A streaming body may pause
     /// indefinitely.
     pub(super) has_length: bool,
+    /// Whether the client's connection stays open after the body.
+    pub(super) keep_alive: bool,
 }
 
 impl BodyRelay<'_> {
@@ -49,6 +51,9 @@ impl BodyRelay<'_> {
             };
             if should_write && !self.out.is_empty() {
                 progress.response_started.set(Some(self.started));
+                if !self.keep_alive && self.body.is_complete() && self.body.reset_code().is_none() {
+                    client.expect_last_write();
+                }
                 client.write(self.out).await.map_err(|_| ExchangeError::ClientGone)?;
                 self.observer.inspect(|observer| observer.on_body_relayed(self.body.body_bytes()));
                 progress.record_activity();

@@ -54,6 +54,13 @@ impl<S: ChunkSink> ChunkSink for Throttled<'_, S> {
         self.sink.offer_parsed(head);
     }
 
+    fn expect_last_write(&mut self) {
+        // A limit may split the write.
+        if !self.throttle.is_some_and(Throttle::is_limited) {
+            self.sink.expect_last_write();
+        }
+    }
+
     fn finish(&mut self) {
         self.sink.finish();
     }

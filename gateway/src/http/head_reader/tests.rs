@@ -30,3 +30,30 @@ fn a_connection_is_idle_until_a_request_line_begins() {
     assert_eq!(collector.push(&mut Bytes::from_static(b"G")), Ok(None));
     assert!(!collector.is_idle());
 }
+
+#[test]
+fn a_whole_neutral_head_is_checked_as_strictly_as_a_split_one() {
+    for start in ["GET /a?b", "200"] {
+        // The first byte makes the fuzz target split the head after its flags.
+        let valid = format!("\x01\x10{start}\r\nhost: a\r\nb: c\r\n\r\n").into_bytes();
+        for index in 2..valid.len() {
+            for byte in 0..=u8::MAX {
+                let mut input = valid.clone();
+                input.insert(index, byte);
+                crate::http::fuzz::messages(&input);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_whole_neutral_head_is_held_to_the_limits() {
+    let read = |bytes, count| {
+        let limits = HeaderLimits { http2: HeaderLimit { bytes, count }, ..HeaderLimits::NONE };
+        let mut reader = HeadReader::for_response().with_limits(limits).allow_neutral();
+        reader.push(&mut Bytes::from_static(b"\x10200\r\na:\r\nb:\r\n\r\n")).map(|it| it.is_some())
+    };
+    assert_eq!((read(16, 2), read(16, 100)), (Ok(true), Ok(true)));
+    assert_eq!(read(15, 100), Err(CodecError::Http2HeadTooLarge));
+    assert_eq!(read(16, 1), Err(CodecError::Http2TooManyHeaders));
+}

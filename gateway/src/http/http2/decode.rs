@@ -8,6 +8,7 @@ use bytes::BytesMut;
 
 use super::error::Violation;
 use super::hpack::{self, HpackDecoder};
+use crate::arena;
 use crate::http::head::neutral::Flags;
 use crate::http::head::{count_printable, is_token, parse_length};
 use crate::http::hop::write_header;
@@ -173,7 +174,7 @@ impl HeaderBlock {
     pub(super) fn to_request(&self, has_body: bool) -> Result<BytesMut, Violation> {
         self.check()?;
         let (method, target) = self.method_and_target().ok_or(WRONG_PSEUDO_HEADERS)?;
-        let mut head = BytesMut::with_capacity(self.head_size_hint());
+        let mut head = arena::with_capacity(self.head_size_hint());
         if self.is_websocket() {
             let key = if self.summary.has_websocket_key { b"" } else { WEBSOCKET_KEY };
             for part in [b"GET ", target, b" HTTP/1.1\r\n", WEBSOCKET, key] {

@@ -23,6 +23,7 @@ use super::session::{Http2Session, MessageEnd, NewRequest, PeerRole};
 use super::socket::{ConnectionEnd, Http2Socket};
 use super::stream::{Http2Stream, SharedSession};
 use super::{encode, keep_alive};
+use crate::clock;
 use crate::edge::EdgeClient;
 use crate::grpc;
 use crate::http::HttpContext;
@@ -101,10 +102,10 @@ async fn drive(
         let turn = poll_fn(|context| {
             let polled = socket.poll_turn(context, &shared.scratch);
             guard.report_refused_headers(http, caller, &session);
-            if polled.is_ready() || !session.borrow().has_requests() {
+            if polled.is_ready() || session.borrow().request_count() == 0 {
                 return polled;
             }
-            last_request = Instant::now();
+            last_request = clock::for_timer(clock::coarse());
             if let Err(violation) = accept_requests(http, caller, &session, &mut guard) {
                 session.borrow_mut().abort(violation);
                 return Poll::Ready(violation.into());
@@ -152,6 +153,7 @@ fn accept_requests(
     session: &SharedSession,
     guard: &mut FloodGuard,
 ) -> Result<(), Violation> {
+    http.http2_requests.prefetch(session.borrow().request_count());
     for request in std::iter::from_fn(|| session.borrow_mut().accept()) {
         let stream = Http2Stream::new(session, request.key);
         if stream.has_failed() {

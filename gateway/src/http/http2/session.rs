@@ -195,8 +195,8 @@ impl Http2Session {
         output + block + self.unparsed.capacity()
     }
 
-    pub(super) fn has_requests(&self) -> bool {
-        !self.requests.is_empty()
+    pub(super) fn request_count(&self) -> usize {
+        self.requests.len()
     }
 
     /// Takes a client's next request. The caller must release its stream.

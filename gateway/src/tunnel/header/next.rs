@@ -47,15 +47,13 @@ impl NextRequestHeader {
 pub async fn read_next(
     stream: &mut RecvStream,
 ) -> Result<Option<NextRequestHeader>, HeaderReadError> {
-    let (kind, fields) = match read_frame(stream).await {
-        Ok(frame) => frame,
-        Err(HeaderReadError::Header(Error::Truncated)) if stream.unread.is_empty() => {
-            return Ok(None);
-        }
-        Err(error) => return Err(error),
+    let decode = |kind, fields: &[u8]| match kind {
+        KIND_NEXT => Ok(NextRequestHeader::decode(fields)),
+        _ => Err(Error::Kind(kind)),
     };
-    if kind != KIND_NEXT {
-        return Err(HeaderReadError::Header(Error::Kind(kind)));
+    match read_frame(stream, decode).await {
+        Ok(next) => next.map(Some).map_err(HeaderReadError::Header),
+        Err(HeaderReadError::Header(Error::Truncated)) if stream.unread.is_empty() => Ok(None),
+        Err(error) => Err(error),
     }
-    NextRequestHeader::decode(&fields).map(Some).map_err(HeaderReadError::Header)
 }

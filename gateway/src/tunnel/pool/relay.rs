@@ -20,6 +20,7 @@ use tokio::time::Instant;
 
 use super::slot::with_timeout;
 use super::{Error, PeerConnection, PeerId, PeerState, PoolEvent, TunnelPool};
+use crate::arena;
 use crate::limits;
 use crate::tunnel::header::{self, OpenResponse, RefusalCode, RelayHeader, StreamRefusal};
 use crate::tunnel::tls::RelayedStream;
@@ -279,6 +280,7 @@ async fn copy(
     let mut chunks = vec![Bytes::new(); CHUNKS_PER_READ];
     while let Some(read) = from.read_chunks(&mut chunks).await? {
         count(chunks[..read].iter().map(Bytes::len).sum());
+        chunks[..read].iter_mut().for_each(|it| *it = arena::detach(std::mem::take(it)));
         to.write_all_chunks(&mut chunks[..read]).await?;
         chunks[..read].fill(Bytes::new());
     }

@@ -166,7 +166,8 @@ impl Drop for QuicSendStream {
 pub(in crate::tunnel) struct QuicRecvStream {
     id: StreamId,
     connection: Arc<QuicConnection>,
-    reorder: ReorderBuffer,
+    /// Boxed, because every request moves a stream, also on the other transport.
+    reorder: Box<ReorderBuffer>,
     /// Why no more data will arrive.
     end: Option<RecvEnd>,
 }
@@ -192,7 +193,7 @@ impl RecvEnd {
 impl QuicRecvStream {
     pub(super) fn new(id: StreamId, connection: Arc<QuicConnection>) -> Self {
         connection.shared.lock().stream_entry(id).halves += 1;
-        Self { id, connection, reorder: ReorderBuffer::default(), end: None }
+        Self { id, connection, reorder: Box::default(), end: None }
     }
 
     pub(in crate::tunnel) fn id(&self) -> u64 {

@@ -216,6 +216,7 @@ fn handle_frames(
     {
         mux.handle_frame(part).map_err(DriverError::Frames)?;
     }
+    mux.wake_readers();
     if mux.is_drained() {
         shared.changed.notify_waiters();
     }

@@ -18,7 +18,7 @@ use crate::limits;
 use crate::memory::MemoryBudget;
 use crate::tunnel::credit::{CreditKind, CreditUpdate, FlowControl};
 use crate::tunnel::{ChunksWritten, ConnectionLost, ResetCode, StreamError, TunnelVersion};
-use crate::waker::store_waker;
+use crate::waker::{WakeBatch, store_waker};
 
 mod probe;
 mod shared_window;
@@ -55,8 +55,8 @@ pub(super) struct Mux {
     /// Round-robin queue of the streams that have data to send. Each appears at most once.
     ready: VecDeque<u32>,
     queued_bytes: usize,
-    /// Encoded control frames, which are sent before any data.
-    control_frames: Vec<u8>,
+    /// Encoded control frames and small writes, which are sent before any queued data.
+    frames: Vec<u8>,
     flow_control: FlowControl,
     /// Only in version 1.
     shared_window: Option<TlsV1Window>,
@@ -65,6 +65,7 @@ pub(super) struct Mux {
     pong_due: Option<u32>,
     drain: DrainPing,
     lost: Option<ConnectionLost>,
+    readers: WakeBatch,
     driver: Option<Waker>,
     is_woken: bool,
 }
@@ -93,7 +94,7 @@ impl Mux {
             peer_opens: 0,
             ready: VecDeque::new(),
             queued_bytes: 0,
-            control_frames: Vec::new(),
+            frames: Vec::new(),
             flow_control: FlowControl::new(version, budget),
             shared_window: (version == TunnelVersion::V1).then(|| TlsV1Window::new(budget)),
             pings: 0,
@@ -101,6 +102,7 @@ impl Mux {
             pong_due: None,
             drain: DrainPing::Idle,
             lost: None,
+            readers: WakeBatch::default(),
             driver: None,
             is_woken: false,
         }
@@ -117,6 +119,7 @@ impl Mux {
         }
         self.lost = Some(lost);
         self.flow_control.handle_lost();
+        self.readers.wake();
         self.streams.values_mut().for_each(MuxStream::wake);
         self.accept_waker
             .take()
@@ -178,15 +181,30 @@ impl Mux {
             limits::TLS_STREAM_QUEUE_BYTES_MIN
         };
         let room = limit.saturating_sub(sending.queued_bytes);
+        let length: usize = chunks.iter().map(Bytes::len).sum();
         // The peer cannot apply borrowed credit to a stream that it does not know yet.
         if sending.is_announced {
-            let wanted = chunks.iter().map(Bytes::len).sum::<usize>().min(room);
-            self.flow_control.borrow_spare(id.into(), &mut stream.credit, wanted);
+            self.flow_control.borrow_spare(id.into(), &mut stream.credit, length.min(room));
         }
         let room = room.min(stream.credit.send.available());
         if room == 0 {
             sending.waker = Some(context.waker().clone());
             return Poll::Pending;
+        }
+        // A small write is framed while it is in the cache, unless anything must be sent before it.
+        if (1..=room.min(limits::TLS_DIRECT_WRITE_BYTES_MAX)).contains(&length)
+            && self.frames.len() + length <= limits::TLS_DIRECT_FRAMES_BYTES_MAX
+            && sending.is_announced
+            && self.ready.is_empty()
+            && self.shared_window.is_none()
+            && !self.flow_control.has_updates()
+        {
+            let header = DataHeader { stream: id, is_first: false, is_last: false };
+            header.encode(length, &mut self.frames);
+            chunks.iter_mut().for_each(|it| self.frames.extend_from_slice(&std::mem::take(it)));
+            stream.credit.send.spend(length);
+            self.wake_driver();
+            return Poll::Ready(Ok(ChunksWritten { bytes: length, chunks: chunks.len() }));
         }
         let written = sending.enqueue(chunks, room);
         stream.credit.send.spend(written.bytes);
@@ -207,8 +225,7 @@ impl Mux {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         self.queued_bytes -= stream.sending.queued_bytes;
         if stream.reset(code) {
-            ControlFrame::Reset { stream: id, code: code.number() }
-                .encode(&mut self.control_frames);
+            ControlFrame::Reset { stream: id, code: code.number() }.encode(&mut self.frames);
             self.wake_driver();
         }
     }
@@ -264,7 +281,7 @@ impl Mux {
         let must_notify = stream.sending.is_announced && stream.receiving.is_open();
         let Some(unread) = stream.receiving.stop(code) else { return };
         if must_notify {
-            ControlFrame::Stop { stream: id, code: code.number() }.encode(&mut self.control_frames);
+            ControlFrame::Stop { stream: id, code: code.number() }.encode(&mut self.frames);
         }
         self.release_window(unread);
         self.wake_driver();
@@ -309,7 +326,7 @@ impl Mux {
     fn release_window(&mut self, bytes: usize) -> bool {
         let grant = self.shared_window.as_mut().and_then(|window| window.consume(bytes));
         let Some(bytes) = grant else { return false };
-        ControlFrame::ConnectionCredit { bytes }.encode(&mut self.control_frames);
+        ControlFrame::ConnectionCredit { bytes }.encode(&mut self.frames);
         true
     }
 
@@ -351,7 +368,7 @@ impl Mux {
 
     pub(super) fn ping(&mut self) {
         self.pings = self.pings.wrapping_add(1);
-        ControlFrame::Ping { number: self.pings }.encode(&mut self.control_frames);
+        ControlFrame::Ping { number: self.pings }.encode(&mut self.frames);
         self.wake_driver();
     }
 
@@ -372,18 +389,18 @@ impl Mux {
 
     /// Whether so many control frames are queued that the driver should stop reading.
     pub(super) fn is_flooded(&self) -> bool {
-        self.control_frames.len() > limits::TLS_FRAMES_BYTES_MAX
+        self.frames.len() > limits::TLS_FRAMES_BYTES_MAX
     }
 
     /// Puts the next frames into an empty record; `false` if there is nothing to send.
     pub(super) fn fill_record(&mut self, record: &mut RecordBuilder) -> bool {
         record.clear();
         if let Some(number) = self.pong_due.take() {
-            ControlFrame::Pong { number }.encode(&mut self.control_frames);
+            ControlFrame::Pong { number }.encode(&mut self.frames);
         }
         self.encode_updates();
-        let taken = record.put_frames(&self.control_frames);
-        self.control_frames.drain(..taken);
+        let taken = record.put_frames(&self.frames);
+        self.frames.drain(..taken);
         while record.room() > 0
             && let Some(id) = self.ready.pop_front()
         {
@@ -404,7 +421,7 @@ impl Mux {
 
     fn encode_updates(&mut self) {
         for update in self.flow_control.take_updates() {
-            ControlFrame::Credit(update).encode(&mut self.control_frames);
+            ControlFrame::Credit(update).encode(&mut self.frames);
         }
     }
 
@@ -434,7 +451,7 @@ impl Mux {
             sending.wake_writer();
         }
         if is_first && let Some(code) = stream.receiving.stopped() {
-            ControlFrame::Stop { stream: id, code: code.number() }.encode(&mut self.control_frames);
+            ControlFrame::Stop { stream: id, code: code.number() }.encode(&mut self.frames);
         }
         if is_last {
             sending.mark_closed();
@@ -460,7 +477,7 @@ impl Mux {
                 if let Some(stream) = self.streams.get_mut(&id) {
                     self.queued_bytes -= stream.sending.queued_bytes;
                     if stream.sending.handle_stop(ResetCode::from_number(code.into())) {
-                        ControlFrame::Reset { stream: id, code }.encode(&mut self.control_frames);
+                        ControlFrame::Reset { stream: id, code }.encode(&mut self.frames);
                     }
                     self.remove_if_done(id);
                 }
@@ -488,6 +505,11 @@ impl Mux {
         Ok(())
     }
 
+    /// Call this after a batch of `handle_frame` calls.
+    pub(super) fn wake_readers(&mut self) {
+        self.readers.wake();
+    }
+
     fn handle_credit(&mut self, update: CreditUpdate) -> Result<(), MuxError> {
         let mut stream = u32::try_from(update.stream).ok().and_then(|id| self.streams.get_mut(&id));
         let credit = stream.as_mut().map(|stream| &mut stream.credit);
@@ -513,7 +535,7 @@ impl Mux {
         }
         let taken = match self.streams.get_mut(&id) {
             Some(stream) => {
-                let taken = stream.receiving.handle_data(bytes, data.is_last);
+                let taken = stream.receiving.handle_data(bytes, data.is_last, &mut self.readers);
                 stream.check_credit()?;
                 taken
             }
@@ -536,8 +558,8 @@ impl Mux {
         let theirs = self.streams.len() - self.local_streams;
         if theirs > 2 * limits::TUNNEL_STREAMS_MAX as usize {
             let code = ResetCode::Overloaded.number();
-            ControlFrame::Stop { stream: id, code }.encode(&mut self.control_frames);
-            ControlFrame::Reset { stream: id, code }.encode(&mut self.control_frames);
+            ControlFrame::Stop { stream: id, code }.encode(&mut self.frames);
+            ControlFrame::Reset { stream: id, code }.encode(&mut self.frames);
             return Ok(());
         }
         self.streams.insert(id, MuxStream::new(true, self.flow_control.version()));

@@ -9,6 +9,8 @@ use crate::limits;
 
 /// The maximum plaintext size of a record (RFC 8446 5.1).
 const RECORD_BYTES: usize = 1 << 14;
+// A frame with data must not span records, because a `Close` frame may follow any record.
+const _: () = assert!(limits::TLS_DIRECT_FRAMES_BYTES_MAX + HEADER_BYTES <= RECORD_BYTES);
 
 /// Payloads that are not copied; each costs two slices of the write.
 const PAYLOADS: usize = 31;

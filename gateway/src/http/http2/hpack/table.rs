@@ -123,7 +123,9 @@ pub(super) fn find_name(name: &[u8]) -> Option<usize> {
     let mut candidates = CANDIDATES[slot(name)];
     while candidates != 0 {
         let position = candidates.trailing_zeros() as usize;
-        if name.eq_ignore_ascii_case(STATIC_TABLE[position].0.as_bytes()) {
+        let known = STATIC_TABLE[position].0.as_bytes();
+        // Most names are in lower case already, and comparing those is faster.
+        if name == known || name.eq_ignore_ascii_case(known) {
             return Some(position + 1);
         }
         candidates &= candidates - 1;

@@ -7,6 +7,7 @@ use crate::http::http2::error::{ErrorCode, Violation};
 use crate::http::http2::frame::{self, Frame, StreamId, flag};
 use crate::http::http2::{decode, hpack};
 use crate::limits;
+use crate::prefetch::prefetch_task;
 
 impl Http2Session {
     /// Decodes every block, even for a closed stream, because it may change the HPACK table.
@@ -18,6 +19,9 @@ impl Http2Session {
     ) -> Result<(), Violation> {
         let size_max = self.header_list_bytes_max() as usize;
         let is_client = self.serves_client();
+        if !is_client && let Some(key) = self.open.get(&id) {
+            self.streams[*key].inbox.reader.iter().for_each(prefetch_task);
+        }
         self.decoded_bytes += self.block.decode(encoded, &mut self.hpack, size_max)?;
         if is_client && id > self.last_stream && !id.is_multiple_of(2) {
             self.last_stream = id;
@@ -62,7 +66,7 @@ impl Http2Session {
         match request.and_then(|head| Ok((head, Inbox::for_request(&self.block, ends_stream)?))) {
             Ok((head, inbox)) => {
                 let key = self.insert_stream(id, inbox);
-                let head = self.budget.track_if_large(head.into());
+                let head = self.budget.track_if_large(head);
                 let is_websocket = self.block.is_websocket();
                 self.requests.push_back(NewRequest { key, head, is_websocket });
                 Ok(())

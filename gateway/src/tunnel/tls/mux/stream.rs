@@ -6,9 +6,11 @@ use std::task::Waker;
 use bytes::{Bytes, BytesMut};
 
 use super::MuxError;
+use crate::arena;
 use crate::limits;
 use crate::tunnel::credit::StreamCredit;
 use crate::tunnel::{ChunksWritten, ConnectionLost, ResetCode, StreamError, TunnelVersion};
+use crate::waker::WakeBatch;
 
 #[derive(Debug)]
 pub(super) struct MuxStream {
@@ -246,7 +248,12 @@ impl MuxRecv {
     }
 
     /// Returns the number of bytes buffered for the reader.
-    pub(super) fn handle_data(&mut self, bytes: &[u8], is_last: bool) -> usize {
+    pub(super) fn handle_data(
+        &mut self,
+        bytes: &[u8],
+        is_last: bool,
+        readers: &mut WakeBatch,
+    ) -> usize {
         self.received += bytes.len() as u64;
         if self.state != ReceiveState::Open {
             return 0;
@@ -259,7 +266,7 @@ impl MuxRecv {
             self.buffer(bytes);
         }
         if is_wanted || is_last {
-            self.waker.take().into_iter().for_each(Waker::wake);
+            readers.push(&mut self.waker);
         }
         if is_wanted { bytes.len() } else { 0 }
     }
@@ -272,7 +279,8 @@ impl MuxRecv {
                 joined.extend_from_slice(bytes);
                 *last = joined.freeze();
             }
-            _ => self.chunks.push_back(Bytes::copy_from_slice(bytes)),
+            Some(_) => self.chunks.push_back(Bytes::copy_from_slice(bytes)),
+            None => self.chunks.push_back(arena::copy(bytes)),
         }
     }
 

@@ -182,7 +182,7 @@ fn streams_over_the_limit_are_refused_and_leave_no_state() {
         inbound.handle_frame(DecodedFrame::Data(data, b"x")).expect("not worth the connection");
     }
     assert_eq!(inbound.streams.len(), most as usize + 1);
-    assert!(inbound.control_frames.len() > 100);
+    assert!(inbound.frames.len() > 100);
 }
 
 #[test]
@@ -310,4 +310,27 @@ proptest! {
         pair.flows.iter_mut().for_each(|flows| flows.set_lost(ConnectionLost::ClosedLocally));
         prop_assert_eq!(pair.budget.usage().used, 0);
     }
+}
+
+#[test]
+fn small_writes_do_not_overtake_queued_ones_or_the_end_of_their_stream() {
+    let mut pair = Pair::new();
+    let id = pair.open(OUTBOUND);
+    let mut sent = Vec::new();
+    for batch in [&[1, 2][..], &[3, 5_000, 4], &[2_000; 10], &[5]] {
+        pair.settle();
+        for length in batch {
+            let chunk = Bytes::from(vec![sent.len().to_le_bytes()[0]; *length]);
+            sent.extend_from_slice(&chunk);
+            assert!(pair.flows[OUTBOUND].poll_write(id, &context(), &mut [chunk]).is_ready());
+        }
+    }
+    pair.flows[OUTBOUND].finish(id).expect("open");
+    pair.settle();
+    let (mut received, mut room) = (Vec::new(), [Bytes::new()]);
+    while let Poll::Ready(Ok(Some(_))) = pair.flows[INBOUND].poll_read(id, &context(), &mut room) {
+        received.extend_from_slice(&room[0]);
+    }
+    assert_eq!(received, sent);
+    assert_eq!(pair.read(INBOUND, id, 1), None);
 }
