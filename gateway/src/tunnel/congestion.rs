@@ -323,7 +323,7 @@ impl CongestionController {
         self.update_window();
     }
 
-    /// A policer or a small buffer drops a burst without delaying it. That says nothing about the
+    /// A policer or a small buffer drops a burst with little delay. That says nothing about the
     /// window that the path can hold if it is paced.
     fn restart_without_bursts(&mut self, now: Instant) {
         self.bursts_stopped = Some(now);

@@ -7,16 +7,13 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use crate::limits;
-
 #[derive(Debug, Clone, Default)]
 pub(super) struct BurstRate {
     /// The send time and size of the acknowledged transmits of the latest burst.
     acked: VecDeque<(Instant, u64)>,
     bytes: u64,
     max_rate: f64,
-    /// The queueing delay in the sample that gave `max_rate`.
-    queued_at_max: Duration,
+    has_filled_link: bool,
 }
 
 impl BurstRate {
@@ -25,9 +22,10 @@ impl BurstRate {
         self.max_rate
     }
 
-    /// Whether the fastest burst built a queue, so that its rate is the link's.
+    /// Whether the fastest burst built a long queue, so that its rate is the link's. A short delay
+    /// may be the hosts', and a short queue drops too much of a burst to show the rate.
     pub(super) fn has_filled_link(&self) -> bool {
-        self.queued_at_max >= limits::CONGESTION_QUEUE_THRESHOLD
+        self.has_filled_link
     }
 
     pub(super) fn on_acked(&mut self, bytes: u64, sent: Instant) {
@@ -47,7 +45,7 @@ impl BurstRate {
         }
         let rate = self.bytes as f64 / (period + queued).as_secs_f64();
         if rate > self.max_rate {
-            (self.max_rate, self.queued_at_max) = (rate, queued);
+            (self.max_rate, self.has_filled_link) = (rate, queued >= period);
         }
     }
 }

@@ -40,12 +40,12 @@ fn a_long_path_is_filled_in_three_round_trips_without_overflowing_its_queue() {
 
 #[test]
 fn a_short_queue_or_a_policer_that_drops_the_first_bursts_is_still_filled() {
-    for is_policer in [false, true] {
+    for (is_policer, queue) in [(false, 0.08), (false, 0.2), (true, 0.2)] {
         for mbit in [30.0, 100.0, 300.0] {
-            let mut world = alone_on(Link { is_policer, ..long_link(mbit, 0.2) });
+            let mut world = alone_on(Link { is_policer, ..long_link(mbit, queue) });
             for rounds in [40, 200] {
                 let rate = rate_over(&mut world, rounds * LONG_ROUND_TRIP);
-                assert!(rate > 0.78 * mbit, "{is_policer}, {mbit}: {rate}");
+                assert!(rate > 0.78 * mbit, "{is_policer}, {queue}, {mbit}: {rate}");
             }
         }
     }
