@@ -57,9 +57,9 @@ pub(super) enum CloseMode {
 
 impl CloseMode {
     /// The mode after a complete response to `head`.
-    fn after_response(head: &RequestHead, is_consumed: bool) -> Self {
+    fn after_response(head: &RequestHead, is_quiet: bool) -> Self {
         // A client that asked to close the connection sends nothing more.
-        if is_consumed && !head.is_persistent() { Self::Clean } else { Self::Linger }
+        if is_quiet && !head.is_persistent() { Self::Clean } else { Self::Linger }
     }
 }
 
@@ -197,7 +197,10 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                 let is_reusable = response.keep_alive && is_consumed;
                 let status =
                     ResponseStatus { http: Some(response.status), grpc: response.grpc_status };
-                ((!is_reusable).then(|| CloseMode::after_response(head, is_consumed)), status)
+                // A client that has sent more than its last request may go on sending.
+                let has_sent_more = self.source.has_unread();
+                let is_quiet = is_consumed & !has_sent_more;
+                ((!is_reusable).then(|| CloseMode::after_response(head, is_quiet)), status)
             }
             Err(RequestAbort::Local(reply)) => {
                 let reply = reply.for_caller(&flow.caller);

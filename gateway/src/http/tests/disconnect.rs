@@ -50,3 +50,17 @@ async fn a_client_that_half_closes_gets_all_its_responses() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_client_that_sends_more_after_its_last_request_is_not_reset() {
+    local(async {
+        let server = Server::start(|_| text("done")).await;
+        let world = World::with(&[("west", &server)]).await;
+        let mut client = Client::of(&world).await;
+        client.send(&format!("GET / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n{GET}")).await;
+        assert!(read_all(&mut client.stream).await.expect("an end").ends_with(b"done"));
+        // More than the socket buffers hold, so the gateway must still be reading.
+        client.stream.write_all(&vec![0; 16 << 20]).await.expect("no reset");
+    })
+    .await;
+}
