@@ -130,17 +130,23 @@ pub(crate) const TUNNEL_INITIAL_ROUND_TRIP: Duration = Duration::from_millis(50)
 pub(crate) const TUNNEL_SHORT_PATH: Duration = Duration::from_millis(3);
 /// Closer deadlines use a high-resolution timer, because the runtime's has 1 ms granularity.
 pub(crate) const TUNNEL_FINE_TIMER: Duration = Duration::from_millis(4);
-/// Above this many datagrams a second from long paths, the driver batches reads by pausing for the
-/// delay between them. The rate is measured over the window.
+/// Above this many datagrams a second from long paths, the driver reads its socket at intervals.
+/// The rate is measured over the window.
 pub(crate) const TUNNEL_BATCH_RATE: f64 = 3_000.0;
-pub(crate) const TUNNEL_BATCH_DELAY: Duration = Duration::from_micros(250);
 pub(crate) const TUNNEL_BATCH_WINDOW: Duration = Duration::from_millis(10);
+/// The interval is a small part of the round trip, and less than `CONGESTION_QUEUE_TARGET_MIN`, so
+/// that the peer's window allows for it.
+pub(crate) const TUNNEL_BATCH_ROUND_TRIP_DIVISOR: u32 = 20;
+pub(crate) const TUNNEL_BATCH_INTERVAL_MAX: Duration = Duration::from_millis(1);
+/// Datagrams a second in a peer's burst: 5 Gbit/s. A small socket buffer shortens the interval, so
+/// that such a burst does not overflow it.
+pub(crate) const TUNNEL_BURST_RATE: f64 = 400_000.0;
 /// Size of each datagram receive buffer: the most that the kernel coalesces (GRO).
 pub(crate) const TUNNEL_RECEIVE_BYTES: usize = 64 * 1024;
 /// Send calls for one connection before it yields to others: about 256 datagrams.
 pub(crate) const TUNNEL_SENDS_PER_TURN: usize = 6;
-/// Receive calls before the driver yields to flows: 64 datagrams without GRO.
-pub(crate) const TUNNEL_RECEIVES_PER_TURN: usize = 16;
+/// Receive calls before the driver yields to flows: 128 datagrams without GRO.
+pub(crate) const TUNNEL_RECEIVES_PER_TURN: usize = 8;
 /// Loss rate above which small transmits on a long path are sent twice. Clean paths lose one packet
 /// in 10,000 from bursts alone.
 pub(crate) const TUNNEL_DUPLICATE_LOSS: f64 = 0.000_5;

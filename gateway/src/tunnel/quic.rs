@@ -27,6 +27,7 @@ mod duplicate;
 mod endpoint;
 mod options;
 mod ports;
+mod readiness;
 mod reorder;
 mod secret;
 mod socket;

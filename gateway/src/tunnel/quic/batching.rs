@@ -1,8 +1,8 @@
-//! Decides when to delay socket reads so that datagrams are received in batches.
+//! Decides when to read the socket at intervals, so that datagrams are received in batches.
 //!
 //! A long path delivers datagrams one at a time, and each costs a wake-up, a system call and an
-//! acknowledgement. At thousands per second, pausing 250 µs between reads adds negligible latency
-//! and saves a third of the work.
+//! acknowledgement, which the peer must process in turn. At thousands per second, the driver stops
+//! waiting for datagrams and polls for them, as the kernel does with a busy network card.
 
 use std::time::{Duration, Instant};
 
@@ -10,43 +10,67 @@ use crate::limits;
 
 #[derive(Debug)]
 pub(super) struct ReceiveBatching {
+    /// Datagrams that the socket's buffer holds.
+    capacity: usize,
+    /// What has been received since `since`.
     since: Instant,
-    from_long_paths: u32,
-    from_short_paths: u32,
-    is_on: bool,
-    until: Instant,
+    datagrams: u32,
+    shortest_round_trip: Duration,
+    /// `None` while every datagram is read when it arrives.
+    interval: Option<Duration>,
+    /// When the first read began that has not yet emptied the socket.
+    reading_since: Option<Instant>,
+    next_read: Instant,
 }
 
 impl ReceiveBatching {
-    pub(super) fn new(now: Instant) -> Self {
-        Self { since: now, from_long_paths: 0, from_short_paths: 0, is_on: false, until: now }
+    pub(super) fn new(capacity: usize, now: Instant) -> Self {
+        Self {
+            capacity,
+            since: now,
+            datagrams: 0,
+            shortest_round_trip: Duration::MAX,
+            interval: None,
+            reading_since: None,
+            next_read: now,
+        }
     }
 
     /// Counts a datagram received on a connection with this RTT.
     pub(super) fn record_datagram(&mut self, round_trip: Duration) {
-        if round_trip < limits::TUNNEL_SHORT_PATH {
-            self.from_short_paths += 1;
-        } else {
-            self.from_long_paths += 1;
-        }
+        self.datagrams = self.datagrams.saturating_add(1);
+        self.shortest_round_trip = self.shortest_round_trip.min(round_trip);
     }
 
-    /// Called when the socket has been read until it is empty.
-    pub(super) fn handle_drained(&mut self, now: Instant) {
-        let elapsed = now.saturating_duration_since(self.since);
+    /// Called after reads that began at `started`.
+    pub(super) fn handle_read(&mut self, started: Instant, is_empty: bool) {
+        let started = self.reading_since.take().unwrap_or(started);
+        if !is_empty {
+            self.reading_since = Some(started);
+            return;
+        }
+        let elapsed = started.saturating_duration_since(self.since);
         if elapsed >= limits::TUNNEL_BATCH_WINDOW {
-            let rate = f64::from(self.from_long_paths) / elapsed.as_secs_f64();
-            self.is_on = rate >= limits::TUNNEL_BATCH_RATE && self.from_short_paths == 0;
-            (self.since, self.from_long_paths, self.from_short_paths) = (now, 0, 0);
+            self.interval = self.interval_for(f64::from(self.datagrams) / elapsed.as_secs_f64());
+            (self.since, self.datagrams, self.shortest_round_trip) = (started, 0, Duration::MAX);
         }
-        if self.is_on {
-            self.until = now + limits::TUNNEL_BATCH_DELAY;
-        }
+        self.next_read = started + self.interval.unwrap_or_default();
     }
 
-    /// The time of the next read, if it is delayed.
-    pub(super) fn next_read(&self, now: Instant) -> Option<Instant> {
-        (now < self.until).then_some(self.until)
+    fn interval_for(&self, datagrams_per_second: f64) -> Option<Duration> {
+        if datagrams_per_second < limits::TUNNEL_BATCH_RATE
+            || self.shortest_round_trip < limits::TUNNEL_SHORT_PATH
+        {
+            return None;
+        }
+        let fill_time = Duration::from_secs_f64(self.capacity as f64 / limits::TUNNEL_BURST_RATE);
+        let of_path = self.shortest_round_trip / limits::TUNNEL_BATCH_ROUND_TRIP_DIVISOR;
+        Some(of_path.min(fill_time).min(limits::TUNNEL_BATCH_INTERVAL_MAX))
+    }
+
+    /// When to read next, if the socket is read at intervals.
+    pub(super) fn next_read(&self) -> Option<Instant> {
+        self.interval.map(|_| self.next_read)
     }
 }
 

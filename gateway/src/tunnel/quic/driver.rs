@@ -25,6 +25,7 @@ use quinn_proto::{ConnectionHandle, DatagramEvent, EcnCodepoint, Transmit};
 use super::batching::ReceiveBatching;
 use super::deadlines::DeadlineQueue;
 use super::duplicate::{DuplicateQueue, TransmitSize};
+use super::readiness::{SocketEvents, SocketReadiness};
 use super::socket::{QuicSocket, ReceiveBuffers, SendStatus};
 use super::state::{QuicState, SharedConnection, TransmitQueue};
 use super::stray::{ConnectionIdKey, StrayDatagrams};
@@ -155,7 +156,8 @@ impl QuicDriver {
             packets: Vec::new(),
             unsent: None,
             duplicates: DuplicateQueue::default(),
-            batching: ReceiveBatching::new(super::now()),
+            batching: ReceiveBatching::new(shared.socket.receive_capacity()?, super::now()),
+            readiness: SocketReadiness::new(Arc::clone(&shared.socket.io)),
         };
         Ok(Self { shared, inner })
     }
@@ -203,6 +205,7 @@ struct DriverState {
     unsent: Option<Transmit>,
     duplicates: DuplicateQueue,
     batching: ReceiveBatching,
+    readiness: SocketReadiness,
 }
 
 impl DriverState {
@@ -216,8 +219,7 @@ impl DriverState {
         let now = super::now();
         self.handle_timeouts(table, now);
         let is_full = self.send(shared, table, now) == SendStatus::Full;
-        let next_read = self.batching.next_read(now);
-        let has_received = next_read.is_none()
+        let has_received = self.batching.next_read().is_none_or(|at| at <= now)
             && RECEIVE_BUFFERS
                 .with_borrow_mut(|buffers| self.receive(shared, table, context, buffers));
         if table.handles == 0 && table.is_empty() {
@@ -228,17 +230,37 @@ impl DriverState {
             let _ = pin!(tokio::task::yield_now()).poll(context);
             return Poll::Pending;
         }
-        if is_full && shared.socket.poll_writable(context).is_ready() {
-            context.waker().wake_by_ref();
-        }
+        let next_read = self.watch_socket(is_full, context, now);
         let tick = (!table.is_empty()).then_some(self.next_tick);
-        let deadlines =
-            [self.deadlines.next_deadline(), self.duplicates.next_deadline(), next_read, tick];
+        // Duplicates wait until the socket has room.
+        let duplicate = self.duplicates.next_deadline().filter(|_| !is_full);
+        let deadlines = [self.deadlines.next_deadline(), duplicate, next_read, tick];
         if let Some(at) = deadlines.into_iter().flatten().min() {
-            ready!(self.timer.poll(context, at, now));
+            // Sending took time, by which the timer would be late.
+            ready!(self.timer.poll(context, at, super::now()));
             context.waker().wake_by_ref();
         }
         Poll::Pending
+    }
+
+    /// Makes the socket wake this task. Returns when to read it if it will not.
+    fn watch_socket(
+        &mut self,
+        is_full: bool,
+        context: &mut Context<'_>,
+        now: Instant,
+    ) -> Option<Instant> {
+        let next_read = self.batching.next_read();
+        let events = SocketEvents { readable: next_read.is_none(), writable: is_full };
+        match self.readiness.poll_ready(context, events) {
+            Poll::Pending => {}
+            Poll::Ready(Ok(())) => context.waker().wake_by_ref(),
+            Poll::Ready(Err(error)) => {
+                tracing::debug!(%error, "cannot wait for the tunnel's socket, so it is polled");
+                return Some(now + limits::TUNNEL_BATCH_INTERVAL_MAX);
+            }
+        }
+        next_read
     }
 
     fn handle_timeouts(&mut self, table: &mut ConnectionTable, now: Instant) {
@@ -342,22 +364,24 @@ impl DriverState {
         context: &mut Context<'_>,
         buffers: &mut ReceiveBuffers,
     ) -> bool {
+        let started = super::now();
         let mut has_received = false;
         let mut is_empty = false;
         for _ in 0..limits::TUNNEL_RECEIVES_PER_TURN {
-            let received = shared.socket.poll_receive(context, buffers);
-            let Poll::Ready(count) = received else {
-                is_empty = true;
-                break;
-            };
-            has_received = true;
+            let count;
+            (count, is_empty) = self.readiness.receive(context, || shared.socket.receive(buffers));
+            has_received |= count > 0;
             // With a time from before the read, a round trip would seem shorter than the path. The
             // congestion controller keeps the minimum, and its window would stay too small.
             let now = super::now();
             for message in 0..count {
                 self.handle_message(message, buffers, shared, table, now);
             }
+            if is_empty {
+                break;
+            }
         }
+        self.batching.handle_read(started, is_empty);
         if !has_received {
             return false;
         }
@@ -368,9 +392,6 @@ impl DriverState {
         }
         if !table.incoming.is_empty() {
             table.accept_wakers.wake();
-        }
-        if is_empty {
-            self.batching.handle_drained(super::now());
         }
         true
     }

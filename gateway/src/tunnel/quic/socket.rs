@@ -1,28 +1,29 @@
 //! The tunnel's UDP socket, with batched sends (GSO) and receives (GRO, `recvmmsg`).
 
 use std::io::{self, IoSliceMut};
-use std::net::SocketAddr;
-use std::sync::Once;
+use std::net::{SocketAddr, UdpSocket};
 #[cfg(test)]
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, ready};
+use std::sync::{Arc, Once};
 
 use crate::limits;
 use nix::sys::socket::{setsockopt, sockopt};
 use quinn_proto::Transmit;
 use quinn_udp::{EcnCodepoint, RecvMeta, UdpSockRef, UdpSocketState};
-use socket2::{Domain, Protocol, Socket, Type};
-use tokio::io::Interest;
+use socket2::{Domain, Protocol, SockRef, Socket, Type};
 
 /// The largest message that the kernel coalesces from, or segments into, datagrams.
 const MESSAGE_BYTES: usize = 65_507;
 
 /// Messages read in one call.
-pub(super) const MESSAGES: usize = 4;
+const MESSAGES: usize = 16;
+
+/// What the kernel charges to a socket's buffer for one datagram (`skb->truesize`), at most a page.
+const DATAGRAM_CHARGE_BYTES: usize = 4 * 1024;
 
 #[derive(Debug)]
 pub(super) struct QuicSocket {
-    io: tokio::net::UdpSocket,
+    pub(super) io: Arc<UdpSocket>,
     state: UdpSocketState,
     /// For tests: simulates a host that has lost power.
     #[cfg(test)]
@@ -51,11 +52,10 @@ impl Default for ReceiveBuffers {
 }
 
 impl QuicSocket {
-    /// Must be called on the runtime that will wait for the socket.
-    pub(super) fn new(socket: std::net::UdpSocket) -> io::Result<Self> {
+    pub(super) fn new(socket: UdpSocket) -> io::Result<Self> {
         Ok(Self {
             state: UdpSocketState::new(UdpSockRef::from(&socket))?,
-            io: tokio::net::UdpSocket::from_std(socket)?,
+            io: Arc::new(socket),
             #[cfg(test)]
             is_frozen: AtomicBool::new(false),
         })
@@ -63,6 +63,11 @@ impl QuicSocket {
 
     pub(super) fn local_address(&self) -> io::Result<SocketAddr> {
         self.io.local_addr()
+    }
+
+    /// Datagrams that may wait to be read.
+    pub(super) fn receive_capacity(&self) -> io::Result<usize> {
+        Ok(SockRef::from(&self.io).recv_buffer_size()? / DATAGRAM_CHARGE_BYTES)
     }
 
     pub(super) fn may_fragment(&self) -> bool {
@@ -89,49 +94,28 @@ impl QuicSocket {
             segment_size: transmit.segment_size,
             src_ip: transmit.src_ip,
         };
-        let send = || self.state.send(UdpSockRef::from(&self.io), &transmit);
-        match self.io.try_io(Interest::WRITABLE, send) {
+        match self.state.send(UdpSockRef::from(&self.io), &transmit) {
             Ok(()) => SendStatus::Sent,
             Err(_) => SendStatus::Full,
         }
     }
 
-    pub(super) fn poll_writable(&self, context: &mut Context<'_>) -> Poll<()> {
-        self.io.poll_send_ready(context).map(|_| ())
-    }
-
-    /// Reads as many messages as the buffers hold and returns their number.
-    pub(super) fn poll_receive(
-        &self,
-        context: &mut Context<'_>,
-        buffers: &mut ReceiveBuffers,
-    ) -> Poll<usize> {
+    /// Reads as many messages as the buffers hold. Returns their number, and whether the socket is
+    /// now empty.
+    pub(super) fn receive(&self, buffers: &mut ReceiveBuffers) -> (usize, bool) {
         #[cfg(test)]
         if self.is_frozen.load(Ordering::Relaxed) {
-            return Poll::Pending;
+            return (0, true);
         }
-        loop {
-            if ready!(self.io.poll_recv_ready(context)).is_err() {
-                return Poll::Pending;
-            }
-            let mut count = 0;
-            let mut slices = buffers.bytes.each_mut().map(|bytes| IoSliceMut::new(bytes));
-            let receive = || {
-                let socket = UdpSockRef::from(&self.io);
-                count = self.state.recv(socket, &mut slices, &mut buffers.meta)?;
-                // A short batch means that the socket is empty. Reporting `WouldBlock` now saves a
-                // system call.
-                if count < MESSAGES { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
-            };
-            let result = self.io.try_io(Interest::READABLE, receive);
-            if count > 0 {
-                return Poll::Ready(count);
-            }
-            if let Err(error) = result
-                && error.kind() != io::ErrorKind::WouldBlock
-            {
+        let mut slices = buffers.bytes.each_mut().map(|bytes| IoSliceMut::new(bytes));
+        match self.state.recv(UdpSockRef::from(&self.io), &mut slices, &mut buffers.meta) {
+            // A short batch shows that the socket is empty, which saves a system call.
+            Ok(count) => (count, count < MESSAGES),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => (0, true),
+            Err(error) => {
                 // An ICMP error for an earlier datagram. QUIC detects the loss itself.
                 tracing::debug!(%error, "the tunnel's socket reports an error");
+                (0, false)
             }
         }
     }
@@ -139,7 +123,7 @@ impl QuicSocket {
 
 /// Binds a socket with large buffers. Default buffers drop packets in bursts, and each loss shrinks
 /// the congestion window.
-pub(super) fn open_socket(address: SocketAddr) -> io::Result<std::net::UdpSocket> {
+pub(super) fn open_socket(address: SocketAddr) -> io::Result<UdpSocket> {
     let socket = new_socket(address)?;
     socket.bind(&address.into())?;
     Ok(socket.into())

@@ -3,8 +3,8 @@
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, RawFd};
 use std::pin::Pin;
-use std::task::{Context, Poll};
-use std::time::Instant;
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
 
 use crate::limits;
 use nix::sys::time::TimeSpec;
@@ -14,7 +14,7 @@ use tokio::io::unix::AsyncFd;
 use tokio::time::Sleep;
 
 /// The runtime's timers have 1 ms granularity, which is too coarse for pacing on a long path. Close
-/// deadlines therefore also use a timerfd.
+/// deadlines therefore use a timerfd.
 pub(super) struct PreciseTimer {
     sleep: Pin<Box<Sleep>>,
     sleep_until: Instant,
@@ -53,34 +53,37 @@ impl PreciseTimer {
         if left.is_zero() {
             return Poll::Ready(());
         }
+        if left >= limits::TUNNEL_FINE_TIMER {
+            return self.poll_coarse(context, at, now);
+        }
+        // An expiry that is still reported was for an earlier deadline, or for this one just now.
+        // Setting the timer again covers both. An error means that the runtime is shutting down.
+        while let Poll::Ready(Ok(mut guard)) = self.fine.poll_read_ready(context) {
+            guard.clear_ready();
+            self.fine_until = None;
+        }
+        if self.set_fine(at, left) { Poll::Pending } else { self.poll_coarse(context, at, now) }
+    }
+
+    /// Returns `false` if the kernel refuses.
+    fn set_fine(&mut self, at: Instant, left: Duration) -> bool {
+        if self.fine_until != Some(at) {
+            let expiration = Expiration::OneShot(TimeSpec::from_duration(left));
+            let is_set = self.fine.get_ref().0.set(expiration, TimerSetTimeFlags::empty()).is_ok();
+            self.fine_until = is_set.then_some(at);
+        }
+        self.fine_until.is_some()
+    }
+
+    fn poll_coarse(&mut self, context: &mut Context<'_>, at: Instant, now: Instant) -> Poll<()> {
         // Reset only if the timer has fired or is set too late. Most deadlines are postponed before
         // they expire.
         if at < self.sleep_until || self.sleep_until <= now {
             self.sleep.as_mut().reset(at.into());
             self.sleep_until = at;
         }
-        if self.sleep.as_mut().poll(context).is_ready() {
-            self.sleep_until = now;
-            return Poll::Ready(());
-        }
-        if left >= limits::TUNNEL_FINE_TIMER {
-            return Poll::Pending;
-        }
-        if self.fine_until != Some(at) {
-            let expiration = Expiration::OneShot(TimeSpec::from_duration(left));
-            if self.fine.get_ref().0.set(expiration, TimerSetTimeFlags::empty()).is_err() {
-                return Poll::Pending;
-            }
-            self.fine_until = Some(at);
-        }
-        match self.fine.poll_read_ready(context) {
-            Poll::Ready(Ok(mut guard)) => {
-                guard.clear_ready();
-                self.fine_until = None;
-                Poll::Ready(())
-            }
-            // The runtime is shutting down, or the timer has not fired.
-            Poll::Ready(Err(_)) | Poll::Pending => Poll::Pending,
-        }
+        ready!(self.sleep.as_mut().poll(context));
+        self.sleep_until = now;
+        Poll::Ready(())
     }
 }
