@@ -10,6 +10,7 @@
 //!  Gateways, routes ---> edge (tables and statuses; listener, rule and backend of a request)
 //!  snapshot, Runtime, call ---> admission (a permit, a wait or a rejection)
 //!  failed attempts, time ---> retry (try elsewhere, or give up)
+//!  a client's first bytes ---> early_data (what to send before the peer has accepted)
 //!  how a call ended ---> outcome (for metrics, and for the endpoint's health)
 //!  state, liveness, metrics ---> view (what the web UI shows)
 //!  state, liveness ---> status ---> check (what is wrong, and what to do)
@@ -41,6 +42,7 @@ pub mod choose;
 pub mod compile;
 mod connectivity;
 pub mod detect;
+pub mod early_data;
 pub mod edge;
 pub mod explain;
 pub mod fallback;

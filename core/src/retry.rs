@@ -7,8 +7,8 @@
 //! ```
 //!
 //! - **Failover**: a call that was certainly not delivered always goes to another endpoint, gateway
-//!   or cluster. The payload of a connection is sent only after it was accepted, so connections
-//!   also fail over after silence, unless they have sent early data.
+//!   or cluster. Connections also fail over after silence, unless they have sent early data that
+//!   must not be sent again.
 //! - **Retry**: a request that may have been delivered is sent again only if its method is
 //!   idempotent, or if its route names the status that it got (Gateway API, HTTPRouteRetry). Once
 //!   a service has worked on it, the retry also needs room in the retry budget.
@@ -48,7 +48,7 @@ pub enum AttemptFailure {
     NotConnected,
     /// The gateway neither accepted nor refused in time, or the connection to it broke first.
     NotAccepted,
-    /// The same for a TCP connection whose first bytes were sent without waiting for acceptance.
+    /// The same for a TCP connection whose first bytes were sent early, and must not be sent again.
     EarlyDataNotAccepted,
     /// The connection broke after the request was accepted and before a response began.
     Reset,

@@ -3,7 +3,7 @@
 //!
 //! No payload is sent until the destination accepts, so a flow that times out can be retried
 //! elsewhere without anything having been delivered. The client's bytes wait in the kernel.
-//! `early_data` is the optional exception.
+//! `early_data` has the exceptions, which save a round trip on a long path.
 
 use std::net::SocketAddr;
 

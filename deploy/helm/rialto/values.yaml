@@ -74,8 +74,8 @@ gateway:
   replicas: 2
   # For a cluster that nobody can dial: its gateways only dial out, and need no Service of their own.
   outboundOnly: false
-  # Saves each new TCP connection a round trip. One that opens just as the other cluster's gateway
-  # dies or stalls is then reset instead of failing over.
+  # Saves each new TCP connection without TLS a round trip. One that opens just as the other
+  # cluster's gateway dies or stalls is then reset instead of failing over.
   earlyData: false
   # Each gateway has its own Service, through which gateways in other clusters reach it.
   service:

@@ -1,13 +1,13 @@
 //! Sends a client's first bytes before the destination gateway has accepted its connection.
 //!
-//! The bytes are only peeked, and stay in the client's socket until the acceptance. After a
-//! refusal, the next attempt therefore finds them there. After any other failure they may have been
-//! delivered, so the connection is not retried.
+//! `rialto_core::early_data` decides which bytes those are. They are only peeked, and stay in the
+//! client's socket until the acceptance, so the next attempt finds them there.
 
 use std::cell::Cell;
 use std::io;
 
 use bytes::Bytes;
+use rialto_core::early_data::EarlyDataPolicy;
 use rialto_core::refusal::Rejection;
 use rialto_core::retry::AttemptFailure;
 use rialto_types::error::Code;
@@ -25,25 +25,32 @@ pub(super) async fn send_until_accepted(
     attempt: &PeerAttempt<'_>,
     client: &TcpStream,
     OpenedStream { send, recv, connection }: &mut OpenedStream,
+    policy: EarlyDataPolicy,
 ) -> Result<usize, AttemptError> {
-    let sent = Cell::new(0);
+    let (sent, may_fail_over) = (Cell::new(0), Cell::new(true));
     let send_first = async {
-        let copy = |first: &[u8]| (!first.is_empty()).then(|| Bytes::copy_from_slice(first));
-        if let Ok(Some(first)) = peek_until(client, limits::EARLY_DATA_BYTES_MAX, copy).await
+        let copy = |first: &[u8]| {
+            let early = policy.select(first)?;
+            Some((Bytes::copy_from_slice(&first[..early.length]), early.may_resend))
+        };
+        let copy_once = |first: &[u8]| (!first.is_empty()).then(|| copy(first));
+        let peeked = peek_until(client, limits::EARLY_DATA_BYTES_MAX, copy_once).await;
+        if let Some((first, may_resend)) = peeked.ok().flatten().flatten()
             && let Ok(written) = send.write_chunks(&mut [first]).await
         {
             sent.set(written.bytes);
+            may_fail_over.set(may_resend);
         }
         std::future::pending().await
     };
     let accepted = tokio::select! {
         biased;
-        accepted = attempt.wait_accepted(recv, connection, || sent.get() == 0) => accepted,
+        accepted = attempt.wait_accepted(recv, connection, || may_fail_over.get()) => accepted,
         never = send_first => never,
     };
     match accepted {
         Ok(()) => Ok(sent.get()),
-        Err(error) if sent.get() > 0 && error.failure == AttemptFailure::NotAccepted => {
+        Err(error) if !may_fail_over.get() && error.failure == AttemptFailure::NotAccepted => {
             let text = "a gateway of the service's cluster did not accept the connection, and may \
                  have delivered its first bytes; without `tunnel.earlyData` it would be retried";
             let rejection = Rejection::new(Code::UpstreamFailed, "not_accepted", text);

@@ -1,6 +1,7 @@
 //! Serves a TCP connection at the source gateway.
 
 use rialto_core::choose;
+use rialto_core::early_data::EarlyDataPolicy;
 use rialto_core::retry::{Retries, RetryKind};
 use rialto_types::error::Code;
 use tokio::net::TcpStream;
@@ -20,6 +21,7 @@ use crate::shared::WorkerState;
 use crate::socket::reset_on_drop;
 use crate::socket::tls::ClientTls;
 use crate::throttle::Throttle;
+use crate::tunnel::TunnelConnection;
 use crate::tunnel::header::StreamMode;
 use crate::tunnel::pool::OpenedStream;
 
@@ -109,11 +111,12 @@ struct OutboundTcp<'a> {
 
 impl OutboundTcp<'_> {
     /// Only if the bytes in the client's socket are known to be the first that the endpoint gets.
-    fn may_send_early(&self) -> bool {
-        self.shared.sends_early_data
-            && self.tls.is_none()
-            && self.detection.is_none()
-            && !self.hello.is_postgres
+    fn early_data_policy(&self, tunnel: &TunnelConnection) -> Option<EarlyDataPolicy> {
+        if self.tls.is_some() || self.detection.is_some() || self.hello.is_postgres {
+            return None;
+        }
+        let is_long_path = || tunnel.stats().round_trip_min >= limits::TUNNEL_SHORT_PATH;
+        EarlyDataPolicy::new(self.shared.sends_early_data, is_long_path)
     }
 
     async fn may_be_http(&self, server: Option<ServerStream<'_>>) -> bool {
@@ -167,8 +170,9 @@ impl PeerProtocol for OutboundTcp<'_> {
         attempt: &PeerAttempt<'_>,
     ) -> Result<Self::Done, AttemptError> {
         let mut opened = attempt.open(StreamMode::Tcp, None).await?;
-        let early_bytes = if self.may_send_early() {
-            Box::pin(early_data::send_until_accepted(attempt, &self.stream, &mut opened)).await?
+        let early_bytes = if let Some(policy) = self.early_data_policy(&opened.connection) {
+            let client = &self.stream;
+            Box::pin(early_data::send_until_accepted(attempt, client, &mut opened, policy)).await?
         } else {
             attempt.wait_accepted(&mut opened.recv, &opened.connection, || true).await?;
             0

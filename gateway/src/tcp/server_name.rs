@@ -4,6 +4,7 @@
 use std::io;
 
 use bytes::{Buf, Bytes};
+use rialto_core::early_data::POSTGRES_SSL_REQUEST;
 use rustls::server::Acceptor;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -13,9 +14,7 @@ use crate::limits;
 use crate::socket::peek_until;
 use crate::tunnel::{RecvStream, SendStream};
 
-/// PostgreSQL's SSLRequest message, which precedes TLS, and the reply of a server that agrees
-/// (Frontend/Backend Protocol).
-const POSTGRES_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
+/// The reply of a PostgreSQL server that agrees to an SSLRequest.
 const POSTGRES_AGREED: u8 = b'S';
 
 /// What a client sent at the start of its connection.
@@ -32,9 +31,9 @@ impl TlsPreread {
     pub(super) async fn read(stream: &mut TcpStream) -> Self {
         let mut hello = Self::default();
         let read = async {
-            let mut first = [0; POSTGRES_REQUEST.len()];
+            let mut first = [0; POSTGRES_SSL_REQUEST.len()];
             let count = stream.peek(&mut first).await?;
-            if first[..count] == POSTGRES_REQUEST {
+            if first[..count] == POSTGRES_SSL_REQUEST {
                 stream.read_exact(&mut first).await?;
                 stream.write_all(&[POSTGRES_AGREED]).await?;
                 hello.is_postgres = true;
@@ -52,7 +51,7 @@ impl TlsPreread {
         if !self.is_postgres {
             return Ok(());
         }
-        endpoint.write_all(&POSTGRES_REQUEST).await?;
+        endpoint.write_all(&POSTGRES_SSL_REQUEST).await?;
         check_postgres_reply(endpoint.read_u8().await?)
     }
 
@@ -65,7 +64,9 @@ impl TlsPreread {
         if !self.is_postgres {
             return Ok(());
         }
-        send.write_chunk(Bytes::from_static(&POSTGRES_REQUEST)).await.map_err(io::Error::other)?;
+        send.write_chunk(Bytes::from_static(&POSTGRES_SSL_REQUEST))
+            .await
+            .map_err(io::Error::other)?;
         let reply = recv.read_chunk().await.map_err(io::Error::other)?;
         let mut reply = reply.ok_or(io::ErrorKind::UnexpectedEof)?;
         check_postgres_reply(reply.try_get_u8().map_err(io::Error::other)?)?;

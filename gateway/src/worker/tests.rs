@@ -39,6 +39,7 @@ mod early_data;
 pub(crate) mod edge;
 mod edge_peer;
 mod http3;
+mod long_path;
 mod resets;
 mod revocation;
 
@@ -538,6 +539,8 @@ pub(crate) struct World {
     pub(crate) entries: Vec<SnapshotEntry>,
     transports: TransportMode,
     sends_early_data: bool,
+    /// Set if the gateways are far apart.
+    long_path: Option<long_path::BlockedDirection>,
     pub(crate) http: crate::config::HttpConfig,
     pub(crate) jwks: JwksConfig,
 }
@@ -619,6 +622,7 @@ impl World {
             entries: Vec::new(),
             transports: TransportMode::default(),
             sends_early_data: false,
+            long_path: None,
             http: crate::config::HttpConfig::default(),
             jwks: JwksConfig { allowed_origins: Vec::new(), ca_file: None },
         }
@@ -724,6 +728,8 @@ impl World {
             workers.push(worker);
         }
         let address = workers[0].shared.pool.endpoint().local_address().expect("bound");
+        let delayed = self.long_path.as_ref().map(|it| long_path::start_delay_proxy(address, it));
+        let address = delayed.unwrap_or(address);
         Gateway { worker: workers[0].clone(), workers, metrics, address, commands, tasks }
     }
 

@@ -14,6 +14,7 @@ pub(super) const WAITS: &[(&str, &str)] = &[
     ("bench/tools/src/bin/grpc-watch/fan_out.rs", "the pause between rounds is part of the load"),
     ("bench/tools/src/bin/http-load/burst.rs", "the pause between rounds is part of the load"),
     ("gateway/src/http/exchange/tests.rs", "a silence of one millisecond is what is tested"),
+    ("gateway/src/worker/tests/long_path.rs", "it emulates the delay of a network"),
 ];
 
 /// Files that define a limit next to its use.

@@ -66,7 +66,7 @@ async fn postgresql_clients_request_tls_before_they_send_sni() -> io::Result<()>
     let mut client = client?;
     let (mut server, _) = accepted?;
     let ask = async {
-        client.write_all(&POSTGRES_REQUEST).await?;
+        client.write_all(&POSTGRES_SSL_REQUEST).await?;
         let mut answer = [0];
         client.read_exact(&mut answer).await?;
         assert_eq!(answer, [POSTGRES_AGREED]);
