@@ -15,7 +15,7 @@ from kit.schedule import Quiet, alternating
 from kit.tools import http_load
 from kit.usage import CpuMeter
 
-LINK_MBIT = 1000
+LINK_MBIT = os.environ.get("FB_RATE_MBIT", "1000")
 # Within a repetition, every peer's link has the same seed.
 FIRST_SEED = 1_000_003
 
