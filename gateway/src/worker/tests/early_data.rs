@@ -60,15 +60,15 @@ async fn a_client_hello_is_sent_early_without_what_follows_and_still_fails_over(
 }
 
 /// Reports what each connection has delivered when it ends.
-async fn recorder() -> (Origin, mpsc::UnboundedReceiver<Vec<u8>>) {
-    let (report, received) = mpsc::unbounded_channel();
+async fn recorder() -> (Origin, mpsc::Receiver<Vec<u8>>) {
+    let (report, received) = mpsc::channel(1);
     let origin = Origin::start(move |mut stream| {
         let report = report.clone();
         async move {
             let mut bytes = Vec::new();
             // The connection ends with a reset.
             let _ = stream.read_to_end(&mut bytes).await;
-            let _ = report.send(bytes);
+            let _ = report.send(bytes).await;
         }
     });
     (origin.await, received)
