@@ -221,7 +221,8 @@ fn isolated_edges(
         let missing: Vec<String> = missing.map(|(name, _)| name.to_string()).collect();
         let names = (!missing.is_empty()).then(|| abbreviate(&missing, limits::CHECK_NAMES_MAX))?;
         let text = format!("edge {id} of {cluster} is connected to no gateway of {names}");
-        let fix = "let it dial as its cluster's gateways do; behind a proxy, it needs RIALTO_PROXY";
+        let fix = "if those gateways are running, let the edge dial them as its cluster's gateways \
+             do; behind a proxy, it needs RIALTO_PROXY";
         let finding = CheckOutcome::new(BETWEEN, Level::Warning, text);
         Some(finding.with_subject(format!("edge {cluster}/{id}")).with_fix(fix))
     });
