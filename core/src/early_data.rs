@@ -24,6 +24,10 @@ pub struct EarlyData {
     pub may_resend: bool,
 }
 
+impl EarlyData {
+    const NONE: Self = Self { length: 0, may_resend: true };
+}
+
 impl EarlyDataPolicy {
     /// `is_enabled` is the setting `tunnel.earlyData`. On a short path, looking for a handshake
     /// would cost about as much time as it saves.
@@ -31,14 +35,16 @@ impl EarlyDataPolicy {
         if is_enabled { Some(Self::All) } else { is_long_path().then_some(Self::Handshakes) }
     }
 
-    /// What to send of `first`, the bytes that the client has sent so far.
+    /// What to send of `first`, the bytes that the client has sent so far. `None` until that is
+    /// known; a post-quantum ClientHello, for example, arrives in two segments.
     pub fn select(self, first: &[u8]) -> Option<EarlyData> {
         match (handshake_length(first), self) {
+            _ if first.is_empty() => None,
             (Some(length), _) => {
-                Some(EarlyData { length: length.min(first.len()), may_resend: true })
+                (length <= first.len()).then_some(EarlyData { length, may_resend: true })
             }
             (None, Self::All) => Some(EarlyData { length: first.len(), may_resend: false }),
-            (None, Self::Handshakes) => None,
+            (None, Self::Handshakes) => Some(EarlyData::NONE),
         }
     }
 }

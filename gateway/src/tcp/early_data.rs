@@ -33,9 +33,9 @@ pub(super) async fn send_until_accepted(
             let early = policy.select(first)?;
             Some((Bytes::copy_from_slice(&first[..early.length]), early.may_resend))
         };
-        let copy_once = |first: &[u8]| (!first.is_empty()).then(|| copy(first));
-        let peeked = peek_until(client, limits::EARLY_DATA_BYTES_MAX, copy_once).await;
-        if let Some((first, may_resend)) = peeked.ok().flatten().flatten()
+        let peeked = peek_until(client, limits::EARLY_DATA_BYTES_MAX, copy).await;
+        if let Ok(Some((first, may_resend))) = peeked
+            && !first.is_empty()
             && let Ok(written) = send.write_chunks(&mut [first]).await
         {
             sent.set(written.bytes);
