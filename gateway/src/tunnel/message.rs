@@ -1,6 +1,8 @@
 //! Control messages between two gateways. Each direction of a connection has one control stream,
 //! framed as `length u32 | JSON`.
 
+use std::sync::Arc;
+
 use crate::limits;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use rialto_types::format::Format;
@@ -26,7 +28,10 @@ pub enum PeerMessage {
     },
     /// Healthy endpoint counts for each service port in the sender's cluster. Always the full list,
     /// so a lost connection cannot leave partial state.
-    Summary { services: Vec<HealthSummary> },
+    Summary { services: Arc<[HealthSummary]> },
+    /// Stands for the previous `Summary` on this connection, since format 8. Only the writer and
+    /// the reader of the stream see it.
+    SameSummary,
     /// The full list of ports that must not be tried. Other unhealthy endpoints may be tried as a
     /// last resort.
     Dead { ports: Vec<DeadPort> },
@@ -66,6 +71,32 @@ pub async fn write(stream: &mut SendStream, message: &PeerMessage) -> Result<(),
     stream.write_chunk(encode(message)?).await.map_err(Error::Stream)
 }
 
+/// Writes the messages that follow `Hello`. A summary is due every second, lists every exported
+/// port and rarely changes, so an unchanged one is abbreviated.
+#[derive(Debug)]
+pub struct ControlWriter {
+    stream: SendStream,
+    /// The newest format that the peer can read.
+    format: Format,
+    last_summary: Option<Arc<[HealthSummary]>>,
+}
+
+impl ControlWriter {
+    pub fn new(stream: SendStream, format: Format) -> Self {
+        Self { stream, format, last_summary: None }
+    }
+
+    pub async fn write(&mut self, message: &PeerMessage) -> Result<(), Error> {
+        let PeerMessage::Summary { services } = message else {
+            return write(&mut self.stream, message).await;
+        };
+        let is_same = self.format >= Format::EIGHTH && self.last_summary.as_ref() == Some(services);
+        write(&mut self.stream, if is_same { &PeerMessage::SameSummary } else { message }).await?;
+        self.last_summary = Some(Arc::clone(services));
+        Ok(())
+    }
+}
+
 fn encode(message: &PeerMessage) -> Result<Bytes, Error> {
     let json = serde_json::to_vec(message).map_err(Error::Json)?;
     let length = u32::try_from(json.len())
@@ -83,18 +114,19 @@ fn encode(message: &PeerMessage) -> Result<Bytes, Error> {
 pub struct ControlReader {
     stream: RecvStream,
     buffer: BytesMut,
+    last_summary: Arc<[HealthSummary]>,
 }
 
 impl ControlReader {
     pub fn new(stream: RecvStream) -> Self {
-        Self { stream, buffer: BytesMut::new() }
+        Self { stream, buffer: BytesMut::new(), last_summary: Arc::default() }
     }
 
     /// The next message, or `None` at the end of the stream.
     pub async fn next(&mut self) -> Result<Option<PeerMessage>, Error> {
         loop {
             if let Some(message) = decode(&mut self.buffer)? {
-                return Ok(Some(message));
+                return Ok(Some(self.expand(message)));
             }
             match self.stream.read_chunk().await.map_err(Error::Stream)? {
                 Some(chunk) => self.buffer.extend_from_slice(&chunk),
@@ -102,6 +134,16 @@ impl ControlReader {
                 None => return Err(Error::Truncated),
             }
         }
+    }
+
+    fn expand(&mut self, message: PeerMessage) -> PeerMessage {
+        if message == PeerMessage::SameSummary {
+            return PeerMessage::Summary { services: Arc::clone(&self.last_summary) };
+        }
+        if let PeerMessage::Summary { services } = &message {
+            self.last_summary = Arc::clone(services);
+        }
+        message
     }
 }
 

@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::clock;
@@ -105,7 +106,7 @@ struct TunnelPoolInner {
     on_event: Box<dyn Fn(PoolEvent)>,
     peers: RefCell<BTreeMap<PeerId, PeerState>>,
     /// The newest summary, for connections that come up later.
-    summary: RefCell<Vec<HealthSummary>>,
+    summary: RefCell<Arc<[HealthSummary]>>,
     dead_ports: RefCell<Vec<DeadPort>>,
     draining: Cell<bool>,
     /// Set once this worker opens no more streams.
@@ -407,7 +408,7 @@ impl TunnelPool {
 
     /// Sends this cluster's service health to every peer, now and on each new connection.
     pub fn publish_summary(&self, services: Vec<HealthSummary>, dead: Vec<DeadPort>) {
-        self.inner.summary.replace(services);
+        self.inner.summary.replace(services.into());
         let still_none_dead = dead.is_empty() && self.inner.dead_ports.borrow().is_empty();
         self.inner.dead_ports.replace(dead);
         let peers = self.inner.peers.borrow();

@@ -563,14 +563,14 @@ async fn connect(
 }
 
 /// Two ends of one connection. Their endpoints live as long as they do.
-async fn connected(transport: TransportKind) -> (TunnelConnection, TunnelConnection) {
+pub(super) async fn connected(transport: TransportKind) -> (TunnelConnection, TunnelConnection) {
     let authority = Authority::new();
     let inbound = endpoint(transport, &authority.tls("west.rialto"));
     let outbound = endpoint(transport, &authority.tls("east.rialto"));
     connect(&outbound, &inbound).await
 }
 
-async fn read_all(recv: &mut RecvStream) -> Result<Vec<u8>, StreamError> {
+pub(super) async fn read_all(recv: &mut RecvStream) -> Result<Vec<u8>, StreamError> {
     let mut all = Vec::new();
     while let Some(chunk) = recv.read_chunk().await? {
         all.extend_from_slice(&chunk);

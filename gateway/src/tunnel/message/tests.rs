@@ -1,15 +1,18 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::tunnel::TransportKind;
+use crate::tunnel::tests::{connected, read_all};
 
 fn summary() -> PeerMessage {
     PeerMessage::Summary {
-        services: vec![HealthSummary {
+        services: [HealthSummary {
             service: "books/reviews".parse().expect("valid"),
             port: 9080,
             healthy: 1,
             total: 2,
-        }],
+        }]
+        .into(),
     }
 }
 
@@ -79,5 +82,30 @@ proptest! {
     #[test]
     fn random_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
         let _ = decode(&mut BytesMut::from(&bytes[..]));
+    }
+}
+
+#[tokio::test]
+async fn an_unchanged_summary_is_abbreviated_for_a_current_peer_and_expanded_by_its_reader() {
+    let empty = || PeerMessage::Summary { services: Arc::default() };
+    let sent = [summary(), summary(), PeerMessage::Retiring, summary(), empty(), summary()];
+    let mut abbreviated = sent.clone();
+    (abbreviated[1], abbreviated[3]) = (PeerMessage::SameSummary, PeerMessage::SameSummary);
+    for (format, on_wire) in [(Format::SEVENTH, &sent), (Format::EIGHTH, &abbreviated)] {
+        let (client, server) = connected(TransportKind::Tcp).await;
+        let (send, _recv) = client.open().await.expect("opens");
+        let mut writer = ControlWriter::new(send, format);
+        for message in &sent {
+            writer.write(message).await.expect("written");
+        }
+        writer.stream.finish().expect("open");
+        let (_send, mut recv) = server.accept().await.expect("accepts");
+        let bytes = read_all(&mut recv).await.expect("complete");
+        assert_eq!(bytes, on_wire.each_ref().map(|it| encode(it).expect("encodes")).concat());
+        recv.unread(bytes.into());
+        let mut reader = ControlReader::new(recv);
+        for message in &sent {
+            assert_eq!(reader.next().await.expect("valid").as_ref(), Some(message));
+        }
     }
 }

@@ -14,8 +14,8 @@ use super::sharing::PeerStatus;
 use super::slot::with_timeout;
 use super::{ConnectionOrigin, Error, PeerConnection, PeerId, PeerState, PoolEvent, TunnelPool};
 use crate::limits;
-use crate::tunnel::message::{self, ConnectionOwner, ControlReader, PeerMessage};
-use crate::tunnel::{ConnectionLost, SendStream, TransportKind, TunnelConnection, TunnelIncoming};
+use crate::tunnel::message::{self, ConnectionOwner, ControlReader, ControlWriter, PeerMessage};
+use crate::tunnel::{ConnectionLost, TransportKind, TunnelConnection, TunnelIncoming};
 
 impl TunnelPool {
     /// Accepts connections, with a limited number of concurrent handshakes.
@@ -132,6 +132,7 @@ impl TunnelPool {
         });
         self.end_dial(&peer);
         self.inner.upkeep_due.notify_one();
+        let control = ControlWriter::new(control, format);
         let channels = ControlChannels { control, messages, reader, renew, status };
         self.spawn(self.clone().serve(peer, connection.clone(), channels));
         Ok(connection)
@@ -229,7 +230,7 @@ impl TunnelPool {
             }
             match message {
                 PeerMessage::Dead { ports } => self.handle_dead_ports(peer, ports),
-                PeerMessage::Summary { services } => self.handle_summary(peer, services),
+                PeerMessage::Summary { services } => self.handle_summary(peer, services.to_vec()),
                 PeerMessage::Retiring => {
                     connection.load().retire();
                     if let Some(renew) = renew {
@@ -241,7 +242,7 @@ impl TunnelPool {
                     self.inner.upkeep_due.notify_one();
                 }
                 PeerMessage::Draining => self.handle_draining(peer),
-                PeerMessage::Hello { .. } | PeerMessage::Unknown => {}
+                PeerMessage::Hello { .. } | PeerMessage::SameSummary | PeerMessage::Unknown => {}
             }
         }
     }
@@ -259,10 +260,13 @@ impl TunnelPool {
             PeerMessage::Summary { .. } if has_dialled && status.is_closed() => {
                 shared.services = Vec::new()
             }
-            PeerMessage::Summary { services } => shared.services.clone_from(services),
+            PeerMessage::Summary { services } => shared.services = services.to_vec(),
             PeerMessage::Dead { ports } => shared.dead_ports.clone_from(ports),
             PeerMessage::Draining => shared.is_draining = true,
-            PeerMessage::Hello { .. } | PeerMessage::Retiring | PeerMessage::Unknown => {}
+            PeerMessage::Hello { .. }
+            | PeerMessage::SameSummary
+            | PeerMessage::Retiring
+            | PeerMessage::Unknown => {}
         });
     }
 
@@ -300,7 +304,7 @@ impl PeerState {
 
 /// Both directions of the control stream, and the signal that makes the dialling side reconnect.
 struct ControlChannels {
-    control: SendStream,
+    control: ControlWriter,
     messages: mpsc::Receiver<PeerMessage>,
     reader: ControlReader,
     renew: Option<Rc<Notify>>,
@@ -308,9 +312,9 @@ struct ControlChannels {
     status: Option<watch::Sender<PeerStatus>>,
 }
 
-async fn write_messages(mut control: SendStream, mut messages: mpsc::Receiver<PeerMessage>) {
+async fn write_messages(mut control: ControlWriter, mut messages: mpsc::Receiver<PeerMessage>) {
     while let Some(message) = messages.recv().await {
-        if let Err(error) = message::write(&mut control, &message).await {
+        if let Err(error) = control.write(&message).await {
             tracing::debug!(error = %Chain(&error), "peer message not sent");
         }
     }
