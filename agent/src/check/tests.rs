@@ -76,8 +76,8 @@ async fn endpoint_load_is_reported_only_when_it_changes() {
                 endpoint-load-metrics: TEXT cpu_utilization=0.9\r\n\r\n";
     let address = server(logged).await;
     let probe = ProbeKind::Http { path: "/healthz".into() };
-    let spec = spec(probe, Duration::from_millis(20));
-    let spec = HealthCheckSpec { timeout: Duration::from_secs(30), ..spec };
+    // A probe times out after one interval at the latest.
+    let spec = spec(probe, Duration::from_secs(30));
     let (want, wanted) = watch::channel(Arc::new(BTreeMap::from([(target(address), spec)])));
     let (send, mut results) = mpsc::channel(8);
     let checks = tokio::spawn(run(wanted, send));
