@@ -527,7 +527,7 @@ pub(crate) const UDP_PAYLOAD_BYTES_MAX: usize = 65_507;
 /// Maximum factor that compensates for late timers: about 5 ms with bursts of 2 ms.
 pub(crate) const PACING_SLACK_MAX: f64 = 4.0;
 /// From this round trip on, a path without overflows is paced 1.5 times as fast.
-pub(crate) const PACING_LONG_PATH: Duration = Duration::from_millis(50);
+pub(crate) const PACING_LONG_PATH: Duration = Duration::from_millis(10);
 /// The least time between two fetches of a key set. Any client can cause one with a made-up `kid`.
 pub(crate) const JWKS_FETCH_INTERVAL_MIN: Duration = Duration::from_secs(2);
 /// How long a request with an unknown `kid` waits for keys. It is longer than

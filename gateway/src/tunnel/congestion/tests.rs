@@ -64,9 +64,12 @@ fn a_burst_is_paced_faster_but_does_not_exceed_the_window() {
 
 #[test]
 fn late_transport_timers_cost_little_throughput() {
-    let late = Duration::from_millis(2);
-    let seen = run(Link { late, loss: 0.005, ..link(DEEP) }, &[ours], 8);
-    assert!(seen.rates[0] > 75.0, "{seen:?}");
+    let late = Duration::from_millis(3);
+    for round_trip in [10, 20].map(Duration::from_millis) {
+        let seen = run(Link { late, round_trip, loss: 0.005, ..link(DEEP) }, &[ours], 8);
+        assert!(seen.rates[0] > 95.0, "{round_trip:?}: {seen:?}");
+        assert!(seen.queue_ms < 5.0, "{round_trip:?}: {seen:?}");
+    }
 }
 
 #[test]
