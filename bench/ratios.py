@@ -91,8 +91,6 @@ FIGURES = [
     latency("100 new HTTP connections at once, p99", HTTP, "burst_p99_ms", "<= 1.7"),
     latency("100 new TCP connections at once, p99", TCP, "burst_p99_ms", "<= 1.7"),
     latency("the same with `tunnel.earlyData`", "rialto-early", "burst_p99_ms", "<= 1.7"),
-    Figure("a gateway is killed: longest pause, ms", "failover", HTTP, "fast_kill_gap_ms"),
-    Figure("a gateway is cut off: longest pause, ms", "failover", HTTP, "fast_cut_gap_ms"),
     edge("HTTP/1.1, CPU µs per request", "http1_cpu_us", "<= 1.0"),
     edge("HTTP/2, CPU µs per request", "http2_cpu_us", "<= 1.0"),
     edge("CPU µs per new TLS connection", "conn_cpu_us"),
