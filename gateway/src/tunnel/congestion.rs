@@ -40,6 +40,8 @@ const CONTESTED_QUEUE: f64 = 0.9;
 const PROBE_GROWTH: f64 = 1.15;
 /// Halving the window cuts the RTT to at most this fraction if there is no competing traffic.
 const OWN_QUEUE: f64 = 0.6;
+/// A rate estimate that falls to this fraction while a queue persists triggers an RTT probe.
+const STARVED_RATE: f64 = 0.85;
 /// Loss rate in one round that counts as congestion, regardless of the queue.
 const HEAVY_LOSS: f64 = 0.05;
 /// A sender that fills less of its window had nothing more to send, even if the transport does not
@@ -76,6 +78,8 @@ pub(crate) struct CongestionController {
     /// The last RTT probe found a queue of competing traffic.
     may_be_contested: bool,
     is_contested: bool,
+    /// The rate estimate when a round last saw no queue, or a probe last explained one.
+    rate_before_queue: f64,
     next_probe: Instant,
     random: u64,
 }
@@ -167,6 +171,7 @@ impl CongestionController {
             ceiling: None,
             may_be_contested: false,
             is_contested: false,
+            rate_before_queue: 0.0,
             next_probe: now + limits::CONGESTION_PROBE_INTERVAL,
             random: seed | 1,
         }
@@ -281,6 +286,7 @@ impl CongestionController {
     /// Handles persistent congestion, after which the path estimates may be wrong.
     pub(crate) fn on_outage(&mut self, now: Instant) {
         self.rate.reset();
+        self.rate_before_queue = 0.0;
         self.bursts = None;
         self.initial_window = SPARE_PACKETS * self.packet_bytes;
         self.window = self.initial_window;
@@ -341,6 +347,9 @@ impl CongestionController {
             self.may_be_contested = false;
             self.next_probe = self.next_probe.max(now + limits::CONGESTION_PROBE_INTERVAL);
         }
+        if !self.rtt.shows_queue(self.round.min_rtt) {
+            self.rate_before_queue = self.rate.max_rate();
+        }
         self.phase = self.next_phase(now);
         if let Some(ceiling) = &mut self.ceiling {
             ceiling.grow(self.packet_bytes, now);
@@ -396,6 +405,11 @@ impl CongestionController {
                     CongestionPhase::Cruise { rounds: 3 + self.next_random() % 5 }
                 }
             }
+            CongestionPhase::Cruise { .. } if self.is_starving() => {
+                // A smaller window has not shortened the queue, so one probe is proof enough.
+                self.may_be_contested = true;
+                CongestionPhase::ProbeRtt { rtt: self.rtt.last() }
+            }
             CongestionPhase::Cruise { rounds: 0 }
                 if now >= self.next_probe + self.probe_delay() =>
             {
@@ -413,6 +427,12 @@ impl CongestionController {
         }
     }
 
+    /// Delay that this sender does not cause, as after a route change, lowers the rate that the
+    /// window allows. That lowers the estimate, and so the window again.
+    fn is_starving(&self) -> bool {
+        !self.is_contested && self.rate.max_rate() < STARVED_RATE * self.rate_before_queue
+    }
+
     /// A contested queue is probed after an overflow, or else after this extra delay.
     fn probe_delay(&self) -> Duration {
         if self.is_contested { limits::CONGESTION_CONTESTED_PROBE_INTERVAL } else { Duration::ZERO }
@@ -424,6 +444,8 @@ impl CongestionController {
         let was_contested = self.is_contested;
         let min_rtt = self.round.min_rtt;
         let queue_persists = self.rtt.shows_queue(min_rtt) && min_rtt > before.mul_f64(OWN_QUEUE);
+        let rate = self.rate_before_queue.max(self.rate.max_rate());
+        self.rate_before_queue = self.rate.max_rate();
         let is_first = queue_persists && !self.may_be_contested;
         self.may_be_contested = queue_persists;
         if is_first && !was_contested {
@@ -439,7 +461,7 @@ impl CongestionController {
         }
         self.next_probe = now + limits::CONGESTION_CONTESTED_PROBE_INTERVAL;
         if !was_contested {
-            let in_flight = self.rate.max_rate() * self.rtt.last().as_secs_f64();
+            let in_flight = rate * self.rtt.last().as_secs_f64();
             self.ceiling = Some(WindowCeiling::at(in_flight, now));
         }
     }

@@ -73,6 +73,32 @@ fn late_transport_timers_cost_little_throughput() {
 }
 
 #[test]
+fn a_longer_route_slows_a_transfer_only_briefly() {
+    for (before, after) in [(10, 20), (20, 30), (20, 50)] {
+        let round_trip = Duration::from_millis(before);
+        let mut world = alone_on(Link { round_trip, ..link(DEEP) });
+        world.run(Duration::from_secs(2));
+        world.reroute(Duration::from_millis(after));
+        world.run(Duration::from_millis(1_500));
+        for seconds in [3, 30] {
+            let rate = rate_over(&mut world, Duration::from_secs(seconds));
+            assert!(rate > 90.0, "{before} to {after} ms, {seconds} s: {rate}");
+        }
+    }
+}
+
+#[test]
+fn a_round_trip_that_varies_threefold_does_not_starve_a_transfer() {
+    let mut world = alone_on(link(DEEP));
+    for milliseconds in [10, 27, 19, 30, 24, 14, 29].into_iter().cycle().take(2_000) {
+        world.reroute(Duration::from_millis(milliseconds));
+        world.run(Duration::from_millis(10));
+    }
+    let rate = world.mbit(0, Duration::from_secs(20));
+    assert!(rate > 70.0, "{rate}");
+}
+
+#[test]
 fn a_trickle_of_requests_does_not_shrink_the_window() {
     let mut now = Instant::now();
     let mut controller = CongestionController::new(1_472, 1, now);

@@ -106,6 +106,11 @@ impl World {
         });
     }
 
+    /// Applies to the packets that are sent from now on.
+    pub(super) fn reroute(&mut self, round_trip: Duration) {
+        self.link.round_trip = round_trip;
+    }
+
     /// Resets the statistics to start a measurement.
     pub(super) fn mark(&mut self) {
         self.flows.iter_mut().for_each(|flow| flow.delivered = 0);
