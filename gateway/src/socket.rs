@@ -41,6 +41,27 @@ pub(crate) fn reset_on_drop(stream: &TcpStream) {
     }
 }
 
+/// Resets a connection unless its data was complete, also if its task is aborted. A FIN would make
+/// truncated data look complete.
+pub(crate) struct ResetGuard<'a> {
+    pub(crate) stream: &'a mut TcpStream,
+    pub(crate) is_complete: bool,
+}
+
+impl<'a> ResetGuard<'a> {
+    pub(crate) fn new(stream: &'a mut TcpStream) -> Self {
+        Self { stream, is_complete: false }
+    }
+}
+
+impl Drop for ResetGuard<'_> {
+    fn drop(&mut self) {
+        if !self.is_complete {
+            reset_on_drop(self.stream);
+        }
+    }
+}
+
 /// Peeks at a client's first bytes until `classify` returns a result. Returns `None` if the stream
 /// ends or `bytes_max` is reached first. Nothing is consumed.
 pub(crate) async fn peek_until<T>(

@@ -25,13 +25,14 @@ use super::transport::{ChunkSource, TcpSource};
 use super::{HttpContext, exchange, http2};
 use crate::ingress::Downstream;
 use crate::prefetch::prefetched;
-use crate::socket::reset_on_drop;
+use crate::socket::ResetGuard;
 
 /// Serves a local workload's connection until it closes, and hands it over if it turns out to be
 /// HTTP/2.
 pub(crate) async fn serve(http: &Rc<HttpContext>, mut incoming: Downstream) {
+    let mut guard = ResetGuard::new(&mut incoming.stream);
     let action = {
-        let (reader, writer) = incoming.stream.split();
+        let (reader, writer) = guard.stream.split();
         let edge = incoming.edge.as_deref();
         let tls = edge.and_then(|edge| edge.tls.as_deref());
         let source = TcpSource::new(reader, &http.shared.scratch).with_tls(tls);
@@ -45,6 +46,8 @@ pub(crate) async fn serve(http: &Rc<HttpContext>, mut incoming: Downstream) {
         let mut client = ClientHandler::new(http, downstream, edge, source, sink);
         prefetched(pin!(serve_requests(&mut client))).await
     };
+    guard.is_complete = !matches!(action, ConnectionAction::Close(CloseMode::Reset));
+    drop(guard);
     if let ConnectionAction::Close(CloseMode::Clean | CloseMode::Linger) = action
         && let Some(tls) = incoming.edge.as_ref().and_then(|edge| edge.tls.as_deref())
     {
@@ -53,9 +56,8 @@ pub(crate) async fn serve(http: &Rc<HttpContext>, mut incoming: Downstream) {
         let _ = Box::pin(timeout(http.linger_time_max, tls.close(&incoming.stream))).await;
     }
     match action {
-        ConnectionAction::Close(CloseMode::Clean) => {}
+        ConnectionAction::Close(CloseMode::Clean | CloseMode::Reset) => {}
         ConnectionAction::Close(CloseMode::Linger) => linger(incoming.stream, http).await,
-        ConnectionAction::Close(CloseMode::Reset) => reset_on_drop(&incoming.stream),
         ConnectionAction::ServeHttp2(prefix) => http2::server::serve(http, incoming, prefix).await,
     }
 }

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use crate::scratch::ScratchBuffer;
 use crate::socket::tls::ClientTls;
-use crate::socket::{poll_send, reset_on_drop};
+use crate::socket::{ResetGuard, poll_send};
 use crate::throttle::Throttle;
 use crate::traffic::TrafficCounter;
 use crate::tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
@@ -152,9 +152,9 @@ pub(crate) async fn relay_tunnel(
     meter: &RelayMeter<'_>,
 ) -> Result<(), TcpRelayError> {
     let socket_ended = Cell::new(false);
-    let tunnel_ended = Cell::new(false);
     let end = &RelaySocket::new(owner, tls, send.round_trip());
-    let (mut read, mut write) = socket.split();
+    let mut socket = ResetGuard::new(socket);
+    let (mut read, mut write) = socket.stream.split();
     let both = async {
         tokio::try_join!(
             async {
@@ -164,7 +164,7 @@ pub(crate) async fn relay_tunnel(
             },
             async {
                 copy_to_socket(recv, (&mut write, end), meter).await?;
-                tunnel_ended.set(true);
+                socket.is_complete = true;
                 Ok(())
             },
         )
@@ -179,9 +179,8 @@ pub(crate) async fn relay_tunnel(
     if !socket_ended.get() {
         send.reset(error.reset_code());
     }
-    if !tunnel_ended.get() {
+    if !socket.is_complete {
         recv.stop(error.reset_code());
-        reset_on_drop(socket);
     }
     Err(error)
 }
@@ -192,8 +191,9 @@ pub(crate) async fn relay_sockets(
     endpoint: &mut TcpStream,
     meter: &RelayMeter<'_>,
 ) -> Result<(), TcpRelayError> {
-    let (client_read, client_write) = client.split();
-    let (endpoint_read, endpoint_write) = endpoint.split();
+    let (mut client, mut endpoint) = (ResetGuard::new(client), ResetGuard::new(endpoint));
+    let (client_read, client_write) = client.stream.split();
+    let (endpoint_read, endpoint_write) = endpoint.stream.split();
     let client_end = &RelaySocket::new(TcpRelayError::Client, tls, Duration::ZERO);
     let endpoint_end = &RelaySocket::new(TcpRelayError::Endpoint, None, Duration::ZERO);
     let both = async {
@@ -219,10 +219,8 @@ pub(crate) async fn relay_sockets(
         ended = both => ended.map(drop),
         idle = meter.idle_timeout(), if meter.idle_max.is_some() => Err(idle),
     };
-    if outcome.is_err() {
-        reset_on_drop(client);
-        reset_on_drop(endpoint);
-    }
+    client.is_complete = outcome.is_ok();
+    endpoint.is_complete = outcome.is_ok();
     outcome
 }
 

@@ -558,7 +558,10 @@ pub(crate) struct Gateway {
 impl Gateway {
     /// Stops gracefully.
     pub(crate) fn stop(&mut self) -> tokio::task::JoinHandle<()> {
-        let within = Duration::from_secs(20);
+        self.stop_within(Duration::from_secs(20))
+    }
+
+    pub(crate) fn stop_within(&mut self, within: Duration) -> tokio::task::JoinHandle<()> {
         for commands in &self.commands {
             commands.try_send(WorkerCommand::Stop { within }).expect("runs");
         }

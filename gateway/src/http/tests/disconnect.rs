@@ -64,3 +64,22 @@ async fn a_client_that_sends_more_after_its_last_request_is_not_reset() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_close_delimited_response_that_outlasts_the_drain_is_reset() {
+    local(async {
+        for cluster in ["east", "west"] {
+            let (origin, _) = super::policies::stalling("HTTP/1.0 200 OK\r\n\r\nbegun").await;
+            let mut world = World::of(&[]);
+            world.serve(cluster, &origin);
+            world.start().await;
+            let mut client = Client::of(&world).await;
+            client.send(GET).await;
+            client.head().await;
+            let gateway = world.gateways.get_mut("east").expect("there");
+            gateway.stop_within(Duration::ZERO).await.expect("stops");
+            assert!(read_all(&mut client.stream).await.is_err(), "a FIN: {cluster}");
+        }
+    })
+    .await;
+}

@@ -88,3 +88,25 @@ async fn a_stalled_reader_gets_all_data_before_a_fin_even_if_a_reset_follows() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_flow_that_outlasts_the_drain_is_reset_on_both_ends() {
+    local(async {
+        for (cluster, stopping) in [("east", "east"), ("west", "east"), ("west", "west")] {
+            let mut world = World::new(&["east", "west"]);
+            let (origin, mut connections) = idle_origin().await;
+            world.serve(cluster, &origin);
+            world.start().await;
+            let mut client = world.connect("east").await;
+            let mut endpoint = connections.recv().await.expect("connected");
+            endpoint.write_all(b"begun").await.expect("writes");
+            client.read_exact(&mut [0; 5]).await.expect("relayed");
+            let gateway = world.gateways.get_mut(stopping).expect("there");
+            gateway.stop_within(Duration::ZERO).await.expect("stops");
+            for socket in [&mut client, &mut endpoint] {
+                assert!(read_all(socket).await.is_err(), "a FIN: {cluster}, {stopping}");
+            }
+        }
+    })
+    .await;
+}
