@@ -56,6 +56,7 @@ pub(crate) async fn serve(http: &Rc<HttpContext>, mut incoming: Downstream) {
         let _ = Box::pin(timeout(http.linger_time_max, tls.close(&incoming.stream))).await;
     }
     match action {
+        // For a reset, the guard has already set the socket option.
         ConnectionAction::Close(CloseMode::Clean | CloseMode::Reset) => {}
         ConnectionAction::Close(CloseMode::Linger) => linger(incoming.stream, http).await,
         ConnectionAction::ServeHttp2(prefix) => http2::server::serve(http, incoming, prefix).await,

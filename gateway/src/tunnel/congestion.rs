@@ -78,7 +78,7 @@ pub(crate) struct CongestionController {
     /// The last RTT probe found a queue of competing traffic.
     may_be_contested: bool,
     is_contested: bool,
-    /// The rate estimate when a round last saw no queue, or a probe last explained one.
+    /// The rate estimate at the last round without a queue, or at the last RTT probe.
     rate_before_queue: f64,
     next_probe: Instant,
     random: u64,
