@@ -11,6 +11,7 @@
 //!  snapshot, Runtime, call ---> admission (a permit, a wait or a rejection)
 //!  failed attempts, time ---> retry (try elsewhere, or give up)
 //!  a client's first bytes ---> early_data (what to send before the peer has accepted)
+//!  a tunnel's packets, time ---> congestion (how many bytes may be in flight)
 //!  how a call ended ---> outcome (for metrics, and for the endpoint's health)
 //!  state, liveness, metrics ---> view (what the web UI shows)
 //!  state, liveness ---> status ---> check (what is wrong, and what to do)
@@ -40,6 +41,7 @@ mod capacity;
 pub mod check;
 pub mod choose;
 pub mod compile;
+pub mod congestion;
 mod connectivity;
 pub mod detect;
 pub mod early_data;

@@ -455,3 +455,38 @@ pub(crate) const CHECK_NAMES_MAX: usize = 4;
 /// How long a tunnel that was opened on demand outlives its last call. Opening it again costs a
 /// call two round trips, and keeping it costs keep-alive packets and health summaries.
 pub(crate) const TUNNEL_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+
+// congestion control of the tunnel
+
+/// Initial congestion window: enough for a burst of a hundred new flows.
+pub(crate) const CONGESTION_INITIAL_WINDOW_PACKETS: u32 = 200;
+/// In slow start, a window leaves in a burst that takes this part of the round trip, but no less
+/// than this time, in which the hosts' delays are small.
+pub(crate) const CONGESTION_BURST_DIVISOR: u32 = 8;
+pub(crate) const CONGESTION_BURST_TIME_MIN: Duration = Duration::from_millis(5);
+/// Bursts are no faster than 1.2 Gbit/s. Above that, the window only doubles.
+pub(crate) const CONGESTION_BURST_BYTES_PER_SECOND_MAX: f64 = 150e6;
+/// The range of the queueing delay that the window allows for, so that late acknowledgements do not
+/// leave the link idle. Within it, the delay is an eighth of the round trip. A long path
+/// exceeds it, with a sixteenth.
+pub(crate) const CONGESTION_QUEUE_TARGET_MIN: Duration = Duration::from_micros(1_500);
+pub(crate) const CONGESTION_QUEUE_TARGET_MAX: Duration = Duration::from_micros(2_500);
+/// The smallest window while the queue drains, as a fraction of the usual one.
+pub(crate) const CONGESTION_DRAIN_GAIN_MIN: f64 = 0.85;
+/// Smaller delays are attributed to the hosts, not to a queue.
+pub(crate) const CONGESTION_QUEUE_THRESHOLD: Duration = Duration::from_millis(2);
+/// Intervals between RTT probes: normally, after a probe suggested competing traffic, and while
+/// that traffic keeps a queue. Each probe costs two round trips at half the rate.
+pub(crate) const CONGESTION_PROBE_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const CONGESTION_REPROBE_DELAY: Duration = Duration::from_secs(1);
+pub(crate) const CONGESTION_CONTESTED_PROBE_INTERVAL: Duration = Duration::from_secs(10);
+/// Losses within this time count as one queue overflow.
+pub(crate) const CONGESTION_CUT_INTERVAL: Duration = Duration::from_secs(1);
+/// After this long without an overflow, the window grows faster than Cubic's.
+pub(crate) const CONGESTION_CALM_TIME: Duration = Duration::from_secs(4);
+/// Send records awaiting acknowledgement: more than any window has packets.
+pub(crate) const CONGESTION_SEND_RECORDS_MAX: usize = 65_536;
+/// Maximum factor that compensates for late timers: about 5 ms with bursts of 2 ms.
+pub(crate) const PACING_SLACK_MAX: f64 = 4.0;
+/// From this round trip on, a path without overflows is paced 1.5 times as fast.
+pub(crate) const PACING_LONG_PATH: Duration = Duration::from_millis(10);

@@ -134,8 +134,8 @@ pub(crate) const TUNNEL_FINE_TIMER: Duration = Duration::from_millis(4);
 /// The rate is measured over the window.
 pub(crate) const TUNNEL_BATCH_RATE: f64 = 3_000.0;
 pub(crate) const TUNNEL_BATCH_WINDOW: Duration = Duration::from_millis(10);
-/// The interval is a small part of the round trip, and less than `CONGESTION_QUEUE_TARGET_MIN`, so
-/// that the peer's window allows for it.
+/// The interval is a small part of the round trip, and less than the queueing delay that the
+/// peer's congestion window allows for.
 pub(crate) const TUNNEL_BATCH_ROUND_TRIP_DIVISOR: u32 = 20;
 pub(crate) const TUNNEL_BATCH_INTERVAL_MAX: Duration = Duration::from_millis(1);
 /// Datagrams a second in a peer's burst: 5 Gbit/s. A small socket buffer shortens the interval, so
@@ -323,37 +323,6 @@ pub(crate) const TRANSPORT_LOST_MIN: u64 = 3;
 pub(crate) const TRANSPORT_RETRY_MIN: Duration = Duration::from_secs(5);
 pub(crate) const TRANSPORT_RETRY_MAX: Duration = Duration::from_secs(60);
 
-// congestion control of the tunnel
-
-/// Initial congestion window: enough for a burst of a hundred new flows.
-pub(crate) const CONGESTION_INITIAL_WINDOW_PACKETS: u32 = 200;
-/// In slow start, a window leaves in a burst that takes this part of the round trip, but no less
-/// than this time, in which the hosts' delays are small.
-pub(crate) const CONGESTION_BURST_DIVISOR: u32 = 8;
-pub(crate) const CONGESTION_BURST_TIME_MIN: Duration = Duration::from_millis(5);
-/// Bursts are no faster than 1.2 Gbit/s. Above that, the window only doubles.
-pub(crate) const CONGESTION_BURST_BYTES_PER_SECOND_MAX: f64 = 150e6;
-/// The range of the queueing delay that the window allows for, so that late acknowledgements do not
-/// leave the link idle. Within it, the delay is an eighth of the round trip. A long path
-/// exceeds it, with a sixteenth.
-pub(crate) const CONGESTION_QUEUE_TARGET_MIN: Duration = Duration::from_micros(1_500);
-pub(crate) const CONGESTION_QUEUE_TARGET_MAX: Duration = Duration::from_micros(2_500);
-/// The smallest window while the queue drains, as a fraction of the usual one.
-pub(crate) const CONGESTION_DRAIN_GAIN_MIN: f64 = 0.85;
-/// Smaller delays are attributed to the hosts, not to a queue.
-pub(crate) const CONGESTION_QUEUE_THRESHOLD: Duration = Duration::from_millis(2);
-/// Intervals between RTT probes: normally, after a probe suggested competing traffic, and while
-/// that traffic keeps a queue. Each probe costs two round trips at half the rate.
-pub(crate) const CONGESTION_PROBE_INTERVAL: Duration = Duration::from_secs(5);
-pub(crate) const CONGESTION_REPROBE_DELAY: Duration = Duration::from_secs(1);
-pub(crate) const CONGESTION_CONTESTED_PROBE_INTERVAL: Duration = Duration::from_secs(10);
-/// Losses within this time count as one queue overflow.
-pub(crate) const CONGESTION_CUT_INTERVAL: Duration = Duration::from_secs(1);
-/// After this long without an overflow, the window grows faster than Cubic's.
-pub(crate) const CONGESTION_CALM_TIME: Duration = Duration::from_secs(4);
-/// Send records awaiting acknowledgement: more than any window has packets.
-pub(crate) const CONGESTION_SEND_RECORDS_MAX: usize = 65_536;
-
 // traffic metrics
 
 /// Reports queued while the control plane is unreachable. The oldest is dropped and leaves a gap.
@@ -524,10 +493,6 @@ pub(crate) const REFUSAL_WARNINGS_MAX: u32 = 20;
 pub(crate) const REFUSAL_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// The largest UDP payload over IPv4.
 pub(crate) const UDP_PAYLOAD_BYTES_MAX: usize = 65_507;
-/// Maximum factor that compensates for late timers: about 5 ms with bursts of 2 ms.
-pub(crate) const PACING_SLACK_MAX: f64 = 4.0;
-/// From this round trip on, a path without overflows is paced 1.5 times as fast.
-pub(crate) const PACING_LONG_PATH: Duration = Duration::from_millis(10);
 /// The least time between two fetches of a key set. Any client can cause one with a made-up `kid`.
 pub(crate) const JWKS_FETCH_INTERVAL_MIN: Duration = Duration::from_secs(2);
 /// How long a request with an unknown `kid` waits for keys. It is longer than

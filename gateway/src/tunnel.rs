@@ -26,7 +26,6 @@ macro_rules! dispatch {
 }
 
 mod bulk;
-mod congestion;
 mod credit;
 pub(crate) mod datagrams;
 mod endpoint;

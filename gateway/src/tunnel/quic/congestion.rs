@@ -6,8 +6,7 @@ use std::time::Instant;
 
 use quinn_proto::RttEstimator;
 use quinn_proto::congestion::{Controller, ControllerFactory, ControllerMetrics};
-
-use crate::tunnel::congestion;
+use rialto_core::congestion::CongestionController;
 
 /// Makes a controller for each path of each connection.
 #[derive(Debug)]
@@ -15,14 +14,14 @@ pub(super) struct CongestionFactory;
 
 impl ControllerFactory for CongestionFactory {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
-        let controller = congestion::CongestionController::new(current_mtu, rand::random(), now);
+        let controller = CongestionController::new(current_mtu, rand::random(), now);
         Box::new(CongestionAdapter { initial_window: controller.window(), controller })
     }
 }
 
 #[derive(Debug, Clone)]
 struct CongestionAdapter {
-    controller: congestion::CongestionController,
+    controller: CongestionController,
     initial_window: u64,
 }
 

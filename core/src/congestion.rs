@@ -54,7 +54,7 @@ const BURST_HEADROOM: f64 = 1.5;
 const PACER_GAIN: f64 = 1.25;
 
 #[derive(Debug, Clone)]
-pub(crate) struct CongestionController {
+pub struct CongestionController {
     packet_bytes: f64,
     /// Target bytes in flight.
     window: f64,
@@ -152,7 +152,7 @@ impl RoundStats {
 
 impl CongestionController {
     /// `seed` is any number. It keeps controllers that share a link from probing in lockstep.
-    pub(crate) fn new(packet_bytes: u16, seed: u64, now: Instant) -> Self {
+    pub fn new(packet_bytes: u16, seed: u64, now: Instant) -> Self {
         let packet = f64::from(packet_bytes);
         let initial_window = packet * f64::from(limits::CONGESTION_INITIAL_WINDOW_PACKETS);
         Self {
@@ -178,13 +178,13 @@ impl CongestionController {
     }
 
     /// Bytes that may be in flight.
-    pub(crate) fn window(&self) -> u64 {
+    pub fn window(&self) -> u64 {
         (self.window * self.slack) as u64
     }
 
     /// The window to report to a transport that also derives its pacing rate from it. For faster
     /// pacing, it is larger than [`Self::window`] until that is full.
-    pub(crate) fn pacing_window(&self) -> u64 {
+    pub fn pacing_window(&self) -> u64 {
         let window = self.window();
         if self.in_flight >= window || self.ceiling.is_some() {
             return window;
@@ -207,17 +207,17 @@ impl CongestionController {
             .max(limits::CONGESTION_BURST_TIME_MIN)
     }
 
-    pub(crate) fn set_packet_bytes(&mut self, bytes: u16) {
+    pub fn set_packet_bytes(&mut self, bytes: u16) {
         self.packet_bytes = f64::from(bytes);
     }
 
-    pub(crate) fn on_sent(&mut self, bytes: u64, now: Instant) {
+    pub fn on_sent(&mut self, bytes: u64, now: Instant) {
         self.in_flight += bytes;
         self.rate.on_sent(now);
     }
 
     /// `app_limited` means that the sender had nothing more to send.
-    pub(crate) fn on_acked(&mut self, bytes: u64, app_limited: bool, sent: Instant) {
+    pub fn on_acked(&mut self, bytes: u64, app_limited: bool, sent: Instant) {
         if let Some(bursts) = &mut self.bursts {
             bursts.on_acked(bytes, sent);
         }
@@ -231,7 +231,7 @@ impl CongestionController {
     }
 
     /// Called after `on_acked` was called for every packet of an acknowledgement.
-    pub(crate) fn on_acks_end(&mut self, in_flight: u64, now: Instant) {
+    pub fn on_acks_end(&mut self, in_flight: u64, now: Instant) {
         self.in_flight = in_flight;
         let outstanding = in_flight as f64 + self.round.batch;
         self.round.batch = 0.0;
@@ -259,7 +259,7 @@ impl CongestionController {
         self.update_window();
     }
 
-    pub(crate) fn on_lost(&mut self, bytes: u64, sent: Instant, now: Instant) {
+    pub fn on_lost(&mut self, bytes: u64, sent: Instant, now: Instant) {
         if self.is_from_stopped_burst(sent) {
             return;
         }
@@ -273,7 +273,7 @@ impl CongestionController {
         }
     }
 
-    pub(crate) fn on_ecn_mark(&mut self, sent: Instant, now: Instant) {
+    pub fn on_ecn_mark(&mut self, sent: Instant, now: Instant) {
         if !self.is_from_stopped_burst(sent) {
             self.reduce_window(0.0, sent, now);
         }
@@ -284,7 +284,7 @@ impl CongestionController {
     }
 
     /// Handles persistent congestion, after which the path estimates may be wrong.
-    pub(crate) fn on_outage(&mut self, now: Instant) {
+    pub fn on_outage(&mut self, now: Instant) {
         self.rate.reset();
         self.rate_before_queue = 0.0;
         self.bursts = None;

@@ -9,6 +9,11 @@ const SIZE: f64 = 1_500.0;
 /// `quinn-proto`'s pacer allows a burst of this many seconds of data.
 const BURST_SECONDS: f64 = 0.8 * 0.002;
 
+#[expect(clippy::disallowed_methods, reason = "a starting point; only differences count")]
+pub(super) fn some_time() -> Instant {
+    Instant::now()
+}
+
 /// A flow's congestion controller: it receives packet events and provides the window and the pacing
 /// rate.
 pub(super) trait Sender {
@@ -76,7 +81,7 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(link: Link, seed: u64) -> Self {
-        let start = Instant::now();
+        let start = some_time();
         Self {
             link,
             now: start,

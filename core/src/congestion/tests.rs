@@ -6,7 +6,7 @@ mod neighbours;
 use std::time::{Duration, Instant};
 
 use super::CongestionController;
-use link::{Link, Sender, World};
+use link::{Link, Sender, World, some_time};
 use neighbours::{Bbr, Cubic};
 
 /// The bandwidth-delay product of 100 Mbit/s and 20 ms is 250 KB. The deep queue is about 1.5 times
@@ -53,7 +53,7 @@ fn a_short_queue_or_a_policer_that_drops_the_first_bursts_is_still_filled() {
 
 #[test]
 fn a_burst_is_paced_faster_but_does_not_exceed_the_window() {
-    let now = Instant::now();
+    let now = some_time();
     let mut sender = Ours(CongestionController::new(1_500, 1, now));
     sender.shake_hands(now, LONG_ROUND_TRIP);
     let window = sender.0.window();
@@ -100,7 +100,7 @@ fn a_round_trip_that_varies_threefold_does_not_starve_a_transfer() {
 
 #[test]
 fn a_trickle_of_requests_does_not_shrink_the_window() {
-    let mut now = Instant::now();
+    let mut now = some_time();
     let mut controller = CongestionController::new(1_472, 1, now);
     let initial = controller.window();
     for _ in 0..50 {
