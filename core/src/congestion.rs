@@ -21,6 +21,7 @@
 mod bursts;
 mod losses;
 mod rate;
+mod round;
 mod rtt;
 
 use std::time::{Duration, Instant};
@@ -29,6 +30,7 @@ use crate::limits;
 use bursts::BurstRate;
 use losses::{LossTracker, WindowCeiling};
 use rate::DeliveryRate;
+use round::RoundStats;
 use rtt::RttTracker;
 
 /// Packets added to the BDP, so aggregated acknowledgements do not leave the link idle.
@@ -44,12 +46,11 @@ const OWN_QUEUE: f64 = 0.6;
 const STARVED_RATE: f64 = 0.85;
 /// Loss rate in one round that counts as congestion, regardless of the queue.
 const HEAVY_LOSS: f64 = 0.05;
-/// A sender that fills less of its window had nothing more to send, even if the transport does not
-/// say so. A pacer with late timers fills more.
-const IDLE_FILL: f64 = 0.125;
 /// The largest window in startup, as a multiple of what bursts have shown the path to hold. It
 /// still nearly doubles the rate in each round, and limits the final overshoot.
 const BURST_HEADROOM: f64 = 1.5;
+/// A packet counts as full from this fraction of the largest size.
+const FULL_PACKET: f64 = 0.75;
 /// The transport's pacer sends this many windows in a round trip.
 const PACER_GAIN: f64 = 1.25;
 
@@ -111,43 +112,6 @@ enum CongestionPhase {
     CheckRtt {
         rtt: Duration,
     },
-}
-
-/// Statistics of one round trip, from sending a packet to its acknowledgement.
-#[derive(Debug, Clone)]
-struct RoundStats {
-    started: Instant,
-    /// The window at the start of the round.
-    window: f64,
-    acked: f64,
-    /// Bytes acknowledged while the sender was application-limited.
-    app_limited: f64,
-    lost: f64,
-    /// Acknowledged since `on_acks_end`.
-    batch: f64,
-    /// Peak bytes in flight, as a fraction of the window.
-    fill: f64,
-    min_rtt: Duration,
-}
-
-impl RoundStats {
-    fn new(window: f64, now: Instant) -> Self {
-        Self {
-            started: now,
-            window,
-            acked: 0.0,
-            app_limited: 0.0,
-            lost: 0.0,
-            batch: 0.0,
-            fill: 0.0,
-            min_rtt: Duration::MAX,
-        }
-    }
-
-    /// An application-limited round says nothing about the path's capacity.
-    fn is_app_limited(&self) -> bool {
-        self.app_limited > self.acked / 2.0 || self.fill < IDLE_FILL
-    }
 }
 
 impl CongestionController {
@@ -224,6 +188,9 @@ impl CongestionController {
         let bytes = bytes as f64;
         self.round.acked += bytes;
         self.round.batch += bytes;
+        if bytes >= FULL_PACKET * self.packet_bytes {
+            self.round.full_packet_sent = Some(sent);
+        }
         if app_limited {
             self.round.app_limited += bytes;
         }
@@ -240,9 +207,14 @@ impl CongestionController {
             return;
         };
         let rtt = now.saturating_duration_since(sent);
+        let below_min = self.rtt.min_rtt().saturating_sub(rtt);
         self.rtt.observe(rtt);
+        if let Some(sent) = self.round.full_packet_sent.take() {
+            self.rtt.observe_full_packet(now.saturating_duration_since(sent));
+        }
         let period = self.burst_time();
         if let Some(bursts) = &mut self.bursts {
+            bursts.add_delay(below_min);
             bursts.sample(period, rtt.saturating_sub(self.rtt.min_rtt()));
         }
         self.round.min_rtt = self.round.min_rtt.min(rtt);
@@ -498,11 +470,21 @@ impl CongestionController {
             (Some(ceiling), _) => window.min(ceiling.bytes()),
             (None, CongestionPhase::Startup { .. }) => {
                 let limit = self.bursts.as_ref().map(|_| BURST_HEADROOM * self.burst_bdp());
-                window.min(limit.unwrap_or(window)).max(self.window).max(self.initial_window)
+                let floor = self.window.max(self.initial_window).min(self.slow_link_window());
+                window.min(limit.unwrap_or(window)).max(floor)
             }
             (None, _) => window,
         };
         self.window = window.max(4.0 * self.packet_bytes);
+    }
+
+    /// The initial window would occupy a slow link for seconds. The handshake and the MTU probes
+    /// reveal such a link before the first transfer. Infinite if nothing suggests one.
+    fn slow_link_window(&self) -> f64 {
+        let rate = self.packet_bytes / self.rtt.transmission_time().as_secs_f64();
+        let burst_rate = self.bursts.as_ref().map_or(0.0, BurstRate::max_rate);
+        let time = self.rtt.min_rtt() + limits::CONGESTION_INITIAL_QUEUE_MAX;
+        rate.max(burst_rate).max(self.rate.max_rate()) * time.as_secs_f64()
     }
 
     /// The bandwidth-delay product according to the bursts.

@@ -460,6 +460,9 @@ pub(crate) const TUNNEL_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Initial congestion window: enough for a burst of a hundred new flows.
 pub(crate) const CONGESTION_INITIAL_WINDOW_PACKETS: u32 = 200;
+/// The queueing delay that the initial window may cause on a link that is known to be slow. Other
+/// tunnels on that link close after a second of silence.
+pub(crate) const CONGESTION_INITIAL_QUEUE_MAX: Duration = Duration::from_millis(200);
 /// In slow start, a window leaves in a burst that takes this part of the round trip, but no less
 /// than this time, in which the hosts' delays are small.
 pub(crate) const CONGESTION_BURST_DIVISOR: u32 = 8;

@@ -13,6 +13,8 @@ pub(super) struct BurstRate {
     acked: VecDeque<(Instant, u64)>,
     bytes: u64,
     max_rate: f64,
+    /// The size of the burst that gave `max_rate`.
+    fastest_bytes: f64,
     has_filled_link: bool,
 }
 
@@ -46,6 +48,15 @@ impl BurstRate {
         let rate = self.bytes as f64 / (period + queued).as_secs_f64();
         if rate > self.max_rate {
             (self.max_rate, self.has_filled_link) = (rate, queued >= period);
+            self.fastest_bytes = self.bytes as f64;
+        }
+    }
+
+    /// The minimum RTT has fallen, so earlier packets were queued for longer than it seemed.
+    pub(super) fn add_delay(&mut self, delay: Duration) {
+        if self.max_rate > 0.0 && !delay.is_zero() {
+            let seconds = self.fastest_bytes / self.max_rate + delay.as_secs_f64();
+            self.max_rate = self.fastest_bytes / seconds;
         }
     }
 }

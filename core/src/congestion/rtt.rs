@@ -12,6 +12,8 @@ pub(super) struct RttTracker {
     last: Duration,
     minima: [Duration; PROBES],
     probe: usize,
+    /// The minimum among packets of nearly full size.
+    full_packet_min: Option<Duration>,
     /// The slowly decaying maximum, which estimates the RTT at a full queue.
     longest: Duration,
     /// Consecutive packets that saw queueing delay.
@@ -24,6 +26,7 @@ impl Default for RttTracker {
             last: Duration::ZERO,
             minima: [Duration::MAX; PROBES],
             probe: 0,
+            full_packet_min: None,
             longest: Duration::ZERO,
             queued_streak: 0,
         }
@@ -39,6 +42,15 @@ impl RttTracker {
         let threshold = limits::CONGESTION_QUEUE_THRESHOLD;
         let is_queued = rtt > min_rtt + (min_rtt / 8).clamp(threshold * 2, threshold * 8);
         self.queued_streak = if is_queued { self.queued_streak + 1 } else { 0 };
+    }
+
+    pub(super) fn observe_full_packet(&mut self, rtt: Duration) {
+        self.full_packet_min = Some(self.full_packet_min.map_or(rtt, |min| min.min(rtt)));
+    }
+
+    /// How much longer a full packet takes than a small one. Zero if that is unknown.
+    pub(super) fn transmission_time(&self) -> Duration {
+        self.full_packet_min.unwrap_or_default().saturating_sub(self.min_rtt())
     }
 
     pub(super) fn is_queue_growing(&self) -> bool {

@@ -115,6 +115,50 @@ fn a_trickle_of_requests_does_not_shrink_the_window() {
 }
 
 #[test]
+fn the_initial_window_of_a_slow_link_takes_a_fraction_of_a_second() {
+    for bytes_per_second in [62_500, 250_000, 1_000_000] {
+        let transmission = Duration::from_secs(1_500) / bytes_per_second;
+        let window = window_after(&[(1_500, transmission), (50, Duration::ZERO)]);
+        let seconds = window as f64 / f64::from(bytes_per_second);
+        assert!((0.2..0.25).contains(&seconds), "{bytes_per_second}: {seconds}");
+    }
+}
+
+#[test]
+fn one_fast_packet_restores_the_initial_window_after_a_late_acknowledgement() {
+    let (small, late) = ((50, Duration::ZERO), (1_500, Duration::from_millis(25)));
+    assert_eq!(window_after(&[small]), 300_000);
+    assert_eq!(window_after(&[small, late, (1_500, Duration::from_millis(1)), late]), 300_000);
+}
+
+#[test]
+fn a_small_packet_in_the_same_acknowledgement_does_not_hide_a_slow_link() {
+    let start = some_time();
+    let at = |milliseconds| start + Duration::from_millis(milliseconds);
+    let mut controller = CongestionController::new(1_500, 1, start);
+    controller.on_sent(1_500, at(0));
+    controller.on_sent(50, at(24));
+    controller.on_acked(1_500, true, at(0));
+    controller.on_acked(50, true, at(24));
+    controller.on_acks_end(0, at(45));
+    assert!(controller.window() < 15_000, "{controller:?}");
+}
+
+/// Each packet has a size, and a delay in addition to a round trip of 20 ms.
+fn window_after(packets: &[(u64, Duration)]) -> u64 {
+    let mut now = some_time();
+    let mut controller = CongestionController::new(1_500, 1, now);
+    for &(bytes, delay) in packets {
+        let sent = now;
+        controller.on_sent(bytes, sent);
+        now += Duration::from_millis(20) + delay;
+        controller.on_acked(bytes, true, sent);
+        controller.on_acks_end(0, now);
+    }
+    controller.window()
+}
+
+#[test]
 fn two_flows_with_our_controller_share_the_link_evenly() {
     for queue in [DEEP, SHALLOW] {
         let seen = run(link(queue), &[ours, ours], 20);
