@@ -125,7 +125,9 @@ pub struct ConnectionStats {
     pub probe_timeout: Duration,
     pub packets_sent: u64,
     pub packets_lost: u64,
-    pub bytes_received: u64,
+    /// Counts acknowledgements and flow data, but not the keep-alives and messages that a peer
+    /// also sends while nothing reaches it. Only a change of the count has a meaning.
+    pub replies: u64,
     pub mtu: u16,
 }
 
@@ -208,18 +210,18 @@ impl TunnelConnection {
         limits::OPEN_RESPONSE_TIME_MIN.max(limits::OPEN_RESPONSE_ROUND_TRIPS * self.round_trip())
     }
 
-    /// Resolves when the caller should try another gateway: after `response_timeout`, if nothing
-    /// was received in its second half. A peer that still sends packets is only busy and gets more
-    /// time, so a burst of flows is not retried everywhere at once.
+    /// Resolves when the caller should try another gateway: after `response_timeout`, if no reply
+    /// arrived in its second half. A peer that still replies is only busy and gets more time, so a
+    /// burst of flows is not retried everywhere at once.
     pub async fn response_overdue(&self) {
         let half = self.response_timeout() / 2;
         let deadline = Instant::now() + limits::SLOW_RESPONSE_TIME_MAX;
         loop {
             sleep(half).await;
-            let received = self.stats().bytes_received;
+            let received = self.stats().replies;
             self.ping();
             sleep(half).await;
-            if self.stats().bytes_received == received || Instant::now() >= deadline {
+            if self.stats().replies == received || Instant::now() >= deadline {
                 return;
             }
         }

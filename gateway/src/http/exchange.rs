@@ -96,8 +96,8 @@ pub(crate) struct ExchangeOptions<'a> {
 #[derive(Clone, Copy)]
 pub(crate) struct AcceptTimeout<'a> {
     pub(crate) time_max: Duration,
-    /// Returns the number of bytes received from the peer so far.
-    pub(crate) bytes_received: &'a dyn Fn() -> u64,
+    /// Returns the connection's count of replies from the peer.
+    pub(crate) replies: &'a dyn Fn() -> u64,
     /// Called on each timeout. Returns whether to fail over; otherwise the attempt keeps waiting.
     pub(crate) on_timeout: &'a dyn Fn() -> bool,
 }

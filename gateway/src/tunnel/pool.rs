@@ -267,7 +267,7 @@ impl TunnelPool {
         self.inner.upkeep_due.notify_one();
     }
 
-    /// Peers whose connections all timed out and have received nothing since, or that were lost and
+    /// Peers whose connections all timed out and have had no reply since, or that were lost and
     /// are being redialled.
     pub fn suspects(&self) -> Vec<PeerId> {
         if !self.inner.has_suspects.get() {
@@ -395,12 +395,12 @@ impl TunnelPool {
         Err(OpenError::Lost { peer: peer.clone(), source })
     }
 
-    /// Marks a peer after a flow timed out. Other peers are preferred until it sends something.
+    /// Marks a peer after a flow timed out. Other peers are preferred until it replies.
     pub fn mark_suspect(&self, peer: &PeerId) {
         if let Some(peer) = self.inner.peers.borrow_mut().get_mut(peer) {
             self.inner.has_suspects.set(true);
             for entry in &mut peer.connections {
-                entry.bytes_at_timeout = Some(entry.connection.stats().bytes_received);
+                entry.replies_at_timeout = Some(entry.connection.stats().replies);
                 entry.connection.ping();
             }
         }

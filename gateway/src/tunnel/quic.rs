@@ -149,14 +149,15 @@ impl QuicConnection {
     }
 
     pub(super) fn stats(&self) -> ConnectionStats {
-        let stats = self.shared.lock().connection.stats();
+        let state = self.shared.lock();
+        let stats = state.connection.stats();
         ConnectionStats {
             round_trip: stats.path.rtt,
             round_trip_min: stats.path.min_rtt,
             probe_timeout: probe_timeout(stats.path.rtt),
             packets_sent: stats.path.sent_packets,
             packets_lost: stats.path.lost_packets,
-            bytes_received: stats.udp_rx.bytes,
+            replies: congestion::acked_packets(&state.connection) + state.stream_replies,
             mtu: stats.path.current_mtu,
         }
     }

@@ -16,6 +16,7 @@ use super::*;
 use crate::tests::{until, until_async};
 
 mod memory;
+mod one_way;
 
 #[tokio::test]
 async fn a_half_close_leaves_the_other_direction_open() {

@@ -62,7 +62,6 @@ struct TlsShared {
     changed: Notify,
     /// The reason sent to the peer in the `Close` frame.
     close_reason: Mutex<String>,
-    bytes_received: AtomicU64,
     idle_us: AtomicU64,
     tcp_stats: Mutex<TcpStats>,
     #[cfg(test)]
@@ -85,7 +84,6 @@ impl TlsConnection {
             mux: Mutex::new(mux),
             changed: Notify::new(),
             close_reason: Mutex::default(),
-            bytes_received: AtomicU64::new(0),
             idle_us: AtomicU64::new(0),
             tcp_stats: Mutex::new(stats),
             #[cfg(test)]
@@ -168,7 +166,7 @@ impl TlsConnection {
             probe_timeout: stats.rto,
             packets_sent: stats.segments_sent,
             packets_lost: stats.segments_retransmitted,
-            bytes_received: self.shared.bytes_received.load(Ordering::Relaxed),
+            replies: self.mux().replies(),
             mtu: stats.mtu,
         }
     }

@@ -105,9 +105,9 @@ impl Watchdog<'_, '_> {
             if self.progress.accepted.get() {
                 return Ok(());
             }
-            let received = (timeout.bytes_received)();
+            let received = (timeout.replies)();
             self.wait(timeout.time_max / 2).await?;
-            if (timeout.bytes_received)() == received || self.now >= latest {
+            if (timeout.replies)() == received || self.now >= latest {
                 return Ok(());
             }
         }

@@ -134,9 +134,9 @@ pub(super) struct PeerConnection {
     pub(super) relay: Option<PeerId>,
     /// The peer's IDs for this connection, if flows can migrate.
     pub(super) remote: Option<ConnectionOwner>,
-    /// Bytes received when a flow timed out on this connection. Receiving more clears the
+    /// The count of replies when a flow timed out on this connection. Another reply clears the
     /// suspicion.
-    pub(super) bytes_at_timeout: Option<u64>,
+    pub(super) replies_at_timeout: Option<u64>,
     /// Packets sent and lost as of the last path sample.
     pub(super) sampled_packets: (u64, u64),
 }
@@ -154,7 +154,7 @@ impl PeerConnection {
             format,
             relay,
             remote: None,
-            bytes_at_timeout: None,
+            replies_at_timeout: None,
             sampled_packets: (0, 0),
         }
     }
@@ -177,8 +177,7 @@ impl PeerConnection {
     }
 
     pub(super) fn is_suspect(&self) -> bool {
-        self.bytes_at_timeout
-            .is_some_and(|received| self.connection.stats().bytes_received <= received)
+        self.replies_at_timeout.is_some_and(|replies| self.connection.stats().replies == replies)
     }
 
     /// Does nothing to a borrowed connection, which its owner retires.

@@ -384,7 +384,7 @@ async fn a_gateway_that_comes_back_is_dialled_again() {
 }
 
 #[tokio::test]
-async fn a_peer_is_suspect_until_a_packet_arrives_from_it() {
+async fn a_peer_is_suspect_until_it_replies() {
     local(async |transport| {
         let authority = Authority::new();
         let mut east = Gateway::start(transport, &authority, "east", "e1");
@@ -395,7 +395,7 @@ async fn a_peer_is_suspect_until_a_packet_arrives_from_it() {
         assert_eq!(east.pool.suspects(), []);
         east.pool.mark_suspect(&west.id);
         assert_eq!(east.pool.suspects(), [west.id.clone()]);
-        // Any packet from it clears the suspicion: its summary, or an acknowledgement.
+        // An acknowledgement or a pong clears the suspicion.
         east.pool.publish_summary(Vec::new(), Vec::new());
         until("no suspect", || east.pool.suspects().is_empty()).await;
     })

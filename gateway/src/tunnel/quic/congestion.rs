@@ -8,6 +8,13 @@ use quinn_proto::RttEstimator;
 use quinn_proto::congestion::{Controller, ControllerFactory, ControllerMetrics};
 use rialto_core::congestion::CongestionController;
 
+/// The packets that the peer has acknowledged on the current path. `quinn-proto` counts only ACK
+/// frames, which a peer repeats in every packet. So the adapter counts, and reports the result in a
+/// metric for which it has no other use.
+pub(super) fn acked_packets(connection: &quinn_proto::Connection) -> u64 {
+    connection.congestion_state().metrics().ssthresh.unwrap_or_default()
+}
+
 /// Makes a controller for each path of each connection.
 #[derive(Debug)]
 pub(super) struct CongestionFactory;
@@ -15,7 +22,11 @@ pub(super) struct CongestionFactory;
 impl ControllerFactory for CongestionFactory {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
         let controller = CongestionController::new(current_mtu, rand::random(), now);
-        Box::new(CongestionAdapter { initial_window: controller.window(), controller })
+        Box::new(CongestionAdapter {
+            initial_window: controller.window(),
+            controller,
+            acked_packets: 0,
+        })
     }
 }
 
@@ -23,6 +34,7 @@ impl ControllerFactory for CongestionFactory {
 struct CongestionAdapter {
     controller: CongestionController,
     initial_window: u64,
+    acked_packets: u64,
 }
 
 impl Controller for CongestionAdapter {
@@ -38,6 +50,7 @@ impl Controller for CongestionAdapter {
         app_limited: bool,
         _rtt: &RttEstimator,
     ) {
+        self.acked_packets += 1;
         self.controller.on_acked(bytes, app_limited, sent);
     }
 
@@ -79,6 +92,7 @@ impl Controller for CongestionAdapter {
     fn metrics(&self) -> ControllerMetrics {
         let mut metrics = ControllerMetrics::default();
         metrics.congestion_window = self.controller.window();
+        metrics.ssthresh = Some(self.acked_packets);
         metrics
     }
 

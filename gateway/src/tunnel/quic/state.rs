@@ -68,6 +68,8 @@ pub(super) struct QuicState {
     pub(super) windows: QuicWindows,
     /// The number of accepted peer streams, by direction.
     pub(super) accepted: [u64; 2],
+    /// How often data has arrived on the streams that this side opened.
+    pub(super) stream_replies: u64,
     /// The number of STREAM frames sent as of the last `should_duplicate` call.
     stream_frames_sent: u64,
     tickets: u64,
@@ -130,6 +132,7 @@ impl SharedConnection {
             reorder_bytes: 0,
             windows,
             accepted: [0; 2],
+            stream_replies: 0,
             stream_frames_sent: 0,
             tickets: 0,
             writable: Vec::new(),
@@ -407,7 +410,10 @@ impl QuicState {
             }
             StreamEvent::Opened { dir } => self.accept_wakers[dir as usize].wake(),
             StreamEvent::Available { dir } => self.open_wakers[dir as usize].wake(),
-            StreamEvent::Readable { id } => self.wake_reader(id),
+            StreamEvent::Readable { id } => {
+                self.stream_replies += u64::from(id.initiator() == self.connection.side());
+                self.wake_reader(id);
+            }
             StreamEvent::Writable { id } | StreamEvent::Stopped { id, .. } => {
                 self.unblock_writer(id);
             }

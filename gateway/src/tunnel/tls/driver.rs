@@ -5,7 +5,6 @@ use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 
 use tokio::time::{Instant, Interval, MissedTickBehavior, timeout};
@@ -55,6 +54,7 @@ pub(super) struct TlsDriver {
     shared: Arc<TlsShared>,
     ticks: Interval,
     liveness: IdleTracker,
+    bytes_received: u64,
 }
 
 impl TlsDriver {
@@ -63,7 +63,7 @@ impl TlsDriver {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let liveness = IdleTracker::new(Instant::now().into_std());
         let (decoder, record) = Default::default();
-        Self { socket, session, decoder, record, shared, ticks, liveness }
+        Self { socket, session, decoder, record, shared, ticks, liveness, bytes_received: 0 }
     }
 
     pub(super) async fn run(mut self) {
@@ -131,7 +131,7 @@ impl TlsDriver {
             if count == 0 {
                 return Err(DriverError::Io(io::ErrorKind::UnexpectedEof.into()));
             }
-            shared.bytes_received.fetch_add(count as u64, Ordering::Relaxed);
+            self.bytes_received += count as u64;
             left = left.saturating_sub(count);
             if left == 0 {
                 // Yield to the other tasks on this thread.
@@ -167,8 +167,7 @@ impl TlsDriver {
     /// Ends the connection when nothing is received for too long.
     fn poll_liveness(&mut self, context: &mut Context<'_>) -> Option<ConnectionLost> {
         while let Poll::Ready(now) = self.ticks.poll_tick(context) {
-            let received = self.shared.bytes_received.load(Ordering::Relaxed);
-            let idle_time = self.liveness.update(received, now.into_std());
+            let idle_time = self.liveness.update(self.bytes_received, now.into_std());
             let timeout = self.shared.update_stats(&self.socket, idle_time);
             if idle_time >= limits::PEER_SILENCE_MIN.max(limits::PEER_SILENCE_PTOS * timeout) {
                 return Some(ConnectionLost::IdleTimeout(idle_time));

@@ -61,6 +61,8 @@ pub(super) struct Mux {
     /// Only in version 1.
     shared_window: Option<TlsV1Window>,
     pings: u32,
+    /// Pongs, granted credit, and the data of any flow, behind which a pong may be waiting.
+    replies: u64,
     probe: RttProbe,
     pong_due: Option<u32>,
     drain: DrainPing,
@@ -98,6 +100,7 @@ impl Mux {
             flow_control: FlowControl::new(version, budget),
             shared_window: (version == TunnelVersion::V1).then(|| TlsV1Window::new(budget)),
             pings: 0,
+            replies: 0,
             probe: RttProbe::default(),
             pong_due: None,
             drain: DrainPing::Idle,
@@ -106,6 +109,10 @@ impl Mux {
             driver: None,
             is_woken: false,
         }
+    }
+
+    pub(super) fn replies(&self) -> u64 {
+        self.replies
     }
 
     pub(super) fn lost(&self) -> Option<&ConnectionLost> {
@@ -490,6 +497,7 @@ impl Mux {
             }
             DecodedFrame::Frame(ControlFrame::Ping { number }) => self.pong_due = Some(number),
             DecodedFrame::Frame(ControlFrame::Pong { number }) => {
+                self.replies += 1;
                 self.probe.handle_pong(number, Instant::now());
                 // A peer replies only to the latest of several pings.
                 if let DrainPing::Sent(sent) = self.drain
@@ -517,6 +525,7 @@ impl Mux {
         if let Some(stream) = stream {
             stream.check_credit()?;
             if update.kind == CreditKind::Grant {
+                self.replies += 1;
                 stream.sending.wake_writer();
             }
         }
@@ -527,6 +536,7 @@ impl Mux {
 
     fn handle_data(&mut self, data: DataHeader, bytes: &[u8]) -> Result<(), MuxError> {
         let id = data.stream;
+        self.replies += u64::from(id != CONTROL);
         if let Some(window) = &mut self.shared_window {
             window.handle_received(bytes.len())?;
         }
