@@ -21,6 +21,8 @@ pub(crate) const DNS_RECV_BUFFER_BYTES: usize = 4 * 1024 * 1024;
 /// flooding client does not block all others.
 pub(crate) const DNS_SOCKETS_MIN: usize = 2;
 pub(crate) const DNS_SOCKETS_MAX: usize = 16;
+/// A read has room for this many queries for each one that the read before it returned.
+pub(crate) const DNS_BATCH_GROWTH: usize = 4;
 /// Queries read per system call, and the maximum size of one, which no real query comes near.
 pub(crate) const DNS_BATCH: usize = 32;
 pub(crate) const DNS_QUERY_BYTES_MAX: usize = 2_048;

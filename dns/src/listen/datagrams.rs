@@ -3,14 +3,15 @@
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::{IpAddr, Shutdown, SocketAddr, SocketAddrV4, SocketAddrV6, UdpSocket};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd};
 
 use crate::limits;
 use nix::cmsg_space;
-use nix::libc::{in_addr, in_pktinfo, in6_addr, in6_pktinfo};
+use nix::errno::Errno;
+use nix::libc::{self, in_addr, in_pktinfo, in6_addr, in6_pktinfo};
 use nix::sys::socket::{
-    ControlMessage, ControlMessageOwned, MsgFlags, MultiHeaders, SockaddrStorage, recvmmsg,
-    sendmmsg, sendmsg, setsockopt, sockopt,
+    ControlMessage, ControlMessageOwned, MsgFlags, MultiHeaders, SockaddrStorage, getsockopt,
+    recvmmsg, sendmmsg, sendmsg, sendto, setsockopt, sockopt,
 };
 use smallvec::SmallVec;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
@@ -48,6 +49,9 @@ impl DnsUdpSocket {
         } else if is_wildcard {
             setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true)?;
         }
+        // Both modes set "don't fragment", but only the default one generates an IP ID for each
+        // packet. `send` returns to it if a response needs fragments.
+        replace_mtu_discovery(&socket, libc::IP_PMTUDISC_WANT, libc::IP_PMTUDISC_DO);
         super::grow_receive_buffer(&socket)?;
         socket.bind(&address.into())?;
         Ok(Self { socket: socket.into(), is_wildcard })
@@ -78,9 +82,16 @@ impl DnsUdpSocket {
         let from = source.as_ref().map(PacketInfo::message);
         let (parts, client) = ([IoSlice::new(bytes)], SockaddrStorage::from(path.client));
         let socket = self.socket.as_raw_fd();
-        if let Err(error) =
-            sendmsg(socket, &parts, from.as_slice(), MsgFlags::empty(), Some(&client))
-        {
+        let send = || match from {
+            Some(from) => sendmsg(socket, &parts, &[from], MsgFlags::empty(), Some(&client)),
+            None => sendto(socket, bytes, &client, MsgFlags::empty()),
+        };
+        let mut sent = send();
+        if sent == Err(Errno::EMSGSIZE) {
+            replace_mtu_discovery(&self.socket, libc::IP_PMTUDISC_DO, libc::IP_PMTUDISC_WANT);
+            sent = send();
+        }
+        if let Err(error) = sent {
             tracing::debug!(%error, "an answer could not be sent");
         }
     }
@@ -91,6 +102,33 @@ impl DnsUdpSocket {
         let _ = SockRef::from(&self.socket).shutdown(Shutdown::Read);
     }
 }
+
+/// Leaves any other mode as it is, because the host's administrator has chosen it.
+fn replace_mtu_discovery(socket: &impl AsFd, current: libc::c_int, next: libc::c_int) {
+    if getsockopt(socket, MtuDiscovery) == Ok(current)
+        && let Err(error) = setsockopt(socket, MtuDiscovery, &next)
+    {
+        tracing::debug!(%error, "socket option not set");
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+struct MtuDiscovery;
+
+nix::getsockopt_impl!(
+    MtuDiscovery,
+    libc::IPPROTO_IP,
+    libc::IP_MTU_DISCOVER,
+    libc::c_int,
+    sockopt::GetStruct<libc::c_int>
+);
+nix::setsockopt_impl!(
+    MtuDiscovery,
+    libc::IPPROTO_IP,
+    libc::IP_MTU_DISCOVER,
+    libc::c_int,
+    sockopt::SetStruct<libc::c_int>
+);
 
 /// Sets the source address of a response.
 enum PacketInfo {
@@ -127,6 +165,8 @@ impl PacketInfo {
 pub(crate) struct QueryBatch {
     query_headers: MultiHeaders<SockaddrStorage>,
     buffer: Vec<u8>,
+    /// How many queries the next call may read. Each takes time to prepare, so it follows the load.
+    capacity: usize,
     response_headers: MultiHeaders<SockaddrStorage>,
     responses: Vec<(Vec<u8>, ReturnPath)>,
 }
@@ -141,6 +181,7 @@ impl QueryBatch {
         Self {
             query_headers: MultiHeaders::preallocate(count, space.clone()),
             buffer: vec![0; count * limits::DNS_QUERY_BYTES_MAX],
+            capacity: limits::DNS_BATCH_GROWTH,
             response_headers: MultiHeaders::preallocate(count, space),
             responses: Vec::with_capacity(count),
         }
@@ -156,15 +197,19 @@ impl QueryBatch {
         let mut buffers = self.buffer.chunks_exact_mut(limits::DNS_QUERY_BYTES_MAX);
         let mut parts: [_; limits::DNS_BATCH] =
             std::array::from_fn(|_| [IoSliceMut::new(buffers.next().unwrap_or_default())]);
+        let parts = &mut parts[..self.capacity];
+        let mut count = 0;
         let socket = udp.socket.as_raw_fd();
         let flags = MsgFlags::MSG_WAITFORONE;
-        for query in recvmmsg(socket, &mut self.query_headers, parts.iter_mut(), flags, None)? {
+        for query in recvmmsg(socket, &mut self.query_headers, parts, flags, None)? {
+            count += 1;
             let Some(client) = query.address.as_ref().and_then(address) else { continue };
             let local = query.cmsgs().into_iter().flatten().find_map(local_address);
             let path = ReturnPath { client, local };
             let response = respond(query.iovs().next().unwrap_or_default(), path);
             self.responses.extend(response.map(|bytes| (bytes, path)));
         }
+        self.capacity = (count * limits::DNS_BATCH_GROWTH).clamp(1, limits::DNS_BATCH);
         // The messages of one call share their source address.
         for group in self.responses.chunk_by(|a, b| a.1.local == b.1.local) {
             send_all(udp, &mut self.response_headers, group);
@@ -180,6 +225,9 @@ fn send_all(
     headers: &mut MultiHeaders<SockaddrStorage>,
     responses: &[(Vec<u8>, ReturnPath)],
 ) {
+    if let [(bytes, path)] = responses {
+        return udp.send(bytes, path);
+    }
     let source = responses.first().and_then(|(_, path)| path.local).map(PacketInfo::new);
     let from = source.as_ref().map(PacketInfo::message);
     let mut parts = SmallVec::<[_; limits::DNS_BATCH]>::new();
@@ -194,8 +242,9 @@ fn send_all(
         let (parts, clients) = (&parts[next..], &clients[next..]);
         next += match sendmmsg(socket, headers, parts, clients, from.as_slice(), flags) {
             Ok(sent) => sent.count().max(1),
-            Err(error) => {
-                tracing::debug!(%error, "an answer could not be sent");
+            Err(_) => {
+                let (bytes, path) = &responses[next];
+                udp.send(bytes, path);
                 1
             }
         };

@@ -72,6 +72,39 @@ fn a_response_that_cannot_be_sent_holds_back_no_other() {
 }
 
 #[test]
+fn a_response_that_exceeds_the_mtu_turns_fragments_on() {
+    let any = address(Ipv4Addr::LOCALHOST, 0);
+    let socket = DnsUdpSocket::bind(any, 1).expect("a socket").remove(0);
+    let client = UdpSocket::bind(any).expect("a socket");
+    let path = ReturnPath { client: client.local_addr().expect("an address"), local: None };
+    socket.send(&[0; 1_232], &path);
+    assert_ne!(getsockopt(&socket.socket, MtuDiscovery), Ok(libc::IP_PMTUDISC_WANT));
+    socket.send(&vec![0; 70_000], &path);
+    assert_eq!(getsockopt(&socket.socket, MtuDiscovery), getsockopt(&client, MtuDiscovery));
+}
+
+#[test]
+fn a_burst_is_read_in_growing_batches() {
+    let any = address(Ipv4Addr::LOCALHOST, 0);
+    let socket = DnsUdpSocket::bind(any, 1).expect("a socket").remove(0);
+    let client = UdpSocket::bind(any).expect("a socket");
+    for number in 0..100 {
+        client.send_to(&[number], socket.address().expect("an address")).expect("sent");
+    }
+    let (mut batch, mut queries, mut largest) = (QueryBatch::new(&socket), Vec::new(), 0);
+    while queries.len() < 100 {
+        let record = |query: &[u8], _| {
+            queries.push(query[0]);
+            None
+        };
+        batch.serve(&socket, record).expect("received");
+        largest = largest.max(batch.capacity);
+    }
+    assert_eq!(queries, Vec::from_iter(0..100));
+    assert_eq!(largest, limits::DNS_BATCH);
+}
+
+#[test]
 fn a_waiting_receiver_is_woken() {
     let any = address(Ipv4Addr::LOCALHOST, 0);
     let socket = std::sync::Arc::new(DnsUdpSocket::bind(any, 1).expect("a socket").remove(0));
