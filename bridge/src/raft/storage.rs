@@ -3,8 +3,8 @@
 
 use std::cell::Cell;
 
+use protobuf::Message as _;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
-use raft::util::limit_size;
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
 use super::log::{LogPosition, Recovered, discard_below};
@@ -140,9 +140,9 @@ impl Storage for DurableState {
         let Some(found) = self.entries.get(range) else {
             return Err(StorageError::Unavailable.into());
         };
-        let mut entries = found.to_vec();
-        limit_size(&mut entries, max_size.into());
-        Ok(entries)
+        // For a follower that is far behind, each message takes only the start of a long range.
+        let count = max_size.into().map_or(found.len(), |max| count_within(found, max));
+        Ok(found[..count].to_vec())
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
@@ -177,4 +177,14 @@ impl Storage for DurableState {
         metadata.set_conf_state(conf_state.clone());
         Ok(snapshot)
     }
+}
+
+/// How many of the first entries fit in `bytes_max`. Raft needs the first one whatever its size.
+fn count_within(entries: &[Entry], bytes_max: u64) -> usize {
+    let mut bytes = 0;
+    let overflow = entries.iter().position(|entry| {
+        bytes += u64::from(entry.compute_size());
+        bytes > bytes_max
+    });
+    overflow.map_or(entries.len(), |count| count.max(1))
 }

@@ -29,6 +29,17 @@ fn entries_below_the_base_are_compacted_and_beyond_the_end_unavailable() {
 }
 
 #[test]
+fn entries_are_limited_by_size_as_raft_limits_them() {
+    let state = state(10);
+    let entries = |max| state.entries(2, 11, max, GetEntriesContext::empty(false)).expect("stored");
+    for max in (0..200).chain([u64::MAX]) {
+        let mut expected = entries(None);
+        raft::util::limit_size(&mut expected, Some(max));
+        assert_eq!(entries(Some(max)), expected, "{max} bytes");
+    }
+}
+
+#[test]
 fn a_snapshot_is_offered_only_to_members_in_its_configuration() {
     let mut state = state(2);
     let mut conf_state = ConfState::default();
