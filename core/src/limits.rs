@@ -47,6 +47,8 @@ pub(crate) const ENDPOINT_IP_RETENTION: Duration = Duration::from_secs(24 * 3600
 /// Bytes of diffs in the history, as JSON. A route may have a megabyte, and a thousand of them must
 /// not fill a node's memory.
 pub(crate) const HISTORY_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// The initial buffer for an encoded command; the write of a small object fits.
+pub(crate) const COMMAND_BYTES_TYPICAL: usize = 256;
 /// The initial buffer for an encoded change; the largest size that glibc's allocator caches.
 pub(crate) const HISTORY_ENTRY_BYTES_TYPICAL: usize = 1024;
 /// Bytes of the reason that a user gives for a change: a sentence or two, stored in the history.

@@ -39,6 +39,14 @@ pub struct Key {
     pub name: ResourceName,
 }
 
+impl Key {
+    /// The same as `format!("{verb} {key}")`, in one allocation. Each write needs it on every node.
+    pub fn with_verb(&self, verb: &str) -> String {
+        let (namespace, slash) = self.namespace.as_ref().map_or(("", ""), |it| (it.as_str(), "/"));
+        [verb, " ", self.kind.as_str(), " ", namespace, slash, self.name.as_str()].concat()
+    }
+}
+
 impl fmt::Display for Key {
     /// `KIND NAME` or `KIND NAMESPACE/NAME`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -273,7 +281,8 @@ impl Document {
         // The REST API defines an export's empty `clusters` as all of them; only files are checked.
         // An ExternalService's `clusters` selects nothing, and is required.
         let is_exempt = matches!(kind, Kind::ServiceExport | Kind::ExternalService);
-        let selectors = if is_exempt { Ok(()) } else { selectors::check("spec", &spec) };
+        let selectors =
+            if is_exempt { Ok(()) } else { selectors::check(format_args!("spec"), &spec) };
         let spec = kind.parse_spec(&subject, spec)?;
         selectors.and_then(|()| spec.check()).map_err(to_error)?;
         let metadata = Metadata {

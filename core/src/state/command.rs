@@ -23,6 +23,7 @@ use super::rollout::RolloutTransition;
 use super::rotation;
 pub use super::trust::{Bootstrap, RedeemToken};
 use super::trust::{Member, SealedCa};
+use crate::limits;
 
 /// One entry of the replicated log.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -227,7 +228,8 @@ pub enum CommandDecodeError {
 impl Command {
     /// Encodes the command for the log: one byte for the oldest format that can read it, then JSON.
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = vec![self.action.format().number()];
+        let mut bytes = Vec::with_capacity(limits::COMMAND_BYTES_TYPICAL);
+        bytes.push(self.action.format().number());
         serde_json::to_writer(&mut bytes, self).expect("a command has text keys only");
         bytes
     }
@@ -296,7 +298,7 @@ impl Action {
             Action::Bootstrap(bootstrap) => {
                 format!("bootstrap federation {}", bootstrap.federation)
             }
-            Action::Put(put) => format!("put {}", put.resource.key()),
+            Action::Put(put) => put.resource.key().with_verb("put"),
             Action::Delete { key, .. } => format!("delete {key}"),
             Action::CreateToken { name, .. } => format!("create JoinToken {name}"),
             Action::RedeemToken(redeem) => {

@@ -147,7 +147,7 @@ impl State {
         self.objects.insert(resource);
         let verb = if before.is_some() { "changed" } else { "created" };
         let done = write_success(outcome, before.clone(), after.clone());
-        let mut effect = Effect::new(done, format!("{verb} {key}"));
+        let mut effect = Effect::new(done, key.with_verb(verb));
         self.mark_export_changed(&key, &mut effect);
         self.mark_grants_changed(ungranted, &mut effect);
         self.mark_guardrails_changed(guardrails, &mut effect);

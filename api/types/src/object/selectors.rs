@@ -6,6 +6,8 @@
 //!
 //! A route's `matches` is exempt: the Gateway API defines its empty lists as matching everything.
 
+use std::fmt;
+
 use serde_json::Value;
 
 use crate::validate::{FieldError, invalid};
@@ -29,10 +31,10 @@ pub fn is_selector(name: &str) -> bool {
 }
 
 /// The field and reason of the first empty selector below `field`.
-pub(super) fn check(field: &str, value: &Value) -> Result<(), FieldError> {
+pub(super) fn check(field: fmt::Arguments<'_>, value: &Value) -> Result<(), FieldError> {
     match value {
         Value::Object(fields) => fields.iter().try_for_each(|(name, value)| {
-            let field = format!("{field}.{name}");
+            let field = format_args!("{field}.{name}");
             if name == "matches" {
                 return Ok(());
             }
@@ -42,18 +44,21 @@ pub(super) fn check(field: &str, value: &Value) -> Result<(), FieldError> {
                         "is an empty list; to match nothing, remove the rule or object that \
                          contains it; to match {all}, leave `{name}` out"
                     );
-                    invalid(field, reason)
+                    invalid(field.to_string(), reason)
                 }
-                Some(_) | None => check(&field, value),
+                Some(_) | None => check(field, value),
             }
         }),
         Value::Array(items) => items.iter().enumerate().try_for_each(|(at, item)| {
-            let field = format!("{field}[{at}]");
+            let field = format_args!("{field}[{at}]");
             // serde reads `[]` as a struct whose fields all have their defaults.
             if item.is_array() {
-                return invalid(field, "is a list inside a list; remove the inner brackets");
+                return invalid(
+                    field.to_string(),
+                    "is a list inside a list; remove the inner brackets",
+                );
             }
-            check(&field, item)
+            check(field, item)
         }),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => Ok(()),
     }

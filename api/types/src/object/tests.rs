@@ -94,7 +94,7 @@ fn an_empty_selector_is_rejected_in_policies() {
 fn a_route_may_have_empty_matches_as_the_gateway_api_allows() {
     let spec =
         serde_json::json!({ "rules": [{ "matches": [] }, { "matches": [{ "headers": [] }] }] });
-    assert_eq!(selectors::check("spec", &spec), Ok(()));
+    assert_eq!(selectors::check(format_args!("spec"), &spec), Ok(()));
 }
 
 #[test]
@@ -110,5 +110,15 @@ fn a_guardrail_that_could_not_apply_is_rejected() {
         let text = format!(r#"{{{head}, "metadata": {{"name": "a"}}, "spec": {spec}}}"#);
         let parsed = Document::from_json(text.as_bytes()).and_then(Document::into_resource);
         assert_eq!(parsed.expect_err("invalid").field(), Some(field), "{spec}");
+    }
+}
+
+#[test]
+fn a_key_with_a_verb_reads_as_it_is_displayed() {
+    for kind in Kind::ALL {
+        for namespace in [None, "shop".parse().ok()] {
+            let key = Key { kind, namespace, name: "cart".parse().expect("a name") };
+            assert_eq!(key.with_verb("put"), format!("put {key}"));
+        }
     }
 }

@@ -49,23 +49,39 @@ const PREFIX_BYTES: usize = 5;
 
 impl WalRecord {
     pub(super) fn encode(&self, payload: &mut Vec<u8>) {
-        let (kind, body) = match self {
-            WalRecord::Owner(owner) => (OWNER, encode_u64s(&[owner.member, owner.boot_count])),
-            WalRecord::HardState(state) => (HARD_STATE, protobuf_bytes(state)),
-            WalRecord::Membership(membership) => {
-                let mut body = encode_u64s(&[membership.index]);
-                body.extend(protobuf_bytes(&membership.conf_state));
-                (MEMBERSHIP, body)
+        let start = payload.len();
+        payload.extend([0; PREFIX_BYTES]);
+        let kind = self.encode_body(payload);
+        let (prefix, body) = payload[start..].split_at_mut(PREFIX_BYTES);
+        prefix[0] = kind;
+        prefix[1..].copy_from_slice(&(body.len() as u32).to_le_bytes());
+    }
+
+    /// Returns the record's kind.
+    fn encode_body(&self, payload: &mut Vec<u8>) -> u8 {
+        match self {
+            WalRecord::Owner(owner) => {
+                encode_u64s(&[owner.member, owner.boot_count], payload);
+                OWNER
             }
-            WalRecord::SnapshotMark(SnapshotMark { snapshot, base }) => (
-                SNAPSHOT_MARK,
-                encode_u64s(&[snapshot.index, snapshot.term, base.index, base.term]),
-            ),
-            WalRecord::Entry(entry) => (ENTRY, protobuf_bytes(entry)),
-        };
-        payload.push(kind);
-        payload.extend((body.len() as u32).to_le_bytes());
-        payload.extend(body);
+            WalRecord::HardState(state) => {
+                encode_protobuf(state, payload);
+                HARD_STATE
+            }
+            WalRecord::Membership(membership) => {
+                encode_u64s(&[membership.index], payload);
+                encode_protobuf(&membership.conf_state, payload);
+                MEMBERSHIP
+            }
+            WalRecord::SnapshotMark(SnapshotMark { snapshot, base }) => {
+                encode_u64s(&[snapshot.index, snapshot.term, base.index, base.term], payload);
+                SNAPSHOT_MARK
+            }
+            WalRecord::Entry(entry) => {
+                encode_protobuf(entry, payload);
+                ENTRY
+            }
+        }
     }
 
     /// Decodes a payload with a valid checksum. Returns `None` if a newer version wrote it.
@@ -107,12 +123,12 @@ impl WalRecord {
     }
 }
 
-fn protobuf_bytes(message: &impl Message) -> Vec<u8> {
-    message.write_to_bytes().expect("raft's messages have no required fields")
+fn encode_protobuf(message: &impl Message, payload: &mut Vec<u8>) {
+    message.write_to_vec(payload).expect("raft's messages have no required fields");
 }
 
-fn encode_u64s(numbers: &[u64]) -> Vec<u8> {
-    numbers.iter().flat_map(|number| number.to_le_bytes()).collect()
+fn encode_u64s(numbers: &[u64], payload: &mut Vec<u8>) {
+    payload.extend(numbers.iter().flat_map(|number| number.to_le_bytes()));
 }
 
 fn decode_u64s<const COUNT: usize>(body: &[u8]) -> Option<[u64; COUNT]> {
