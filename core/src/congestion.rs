@@ -49,8 +49,8 @@ const HEAVY_LOSS: f64 = 0.05;
 /// The largest window in startup, as a multiple of what bursts have shown the path to hold. It
 /// still nearly doubles the rate in each round, and limits the final overshoot.
 const BURST_HEADROOM: f64 = 1.5;
-/// A packet counts as full from this fraction of the largest size.
-const FULL_PACKET: f64 = 0.75;
+/// A packet counts as full from the size that every QUIC path carries (RFC 9000, 14).
+const FULL_PACKET_BYTES: f64 = 1_200.0;
 /// The transport's pacer sends this many windows in a round trip.
 const PACER_GAIN: f64 = 1.25;
 
@@ -188,7 +188,7 @@ impl CongestionController {
         let bytes = bytes as f64;
         self.round.acked += bytes;
         self.round.batch += bytes;
-        if bytes >= FULL_PACKET * self.packet_bytes {
+        if bytes >= FULL_PACKET_BYTES {
             self.round.full_packet_sent = Some(sent);
         }
         if app_limited {
@@ -481,7 +481,7 @@ impl CongestionController {
     /// The initial window would occupy a slow link for seconds. The handshake and the MTU probes
     /// reveal such a link before the first transfer. Infinite if nothing suggests one.
     fn slow_link_window(&self) -> f64 {
-        let rate = self.packet_bytes / self.rtt.transmission_time().as_secs_f64();
+        let rate = FULL_PACKET_BYTES / self.rtt.transmission_time().as_secs_f64();
         let burst_rate = self.bursts.as_ref().map_or(0.0, BurstRate::max_rate);
         let time = self.rtt.min_rtt() + limits::CONGESTION_INITIAL_QUEUE_MAX;
         rate.max(burst_rate).max(self.rate.max_rate()) * time.as_secs_f64()

@@ -12,7 +12,7 @@ pub(super) struct RttTracker {
     last: Duration,
     minima: [Duration; PROBES],
     probe: usize,
-    /// The minimum among packets of nearly full size.
+    /// The minimum among full packets.
     full_packet_min: Option<Duration>,
     /// The slowly decaying maximum, which estimates the RTT at a full queue.
     longest: Duration,

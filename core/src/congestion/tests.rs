@@ -117,8 +117,8 @@ fn a_trickle_of_requests_does_not_shrink_the_window() {
 #[test]
 fn the_initial_window_of_a_slow_link_takes_a_fraction_of_a_second() {
     for bytes_per_second in [62_500, 250_000, 1_000_000] {
-        let transmission = Duration::from_secs(1_500) / bytes_per_second;
-        let window = window_after(&[(1_500, transmission), (50, Duration::ZERO)]);
+        let transmission = Duration::from_secs(1_200) / bytes_per_second;
+        let window = window_after(&[(1_200, transmission), (50, Duration::ZERO)]);
         let seconds = window as f64 / f64::from(bytes_per_second);
         assert!((0.2..0.25).contains(&seconds), "{bytes_per_second}: {seconds}");
     }
@@ -128,7 +128,7 @@ fn the_initial_window_of_a_slow_link_takes_a_fraction_of_a_second() {
 fn one_fast_packet_restores_the_initial_window_after_a_late_acknowledgement() {
     let (small, late) = ((50, Duration::ZERO), (1_500, Duration::from_millis(25)));
     assert_eq!(window_after(&[small]), 300_000);
-    assert_eq!(window_after(&[small, late, (1_500, Duration::from_millis(1)), late]), 300_000);
+    assert_eq!(window_after(&[small, late, (1_500, Duration::from_micros(500)), late]), 300_000);
 }
 
 #[test]
