@@ -99,7 +99,7 @@ pub(crate) const MIRROR_TIME_MAX: Duration = Duration::from_secs(10);
 /// `OPEN_RESPONSE_ROUND_TRIPS`, whichever is longer.
 pub(crate) const OPEN_RESPONSE_TIME_MIN: Duration = Duration::from_millis(200);
 pub(crate) const OPEN_RESPONSE_ROUND_TRIPS: u32 = 3;
-/// The same timeout for a peer that replies to other packets. It may still be connecting.
+/// The same timeout for a peer that replies to pings. It may still be connecting.
 pub(crate) const SLOW_RESPONSE_TIME_MAX: Duration = Duration::from_millis(1_500);
 /// After a response that closes the connection, the rest of the request is read and discarded,
 /// because many clients read nothing until they have sent it all. The default duration and the

@@ -125,8 +125,8 @@ pub struct ConnectionStats {
     pub probe_timeout: Duration,
     pub packets_sent: u64,
     pub packets_lost: u64,
-    /// Counts acknowledgements and flow data, but not the keep-alives and messages that a peer
-    /// also sends while nothing reaches it. Only a change of the count has a meaning.
+    /// Changes with each acknowledgement or pong, and with flow data, behind which those may wait.
+    /// It ignores keep-alives and messages, which a peer also sends while nothing reaches it.
     pub replies: u64,
     pub mtu: u16,
 }
@@ -227,11 +227,9 @@ impl TunnelConnection {
         }
     }
 
-    /// Makes a live peer send something. Not needed for QUIC, which acknowledges packets itself.
-    fn ping(&self) {
-        if let ByTransport::Tls(connection) = &self.0 {
-            connection.ping();
-        }
+    /// Makes a peer that can be reached send a reply.
+    pub fn ping(&self) {
+        dispatch!(&self.0, connection => connection.ping())
     }
 
     /// Time since anything was received, in steps of `TUNNEL_TICK`.

@@ -49,8 +49,8 @@ impl DnsUdpSocket {
         } else if is_wildcard {
             setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true)?;
         }
-        // Both modes set "don't fragment", but only the default one generates an IP ID for each
-        // packet. `send` returns to it if a response needs fragments.
+        // The default mode also sets "don't fragment" on ordinary routes, but generates an IP ID
+        // for each packet. `send` returns to it if a response needs fragments.
         replace_mtu_discovery(&socket, libc::IP_PMTUDISC_WANT, libc::IP_PMTUDISC_DO);
         super::grow_receive_buffer(&socket)?;
         socket.bind(&address.into())?;

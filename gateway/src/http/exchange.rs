@@ -98,6 +98,7 @@ pub(crate) struct AcceptTimeout<'a> {
     pub(crate) time_max: Duration,
     /// Returns the connection's count of replies from the peer.
     pub(crate) replies: &'a dyn Fn() -> u64,
+    pub(crate) ping: &'a dyn Fn(),
     /// Called on each timeout. Returns whether to fail over; otherwise the attempt keeps waiting.
     pub(crate) on_timeout: &'a dyn Fn() -> bool,
 }

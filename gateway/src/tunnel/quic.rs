@@ -148,6 +148,12 @@ impl QuicConnection {
         self.shared.lock().connection.rtt()
     }
 
+    pub(super) fn ping(&self) {
+        let mut state = self.shared.lock();
+        state.connection.ping();
+        self.shared.queue_transmit(&mut state);
+    }
+
     pub(super) fn stats(&self) -> ConnectionStats {
         let state = self.shared.lock();
         let stats = state.connection.stats();

@@ -174,6 +174,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         let accept_timeout = AcceptTimeout {
             time_max: connection.response_timeout(),
             replies: &|| connection.stats().replies,
+            ping: &|| connection.ping(),
             on_timeout: &|| attempt.on_accept_timeout(),
         };
         let session = SessionHeaders::for_peer(self.session, self.downstream.port, attempt);

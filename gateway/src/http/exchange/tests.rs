@@ -165,7 +165,8 @@ async fn a_refusal_is_returned_with_nothing_delivered_to_the_client() {
 async fn an_accept_timeout_aborts_only_if_there_is_another_upstream() {
     let mut case = Case::new(GET, []);
     case.upstream.accepts = Accepts::Never;
-    let silence = AcceptTimeout { time_max: BRIEF, replies: &|| 0, on_timeout: &|| true };
+    let silence =
+        AcceptTimeout { time_max: BRIEF, replies: &|| 0, ping: &|| (), on_timeout: &|| true };
     assert_eq!(case.run_with(Some(silence)).await, Err(ExchangeError::AcceptTimedOut));
 
     let count = Cell::new(0);
@@ -173,7 +174,8 @@ async fn an_accept_timeout_aborts_only_if_there_is_another_upstream() {
         count.set(count.get() + 1);
         count.get() == 3
     };
-    let silence = AcceptTimeout { time_max: BRIEF, replies: &|| 0, on_timeout: &asked };
+    let silence =
+        AcceptTimeout { time_max: BRIEF, replies: &|| 0, ping: &|| (), on_timeout: &asked };
     assert_eq!(case.run_with(Some(silence)).await, Err(ExchangeError::AcceptTimedOut));
     assert_eq!(count.get(), 3);
 }
@@ -304,7 +306,8 @@ async fn reads_stop_at_the_replay_limit_until_the_upstream_accepts() {
     let mut case = Case::new(&head, []);
     case.content = vec![Step::Bytes(&chunk); 8];
     case.upstream.accepts = Accepts::Never;
-    let silence = AcceptTimeout { time_max: BRIEF, replies: &|| 0, on_timeout: &|| true };
+    let silence =
+        AcceptTimeout { time_max: BRIEF, replies: &|| 0, ping: &|| (), on_timeout: &|| true };
     assert_eq!(case.run_with(Some(silence)).await, Err(ExchangeError::AcceptTimedOut));
     let sent = case.upstream_sink.bytes.len() - head.len();
     assert!(sent > 0 && sent <= limits::REPLAY_BYTES_MAX, "{sent}");

@@ -106,6 +106,7 @@ impl Watchdog<'_, '_> {
                 return Ok(());
             }
             let received = (timeout.replies)();
+            (timeout.ping)();
             self.wait(timeout.time_max / 2).await?;
             if (timeout.replies)() == received || self.now >= latest {
                 return Ok(());

@@ -21,6 +21,7 @@ async fn messages_from_a_peer_that_receives_nothing_are_not_replies() {
                 tokio::join!(client.dial(transport, address, "west.rialto"), accept);
             let (outbound, inbound) = (outbound.expect("dials"), inbound.expect("accepts"));
             let before = outbound.stats().replies;
+            outbound.ping();
             until("a reply on a working path", || outbound.stats().replies != before).await;
 
             is_cut.set(true);

@@ -123,8 +123,14 @@ impl TlsDriver {
                     return Ok(None);
                 };
                 let count = read?;
-                let handle = |plaintext: &[u8]| handle_frames(decoder, shared, plaintext);
-                session.receive(&buffer[..count], handle)?;
+                let mut has_record = false;
+                session.receive(&buffer[..count], |plaintext: &[u8]| {
+                    has_record = true;
+                    handle_frames(decoder, shared, plaintext)
+                })?;
+                if !has_record {
+                    shared.mux().handle_partial_record();
+                }
                 Ok::<_, DriverError>(Some(count))
             })?;
             let Some(count) = count else { return Ok(()) };

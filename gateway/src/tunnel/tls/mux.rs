@@ -61,7 +61,7 @@ pub(super) struct Mux {
     /// Only in version 1.
     shared_window: Option<TlsV1Window>,
     pings: u32,
-    /// Pongs, granted credit, and the data of any flow, behind which a pong may be waiting.
+    /// Pongs, and the data of any flow, behind which a pong may be waiting.
     replies: u64,
     probe: RttProbe,
     pong_due: Option<u32>,
@@ -113,6 +113,11 @@ impl Mux {
 
     pub(super) fn replies(&self) -> u64 {
         self.replies
+    }
+
+    /// On a slow link, one record of flow data takes longer than a call waits for a reply.
+    pub(super) fn handle_partial_record(&mut self) {
+        self.replies += 1;
     }
 
     pub(super) fn lost(&self) -> Option<&ConnectionLost> {
@@ -525,7 +530,6 @@ impl Mux {
         if let Some(stream) = stream {
             stream.check_credit()?;
             if update.kind == CreditKind::Grant {
-                self.replies += 1;
                 stream.sending.wake_writer();
             }
         }
