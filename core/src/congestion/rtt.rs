@@ -6,6 +6,9 @@ use crate::limits;
 
 /// Number of RTT probes over which the minimum is kept, so a longer route is eventually accepted.
 const PROBES: usize = 8;
+/// The smallest windows of the four connections between two workers. On a slow link, they make a
+/// long queue that no RTT probe can drain.
+const OWN_QUEUE_PACKETS: u32 = 16;
 
 #[derive(Debug, Clone)]
 pub(super) struct RttTracker {
@@ -69,7 +72,8 @@ impl RttTracker {
     /// Whether this RTT includes more queueing than this sender's window should cause.
     pub(super) fn shows_queue(&self, rtt: Duration) -> bool {
         let min_rtt = self.min_rtt();
-        rtt > min_rtt + (min_rtt / 4).max(limits::CONGESTION_QUEUE_THRESHOLD)
+        let own_packets = OWN_QUEUE_PACKETS * self.transmission_time();
+        rtt > min_rtt + (min_rtt / 4).max(limits::CONGESTION_QUEUE_THRESHOLD).max(own_packets)
     }
 
     pub(super) fn shows_empty_queue(&self, rtt: Duration) -> bool {

@@ -125,6 +125,29 @@ fn the_initial_window_of_a_slow_link_takes_a_fraction_of_a_second() {
 }
 
 #[test]
+fn the_smallest_window_on_a_slow_link_is_not_taken_for_competing_traffic() {
+    for mbit in [0.5, 1.0, 2.0, 5.0] {
+        for flows in [&[ours as Start][..], &[ours, ours]] {
+            let mut world = World::new(Link { mbit, ..link(DEEP) }, 7);
+            for (flow, seed) in flows.iter().zip(1..) {
+                let mut sender = flow(world.start, seed);
+                probe_mtu(&mut *sender, mbit, world.start);
+                world.add(sender, Duration::from_secs(1));
+            }
+            let rate = rate_over(&mut world, Duration::from_secs(60));
+            assert!(rate * flows.len() as f64 > 0.8 * mbit, "{mbit}: {rate}");
+            assert!(world.delay_ms() < 300.0, "{mbit}: {}", world.delay_ms());
+        }
+    }
+}
+
+fn probe_mtu(sender: &mut dyn Sender, mbit: f64, now: Instant) {
+    let transmission = Duration::from_secs_f64(link::PACKET as f64 * 8e-6 / mbit);
+    sender.sent(now, link::PACKET);
+    sender.acked(now + link(DEEP).round_trip + transmission, now, link::PACKET, 0);
+}
+
+#[test]
 fn one_fast_packet_restores_the_initial_window_after_a_late_acknowledgement() {
     let (small, late) = ((50, Duration::ZERO), (1_500, Duration::from_millis(25)));
     assert_eq!(window_after(&[small]), 300_000);
@@ -254,8 +277,9 @@ fn bbr(now: Instant, _seed: u64) -> Box<dyn Sender> {
 impl Sender for Ours {
     fn shake_hands(&mut self, now: Instant, round_trip: Duration) {
         let sent = now.checked_sub(round_trip).expect("the machine has run for longer");
-        self.sent(sent, link::PACKET);
-        self.acked(now, sent, link::PACKET, 0);
+        // The packet is small, so its round trip includes no time for the transmission.
+        self.sent(sent, 100);
+        self.acked(now, sent, 100, 0);
     }
 
     fn sent(&mut self, now: Instant, bytes: u64) {
