@@ -167,6 +167,9 @@ pub(crate) const RAFT_LOG_FRAME_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub(crate) const RAFT_COMMAND_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Entries of one append message, unless a single one is larger.
 pub(crate) const RAFT_APPEND_BYTES_MAX: u64 = 1024 * 1024;
+/// The same for a follower whose position is not yet confirmed. raft repeats such an append after
+/// each heartbeat response, and large copies would occupy a slow link for minutes.
+pub(crate) const RAFT_PROBE_BYTES_MAX: u64 = 16 * 1024;
 /// One message between nodes: an append with the largest command, plus overhead.
 pub(crate) const RAFT_MESSAGE_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Append messages in flight to one node. At 1 MiB each, this bounds the memory a slow peer uses.

@@ -10,7 +10,7 @@
 
 use crate::limits::{
     RAFT_APPEND_BYTES_MAX, RAFT_COMMITTED_BYTES_MAX, RAFT_INFLIGHT_APPENDS_MAX,
-    RAFT_PROMOTE_LAG_MAX, RAFT_UNCOMMITTED_BYTES_MAX,
+    RAFT_PROBE_BYTES_MAX, RAFT_PROMOTE_LAG_MAX, RAFT_UNCOMMITTED_BYTES_MAX,
 };
 use bytes::Bytes;
 use protobuf::Message as _;
@@ -18,7 +18,7 @@ use raft::eraftpb::{
     ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState, Entry,
     EntryType, HardState, Message, MessageType,
 };
-use raft::{RawNode, ReadOnlyOption, Ready, SnapshotStatus, StateRole, Storage};
+use raft::{ProgressState, RawNode, ReadOnlyOption, Ready, SnapshotStatus, StateRole, Storage};
 
 use super::log::{LogPosition, Membership};
 use super::logger::logger;
@@ -170,7 +170,12 @@ impl RaftNode {
         let message = Message::parse_from_carllerche_bytes(&Bytes::copy_from_slice(message));
         let message = message.map_err(|_| StepError::Unreadable)?;
         self.validate_message(from, &message, has_snapshot)?;
-        self.raw.step(message).map_err(|_| StepError::UnknownMember(from))
+        if self.raw.raft.prs().get(from.get()).is_some_and(|it| it.state == ProgressState::Probe) {
+            self.raw.raft.max_msg_size = RAFT_PROBE_BYTES_MAX;
+        }
+        let stepped = self.raw.step(message);
+        self.raw.raft.max_msg_size = RAFT_APPEND_BYTES_MAX;
+        stepped.map_err(|_| StepError::UnknownMember(from))
     }
 
     /// Whether this node accepts proposals, and has entries that a quorum has not stored yet.

@@ -439,3 +439,20 @@ fn a_removed_leader_hands_over_leadership_and_stops() {
     assert!(matches!(cluster.start(1, StartMode::Resume), Err(RaftStartError::Removed(_))));
     assert_eq!(cluster.voters(leader), [2, 3]);
 }
+
+#[test]
+fn a_follower_that_returns_is_probed_with_a_small_append() {
+    let mut cluster = Cluster::of_three();
+    let leader = cluster.leader();
+    let follower = leader % 3 + 1;
+    cluster.kill(follower);
+    for _ in 0..20 {
+        cluster.propose(leader, &"x".repeat(10_000));
+    }
+    cluster.start(follower, StartMode::Resume).expect("its own disk");
+    cluster.arrivals.clear();
+    cluster.tick(10);
+    let first = cluster.arrivals.iter().find(|(to, bytes)| *to == follower && *bytes > 10_000);
+    assert!(first.is_some_and(|(_, bytes)| *bytes < 20_000), "{first:?}");
+    assert_eq!(cluster.words(follower), cluster.words(leader));
+}

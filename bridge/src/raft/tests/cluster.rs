@@ -32,6 +32,8 @@ pub(super) struct Cluster {
     pub(super) snapshot_ticks: usize,
     /// Whether a leader's pause lasts until it is settled again, instead of ending at once.
     pub(super) holds_pauses: bool,
+    /// The receiver and the size of each message that arrived.
+    pub(super) arrivals: Vec<(u64, usize)>,
     /// With the ticks that each still takes.
     snapshot_jobs: BTreeMap<u64, (SnapshotJob, usize)>,
     network: Network,
@@ -79,6 +81,7 @@ impl Cluster {
             snapshot_interval: 1_000,
             snapshot_ticks: 0,
             holds_pauses: false,
+            arrivals: Vec::new(),
             snapshot_jobs: BTreeMap::new(),
             network: Network::default(),
             isolated: BTreeSet::new(),
@@ -214,6 +217,7 @@ impl Cluster {
             let to = sent.to;
             let is_snapshot = sent.file.is_some();
             if delivered {
+                self.arrivals.push((to, sent.message.len()));
                 self.event(to, arrival(sent));
                 self.settle(to);
             }
