@@ -214,9 +214,16 @@ async fn run_subscriptions(
 }
 
 async fn bind(addresses: &[SocketAddr]) -> anyhow::Result<Vec<DnsListener>> {
-    let mut listeners = Vec::with_capacity(addresses.len());
+    let mut listeners: Vec<DnsListener> = Vec::with_capacity(addresses.len());
     for address in addresses {
         let listener = DnsListener::bind(*address).await.with_context(|| {
+            if let Some(own) = listeners.iter().find(|own| own.may_overlap(*address)) {
+                return format!(
+                    "cannot listen on `{address}`; `listen` also has `{}`, so remove one of them \
+                     (`[::]` serves IPv4 too)",
+                    own.address
+                );
+            }
             format!(
                 "cannot listen on `{address}`; is another resolver there, or does port 53 need \
                  CAP_NET_BIND_SERVICE?"

@@ -40,6 +40,15 @@ impl DnsListener {
         }
     }
 
+    /// Whether this listener can be the reason why `other` cannot be bound.
+    pub(crate) fn may_overlap(&self, other: SocketAddr) -> bool {
+        let covers = |wide: SocketAddr, narrow: SocketAddr| {
+            wide.ip().is_unspecified() && (wide.is_ipv6() || narrow.is_ipv4())
+        };
+        let own = self.address;
+        own.port() == other.port() && (own == other || covers(own, other) || covers(other, own))
+    }
+
     async fn bind_once(address: SocketAddr) -> io::Result<Self> {
         let udp = DnsUdpSocket::bind(address, socket_count())?;
         udp[0].check_receive_buffer()?;

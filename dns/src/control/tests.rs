@@ -54,3 +54,15 @@ async fn ask(server: SocketAddr, name: &str) -> u8 {
     let length = answered.expect("an answer").expect("received");
     packet::header(&buffer[..length]).expect("a header").code
 }
+
+#[tokio::test]
+async fn a_listener_knows_which_addresses_it_overlaps() {
+    let listeners = bind(&["0.0.0.0:0".parse().expect("an address")]).await.expect("binds");
+    let port = listeners[0].address.port();
+    let overlaps = |text: String| listeners[0].may_overlap(text.parse().expect("an address"));
+    for host in ["0.0.0.0", "127.0.0.1", "[::]"] {
+        assert!(overlaps(format!("{host}:{port}")), "{host}");
+        assert!(!overlaps(format!("{host}:0")), "{host}");
+    }
+    assert!(!overlaps(format!("[::1]:{port}")));
+}
