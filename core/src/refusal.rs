@@ -25,7 +25,7 @@ pub enum RefusalCode {
     ConnectFailed,
     /// The gateway is stopping.
     Draining,
-    /// A limit of this gateway is reached.
+    /// A limit of this gateway is reached, or the tunnel to it is too slow to deliver a header.
     Overloaded,
     /// The flow has passed too many gateways.
     Loop,

@@ -144,7 +144,7 @@ impl InboundHttpStream<'_> {
             let head = pin!(exchange::read_request_head(source, &mut inbox, limits.headers));
             alarm.timeout(limits.header_timeout, head).await
         };
-        let text = match &head {
+        let refusal = match &head {
             Some(Ok(Some(head))) => {
                 propagation::start_span(&self.http.shared, &mut flow, Some(head));
                 let (action, status) = self.serve_head(&mut flow, head).await;
@@ -152,10 +152,13 @@ impl InboundHttpStream<'_> {
                 return action;
             }
             Some(Ok(None)) => return StreamAction::Close,
-            Some(Err(error)) => error.to_string(),
-            None => "the headers did not arrive within `http.headerTimeMax`".to_owned(),
+            Some(Err(error)) => StreamRefusal::new(RefusalCode::BadHeader, error.to_string()),
+            // The source gateway had all of them, so the tunnel is at fault and not the client.
+            None => StreamRefusal::new(
+                RefusalCode::Overloaded,
+                "the headers did not arrive within `http.headerTimeMax`",
+            ),
         };
-        let refusal = StreamRefusal::new(RefusalCode::BadHeader, text);
         refuse(&mut flow, &mut self.source, &mut self.sink, refusal).await;
         flow.end_http(HttpRecord::default(), &self.http.shared);
         StreamAction::Close

@@ -108,8 +108,9 @@ impl Worker {
             Ok(Err(header::HeaderReadError::Header(error))) => Err(error.refusal()),
             // The peer gave up before it had sent the header.
             Ok(Err(header::HeaderReadError::Stream(_))) => return,
+            // The tunnel has stalled, so another gateway may serve the call.
             Err(_) => Err(StreamRefusal::new(
-                RefusalCode::BadHeader,
+                RefusalCode::Overloaded,
                 "timed out waiting for the stream header",
             )),
         };

@@ -42,7 +42,7 @@ async fn every_kind_of_invalid_stream_header_is_rejected_and_counted() {
         panic!("accepted without a header");
     };
     assert_eq!(refusal.reason, "timed out waiting for the stream header");
-    *printed.entry("bad_header").or_default() += 1;
+    *printed.entry("overloaded").or_default() += 1;
 
     for (reason, count) in printed {
         let label = format!("reason=\"{reason}\"");
