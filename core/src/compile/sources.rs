@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, EndpointName, Hostname, Revision, ServiceName};
@@ -43,7 +43,8 @@ pub struct Compilation {
     access: Map<ServiceName, NamedEntry>,
     access_audit: Map<ServiceName, NamedEntry>,
     traffic: Map<ServiceName, NamedEntry>,
-    owners: Option<NamedEntry>,
+    /// Compiled at its first use, because it lists every workspace and most views do not need it.
+    owners: Arc<OnceLock<Option<NamedEntry>>>,
     hosts: Map<Hostname, NamedEntry>,
     /// For each service, the others whose routes or fallbacks lead to it.
     parents: Map<ServiceName, BTreeSet<ServiceName>>,
@@ -145,18 +146,18 @@ impl Compilation {
             set_entry(&mut compiled.hosts, hostname, entry);
         }
         if owners {
-            compiled.compile_owners();
+            compiled.owners = Arc::default();
         }
         compiled
     }
 
-    fn compile_owners(&mut self) {
-        let owners =
-            Some(traffic::namespace_owners(&self.state)).filter(|owners| !owners.is_empty());
-        let owners = owners.map(|workspaces| SnapshotEntry::Owners(OwnersEntry { workspaces }));
-        if owners.as_ref() != self.owners.as_ref().map(|named| &*named.entry) {
-            self.owners = owners.map(NamedEntry::new);
-        }
+    fn owners(&self) -> Option<&NamedEntry> {
+        let compile = || {
+            let workspaces =
+                Some(traffic::namespace_owners(&self.state)).filter(|it| !it.is_empty())?;
+            Some(NamedEntry::new(SnapshotEntry::Owners(OwnersEntry { workspaces })))
+        };
+        self.owners.get_or_init(compile).as_ref()
     }
 
     /// A partial compilation that defines only these services, which is enough for their routes.
@@ -245,7 +246,7 @@ impl Compilation {
         let selected = self.selected(&own);
         let of_services = selected.iter().flat_map(|it| self.service_sources(&own, it, true));
         sources.extend(of_services.filter_map(|(name, source)| Some((name, source?))));
-        sources.extend(self.owners.iter().chain(self.hosts.values()).map(entry));
+        sources.extend(self.owners().into_iter().chain(self.hosts.values()).map(entry));
         sources.sort_by_key(|(_, source)| source.rank());
         sources
     }
@@ -285,8 +286,9 @@ impl Compilation {
         let of_services = services
             .iter()
             .flat_map(|(name, is_selected)| self.service_sources(&own, name, *is_selected));
-        let owners = (self.owners != before.owners).then(|| {
-            let source = self.owners.as_ref().map(|named| EntrySource::Entry(named.entry.clone()));
+        let is_shared = Arc::ptr_eq(&self.owners, &before.owners);
+        let owners = (!is_shared && self.owners() != before.owners()).then(|| {
+            let source = self.owners().map(|named| EntrySource::Entry(named.entry.clone()));
             ("owners".into(), source)
         });
         Some(clusters.chain(of_services).chain(owners).chain(hosts).collect())

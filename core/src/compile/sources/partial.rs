@@ -47,7 +47,7 @@ impl Compilation {
     /// their addresses.
     pub(crate) fn snapshot_of(&self, services: &BTreeSet<ServiceName>) -> Snapshot {
         let addresses = ServiceAddresses::default();
-        let shared = self.clusters.values().chain(&self.owners).map(|it| (*it.entry).clone());
+        let shared = self.clusters.values().chain(self.owners()).map(|it| (*it.entry).clone());
         let mut snapshot = Snapshot::from_entries(self.revision(), shared);
         for service in services.iter().filter_map(|name| self.services.get(name)) {
             snapshot.insert(SnapshotEntry::Service(service_entry(service, &addresses)));
