@@ -114,6 +114,9 @@ pub(crate) const TUNNEL_MTU_MAX: u16 = 1_472;
 /// Interval at which a connection's liveness is checked and its windows are resized. A tenth of the
 /// idle time that closes it.
 pub(crate) const TUNNEL_TICK: Duration = Duration::from_millis(100);
+/// The ticks at which a new QUIC connection measures the round trip of small packets, from which
+/// congestion control recognises a slow link. Early ones may queue behind other handshakes.
+pub(crate) const TUNNEL_RTT_PROBE_TICKS: [u64; 4] = [2, 5, 10, 20];
 /// A quarter of `PEER_SILENCE_MIN`, so three probes must be lost before a peer counts as dead.
 pub(crate) const TUNNEL_KEEP_ALIVE: Duration = Duration::from_millis(250);
 /// A congested QUIC connection may be silent for this many times its queueing delay longer. That

@@ -149,9 +149,7 @@ impl QuicConnection {
     }
 
     pub(super) fn ping(&self) {
-        let mut state = self.shared.lock();
-        state.connection.ping();
-        self.shared.queue_transmit(&mut state);
+        self.shared.ping(&mut self.shared.lock());
     }
 
     pub(super) fn stats(&self) -> ConnectionStats {

@@ -338,6 +338,10 @@ impl DriverState {
     ) -> SendStatus {
         state.send_credit();
         for count in 0..limits::TUNNEL_SENDS_PER_TURN {
+            if state.pings_due > 0 {
+                state.pings_due -= 1;
+                state.connection.ping();
+            }
             self.packets.clear();
             let mtu = state.connection.current_mtu();
             let segments = shared.socket.max_segments(mtu);
@@ -467,6 +471,10 @@ fn tick_connection(entry: &SharedConnection, now: Instant) {
         drop(state);
         entry.close(CLOSE_IDLE, b"nothing received", ConnectionLost::IdleTimeout(idle_time), now);
         return;
+    }
+    state.ticks += 1;
+    if limits::TUNNEL_RTT_PROBE_TICKS.contains(&state.ticks) {
+        entry.ping(&mut state);
     }
     state.duplicate_policy.update(stats.path.sent_packets, stats.path.lost_packets);
     if state.resize_windows(&stats.path, now) {

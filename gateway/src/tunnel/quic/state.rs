@@ -62,6 +62,10 @@ pub(super) struct QuicState {
     /// Whether the connection is queued for the driver's next turn.
     pub(super) is_queued: bool,
     pub(super) liveness: IdleTracker,
+    /// Ticks since the handshake.
+    pub(super) ticks: u64,
+    /// How many of the next transmits carry a ping.
+    pub(super) pings_due: u8,
     pub(super) duplicate_policy: DuplicatePolicy,
     /// Out-of-order bytes that readers are buffering.
     pub(super) reorder_bytes: usize,
@@ -128,6 +132,8 @@ impl SharedConnection {
             handle,
             is_queued: true,
             liveness: IdleTracker::new(now),
+            ticks: 0,
+            pings_due: 0,
             duplicate_policy: DuplicatePolicy::default(),
             reorder_bytes: 0,
             windows,
@@ -159,6 +165,12 @@ impl SharedConnection {
             state.is_queued = true;
             self.queue.push(state.handle);
         }
+    }
+
+    /// Sends two packets, because the peer delays the acknowledgement of one (RFC 9000, 13.2.2).
+    pub(super) fn ping(&self, state: &mut QuicState) {
+        state.pings_due = 2;
+        self.queue_transmit(state);
     }
 
     pub(super) fn close(&self, code: VarInt, reason: &[u8], lost: ConnectionLost, now: Instant) {
