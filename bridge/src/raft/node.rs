@@ -170,7 +170,8 @@ impl RaftNode {
         let message = Message::parse_from_carllerche_bytes(&Bytes::copy_from_slice(message));
         let message = message.map_err(|_| StepError::Unreadable)?;
         self.validate_message(from, &message, has_snapshot)?;
-        if self.raw.raft.prs().get(from.get()).is_some_and(|it| it.state == ProgressState::Probe) {
+        let progress = self.raw.raft.prs().get(from.get());
+        if message.reject || progress.is_some_and(|it| it.state == ProgressState::Probe) {
             self.raw.raft.max_msg_size = RAFT_PROBE_BYTES_MAX;
         }
         let stepped = self.raw.step(message);
