@@ -76,7 +76,8 @@ async fn failover_does_not_exceed_the_remaining_clusters_capacity() {
         let left = left.await;
         let mut world = World::with(&[("west", &lost), ("vms", &left)]).await;
         world.order = vec!["west".parse().expect("a name")];
-        let capacity = json!({ "vms": { "requestsPerSecond": 100 } });
+        // Low enough that one client exceeds it on a busy machine.
+        let capacity = json!({ "vms": { "requestsPerSecond": 20 } });
         world.traffic = json!({ "capacity": stated(capacity) });
         world.apply();
         let mut client = Client::of(&world).await;
@@ -105,7 +106,7 @@ async fn failover_does_not_exceed_the_remaining_clusters_capacity() {
             assert!(content.starts_with(b"RIA2013 "), "{}", String::from_utf8_lossy(&content));
         }
         // The limit allows a burst of a tenth of a second's requests.
-        let most = 100.0 * began.elapsed().as_secs_f64() + 10.0 + 1.0;
+        let most = 20.0 * began.elapsed().as_secs_f64() + 2.0 + 1.0;
         let count = left.request_count();
         assert_eq!(count, served);
         assert!(f64::from(u32::try_from(count).expect("few")) <= most, "{count} of {most}");
