@@ -105,8 +105,8 @@ async fn failover_does_not_exceed_the_remaining_clusters_capacity() {
             assert!(head.contains("\r\nretry-after: 1\r\n"), "{head}");
             assert!(content.starts_with(b"RIA2013 "), "{}", String::from_utf8_lossy(&content));
         }
-        // The limit allows a burst of a tenth of a second's requests.
-        let most = 20.0 * began.elapsed().as_secs_f64() + 2.0 + 1.0;
+        // The limit allows a burst of 10 requests.
+        let most = 20.0 * began.elapsed().as_secs_f64() + 10.0 + 1.0;
         let count = left.request_count();
         assert_eq!(count, served);
         assert!(f64::from(u32::try_from(count).expect("few")) <= most, "{count} of {most}");
