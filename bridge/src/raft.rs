@@ -35,6 +35,7 @@ use snapshot_worker::SnapshotWorker;
 
 pub mod bootstrap;
 pub mod disk;
+mod encoding;
 mod group_commit;
 mod inbox;
 mod log;

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 
-use super::node::{MessageKind, OutgoingRaftMessage, RequestId};
+use super::encoding::{MessageKind, OutgoingRaftMessage, RequestId};
 use super::requests::ProposalReply;
 use crate::limits::{RAFT_APPEND_BYTES_MAX, RAFT_PAUSE_WRITERS_MIN};
 

@@ -10,13 +10,12 @@ use tokio::sync::oneshot;
 
 use super::bootstrap;
 use super::disk::Disk;
+use super::encoding::{Committed, CommittedKind, MessageKind, OutgoingRaftMessage};
 use super::group_commit::GroupCommit;
 use super::log::{
     self, InitialState, LogBatch, LogPosition, Membership, Recovered, SnapshotMark, Wal,
 };
-use super::node::{
-    Committed, CommittedKind, MessageKind, OutgoingRaftMessage, RaftNode, ReadyBatch, StepError,
-};
+use super::node::{RaftNode, ReadyBatch, StepError};
 use super::requests::{PendingRequests, ProposalOutcome, ProposalReply};
 use super::snapshot::{self, RaftSnapshot};
 use super::snapshot_job::{EncodedSnapshot, SnapshotJob};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use super::disk::{self, Disk};
-use super::node::{Committed, CommittedKind, committed_entry};
+use super::encoding::{Committed, CommittedKind, committed_entry};
 use super::{log, snapshot};
 
 /// The oldest snapshot that the log continues from, and the later commands with their indexes.

@@ -6,7 +6,7 @@ use crate::limits::RAFT_READ_RETRY_TICKS;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
-use super::node::RequestId;
+use super::encoding::RequestId;
 use super::{AppliedEntry, CommandResult, Error, MemberId, MembershipError};
 
 #[cfg(test)]
