@@ -139,24 +139,35 @@ impl Members {
 
     /// Fetches the liveness report of every other node and merges them with `own`.
     pub async fn gather_liveness(&self, own: LivenessReport) -> LivenessReports {
+        self.gather_from(own, |_| true).await
+    }
+
+    /// A node that is not asked counts as one that did not respond.
+    async fn gather_from(
+        &self,
+        own: LivenessReport,
+        should_ask: impl Fn(MemberId) -> bool,
+    ) -> LivenessReports {
         let others = self.all().into_iter().filter(|known| known.raft_id != self.own_id.get());
         let calls = others.map(async |known| {
-            let member = MemberId::new(known.raft_id);
+            let member = MemberId::new(known.raft_id).filter(|member| should_ask(*member));
             let report = match member {
                 Some(member) => self.fetch_report(member).await,
                 None => None,
             };
+            // Marked at once: while other calls finish, a probe may find a skipped node back.
+            let report = report.ok_or_else(|| self.mark_unreachable(&known));
             (known, report)
         });
         let mut gathered = LivenessReports::default();
         let mut reports = vec![own];
         for (known, report) in join_all(calls).await {
             match report {
-                Some(report) => reports.push(report),
-                None if self.mark_unreachable(&known) <= limits::LEASE => {
+                Ok(report) => reports.push(report),
+                Err(unreachable_for) if unreachable_for <= limits::LEASE => {
                     gathered.warnings.push(no_response_warning(&known.name));
                 }
-                None => {}
+                Err(_) => {}
             }
         }
         gathered.members = reports.iter().filter_map(|report| report.member.clone()).collect();
@@ -169,8 +180,8 @@ impl Members {
         gathered
     }
 
-    /// Like [`Self::gather_liveness`], but briefly cached, so that consecutive writes do not each
-    /// wait for an unreachable node.
+    /// Like [`Self::gather_liveness`], but briefly cached, and without waiting for a node that is
+    /// known to be unreachable. [`Self::poll_reachability`] notices when that node is back.
     pub async fn liveness_cached(
         &self,
         own: impl FnOnce() -> LivenessReport,
@@ -179,7 +190,8 @@ impl Members {
         match &*cached {
             Some((at, gathered)) if at.elapsed() < limits::LIVENESS_CACHE_TTL => gathered.clone(),
             _ => {
-                let gathered = Arc::new(self.gather_liveness(own()).await);
+                let gathering = self.gather_from(own(), |member| self.is_reachable(member));
+                let gathered = Arc::new(gathering.await);
                 *cached = Some((Instant::now(), gathered.clone()));
                 gathered
             }
@@ -219,6 +231,10 @@ impl Members {
         run_blocking(move || serde_json::from_slice(&reply.observed).ok()).await
     }
 
+    fn is_reachable(&self, member: MemberId) -> bool {
+        !lock(&self.unreachable_since).contains_key(&member)
+    }
+
     /// Returns how long the node has been unreachable.
     fn mark_unreachable(&self, known: &Member) -> Duration {
         let Some(member) = MemberId::new(known.raft_id) else { return Duration::ZERO };
@@ -255,8 +271,7 @@ impl Members {
 
     /// Waits until a cluster's gateways at that node serve a revision, if the node is reachable.
     pub async fn wait_until_served(&self, member: MemberId, request: ServedRequest) {
-        let is_unreachable = lock(&self.unreachable_since).contains_key(&member);
-        if let Some(mut client) = self.client(member).filter(|_| !is_unreachable) {
+        if let Some(mut client) = self.client(member).filter(|_| self.is_reachable(member)) {
             reply_within(limits::MEMBER_RPC_TIMEOUT, client.served(request)).await;
         }
     }
@@ -313,3 +328,6 @@ async fn reply_within<T>(
 ) -> Option<T> {
     Some(tokio::time::timeout(limit, call).await.ok()?.ok()?.into_inner())
 }
+
+#[cfg(test)]
+mod tests;

@@ -201,7 +201,7 @@ impl Node {
         self.members.gather_liveness(self.local_liveness()).await
     }
 
-    /// Like [`Self::gather_liveness`], but briefly cached.
+    /// Like [`Self::gather_liveness`], but briefly cached, and without unreachable nodes.
     pub(crate) async fn liveness_cached(&self) -> Arc<LivenessReports> {
         self.members.liveness_cached(|| self.local_liveness()).await
     }
