@@ -70,6 +70,7 @@ pub mod rollout;
 pub mod rotation;
 pub mod runtime;
 mod saturate;
+pub mod send_queue;
 pub mod state;
 pub mod statement_sync;
 pub mod status;

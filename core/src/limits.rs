@@ -495,3 +495,15 @@ pub(crate) const CONGESTION_SEND_RECORDS_MAX: usize = 65_536;
 pub(crate) const PACING_SLACK_MAX: f64 = 4.0;
 /// From this round trip on, a path without overflows is paced 1.5 times as fast.
 pub(crate) const PACING_LONG_PATH: Duration = Duration::from_millis(10);
+
+// the tunnel over TCP
+
+/// How long the data in each of a connection's two send queues should take to leave. It is twice
+/// the interval at which a gateway adjusts them.
+pub(crate) const SEND_QUEUE_TIME: Duration = Duration::from_millis(200);
+/// Bounds of those queues, both powers of two. The largest is one write of eight full TLS records;
+/// the smallest keeps the records' overhead below 2 %.
+pub(crate) const SEND_QUEUE_BYTES_MAX: usize = 128 * 1024;
+pub(crate) const SEND_QUEUE_BYTES_MIN: usize = 16 * 1024;
+/// TLS records in a full queue. Streams take turns of one record.
+pub(crate) const SEND_QUEUE_RECORDS: usize = 8;

@@ -296,10 +296,6 @@ pub(crate) const TLS_DIRECT_FRAMES_BYTES_MAX: usize = 15 * 1024;
 pub(crate) const TLS_READ_BYTES_MAX: usize = 128 * 1024;
 /// Bytes that a connection reads before it yields to other tasks on its thread.
 pub(crate) const TLS_TURN_BYTES_MAX: usize = 1024 * 1024;
-/// Encrypted bytes queued for the socket. Small, because no other frame can overtake them.
-pub(crate) const TLS_UNSENT_BYTES_MAX: usize = 128 * 1024;
-/// The same limit in the kernel (`TCP_NOTSENT_LOWAT`).
-pub(crate) const TLS_KERNEL_UNSENT_BYTES_MAX: u32 = 128 * 1024;
 /// How long a closing connection waits for the peer to close its side.
 pub(crate) const TLS_CLOSE_TIME_MAX: Duration = Duration::from_secs(1);
 /// How long a stopping gateway waits for its QUIC connections to close. They take three probe

@@ -13,10 +13,12 @@ const WORDS: usize = 40;
 const COUNTS: usize = 0;
 const FLAGS: usize = 1;
 const TIMEOUT_US: usize = 2;
+const SEGMENT_BYTES: usize = 4;
 const UNACKNOWLEDGED: usize = 6;
 const LAST_ACK_MS: usize = 14;
 const PATH_MTU: usize = 15;
 const ROUND_TRIP_US: usize = 17;
+const CONGESTION_WINDOW_SEGMENTS: usize = 20;
 const RETRANSMITTED: usize = 25;
 const SENT: usize = 34;
 const ROUND_TRIP_MIN_US: usize = 37;
@@ -42,6 +44,7 @@ pub(crate) struct TcpStats {
     pub(crate) segments_sent: u64,
     pub(crate) segments_retransmitted: u64,
     pub(crate) mtu: u16,
+    pub(crate) congestion_window_bytes: u32,
     /// Whether data or a zero-window probe is unacknowledged.
     pub(crate) awaits_ack: bool,
     pub(crate) since_last_ack: Duration,
@@ -85,6 +88,8 @@ impl TcpStats {
             segments_sent: words[SENT].into(),
             segments_retransmitted: words[RETRANSMITTED].into(),
             mtu: u16::try_from(words[PATH_MTU]).unwrap_or(u16::MAX),
+            congestion_window_bytes: words[CONGESTION_WINDOW_SEGMENTS]
+                .saturating_mul(words[SEGMENT_BYTES]),
             awaits_ack: words[UNACKNOWLEDGED] > 0 || probes > 1,
             since_last_ack: Duration::from_millis(words[LAST_ACK_MS].into()),
         })

@@ -217,8 +217,8 @@ impl TlsShared {
         self.changed.notify_waiters();
     }
 
-    /// Stores the kernel's statistics and the idle time. Returns the retransmission timeout.
-    fn update_stats(&self, socket: &TlsSocket, idle_time: Duration) -> Duration {
+    /// Stores the kernel's statistics and the idle time. Returns the stored statistics.
+    fn update_stats(&self, socket: &TlsSocket, idle_time: Duration) -> TcpStats {
         let idle_us = u64::try_from(idle_time.as_micros()).unwrap_or(u64::MAX);
         self.idle_us.store(idle_us, Ordering::Relaxed);
         let mut stats = self.tcp_stats.lock();
@@ -230,7 +230,7 @@ impl TlsShared {
             (stats.round_trip, stats.round_trip_min) = (path.round_trip, path.round_trip_min);
             stats.rto = stats.rto.max(limits::TLS_INDIRECT_RTO_ROUND_TRIPS * path.round_trip);
         }
-        stats.rto
+        *stats
     }
 
     #[cfg(test)]

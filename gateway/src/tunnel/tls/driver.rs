@@ -7,6 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use rialto_core::send_queue::SendQueueLimit;
 use tokio::time::{Instant, Interval, MissedTickBehavior, timeout};
 
 use super::TlsShared;
@@ -16,6 +17,7 @@ use super::record::RecordBuilder;
 use super::session::TlsSession;
 use super::socket::TlsSocket;
 use crate::limits;
+use crate::socket::TcpStats;
 use crate::tunnel::ConnectionLost;
 use crate::tunnel::liveness::IdleTracker;
 
@@ -51,6 +53,7 @@ pub(super) struct TlsDriver {
     session: TlsSession,
     decoder: TlsFrameDecoder,
     record: RecordBuilder,
+    send_limit: SendQueueLimit,
     shared: Arc<TlsShared>,
     ticks: Interval,
     liveness: IdleTracker,
@@ -63,7 +66,17 @@ impl TlsDriver {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let liveness = IdleTracker::new(Instant::now().into_std());
         let (decoder, record) = Default::default();
-        Self { socket, session, decoder, record, shared, ticks, liveness, bytes_received: 0 }
+        Self {
+            socket,
+            session,
+            decoder,
+            record,
+            send_limit: SendQueueLimit::MAX,
+            shared,
+            ticks,
+            liveness,
+            bytes_received: 0,
+        }
     }
 
     pub(super) async fn run(mut self) {
@@ -97,7 +110,7 @@ impl TlsDriver {
             while self.ticks.poll_tick(context).is_ready() {}
             return Poll::Pending;
         }
-        if let Some(lost) = self.poll_liveness(context) {
+        if let Some(lost) = self.poll_ticks(context) {
             return Poll::Ready(lost);
         }
         {
@@ -152,14 +165,14 @@ impl TlsDriver {
         loop {
             {
                 let mut mux = self.shared.mux();
-                while self.session.unsent() < limits::TLS_UNSENT_BYTES_MAX
+                while self.session.unsent() < self.send_limit.bytes()
                     && mux.fill_record(&mut self.record)
                 {
                     self.session.write(&self.record)?;
                 }
             }
             // The flush also sends `rustls`' own records.
-            let had_more = self.session.unsent() >= limits::TLS_UNSENT_BYTES_MAX;
+            let had_more = self.session.unsent() >= self.send_limit.bytes();
             match self.session.poll_flush(&mut self.socket, context) {
                 Poll::Ready(done) => done?,
                 Poll::Pending => return Ok(()),
@@ -170,12 +183,13 @@ impl TlsDriver {
         }
     }
 
-    /// Ends the connection when nothing is received for too long.
-    fn poll_liveness(&mut self, context: &mut Context<'_>) -> Option<ConnectionLost> {
+    /// Adjusts the send limit, and ends the connection when nothing is received for too long.
+    fn poll_ticks(&mut self, context: &mut Context<'_>) -> Option<ConnectionLost> {
         while let Poll::Ready(now) = self.ticks.poll_tick(context) {
             let idle_time = self.liveness.update(self.bytes_received, now.into_std());
-            let timeout = self.shared.update_stats(&self.socket, idle_time);
-            if idle_time >= limits::PEER_SILENCE_MIN.max(limits::PEER_SILENCE_PTOS * timeout) {
+            let stats = self.shared.update_stats(&self.socket, idle_time);
+            self.adjust_send_limit(&stats);
+            if idle_time >= limits::PEER_SILENCE_MIN.max(limits::PEER_SILENCE_PTOS * stats.rto) {
                 return Some(ConnectionLost::IdleTimeout(idle_time));
             }
             if idle_time >= limits::TUNNEL_KEEP_ALIVE {
@@ -183,6 +197,19 @@ impl TlsDriver {
             }
         }
         None
+    }
+
+    fn adjust_send_limit(&mut self, stats: &TcpStats) {
+        // Past a proxy or relay, the kernel's window says nothing about the path's rate.
+        if !self.socket.is_direct() {
+            return;
+        }
+        let limit = SendQueueLimit::for_path(stats.congestion_window_bytes, stats.round_trip);
+        // After a failure, the next tick tries again.
+        if limit != self.send_limit && self.socket.limit_unsent(limit).is_ok() {
+            self.send_limit = limit;
+            self.record.set_target_length(limit.record_bytes());
+        }
     }
 
     /// Sends the `Close` frame and waits for the peer to close its side. If unread data remained

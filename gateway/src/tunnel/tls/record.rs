@@ -18,16 +18,28 @@ const PAYLOADS: usize = 31;
 /// Enough for every payload, the bytes before it, and those after the last.
 pub(super) const SLICES: usize = 2 * PAYLOADS + 1;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct RecordBuilder {
     /// Frame headers, control frames and small payloads.
     copied: Vec<u8>,
     /// Large payloads, each with the offset in `copied` at which it belongs.
     payloads: Vec<(usize, Bytes)>,
     length: usize,
+    /// Queued data fills a record up to this length. Encoded frames may exceed it.
+    target_length: usize,
+}
+
+impl Default for RecordBuilder {
+    fn default() -> Self {
+        Self { copied: Vec::new(), payloads: Vec::new(), length: 0, target_length: RECORD_BYTES }
+    }
 }
 
 impl RecordBuilder {
+    pub(super) fn set_target_length(&mut self, bytes: usize) {
+        self.target_length = bytes.min(RECORD_BYTES);
+    }
+
     pub(super) fn clear(&mut self) {
         self.copied.clear();
         self.payloads.clear();
@@ -47,7 +59,7 @@ impl RecordBuilder {
         if self.payloads.len() == PAYLOADS {
             return 0;
         }
-        (RECORD_BYTES - self.length).saturating_sub(HEADER_BYTES)
+        self.target_length.saturating_sub(self.length + HEADER_BYTES)
     }
 
     /// Appends as many bytes of encoded control frames as fit, and returns their number.

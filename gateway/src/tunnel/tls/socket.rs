@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
+use rialto_core::send_queue::SendQueueLimit;
 use socket2::SockRef;
 use tokio::io::{AsyncRead as _, ReadBuf};
 use tokio::net::TcpStream;
@@ -41,8 +42,13 @@ impl TlsSocket {
     pub(super) fn configure(&self) -> io::Result<()> {
         let Some(stream) = self.tcp() else { return Ok(()) };
         stream.set_nodelay(true)?;
-        // New flows wait behind the kernel's unsent data, so keep it small.
-        SockRef::from(stream).set_tcp_notsent_lowat(limits::TLS_KERNEL_UNSENT_BYTES_MAX)
+        self.limit_unsent(SendQueueLimit::MAX)
+    }
+
+    /// Limits the data that waits in the kernel (`TCP_NOTSENT_LOWAT`).
+    pub(super) fn limit_unsent(&self, limit: SendQueueLimit) -> io::Result<()> {
+        let bytes = u32::try_from(limit.bytes()).unwrap_or(u32::MAX);
+        self.tcp().map_or(Ok(()), |stream| SockRef::from(stream).set_tcp_notsent_lowat(bytes))
     }
 
     /// Whether [`Self::stats`] describes the whole path, and not only that to a proxy or relay.

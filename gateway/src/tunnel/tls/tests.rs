@@ -59,6 +59,8 @@ async fn path_statistics_are_read_from_the_kernel() {
     outbound.write_all(b"x").await.expect("writes");
     inbound.read_exact(&mut [0]).await.expect("reads");
     let facts = TcpStats::from_socket(&outbound).expect("known");
+    let segment = socket2::SockRef::from(&outbound).tcp_mss().expect("known");
+    assert!((4 * segment..=100 * segment).contains(&facts.congestion_window_bytes), "{facts:?}");
     assert!(facts.round_trip > Duration::ZERO && facts.round_trip < Duration::from_secs(1));
     assert!(facts.round_trip_min > Duration::ZERO && facts.round_trip_min <= facts.round_trip);
     assert!(facts.rto >= Duration::from_millis(100), "{facts:?}");

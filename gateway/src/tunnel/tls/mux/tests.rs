@@ -12,6 +12,7 @@ struct Pair {
     flows: [Mux; 2],
     decoders: [TlsFrameDecoder; 2],
     budget: MemoryBudget,
+    record_bytes: usize,
 }
 
 const OUTBOUND: usize = 0;
@@ -25,7 +26,7 @@ impl Pair {
     fn of(version: TunnelVersion) -> Self {
         let budget = MemoryBudget::default();
         let flows = [true, false].map(|has_dialled| Mux::new(has_dialled, version, &budget));
-        Self { flows, decoders: Default::default(), budget }
+        Self { flows, decoders: Default::default(), budget, record_bytes: usize::MAX }
     }
 
     /// Writes until the peer's credit is used up; returns how much that was.
@@ -71,6 +72,7 @@ impl Pair {
     /// send.
     fn carry(&mut self, side: usize) -> Result<bool, MuxError> {
         let mut record = RecordBuilder::default();
+        record.set_target_length(self.record_bytes);
         if !self.flows[side].fill_record(&mut record) {
             return Ok(false);
         }
@@ -109,6 +111,35 @@ fn a_small_flow_waits_for_at_most_two_records_of_bulk_data() {
         pair.carry(OUTBOUND).expect("valid");
     }
     assert_eq!(pair.read(INBOUND, small, 9), Some(100));
+}
+
+#[test]
+fn with_small_records_streams_take_short_turns() {
+    let mut pair = Pair { record_bytes: 2_048, ..Pair::of(TunnelVersion::V1) };
+    let [bulk, small] = [(); 2].map(|()| pair.open(OUTBOUND));
+    pair.write(OUTBOUND, bulk, 100_000);
+    pair.write(OUTBOUND, small, 100);
+    for _ in 0..2 {
+        pair.carry(OUTBOUND).expect("valid");
+    }
+    assert_eq!(pair.read(INBOUND, small, 9), Some(100));
+    let early = pair.read_all(INBOUND, bulk);
+    assert!(early < 4_096, "{early}");
+    pair.settle();
+    assert_eq!(early + pair.read_all(INBOUND, bulk), 100_000);
+}
+
+#[test]
+fn framed_writes_stay_whole_in_small_records() {
+    let mut pair = Pair { record_bytes: 2_048, ..Pair::new() };
+    let id = pair.open(OUTBOUND);
+    let mut written = pair.write(OUTBOUND, id, 1);
+    pair.settle();
+    for _ in 0..3 {
+        written += pair.write(OUTBOUND, id, 1_000);
+    }
+    pair.carry(OUTBOUND).expect("valid");
+    assert_eq!((written, pair.read_all(INBOUND, id)), (3_001, 3_001));
 }
 
 #[test]
