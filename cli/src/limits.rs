@@ -73,3 +73,6 @@ pub(crate) const SUPPORT_HISTORY_MAX: usize = 200;
 pub(crate) const HEARTBEATS_PER_TTL: u32 = 3;
 /// How soon it tries again after a failure.
 pub(crate) const REGISTER_RETRY: Duration = Duration::from_secs(1);
+/// Bytes of the command line that choose the allocator: the longest path of a program on Linux, and
+/// a command.
+pub(crate) const COMMAND_LINE_PREFIX_BYTES: usize = 4_096 + 64;
