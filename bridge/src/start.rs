@@ -14,6 +14,7 @@ use rialto_wire::digest::hex;
 use rialto_wire::enroll::{self, Enrolled};
 use rialto_wire::grpc::MemberSecrets;
 use rialto_wire::identity::{Identity, now, token};
+use rustix::io::Errno;
 
 use crate::authority::{CertAuthority, KeyRing, SealKey, TokenSecret, random_bytes};
 use crate::config::Config;
@@ -99,6 +100,14 @@ fn is_permission_denied(error: &anyhow::Error) -> bool {
     causes.any(|cause| cause.kind() == io::ErrorKind::PermissionDenied)
 }
 
+/// A limit on threads, memory, open files or disk space says nothing about the node's data.
+fn is_out_of_resources(error: &anyhow::Error) -> bool {
+    let limits =
+        [Errno::AGAIN, Errno::NOMEM, Errno::MFILE, Errno::NFILE, Errno::NOSPC, Errno::DQUOT];
+    let causes = error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>());
+    causes.filter_map(Errno::from_io_error).any(|errno| limits.contains(&errno))
+}
+
 pub(crate) fn with_permission_hint(error: anyhow::Error, config: &Config) -> anyhow::Error {
     if !is_permission_denied(&error) {
         return error;
@@ -111,7 +120,7 @@ pub(crate) fn with_permission_hint(error: anyhow::Error, config: &Config) -> any
 
 /// Adds a hint to an error that may mean lost data.
 pub(crate) fn with_recovery_hint(error: anyhow::Error, config: &Config) -> anyhow::Error {
-    if is_permission_denied(&error) || is_removed(&error) {
+    if is_permission_denied(&error) || is_out_of_resources(&error) || is_removed(&error) {
         error
     } else {
         error.context(recovery_hint(config))

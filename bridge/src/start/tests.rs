@@ -36,3 +36,15 @@ fn the_error_for_unreadable_files_does_not_suggest_discarding_them() {
     let told = format!("{:#}", with_permission_hint(with_recovery_hint(denied, &config), &config));
     assert!(told.contains("chown -R USER: /var/lib/rialto/bridge") && !told.contains("lost"));
 }
+
+#[test]
+fn a_lack_of_resources_is_not_taken_for_lost_data() {
+    let config: Config =
+        serde_json::from_value(serde_json::json!({ "data": "data" })).expect("settings");
+    let has_hint = |errno: Errno| {
+        let error = with_recovery_hint(RaftStartError::Thread(errno.into()).into(), &config);
+        error.to_string().contains("members remove")
+    };
+    assert_eq!([Errno::AGAIN, Errno::NOMEM, Errno::MFILE, Errno::NOSPC].map(has_hint), [false; 4]);
+    assert!(has_hint(Errno::IO));
+}
