@@ -276,3 +276,5 @@ pub(crate) const IMPORT_PLATFORM_DELAY: Duration = Duration::from_millis(1_500);
 
 /// Encoded events that watches share: the changes of a few thousand objects.
 pub(crate) const WATCH_CACHE_BYTES_MAX: usize = 1024 * 1024;
+/// Objects of a watch's list that are encoded at once: about one TLS record of usual objects.
+pub(crate) const WATCH_PAGE_OBJECTS: usize = 32;

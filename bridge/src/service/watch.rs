@@ -1,8 +1,8 @@
 //! REST watches. A watch sends the full list, or the changes since a revision, then each change as
 //! it is applied. Changes arrive in order, and rapid changes to one object are coalesced.
 //!
-//! Liveness is fetched once per batch, so that a watched object matches what `get` returns. A
-//! change in liveness alone produces no event.
+//! Liveness is fetched once per list or batch, so that a watched object matches what `get` returns.
+//! A change in liveness alone produces no event.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,8 +22,10 @@ use super::status::{self, StatusBuilder};
 use crate::node::Node;
 
 mod cache;
+mod list;
 
 use cache::{BatchCache, WatchPosition};
+use list::ListPages;
 
 /// What all watches of a node share.
 #[derive(Debug)]
@@ -45,6 +47,8 @@ struct WatchCursor {
     sent_revision: Option<Revision>,
     /// The state of the last batch, if the user may read only some objects of the kind.
     sent_state: Option<State>,
+    /// The rest of the list. Boxed, so that a waiting watch stays small.
+    listing: Option<Box<(ListPages, Option<StatusBuilder>)>>,
     has_started: bool,
     _permit: OwnedSemaphorePermit,
 }
@@ -54,6 +58,14 @@ struct WatchFilter<'a> {
     kind: Kind,
     namespace: Option<&'a Namespace>,
     permissions: Permissions,
+}
+
+/// What brings a watch up to a state. It ends with a bookmark, from which clients must resume,
+/// because the events before it are not ordered by revision.
+enum WatchUpdate {
+    /// For a new watch, and for one whose changes are not known.
+    List(Box<ListPages>),
+    Changes(Vec<WatchEvent>),
 }
 
 impl Watches {
@@ -90,6 +102,7 @@ impl Watches {
             namespace,
             sent_revision: since,
             sent_state: None,
+            listing: None,
             has_started: false,
         });
         let next = async |mut cursor: Box<WatchCursor>| Some((cursor.next().await?, cursor));
@@ -100,15 +113,26 @@ impl Watches {
 impl WatchCursor {
     /// The first batch comes at once, and the others after a change. `None` once Raft has stopped.
     async fn next(&mut self) -> Option<WatchBatch> {
+        if let Some(page) = self.next_page() {
+            return Some(page);
+        }
         if std::mem::replace(&mut self.has_started, true) {
             let sent = self.sent_revision;
             self.revisions.wait_for(|applied| Some(*applied) > sent).await.ok()?;
         }
-        Some(match self.next_cached() {
-            Some(batch) => batch,
+        match self.next_cached() {
+            Some(batch) => Some(batch),
             // Boxed, so that a waiting watch stays small.
             None => Box::pin(self.next_batch()).await,
-        })
+        }
+    }
+
+    fn next_page(&mut self) -> Option<WatchBatch> {
+        let mut listing = self.listing.take()?;
+        let (pages, status) = &mut *listing;
+        let page = encode(pages.next()?, status.as_ref());
+        self.listing = Some(listing);
+        Some(page)
     }
 
     fn filter(&self, state: &State) -> WatchFilter<'_> {
@@ -125,32 +149,48 @@ impl WatchCursor {
         Some(batch)
     }
 
-    async fn next_batch(&mut self) -> WatchBatch {
+    async fn next_batch(&mut self) -> Option<WatchBatch> {
         let state = self.node.store.copy();
         let revision = state.revision();
         let sent = self.sent_revision.replace(revision);
         let filter = self.filter(&state);
-        let mut events = filter.events(&state, sent, self.sent_state.as_ref());
+        let update = filter.update(&state, sent, self.sent_state.as_ref());
         let shared = filter.shared_position(sent);
         self.sent_state = (!filter.reads_all()).then_some(state);
-        self.add_status(&mut events).await;
-        let batch = WatchBatch::encode(&events);
-        if let Some(from) = shared {
-            self.cache.insert(from, revision, &batch);
-        }
-        batch
-    }
-
-    async fn add_status(&self, batch: &mut [WatchEvent]) {
-        let has_put = batch.iter().any(|event| matches!(event, WatchEvent::Put(_)));
-        if !status::has_live_status(self.kind) || !has_put {
-            return;
-        }
-        let builder = StatusBuilder::gather(&self.node, &self.user).await;
-        for event in batch {
-            if let WatchEvent::Put(document) = event {
-                builder.add_status(document);
+        let status = match status::has_live_status(self.kind) && update.has_objects() {
+            true => Some(StatusBuilder::gather(&self.node, &self.user).await),
+            false => None,
+        };
+        match update {
+            WatchUpdate::List(pages) => {
+                self.listing = Some(Box::new((*pages, status)));
+                self.next_page()
             }
+            WatchUpdate::Changes(events) => {
+                let batch = encode(events, status.as_ref());
+                if let Some(from) = shared {
+                    self.cache.insert(from, revision, &batch);
+                }
+                Some(batch)
+            }
+        }
+    }
+}
+
+fn encode(mut events: Vec<WatchEvent>, status: Option<&StatusBuilder>) -> WatchBatch {
+    for event in &mut events {
+        if let (WatchEvent::Put(document), Some(status)) = (event, status) {
+            status.add_status(document);
+        }
+    }
+    WatchBatch::encode(&events)
+}
+
+impl WatchUpdate {
+    fn has_objects(&self) -> bool {
+        match self {
+            Self::List(pages) => pages.has_objects(),
+            Self::Changes(events) => events.iter().any(|event| matches!(event, WatchEvent::Put(_))),
         }
     }
 }
@@ -168,33 +208,25 @@ impl WatchFilter<'_> {
 
     /// The events after `sent`, whose state is `before` unless the watch resumes. An object that
     /// comes into the user's scopes is a `put`, and one that leaves them a `delete`.
-    fn events(
-        &self,
-        state: &State,
-        sent: Option<Revision>,
-        before: Option<&State>,
-    ) -> Vec<WatchEvent> {
-        let Self { kind, namespace, permissions } = self;
-        if self.reads_all() {
-            return events_since(state, *kind, *namespace, sent);
-        }
+    fn update(&self, state: &State, sent: Option<Revision>, before: Option<&State>) -> WatchUpdate {
+        let reads_all = self.reads_all();
+        let may_read =
+            |state: &State, key: &Key| reads_all || self.permissions.may_read(state, key);
         let changed = sent.and_then(|sent| state.changed_since(sent));
-        let keys = changed.and_then(|changed| self.affected(changed, state, before));
-        let put = |key: &Key| {
-            let visible = permissions.may_read(state, key).then_some(key)?;
-            Some(WatchEvent::Put(Box::new(statement_sync::document(state, visible)?)))
-        };
-        let bookmark = WatchEvent::Bookmark(state.revision());
-        let Some(keys) = keys else {
-            let reset = sent.map(|_| WatchEvent::Reset(state.revision()));
-            let list = state.keys(*kind, *namespace).filter_map(|key| put(&key));
-            return reset.into_iter().chain(list).chain([bookmark]).collect();
+        let Some(keys) = changed.and_then(|changed| self.affected(changed, state, before)) else {
+            let keys = state.keys(self.kind, self.namespace).filter(|key| may_read(state, key));
+            let pages = ListPages::new(state.clone(), keys.collect(), sent.is_some());
+            return WatchUpdate::List(Box::new(pages));
         };
         let event = |key: Key| {
-            let was_visible = || permissions.may_read(before.unwrap_or(state), &key);
-            put(&key).or_else(|| was_visible().then(|| WatchEvent::Delete(key.clone())))
+            let visible = may_read(state, &key).then_some(&key);
+            match visible.and_then(|key| statement_sync::document(state, key)) {
+                Some(document) => Some(WatchEvent::Put(Box::new(document))),
+                None => may_read(before.unwrap_or(state), &key).then_some(WatchEvent::Delete(key)),
+            }
         };
-        keys.into_iter().filter_map(event).chain([bookmark]).collect()
+        let bookmark = WatchEvent::Bookmark(state.revision());
+        WatchUpdate::Changes(keys.into_iter().filter_map(event).chain([bookmark]).collect())
     }
 
     /// The watched objects that changed, or whose visibility did. `None` if that is unknown.
@@ -209,6 +241,9 @@ impl WatchFilter<'_> {
         let has_new_grants = has_changed(Kind::RoleBinding) || has_changed(Kind::Role);
         let mut keys = changed;
         keys.retain(|key| is_watched(key, self.kind, self.namespace));
+        if self.reads_all() {
+            return Some(keys);
+        }
         let Some(before) = before else {
             let may_have_moved = keys.iter().any(|key| location_of(key, None).is_none());
             return (!has_new_owners && !has_new_grants && !may_have_moved).then_some(keys);
@@ -226,45 +261,6 @@ impl WatchFilter<'_> {
 
 fn is_watched(key: &Key, kind: Kind, namespace: Option<&Namespace>) -> bool {
     key.kind == kind && namespace.is_none_or(|of| key.namespace.as_ref() == Some(of))
-}
-
-/// Returns the events after `sent`. Clients must resume from the bookmark at the end, because a
-/// batch is not ordered by revision.
-fn events_since(
-    state: &State,
-    kind: Kind,
-    namespace: Option<&Namespace>,
-    sent: Option<Revision>,
-) -> Vec<WatchEvent> {
-    let revision = state.revision();
-    let bookmark = WatchEvent::Bookmark(revision);
-    let Some(changed) = sent.map(|sent| state.changed_since(sent)) else {
-        return list(state, kind, namespace).chain([bookmark]).collect();
-    };
-    let Some(changed) = changed else {
-        // The revision is not known, so the watcher starts over with a full list.
-        let reset = [WatchEvent::Reset(revision)];
-        return reset.into_iter().chain(list(state, kind, namespace)).chain([bookmark]).collect();
-    };
-    let is_match = |key: &Key| is_watched(key, kind, namespace);
-    let events = changed.into_iter().filter(is_match).map(|key| {
-        match statement_sync::document(state, &key) {
-            Some(document) => WatchEvent::Put(Box::new(document)),
-            None => WatchEvent::Delete(key),
-        }
-    });
-    events.chain([bookmark]).collect()
-}
-
-fn list(
-    state: &State,
-    kind: Kind,
-    namespace: Option<&Namespace>,
-) -> impl Iterator<Item = WatchEvent> + use<> {
-    let documents =
-        state.keys(kind, namespace).filter_map(|key| statement_sync::document(state, &key));
-    let events: Vec<_> = documents.map(|it| WatchEvent::Put(Box::new(it))).collect();
-    events.into_iter()
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use rialto_types::id::Timestamp;
 use rialto_types::object::Document;
 
 use super::*;
+use crate::limits::WATCH_PAGE_OBJECTS;
 
 fn put(state: &mut State, index: u64, name: &str) {
     let spec = format!(r#"{{"namespaces": ["{name}-{index}"]}}"#);
@@ -34,6 +35,40 @@ fn names(events: &[WatchEvent]) -> Vec<String> {
     events.iter().filter_map(name).collect()
 }
 
+fn batches(update: WatchUpdate) -> Vec<Vec<WatchEvent>> {
+    match update {
+        WatchUpdate::List(pages) => pages.collect(),
+        WatchUpdate::Changes(events) => vec![events],
+    }
+}
+
+/// For an administrator who watches Workspaces.
+fn update_since(state: &State, sent: Option<Revision>) -> WatchUpdate {
+    let permissions = Permissions::of(state, &UserInfo::admin());
+    WatchFilter { kind: Kind::Workspace, namespace: None, permissions }.update(state, sent, None)
+}
+
+fn events_since(state: &State, sent: Option<Revision>) -> Vec<WatchEvent> {
+    batches(update_since(state, sent)).concat()
+}
+
+#[test]
+fn a_list_comes_in_pages_with_one_bookmark_at_its_end() {
+    for (objects, page_count) in [(0, 1), (WATCH_PAGE_OBJECTS, 1), (2 * WATCH_PAGE_OBJECTS + 1, 3)]
+    {
+        let mut state = State::default();
+        let expected: Vec<String> = (0..objects).map(|number| format!("w{number:03}")).collect();
+        for (index, name) in (1..).zip(&expected) {
+            put(&mut state, index, name);
+        }
+        let pages = batches(update_since(&state, None));
+        assert_eq!(pages.len(), page_count);
+        let events = pages.concat();
+        assert_eq!(names(&events), expected);
+        assert!(matches!(events[objects..], [WatchEvent::Bookmark(at)] if at == state.revision()));
+    }
+}
+
 #[test]
 fn changes_arrive_in_order_with_each_object_once() {
     let mut state = State::default();
@@ -42,7 +77,7 @@ fn changes_arrive_in_order_with_each_object_once() {
     for (index, name) in [(2, "b"), (3, "a"), (4, "d"), (5, "b")] {
         put(&mut state, index, name);
     }
-    assert_eq!(names(&events_since(&state, Kind::Workspace, None, sent)), ["a", "d", "b"]);
+    assert_eq!(names(&events_since(&state, sent)), ["a", "d", "b"]);
 }
 
 #[test]
@@ -51,7 +86,7 @@ fn a_watch_from_a_revision_that_does_not_exist_starts_over() {
     put(&mut state, 1, "a");
     let epoch = state.revision().epoch;
     for unknown in [Revision::new(epoch, 99), Revision::new(epoch + 1, 1)] {
-        let events = events_since(&state, Kind::Workspace, None, Some(unknown));
+        let events = events_since(&state, Some(unknown));
         assert!(matches!(events[0], WatchEvent::Reset(_)), "{events:?}");
         assert_eq!(names(&events), ["a"]);
     }
@@ -64,7 +99,7 @@ fn a_watch_resumed_from_its_last_bookmark_misses_nothing() {
     let sent = Some(state.revision());
     put(&mut state, 2, "b");
     put(&mut state, 3, "a");
-    let events = events_since(&state, Kind::Workspace, None, sent);
+    let events = events_since(&state, sent);
     for read in 0..=events.len() {
         let (read, _) = events.split_at(read);
         let position = read.iter().rev().find_map(|event| match event {
@@ -72,7 +107,7 @@ fn a_watch_resumed_from_its_last_bookmark_misses_nothing() {
             WatchEvent::Put(_) | WatchEvent::Delete(_) | WatchEvent::Reset(_) => None,
         });
         let mut seen = names(read);
-        seen.extend(names(&events_since(&state, Kind::Workspace, None, position.or(sent))));
+        seen.extend(names(&events_since(&state, position.or(sent))));
         assert!(["a", "b"].iter().all(|name| seen.iter().any(|it| it == name)), "{seen:?}");
     }
 }
@@ -95,13 +130,13 @@ fn an_object_that_leaves_a_users_scope_is_deleted_for_them() {
     let filter = WatchFilter { kind: Kind::RoleBinding, namespace: None, permissions };
     let sent = Some(before.revision());
 
-    let events = filter.events(&state, sent, Some(&before));
+    let events = batches(filter.update(&state, sent, Some(&before))).concat();
     let [WatchEvent::Delete(key), WatchEvent::Bookmark(_)] = &events[..] else {
         panic!("{events:?}")
     };
     assert_eq!(key.name.as_str(), "bob");
 
-    let resumed = filter.events(&state, sent, None);
+    let resumed = batches(filter.update(&state, sent, None)).concat();
     assert!(matches!(resumed[0], WatchEvent::Reset(_)), "{resumed:?}");
     assert_eq!(names(&resumed), ["ann"]);
 }
