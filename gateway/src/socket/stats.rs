@@ -22,6 +22,7 @@ const CONGESTION_WINDOW_SEGMENTS: usize = 20;
 const RETRANSMITTED: usize = 25;
 const SENT: usize = 34;
 const ROUND_TRIP_MIN_US: usize = 37;
+const DATA_RECEIVED: usize = 38;
 
 #[derive(Debug, Clone, Copy)]
 struct TcpInfo;
@@ -43,6 +44,8 @@ pub(crate) struct TcpStats {
     pub(crate) rto: Duration,
     pub(crate) segments_sent: u64,
     pub(crate) segments_retransmitted: u64,
+    /// Includes segments that wait for a lost one, but not mere acknowledgements.
+    pub(crate) data_segments_received: u32,
     pub(crate) mtu: u16,
     pub(crate) congestion_window_bytes: u32,
     /// Whether data or a zero-window probe is unacknowledged.
@@ -87,6 +90,7 @@ impl TcpStats {
             rto: Duration::from_micros((words[TIMEOUT_US] >> doubled).into()),
             segments_sent: words[SENT].into(),
             segments_retransmitted: words[RETRANSMITTED].into(),
+            data_segments_received: words[DATA_RECEIVED],
             mtu: u16::try_from(words[PATH_MTU]).unwrap_or(u16::MAX),
             congestion_window_bytes: words[CONGESTION_WINDOW_SEGMENTS]
                 .saturating_mul(words[SEGMENT_BYTES]),

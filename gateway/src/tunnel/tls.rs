@@ -28,6 +28,7 @@ use crate::socket::TcpStats;
 mod driver;
 mod endpoint;
 mod frame;
+mod keep_alive;
 mod mux;
 mod record;
 mod session;
@@ -217,10 +218,13 @@ impl TlsShared {
         self.changed.notify_waiters();
     }
 
-    /// Stores the kernel's statistics and the idle time. Returns the stored statistics.
-    fn update_stats(&self, socket: &TlsSocket, idle_time: Duration) -> TcpStats {
+    fn set_idle_time(&self, idle_time: Duration) {
         let idle_us = u64::try_from(idle_time.as_micros()).unwrap_or(u64::MAX);
         self.idle_us.store(idle_us, Ordering::Relaxed);
+    }
+
+    /// Stores the path's latest statistics, and returns them.
+    fn update_stats(&self, socket: &TlsSocket) -> TcpStats {
         let mut stats = self.tcp_stats.lock();
         if let Some(latest) = socket.stats() {
             *stats = latest;

@@ -12,6 +12,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, timeout};
 
 use super::TlsShared;
 use super::frame::{ControlFrame, TlsFrameDecoder};
+use super::keep_alive::{KeepAlive, KeepAliveAction};
 use super::mux::MuxError;
 use super::record::RecordBuilder;
 use super::session::TlsSession;
@@ -19,7 +20,6 @@ use super::socket::TlsSocket;
 use crate::limits;
 use crate::socket::TcpStats;
 use crate::tunnel::ConnectionLost;
-use crate::tunnel::liveness::IdleTracker;
 
 thread_local! {
     /// The read buffer shared by all connections of a thread, since most of them are usually idle.
@@ -56,15 +56,14 @@ pub(super) struct TlsDriver {
     send_limit: SendQueueLimit,
     shared: Arc<TlsShared>,
     ticks: Interval,
-    liveness: IdleTracker,
-    bytes_received: u64,
+    keep_alive: KeepAlive,
 }
 
 impl TlsDriver {
     pub(super) fn new(socket: TlsSocket, session: TlsSession, shared: Arc<TlsShared>) -> Self {
         let mut ticks = tokio::time::interval(limits::TUNNEL_TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let liveness = IdleTracker::new(Instant::now().into_std());
+        let keep_alive = KeepAlive::new(Instant::now().into_std());
         let (decoder, record) = Default::default();
         Self {
             socket,
@@ -74,8 +73,7 @@ impl TlsDriver {
             send_limit: SendQueueLimit::MAX,
             shared,
             ticks,
-            liveness,
-            bytes_received: 0,
+            keep_alive,
         }
     }
 
@@ -150,7 +148,7 @@ impl TlsDriver {
             if count == 0 {
                 return Err(DriverError::Io(io::ErrorKind::UnexpectedEof.into()));
             }
-            self.bytes_received += count as u64;
+            self.keep_alive.handle_received();
             left = left.saturating_sub(count);
             if left == 0 {
                 // Yield to the other tasks on this thread.
@@ -169,6 +167,7 @@ impl TlsDriver {
                     && mux.fill_record(&mut self.record)
                 {
                     self.session.write(&self.record)?;
+                    self.keep_alive.handle_sent();
                 }
             }
             // The flush also sends `rustls`' own records.
@@ -186,14 +185,15 @@ impl TlsDriver {
     /// Adjusts the send limit, and ends the connection when nothing is received for too long.
     fn poll_ticks(&mut self, context: &mut Context<'_>) -> Option<ConnectionLost> {
         while let Poll::Ready(now) = self.ticks.poll_tick(context) {
-            let idle_time = self.liveness.update(self.bytes_received, now.into_std());
-            let stats = self.shared.update_stats(&self.socket, idle_time);
+            let stats = self.shared.update_stats(&self.socket);
             self.adjust_send_limit(&stats);
-            if idle_time >= limits::PEER_SILENCE_MIN.max(limits::PEER_SILENCE_PTOS * stats.rto) {
-                return Some(ConnectionLost::IdleTimeout(idle_time));
-            }
-            if idle_time >= limits::TUNNEL_KEEP_ALIVE {
-                self.shared.mux().ping();
+            let action = self.keep_alive.handle_tick(&stats, now.into_std());
+            let idle_time = self.keep_alive.idle_time();
+            self.shared.set_idle_time(idle_time);
+            match action {
+                KeepAliveAction::Wait => {}
+                KeepAliveAction::Ping => self.shared.mux().ping(),
+                KeepAliveAction::Close => return Some(ConnectionLost::IdleTimeout(idle_time)),
             }
         }
         None
