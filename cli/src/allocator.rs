@@ -2,7 +2,7 @@
 //! processes. See docs/decisions/0114-mimalloc-for-the-control-plane.md.
 //!
 //! A block must be freed by the allocator that it came from, so the choice is made at the first
-//! allocation and never changes. That is before `main`, and nothing here may allocate or panic.
+//! allocation and never changes. That is before `main`, and must neither allocate nor panic.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -45,6 +45,20 @@ impl AllocatorByRole {
             Err(earlier) => earlier,
         }
     }
+}
+
+/// Starts a thread that returns free memory to the operating system. By itself, mimalloc does that
+/// only during later allocations, so an idle node would keep the memory of its last burst.
+pub(crate) fn release_periodically() -> std::io::Result<()> {
+    if ALLOCATOR.uses_mimalloc() {
+        std::thread::Builder::new().name("release-memory".into()).spawn(|| {
+            loop {
+                std::thread::sleep(limits::MEMORY_RELEASE_INTERVAL);
+                mimalloc::collect(true);
+            }
+        })?;
+    }
+    Ok(())
 }
 
 /// Reads the start of this process's arguments. `std::env::args_os` would allocate.

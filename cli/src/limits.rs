@@ -76,3 +76,5 @@ pub(crate) const REGISTER_RETRY: Duration = Duration::from_secs(1);
 /// Bytes of the command line that choose the allocator: the longest path of a program on Linux, and
 /// a command.
 pub(crate) const COMMAND_LINE_PREFIX_BYTES: usize = 4_096 + 64;
+/// How often a control plane node returns free memory. Pages that it needs again cost a fault.
+pub(crate) const MEMORY_RELEASE_INTERVAL: Duration = Duration::from_secs(10);
