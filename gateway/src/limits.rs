@@ -119,8 +119,8 @@ pub(crate) const TUNNEL_TICK: Duration = Duration::from_millis(100);
 pub(crate) const TUNNEL_RTT_PROBE_TICKS: [u64; 4] = [2, 5, 10, 20];
 /// A quarter of `PEER_SILENCE_MIN`, so three probes must be lost before a peer counts as dead.
 pub(crate) const TUNNEL_KEEP_ALIVE: Duration = Duration::from_millis(250);
-/// A congested connection may be silent for this many times its queueing delay. That leaves
-/// time for the peer's second and third probe.
+/// A congested connection may be silent for at least this many times its queueing delay. That
+/// leaves time for the peer's second and third probe.
 pub(crate) const TUNNEL_SILENCE_QUEUE_DELAYS: u32 = 12;
 /// QUIC's own idle timeout. Only a backstop for the liveness check, which accounts for time in
 /// which this process was suspended.

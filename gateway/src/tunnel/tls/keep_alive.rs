@@ -20,14 +20,20 @@ pub(super) enum KeepAliveAction {
 pub(super) struct KeepAlive {
     reads: u64,
     writes: u64,
+    since_read: IdleTracker,
     since_received: IdleTracker,
     since_sent: IdleTracker,
 }
 
 impl KeepAlive {
     pub(super) fn new(now: Instant) -> Self {
-        let (since_received, since_sent) = (IdleTracker::new(now), IdleTracker::new(now));
-        Self { reads: 0, writes: 0, since_received, since_sent }
+        Self {
+            reads: 0,
+            writes: 0,
+            since_read: IdleTracker::new(now),
+            since_received: IdleTracker::new(now),
+            since_sent: IdleTracker::new(now),
+        }
     }
 
     pub(super) fn handle_received(&mut self) {
@@ -38,9 +44,9 @@ impl KeepAlive {
         self.writes += 1;
     }
 
-    /// Time since anything arrived from the peer.
+    /// Time since anything was read. A peer that only retransmits is of no use to new calls.
     pub(super) fn idle_time(&self) -> Duration {
-        self.since_received.idle_time()
+        self.since_read.idle_time()
     }
 
     pub(super) fn handle_tick(&mut self, stats: &TcpStats, now: Instant) -> KeepAliveAction {
@@ -48,10 +54,11 @@ impl KeepAlive {
         // Acknowledgements do not, because a frozen peer's kernel sends them too.
         let received = self.reads + u64::from(stats.data_segments_received);
         let since_received = self.since_received.update(received, now);
+        let since_read = self.since_read.update(self.reads, now);
         let since_sent = self.since_sent.update(self.writes, now);
         if since_received >= idle_timeout(stats) {
             KeepAliveAction::Close
-        } else if since_received.max(since_sent) >= limits::TUNNEL_KEEP_ALIVE {
+        } else if since_read.max(since_sent) >= limits::TUNNEL_KEEP_ALIVE {
             KeepAliveAction::Ping
         } else {
             KeepAliveAction::Wait

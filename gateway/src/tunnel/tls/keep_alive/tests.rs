@@ -29,7 +29,12 @@ fn a_side_pings_unless_it_both_sends_and_receives() {
 
 #[test]
 fn segments_that_cannot_be_read_yet_keep_a_connection_open() {
-    assert_eq!(time_until(Close, |_, stats| stats.data_segments_received += 1), None);
+    let mut idle_time = Duration::ZERO;
+    let closed = time_until(Close, |it, stats| {
+        stats.data_segments_received += 1;
+        idle_time = it.idle_time();
+    });
+    assert_eq!((closed, idle_time.as_secs()), (None, 59));
 }
 
 #[test]
