@@ -63,7 +63,7 @@ struct WatchFilter<'a> {
 /// What brings a watch up to a state. It ends with a bookmark, from which clients must resume,
 /// because the events before it are not ordered by revision.
 enum WatchUpdate {
-    /// For a new watch, and for one whose changes are not known.
+    /// For a new watch.
     List(Box<ListPages>),
     Changes(Vec<WatchEvent>),
 }
@@ -215,8 +215,14 @@ impl WatchFilter<'_> {
         let changed = sent.and_then(|sent| state.changed_since(sent));
         let Some(keys) = changed.and_then(|changed| self.affected(changed, state, before)) else {
             let keys = state.keys(self.kind, self.namespace).filter(|key| may_read(state, key));
-            let pages = ListPages::new(state.clone(), keys.collect(), sent.is_some());
-            return WatchUpdate::List(Box::new(pages));
+            let pages = ListPages::new(state.clone(), keys.collect());
+            if sent.is_none() {
+                return WatchUpdate::List(Box::new(pages));
+            }
+            // In one batch: if the stream ended between pages, a client that has discarded its
+            // objects could resume from its old bookmark.
+            let reset = [WatchEvent::Reset(state.revision())];
+            return WatchUpdate::Changes(reset.into_iter().chain(pages.flatten()).collect());
         };
         let event = |key: Key| {
             let visible = may_read(state, &key).then_some(&key);

@@ -13,12 +13,11 @@ pub(super) struct ListPages {
     /// `None` after the last page.
     state: Option<State>,
     keys: std::vec::IntoIter<Key>,
-    is_reset_due: bool,
 }
 
 impl ListPages {
-    pub(super) fn new(state: State, keys: Vec<Key>, starts_with_reset: bool) -> Self {
-        Self { state: Some(state), keys: keys.into_iter(), is_reset_due: starts_with_reset }
+    pub(super) fn new(state: State, keys: Vec<Key>) -> Self {
+        Self { state: Some(state), keys: keys.into_iter() }
     }
 
     pub(super) fn has_objects(&self) -> bool {
@@ -31,13 +30,9 @@ impl Iterator for ListPages {
 
     fn next(&mut self) -> Option<Vec<WatchEvent>> {
         let state = self.state.as_ref()?;
-        let mut events = Vec::new();
-        if std::mem::take(&mut self.is_reset_due) {
-            events.push(WatchEvent::Reset(state.revision()));
-        }
         let documents = self.keys.by_ref().filter_map(|key| statement_sync::document(state, &key));
-        events
-            .extend(documents.take(limits::WATCH_PAGE_OBJECTS).map(Box::new).map(WatchEvent::Put));
+        let puts = documents.map(|document| WatchEvent::Put(Box::new(document)));
+        let mut events: Vec<_> = puts.take(limits::WATCH_PAGE_OBJECTS).collect();
         if !self.has_objects() {
             events.push(WatchEvent::Bookmark(state.revision()));
             self.state = None;
