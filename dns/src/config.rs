@@ -70,6 +70,10 @@ pub enum Error {
     #[error("`listen` is empty; give an address, such as `127.0.0.1:53`")]
     NoListener,
     #[error(
+        "`{0}` and `{1}` in `listen` or `listenTls` overlap; remove one of them, or change its port"
+    )]
+    OverlappingListeners(SocketAddr, SocketAddr),
+    #[error(
         "`clients` is empty, so every query would be refused; give a range, such as `10.0.0.0/8`"
     )]
     NoClients,
@@ -90,6 +94,7 @@ impl Config {
         if self.listen.is_empty() {
             return Err(Error::NoListener);
         }
+        self.check_listeners_are_distinct()?;
         if self.clients.is_empty() {
             return Err(Error::NoClients);
         }
@@ -104,6 +109,21 @@ impl Config {
             }
             Some(_) | None => Ok(()),
         }
+    }
+
+    /// Whether `[::]` covers IPv4 depends on the host, so only binding can find that overlap.
+    fn check_listeners_are_distinct(&self) -> Result<(), Error> {
+        let all = self.listen.iter().chain(&self.listen_tls).copied();
+        let mut addresses: Vec<SocketAddr> = all.filter(|it| it.port() != 0).collect();
+        let group = |address: SocketAddr| (address.port(), address.is_ipv6());
+        // A wildcard comes first in its group.
+        addresses.sort_unstable_by_key(|address| (group(*address), *address));
+        for &[first, second] in addresses.array_windows() {
+            if first == second || (group(first) == group(second) && first.ip().is_unspecified()) {
+                return Err(Error::OverlappingListeners(first, second));
+            }
+        }
+        Ok(())
     }
 
     pub fn id(&self) -> Result<&InstanceId, Error> {

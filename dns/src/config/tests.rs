@@ -31,6 +31,9 @@ fn defaults_listen_on_loopback_and_allow_only_private_clients() {
 fn invalid_configuration_is_rejected() {
     for (more, expected) in [
         (", listen: []", "`listen` is empty"),
+        (", listen: [10.0.0.1:53, 10.0.0.1:54, 0.0.0.0:53]", "`0.0.0.0:53` and `10.0.0.1:53`"),
+        (", listen: ['[::1]:53', '[::]:53']", "overlap"),
+        (", listenTls: [127.0.0.1:53]", "overlap"),
         (", clients: []", "`clients` is empty"),
         (", clients: [0.0.0.0/0]", "open resolver"),
         (", clients: [\"::/0\"]", "open resolver"),
@@ -48,4 +51,16 @@ fn invalid_configuration_is_rejected() {
     }
     let unknown = format!("{LEAST}, listn: []}}");
     assert!(serde_saphyr::from_str::<Config>(&unknown).is_err());
+}
+
+#[test]
+fn listeners_may_share_an_address_or_a_port() {
+    for listen in [
+        "0.0.0.0:53, 0.0.0.0:54",
+        "10.0.0.1:53, 10.0.0.2:53",
+        "0.0.0.0:53, '[::1]:53'",
+        "127.0.0.1:0, 127.0.0.1:0",
+    ] {
+        assert!(config(&format!(", listen: [{listen}]")).check().is_ok(), "{listen}");
+    }
 }
