@@ -11,7 +11,7 @@
 //!  snapshot, Runtime, call ---> admission (a permit, a wait or a rejection)
 //!  failed attempts, time ---> retry (try elsewhere, or give up)
 //!  a client's first bytes ---> early_data (what to send before the peer has accepted)
-//!  a tunnel's packets, time ---> congestion (how many bytes may be in flight)
+//!  a tunnel's packets, time ---> congestion (bytes in flight), keep_alive (ping, or give up)
 //!  how a call ended ---> outcome (for metrics, and for the endpoint's health)
 //!  state, liveness, metrics ---> view (what the web UI shows)
 //!  state, liveness ---> status ---> check (what is wrong, and what to do)
@@ -53,6 +53,7 @@ pub mod health;
 pub mod imports;
 pub mod join;
 pub mod jwt;
+pub mod keep_alive;
 mod limits;
 pub mod liveness;
 pub mod members;

@@ -496,6 +496,21 @@ pub(crate) const PACING_SLACK_MAX: f64 = 4.0;
 /// From this round trip on, a path without overflows is paced 1.5 times as fast.
 pub(crate) const PACING_LONG_PATH: Duration = Duration::from_millis(10);
 
+// liveness of tunnel connections
+
+/// A congested connection may be silent for this many times its queueing delay. That leaves time
+/// for the peer's second and third probe.
+pub(crate) const SILENCE_QUEUE_DELAYS: u32 = 12;
+/// The longest silence that congestion excuses. It equals QUIC's own idle timeout.
+pub(crate) const CONGESTED_SILENCE_MAX: Duration = Duration::from_secs(10);
+/// A QUIC ping is overdue after this many probe timeouts, so one lost packet is not congestion.
+pub(crate) const PING_OVERDUE_PTOS: u32 = 2;
+/// The least such time. It equals TCP's shortest retransmission timeout.
+pub(crate) const PING_OVERDUE_MIN: Duration = Duration::from_millis(200);
+/// A connection that receives this much in one `TUNNEL_TICK` carries more than pings. It is less
+/// than one full packet.
+pub(crate) const BUSY_TICK_BYTES_MIN: u64 = 1_000;
+
 // the tunnel over TCP
 
 /// How long the data in each of a connection's two send queues should take to leave. It is twice

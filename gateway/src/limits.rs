@@ -111,17 +111,9 @@ pub(crate) const HTTP1_LINGER_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// Largest UDP payload that path MTU discovery probes: 1,500 minus the IPv4 and UDP headers.
 pub(crate) const TUNNEL_MTU_MAX: u16 = 1_472;
-/// Interval at which a connection's liveness is checked and its windows are resized. A tenth of the
-/// idle time that closes it.
-pub(crate) const TUNNEL_TICK: Duration = Duration::from_millis(100);
 /// The ticks at which a new QUIC connection measures the round trip of small packets, from which
 /// congestion control recognises a slow link. Early ones may queue behind other handshakes.
 pub(crate) const TUNNEL_RTT_PROBE_TICKS: [u64; 4] = [2, 5, 10, 20];
-/// A quarter of `PEER_SILENCE_MIN`, so three probes must be lost before a peer counts as dead.
-pub(crate) const TUNNEL_KEEP_ALIVE: Duration = Duration::from_millis(250);
-/// A congested connection may be silent for at least this many times its queueing delay. That
-/// leaves time for the peer's second and third probe.
-pub(crate) const TUNNEL_SILENCE_QUEUE_DELAYS: u32 = 12;
 /// QUIC's own idle timeout. Only a backstop for the liveness check, which accounts for time in
 /// which this process was suspended.
 pub(crate) const TUNNEL_IDLE_TIMEOUT_MS: u32 = 10_000;
@@ -270,8 +262,6 @@ pub(crate) const TLS_V1_CONNECTION_WINDOW_BYTES: usize = 256 * 1024 * 1024;
 pub(crate) const TLS_V1_CONNECTION_RENEWAL_BYTES: usize = 4 * 1024 * 1024;
 /// Interval between timed pings, which measure the RTT past a TCP proxy.
 pub(crate) const TLS_PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// The longest silence that a queue on the path excuses, as in QUIC.
-pub(crate) const TLS_QUEUE_SILENCE_MAX: Duration = Duration::from_secs(10);
 /// The retransmission timeout of a path through a proxy or relay, in round trips of those pings.
 pub(crate) const TLS_INDIRECT_RTO_ROUND_TRIPS: u32 = 2;
 /// The least such timeout through a relay. A relayed connection is one stream, which falls silent

@@ -32,7 +32,6 @@ mod endpoint;
 mod error;
 pub(crate) mod fuzz;
 pub mod header;
-mod liveness;
 mod load;
 pub mod message;
 mod migration;

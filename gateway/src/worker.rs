@@ -38,7 +38,7 @@ use crate::task_pool::TaskPool;
 use crate::traffic::TrafficCounters;
 use crate::tunnel::pool::{Authenticate, IdentityError, PeerId, PoolEvent, TunnelPool};
 use crate::tunnel::quic::{BindError, TunnelTls};
-use crate::tunnel::{ConnectionStats, TunnelEndpoint, TunnelOptions};
+use crate::tunnel::{ConnectionId, ConnectionLost, ConnectionStats, TunnelEndpoint, TunnelOptions};
 use crate::udp_flows::UdpFlows;
 
 mod command;
@@ -209,7 +209,7 @@ impl Worker {
             }
             PoolEvent::Down { peer, connection, reason } => {
                 count("down", reason.label());
-                tracing::debug!(%peer, %connection, %reason, "connection to peer gateway ended");
+                log_connection_end(&peer, connection, &reason);
                 self.handle_disconnected(&peer);
             }
             PoolEvent::DialFailed { peer, reason } => {
@@ -320,3 +320,12 @@ fn peer_ref(peer: &PeerId) -> PeerRef<'_> {
 
 #[cfg(test)]
 pub(crate) mod tests;
+
+/// A timeout resets the connection's flows, so the log shows it by default.
+fn log_connection_end(peer: &PeerId, connection: ConnectionId, reason: &ConnectionLost) {
+    if matches!(reason, ConnectionLost::IdleTimeout(_)) {
+        tracing::info!(%peer, %connection, %reason, "connection to peer gateway timed out");
+    } else {
+        tracing::debug!(%peer, %connection, %reason, "connection to peer gateway ended");
+    }
+}

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use nix::libc;
 use nix::sys::socket::getsockopt;
+use rialto_core::keep_alive::TcpSample;
+use rialto_core::memory::PathRtt;
 use tokio::time::Instant;
 
 /// Size of `struct tcp_info` in 32-bit words, as of Linux 4.9. Later kernels only append fields,
@@ -21,6 +23,7 @@ const ROUND_TRIP_US: usize = 17;
 const CONGESTION_WINDOW_SEGMENTS: usize = 20;
 const RETRANSMITTED: usize = 25;
 const SENT: usize = 34;
+const RECEIVED: usize = 35;
 const ROUND_TRIP_MIN_US: usize = 37;
 const DATA_RECEIVED: usize = 38;
 
@@ -42,6 +45,9 @@ pub(crate) struct TcpStats {
     pub(crate) round_trip_min: Duration,
     /// The retransmission timeout, without backoff.
     pub(crate) rto: Duration,
+    /// Consecutive expiries of the retransmission timer.
+    pub(crate) timeouts: u8,
+    pub(crate) segments_received: u32,
     pub(crate) segments_sent: u64,
     pub(crate) segments_retransmitted: u64,
     /// Includes segments that wait for a lost one, but not mere acknowledgements.
@@ -83,11 +89,13 @@ impl TcpStats {
         let doubled = u32::from(words[FLAGS].to_ne_bytes()[0]).min(31);
         // The kernel probes a peer whose receive window is zero. The last byte of the first word
         // counts unacknowledged probes; the latest may have just been sent.
-        let probes = words[COUNTS].to_ne_bytes()[3];
+        let [_, _, timeouts, probes] = words[COUNTS].to_ne_bytes();
         Some(Self {
             round_trip: Duration::from_micros(words[ROUND_TRIP_US].into()),
             round_trip_min: Duration::from_micros(words[ROUND_TRIP_MIN_US].into()),
             rto: Duration::from_micros((words[TIMEOUT_US] >> doubled).into()),
+            timeouts,
+            segments_received: words[RECEIVED],
             segments_sent: words[SENT].into(),
             segments_retransmitted: words[RETRANSMITTED].into(),
             data_segments_received: words[DATA_RECEIVED],
@@ -97,5 +105,19 @@ impl TcpStats {
             awaits_ack: words[UNACKNOWLEDGED] > 0 || probes > 1,
             since_last_ack: Duration::from_millis(words[LAST_ACK_MS].into()),
         })
+    }
+
+    pub(crate) fn path_rtt(&self) -> PathRtt {
+        PathRtt { round_trip: self.round_trip, round_trip_min: self.round_trip_min }
+    }
+
+    pub(crate) fn sample(&self) -> TcpSample {
+        TcpSample {
+            path: self.path_rtt(),
+            rto: self.rto,
+            has_timed_out: self.timeouts > 0,
+            segments_received: self.segments_received,
+            data_segments_received: self.data_segments_received,
+        }
     }
 }

@@ -140,7 +140,7 @@ impl QuicConnection {
     }
 
     pub(super) fn idle_time(&self) -> Duration {
-        self.shared.lock().liveness.idle_time()
+        self.shared.lock().keep_alive.idle_time()
     }
 
     /// The RTT alone, which is cheaper than `stats`. Every flow needs it.
@@ -192,14 +192,6 @@ fn probe_timeout(round_trip: Duration) -> Duration {
     2 * round_trip + ACK_DELAY_MAX
 }
 
-/// A full queue on the path adds time. A peer whose congestion window is used up sends nothing but
-/// its probes, at doubling intervals, and the queue may drop the first ones.
-fn idle_timeout(round_trip: Duration, round_trip_min: Duration) -> Duration {
-    let probes = limits::PEER_SILENCE_PTOS * probe_timeout(round_trip);
-    let queueing = limits::TUNNEL_SILENCE_QUEUE_DELAYS * round_trip.saturating_sub(round_trip_min);
-    limits::PEER_SILENCE_MIN.max(probes + queueing)
-}
-
 fn to_connection_lost(error: &ConnectionError) -> ConnectionLost {
     match error {
         ConnectionError::LocallyClosed => ConnectionLost::ClosedLocally,
@@ -216,6 +208,3 @@ fn to_connection_lost(error: &ConnectionError) -> ConnectionLost {
         | ConnectionError::CidsExhausted => ConnectionLost::Transport(error.to_string()),
     }
 }
-
-#[cfg(test)]
-mod tests;

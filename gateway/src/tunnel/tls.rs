@@ -12,10 +12,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
-use rialto_core::memory::PathRtt;
 use rustls::pki_types::CertificateDer;
 use tokio::sync::Notify;
-use tokio_util::task::TaskTracker;
 
 use super::{
     ByTransport, ConnectionId, ConnectionLoad, ConnectionLost, ConnectionStats, RecvStream,
@@ -28,7 +26,6 @@ use crate::socket::TcpStats;
 mod driver;
 mod endpoint;
 mod frame;
-mod keep_alive;
 mod mux;
 mod record;
 mod session;
@@ -75,11 +72,10 @@ impl TlsConnection {
         session: TlsSession,
         mut mux: Mux,
         remote_address: SocketAddr,
-        drivers: &TaskTracker,
-        #[cfg(test)] frozen: &Arc<std::sync::atomic::AtomicBool>,
+        context: &TlsContext,
     ) -> Arc<Self> {
         let stats = socket.stats().unwrap_or_default();
-        mux.handle_tick(path_rtt(&stats), Instant::now());
+        mux.handle_tick(stats.path_rtt(), Instant::now());
         let certificates = session.tls().peer_certificates().unwrap_or_default().to_vec();
         let shared = Arc::new(TlsShared {
             mux: Mutex::new(mux),
@@ -88,9 +84,11 @@ impl TlsConnection {
             idle_us: AtomicU64::new(0),
             tcp_stats: Mutex::new(stats),
             #[cfg(test)]
-            frozen: Arc::clone(frozen),
+            frozen: Arc::clone(&context.frozen),
         });
-        drivers.spawn(TlsDriver::new(socket, session, Arc::clone(&shared)).run());
+        let (peer, congested_paths) = (remote_address.ip(), Arc::clone(&context.congested_paths));
+        let driver = TlsDriver::new(socket, session, Arc::clone(&shared), peer, congested_paths);
+        context.drivers.spawn(driver.run());
         let id = ConnectionId::next();
         let load = Arc::default();
         Arc::new(Self { id, peer_certificates: certificates, remote_address, load, shared })
@@ -229,7 +227,7 @@ impl TlsShared {
         if let Some(latest) = socket.stats() {
             *stats = latest;
         }
-        let path = self.mux().handle_tick(path_rtt(&stats), Instant::now());
+        let path = self.mux().handle_tick(stats.path_rtt(), Instant::now());
         if !socket.is_direct() {
             (stats.round_trip, stats.round_trip_min) = (path.round_trip, path.round_trip_min);
             stats.rto = stats.rto.max(limits::TLS_INDIRECT_RTO_ROUND_TRIPS * path.round_trip);
@@ -241,10 +239,6 @@ impl TlsShared {
     fn is_frozen(&self) -> bool {
         self.frozen.load(Ordering::Relaxed)
     }
-}
-
-fn path_rtt(stats: &TcpStats) -> PathRtt {
-    PathRtt { round_trip: stats.round_trip, round_trip_min: stats.round_trip_min }
 }
 
 #[cfg(test)]

@@ -181,7 +181,7 @@ impl TunnelPool {
                 entry.connections.extract_if(.., |it| it.connection.id() == connection.id());
             let was_direct = removed.filter(|it| it.relay.is_none()).count() > 0;
             if let (Some(ConnectionLost::IdleTimeout(idle_time)), true) = (reason, was_direct) {
-                entry.close_idle_siblings(connection.transport(), *idle_time);
+                entry.avoid_idle_siblings(connection.transport(), *idle_time);
             }
             if !entry.draining && !entry.connections.iter().any(PeerConnection::is_usable) {
                 entry.dial_deadline = Some(Instant::now() + limits::DIAL_WAIT_MAX);
@@ -290,13 +290,18 @@ impl TunnelPool {
 }
 
 impl PeerState {
-    /// After one connection has timed out, closes the others on the same transport that are almost
-    /// as idle. They have most likely failed too, and flows should not try them one by one.
-    fn close_idle_siblings(&self, transport: TransportKind, idle_time: Duration) {
-        let connections = self.connections.iter().map(|pooled| &pooled.connection);
-        for connection in connections.filter(|connection| connection.transport() == transport) {
-            if connection.idle_time() > idle_time / 2 {
+    /// After one connection has timed out, the others on the same transport that are almost as idle
+    /// have most likely failed too, and new flows should not try them one by one. Those with flows
+    /// wait for their own timeout, because they may only be congested.
+    fn avoid_idle_siblings(&mut self, transport: TransportKind, idle_time: Duration) {
+        for PeerConnection { connection, replies_at_timeout, .. } in &mut self.connections {
+            if connection.transport() != transport || connection.idle_time() <= idle_time / 2 {
+                continue;
+            }
+            if connection.load().halves() == 0 {
                 connection.close("idle, and another connection to the same gateway timed out");
+            } else {
+                *replies_at_timeout = Some(connection.stats().replies);
             }
         }
     }

@@ -134,8 +134,8 @@ pub(super) struct PeerConnection {
     pub(super) relay: Option<PeerId>,
     /// The peer's IDs for this connection, if flows can migrate.
     pub(super) remote: Option<ConnectionOwner>,
-    /// The count of replies when a flow timed out on this connection. Another reply clears the
-    /// suspicion.
+    /// The count of replies when a flow on this connection, or a sibling connection, timed out.
+    /// Another reply clears the suspicion.
     pub(super) replies_at_timeout: Option<u64>,
     /// Packets sent and lost as of the last path sample.
     pub(super) sampled_packets: (u64, u64),

@@ -21,8 +21,11 @@ use crate::limits;
 use bytes::BytesMut;
 use parking_lot::Mutex;
 use quinn_proto::{ConnectionHandle, DatagramEvent, EcnCodepoint, Transmit};
+use rialto_core::keep_alive::{CongestedPaths, KeepAliveAction, QuicSample};
+use rialto_core::memory::PathRtt;
 
 use super::batching::ReceiveBatching;
+use super::congestion::acked_packets;
 use super::deadlines::DeadlineQueue;
 use super::duplicate::{DuplicateQueue, TransmitSize};
 use super::readiness::{SocketEvents, SocketReadiness};
@@ -32,7 +35,7 @@ use super::stray::{ConnectionIdKey, StrayDatagrams};
 use super::stream_window::StreamWindows;
 use super::timer::PreciseTimer;
 use super::windows::QuicWindows;
-use super::{CLOSE_IDLE, CLOSE_NORMAL, QuicOptions, idle_timeout};
+use super::{CLOSE_IDLE, CLOSE_NORMAL, QuicOptions, probe_timeout};
 use crate::memory::MemoryBudget;
 use crate::tunnel::ConnectionLost;
 use crate::waker::WakerSet;
@@ -63,6 +66,7 @@ pub(super) struct ConnectionTable {
     /// The number of live `EndpointHandle`s.
     pub(super) handles: usize,
     budget: MemoryBudget,
+    congested_paths: Arc<Mutex<CongestedPaths>>,
     send_window_bytes: u64,
 }
 
@@ -83,6 +87,7 @@ impl ConnectionTable {
             is_closed: false,
             handles: 0,
             budget: options.budget.clone(),
+            congested_paths: Arc::clone(&options.congested_paths),
             send_window_bytes: options.send_window_bytes,
         }
     }
@@ -280,7 +285,9 @@ impl DriverState {
         }
         if now >= self.next_tick {
             self.next_tick = now + limits::TUNNEL_TICK;
-            table.connections().for_each(|entry| tick_connection(entry, now));
+            for entry in table.connections() {
+                tick_connection(entry, &table.congested_paths, now);
+            }
         }
     }
 
@@ -460,20 +467,29 @@ impl DriverState {
 
 /// Closes the connection if nothing was received for its idle timeout. Otherwise resizes the
 /// windows for the path and the memory budget.
-fn tick_connection(entry: &SharedConnection, now: Instant) {
+fn tick_connection(entry: &SharedConnection, congested: &Mutex<CongestedPaths>, now: Instant) {
     let mut state = entry.lock();
     if !state.is_connected() || state.lost().is_some() {
         return;
     }
     let stats = state.connection.stats();
-    let idle_time = state.liveness.update(stats.udp_rx.datagrams, now);
-    if idle_time >= idle_timeout(stats.path.rtt, stats.path.min_rtt) {
+    let sample = QuicSample {
+        path: PathRtt { round_trip: stats.path.rtt, round_trip_min: stats.path.min_rtt },
+        probe_timeout: probe_timeout(stats.path.rtt),
+        bytes_received: stats.udp_rx.bytes,
+        pings_sent: stats.frame_tx.ping,
+        packets_acked: acked_packets(&state.connection),
+    };
+    let peer = state.connection.remote_address().ip();
+    let action = state.keep_alive.handle_tick(peer, sample, &mut congested.lock(), now);
+    if action == KeepAliveAction::Close {
+        let idle_time = state.keep_alive.idle_time();
         drop(state);
         entry.close(CLOSE_IDLE, b"nothing received", ConnectionLost::IdleTimeout(idle_time), now);
         return;
     }
     state.ticks += 1;
-    if limits::TUNNEL_RTT_PROBE_TICKS.contains(&state.ticks) {
+    if action == KeepAliveAction::Ping || limits::TUNNEL_RTT_PROBE_TICKS.contains(&state.ticks) {
         entry.ping(&mut state);
     }
     state.duplicate_policy.update(stats.path.sent_packets, stats.path.lost_packets);

@@ -3,6 +3,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+use rialto_core::keep_alive::CongestedPaths;
+
 use super::secret::ResetSecret;
 use super::steer::WorkerSocket;
 use super::stray::StrayDatagrams;
@@ -25,6 +28,8 @@ pub struct QuicOptions {
     pub secret: ResetSecret,
     /// The memory budget for the windows of both transports.
     pub budget: MemoryBudget,
+    /// Shared by all workers and both transports.
+    pub congested_paths: Arc<Mutex<CongestedPaths>>,
     /// The newest version of the tunnel protocol that both transports offer.
     pub version_max: TunnelVersion,
 }
@@ -39,6 +44,7 @@ impl QuicOptions {
             stray_datagrams: Arc::default(),
             secret: ResetSecret::random(),
             budget: MemoryBudget::default(),
+            congested_paths: Arc::default(),
             version_max: TunnelVersion::default(),
         }
     }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use quinn_proto::coding::Codec;
 use quinn_proto::{ConnectionHandle, Dir, Event, StreamEvent, StreamId, VarInt};
+use rialto_core::keep_alive::QuicKeepAlive;
 use rustc_hash::FxHashMap;
 
 use super::duplicate::{DuplicatePolicy, PathState, TransmitSize};
@@ -18,7 +19,6 @@ use super::{CLOSE_NORMAL, to_connection_lost};
 use crate::limits;
 use crate::tunnel::ConnectionLost;
 use crate::tunnel::credit::StreamCredit;
-use crate::tunnel::liveness::IdleTracker;
 use crate::waker::{WakerSet, store_waker};
 
 /// The connections that have data to send, and the waker of the driver.
@@ -61,7 +61,7 @@ pub(super) struct QuicState {
     pub(super) handle: ConnectionHandle,
     /// Whether the connection is queued for the driver's next turn.
     pub(super) is_queued: bool,
-    pub(super) liveness: IdleTracker,
+    pub(super) keep_alive: QuicKeepAlive,
     /// Ticks since the handshake.
     pub(super) ticks: u64,
     /// How many of the next transmits carry a ping.
@@ -131,7 +131,7 @@ impl SharedConnection {
             connection,
             handle,
             is_queued: true,
-            liveness: IdleTracker::new(now),
+            keep_alive: QuicKeepAlive::new(now),
             ticks: 0,
             pings_due: 0,
             duplicate_policy: DuplicatePolicy::default(),

@@ -4,15 +4,17 @@
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use parking_lot::Mutex;
+use rialto_core::keep_alive::{CongestedPaths, KeepAliveAction, TcpKeepAlive};
 use rialto_core::send_queue::SendQueueLimit;
 use tokio::time::{Instant, Interval, MissedTickBehavior, timeout};
 
 use super::TlsShared;
 use super::frame::{ControlFrame, TlsFrameDecoder};
-use super::keep_alive::{KeepAlive, KeepAliveAction};
 use super::mux::MuxError;
 use super::record::RecordBuilder;
 use super::session::TlsSession;
@@ -56,14 +58,21 @@ pub(super) struct TlsDriver {
     send_limit: SendQueueLimit,
     shared: Arc<TlsShared>,
     ticks: Interval,
-    keep_alive: KeepAlive,
+    keep_alive: TcpKeepAlive,
+    congested_paths: Arc<Mutex<CongestedPaths>>,
 }
 
 impl TlsDriver {
-    pub(super) fn new(socket: TlsSocket, session: TlsSession, shared: Arc<TlsShared>) -> Self {
+    pub(super) fn new(
+        socket: TlsSocket,
+        session: TlsSession,
+        shared: Arc<TlsShared>,
+        peer: IpAddr,
+        congested_paths: Arc<Mutex<CongestedPaths>>,
+    ) -> Self {
         let mut ticks = tokio::time::interval(limits::TUNNEL_TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let keep_alive = KeepAlive::new(Instant::now().into_std());
+        let keep_alive = TcpKeepAlive::new(peer, Instant::now().into_std());
         let (decoder, record) = Default::default();
         Self {
             socket,
@@ -74,6 +83,7 @@ impl TlsDriver {
             shared,
             ticks,
             keep_alive,
+            congested_paths,
         }
     }
 
@@ -187,7 +197,11 @@ impl TlsDriver {
         while let Poll::Ready(now) = self.ticks.poll_tick(context) {
             let stats = self.shared.update_stats(&self.socket);
             self.adjust_send_limit(&stats);
-            let action = self.keep_alive.handle_tick(&stats, now.into_std());
+            let action = self.keep_alive.handle_tick(
+                stats.sample(),
+                &mut self.congested_paths.lock(),
+                now.into_std(),
+            );
             let idle_time = self.keep_alive.idle_time();
             self.shared.set_idle_time(idle_time);
             match action {

@@ -5,6 +5,7 @@ use std::net::{Shutdown, SocketAddr};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use rialto_core::keep_alive::CongestedPaths;
 use rialto_wire::proxy::HttpProxy;
 use rustls::pki_types::ServerName;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
@@ -37,10 +38,11 @@ pub struct TlsEndpoint {
 pub(in crate::tunnel) struct TlsContext {
     tls: TunnelTls,
     budget: MemoryBudget,
-    drivers: TaskTracker,
+    pub(super) congested_paths: Arc<Mutex<CongestedPaths>>,
+    pub(super) drivers: TaskTracker,
     connections: Arc<Mutex<Vec<Weak<TlsConnection>>>>,
     #[cfg(test)]
-    frozen: Arc<std::sync::atomic::AtomicBool>,
+    pub(super) frozen: Arc<std::sync::atomic::AtomicBool>,
 }
 
 impl TlsEndpoint {
@@ -153,6 +155,7 @@ impl TlsContext {
         Self {
             tls: tls.with_protocols(PROTOCOLS.up_to(options.version_max)),
             budget: options.budget.clone(),
+            congested_paths: Arc::clone(&options.congested_paths),
             drivers: TaskTracker::new(),
             connections: Arc::default(),
             #[cfg(test)]
@@ -201,15 +204,8 @@ impl TlsContext {
             return Err(ConnectionLost::Transport("peer speaks another protocol".into()));
         };
         let has_dialled = matches!(session.tls(), rustls::Connection::Client(_));
-        let connection = TlsConnection::start(
-            socket,
-            session,
-            Mux::new(has_dialled, version, &self.budget),
-            address,
-            &self.drivers,
-            #[cfg(test)]
-            &self.frozen,
-        );
+        let mux = Mux::new(has_dialled, version, &self.budget);
+        let connection = TlsConnection::start(socket, session, mux, address, self);
         let mut connections = self.connections.lock();
         connections.retain(|connection| connection.strong_count() > 0);
         connections.push(Arc::downgrade(&connection));

@@ -1,0 +1,41 @@
+use super::*;
+use crate::keep_alive::tests::PEER;
+
+/// The milliseconds until a silent connection closes. Beside it runs another to the same peer,
+/// whose statistics `step` changes before each tick.
+fn time_until_closed_beside(step: impl Fn(&mut QuicSample)) -> Option<u128> {
+    let start = Instant::now();
+    let mut congested = CongestedPaths::default();
+    let (mut silent, mut sibling) = (QuicKeepAlive::new(start), QuicKeepAlive::new(start));
+    let mut sample = QuicSample::default();
+    let elapsed = (1..600).map(|tick| tick * limits::TUNNEL_TICK).find(|elapsed| {
+        let now = start + *elapsed;
+        step(&mut sample);
+        if sibling.handle_tick(PEER, sample, &mut congested, now) == KeepAliveAction::Ping {
+            sample.pings_sent += 1;
+        }
+        silent.handle_tick(PEER, QuicSample::default(), &mut congested, now)
+            == KeepAliveAction::Close
+    });
+    elapsed.map(|it| it.as_millis())
+}
+
+#[test]
+fn a_download_whose_pings_are_overdue_excuses_a_silent_connection() {
+    assert_eq!(time_until_closed_beside(|it| it.bytes_received += 1_400), Some(10_000));
+}
+
+#[test]
+fn a_healthy_download_excuses_nothing() {
+    let closed = time_until_closed_beside(|it| {
+        it.bytes_received += 1_400;
+        it.packets_acked = it.pings_sent;
+    });
+    assert_eq!(closed, Some(1_000));
+}
+
+#[test]
+fn an_idle_or_dead_connection_excuses_nothing() {
+    assert_eq!(time_until_closed_beside(|it| it.bytes_received += 30), Some(1_000));
+    assert_eq!(time_until_closed_beside(|it| it.pings_sent += 1), Some(1_000));
+}
