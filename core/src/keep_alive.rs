@@ -31,7 +31,7 @@ pub struct CongestedPaths {
 }
 
 impl CongestedPaths {
-    fn record(&mut self, peer: IpAddr, now: Instant) {
+    pub fn record(&mut self, peer: IpAddr, now: Instant) {
         if self.until.insert(peer.to_canonical(), now + limits::CONGESTED_SILENCE_MAX).is_none() {
             self.until.retain(|_, until| now < *until);
         }
@@ -48,8 +48,9 @@ impl CongestedPaths {
 /// the first ones.
 fn idle_timeout(path: PathRtt, probe_timeout: Duration) -> Duration {
     let queue = path.round_trip.saturating_sub(path.round_trip_min);
-    let queueing = (limits::SILENCE_QUEUE_DELAYS * queue).min(limits::CONGESTED_SILENCE_MAX);
-    limits::PEER_SILENCE_MIN.max(limits::PEER_SILENCE_PTOS * probe_timeout + queueing)
+    let probes = limits::PEER_SILENCE_PTOS * probe_timeout;
+    let with_queue = probes + limits::SILENCE_QUEUE_DELAYS * queue;
+    with_queue.clamp(limits::PEER_SILENCE_MIN, limits::CONGESTED_SILENCE_MAX).max(probes)
 }
 
 /// Counts idle time in steps of `TUNNEL_TICK`.

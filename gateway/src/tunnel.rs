@@ -236,6 +236,12 @@ impl TunnelConnection {
         dispatch!(&self.0, connection => connection.idle_time())
     }
 
+    /// Whether only a long or congested path keeps the connection open. The peer may as well be
+    /// dead, so new flows avoid it.
+    pub fn is_silent(&self) -> bool {
+        self.idle_time() >= limits::PEER_SILENCE_MIN
+    }
+
     pub fn load(&self) -> &ConnectionLoad {
         dispatch!(&self.0, connection => &connection.load)
     }

@@ -318,9 +318,6 @@ fn peer_ref(peer: &PeerId) -> PeerRef<'_> {
     PeerRef { cluster: &peer.cluster, gateway: &peer.gateway }
 }
 
-#[cfg(test)]
-pub(crate) mod tests;
-
 /// A timeout resets the connection's flows, so the log shows it by default.
 fn log_connection_end(peer: &PeerId, connection: ConnectionId, reason: &ConnectionLost) {
     if matches!(reason, ConnectionLost::IdleTimeout(_)) {
@@ -329,3 +326,6 @@ fn log_connection_end(peer: &PeerId, connection: ConnectionId, reason: &Connecti
         tracing::debug!(%peer, %connection, %reason, "connection to peer gateway ended");
     }
 }
+
+#[cfg(test)]
+pub(crate) mod tests;

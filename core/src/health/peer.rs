@@ -122,7 +122,8 @@ impl PeerGatewayHealth {
 }
 
 fn liveness_timeout(path: PathStats) -> Duration {
-    limits::PEER_SILENCE_MIN.max(path.pto.saturating_mul(limits::PEER_SILENCE_PTOS))
+    let probes = path.pto.saturating_mul(limits::PEER_SILENCE_PTOS);
+    probes.clamp(limits::PEER_SILENCE_MIN, limits::CONGESTED_SILENCE_MAX)
 }
 
 impl PeerCluster {

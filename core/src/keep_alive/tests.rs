@@ -12,7 +12,8 @@ fn only_a_long_path_or_a_long_queue_extends_the_idle_timeout() {
         (60, 20, 145, 1_000),
         (400, 400, 825, 2_475),
         (300, 0, 625, 5_475),
-        (2_000, 0, 2_200, 16_600),
+        (2_000, 0, 2_200, 10_000),
+        (2_000, 2_000, 4_025, 12_075),
     ] {
         let path = PathRtt { round_trip: ms(round_trip), round_trip_min: ms(round_trip_min) };
         assert_eq!(idle_timeout(path, ms(probe_timeout)), ms(expected), "{path:?}");

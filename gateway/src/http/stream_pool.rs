@@ -114,7 +114,8 @@ impl StreamPools {
 }
 
 fn is_usable(opened: &OpenedStream) -> bool {
-    !opened.connection.is_closed() && !opened.connection.load().is_retired()
+    let connection = &opened.connection;
+    !connection.is_closed() && !connection.is_silent() && !connection.load().is_retired()
 }
 
 /// Finishes the stream cleanly. The peer treats a stream that is dropped unfinished as an aborted

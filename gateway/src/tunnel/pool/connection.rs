@@ -182,6 +182,7 @@ impl TunnelPool {
             let was_direct = removed.filter(|it| it.relay.is_none()).count() > 0;
             if let (Some(ConnectionLost::IdleTimeout(idle_time)), true) = (reason, was_direct) {
                 entry.avoid_idle_siblings(connection.transport(), *idle_time);
+                self.inner.has_suspects.set(true);
             }
             if !entry.draining && !entry.connections.iter().any(PeerConnection::is_usable) {
                 entry.dial_deadline = Some(Instant::now() + limits::DIAL_WAIT_MAX);
@@ -200,6 +201,19 @@ impl TunnelPool {
         }
         self.inner.changed.notify_waiters();
         self.inner.upkeep_due.notify_one();
+    }
+
+    /// A connection that falls silent causes no event, but flows need another peer or a relay.
+    pub(super) async fn run_silence_checks(self) {
+        loop {
+            tokio::time::sleep(limits::TUNNEL_TICK).await;
+            let peers = self.inner.peers.borrow();
+            let mut connections = peers.values().flat_map(|peer| &peer.connections);
+            if connections.any(|entry| entry.connection.is_silent()) {
+                self.inner.has_suspects.set(true);
+                self.inner.upkeep_due.notify_one();
+            }
+        }
     }
 
     async fn accept_streams(&self, peer: &PeerId, connection: &TunnelConnection) {

@@ -177,7 +177,10 @@ impl PeerConnection {
     }
 
     pub(super) fn is_suspect(&self) -> bool {
-        self.replies_at_timeout.is_some_and(|replies| self.connection.stats().replies == replies)
+        self.connection.is_silent()
+            || self
+                .replies_at_timeout
+                .is_some_and(|replies| self.connection.stats().replies == replies)
     }
 
     /// Does nothing to a borrowed connection, which its owner retires.

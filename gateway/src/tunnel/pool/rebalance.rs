@@ -68,6 +68,7 @@ fn better_connection(
     };
     let is_eligible = |other: &&PeerConnection| {
         other.is_usable()
+            && !other.is_suspect()
             && other.relay == entry.relay
             && other.connection.transport() == transport
             && other.remote.is_some_and(|other| other.worker == remote.worker)

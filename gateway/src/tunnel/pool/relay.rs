@@ -99,8 +99,9 @@ impl TunnelPool {
     pub(super) fn update_relayed(&self) {
         let relays = self.connected_relays();
         let is_open = |relay: &PeerId| relays.iter().any(|(open, _)| open == relay);
-        let is_lasting =
-            |it: &PeerConnection| it.is_usable() && it.relay.as_ref().is_none_or(is_open);
+        let is_lasting = |it: &PeerConnection| {
+            it.is_usable() && it.relay.as_ref().map_or_else(|| !it.connection.is_silent(), is_open)
+        };
         let now = Instant::now();
         for (id, peer) in self.inner.peers.borrow_mut().iter_mut() {
             // The peer retires those that it has dialled, when its own workers can do without.

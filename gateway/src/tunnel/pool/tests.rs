@@ -10,6 +10,7 @@ use crate::tunnel::tests::{Authority, endpoint};
 use crate::tunnel::{ByTransport, TransportMode, TunnelEndpoint, TunnelOptions, TunnelVersion};
 
 mod outbound_only;
+mod silence;
 
 /// A gateway with its pool and the pool's events.
 struct Gateway {
