@@ -79,6 +79,18 @@ fn a_local_pause_does_not_count_as_peer_silence() {
     assert_eq!(health.gateway_state(peer, now), GatewayState::Down);
 }
 
+#[test]
+fn a_peer_behind_a_very_long_queue_is_down_after_ten_seconds_of_silence() {
+    let now = World::new().now;
+    let mut health = Health::default();
+    let (cluster, gateway): (ClusterName, InstanceId) = (parse("west"), parse("west-1"));
+    let peer = PeerRef { cluster: &cluster, gateway: &gateway };
+    let rtt = Duration::from_secs(4);
+    health.observe(HealthEvent::PeerConnected { peer, path: PathStats { rtt, pto: rtt * 3 } }, now);
+    assert_eq!(health.gateway_state(peer, now + Duration::from_secs(9)), GatewayState::Up { rtt });
+    assert_eq!(health.gateway_state(peer, now + Duration::from_secs(10)), GatewayState::Down);
+}
+
 proptest! {
     /// For any sequence of events, time can always advance, and no expired deadline remains that
     /// would make the owner's loop spin.
