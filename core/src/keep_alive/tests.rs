@@ -1,6 +1,7 @@
 use std::net::Ipv4Addr;
 
 use super::*;
+use crate::testing::world::World;
 
 pub(super) const PEER: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 
@@ -22,7 +23,7 @@ fn only_a_long_path_or_a_long_queue_extends_the_idle_timeout() {
 
 #[test]
 fn idle_time_counts_only_the_ticks_that_this_process_observed() {
-    let start = Instant::now();
+    let start = World::new().now;
     let at = |ms| start + Duration::from_millis(ms);
     let mut watch = IdleTracker::new(start);
     assert_eq!(watch.update(5, at(100)), Duration::ZERO);
@@ -36,7 +37,7 @@ fn idle_time_counts_only_the_ticks_that_this_process_observed() {
 #[test]
 fn congestion_is_remembered_for_one_address_and_a_limited_time() {
     let address = |text: &str| text.parse().expect("an address");
-    let (now, silence) = (Instant::now(), Duration::from_secs(2));
+    let (now, silence) = (World::new().now, Duration::from_secs(2));
     let mut congested = CongestedPaths::default();
     congested.record(address("::ffff:192.0.2.1"), now);
     assert!(congested.excuses(PEER, silence, now));
