@@ -23,7 +23,7 @@ pub enum KeepAliveAction {
 /// The peer addresses whose path was recently congested. All connections of a gateway share it.
 ///
 /// When a link suddenly slows down, the measured round trips lag behind by seconds, and one
-/// connection's packets in the queue silence the others. The first sign is that a connection still
+/// connection's packets in the queue starve the others. The first sign is that a connection still
 /// receives while its own packets are overdue. A dead path or a frozen peer does not cause that.
 #[derive(Debug, Default)]
 pub struct CongestedPaths {
@@ -32,13 +32,13 @@ pub struct CongestedPaths {
 
 impl CongestedPaths {
     pub fn record(&mut self, peer: IpAddr, now: Instant) {
-        if self.until.insert(peer.to_canonical(), now + limits::CONGESTED_SILENCE_MAX).is_none() {
+        if self.until.insert(peer.to_canonical(), now + limits::CONGESTED_IDLE_TIME_MAX).is_none() {
             self.until.retain(|_, until| now < *until);
         }
     }
 
-    fn excuses(&self, peer: IpAddr, silence: Duration, now: Instant) -> bool {
-        silence < limits::CONGESTED_SILENCE_MAX
+    fn extends_timeout(&self, peer: IpAddr, idle_time: Duration, now: Instant) -> bool {
+        idle_time < limits::CONGESTED_IDLE_TIME_MAX
             && self.until.get(&peer.to_canonical()).is_some_and(|until| now < *until)
     }
 }
@@ -49,8 +49,8 @@ impl CongestedPaths {
 fn idle_timeout(path: PathRtt, probe_timeout: Duration) -> Duration {
     let queue = path.round_trip.saturating_sub(path.round_trip_min);
     let probes = limits::PEER_SILENCE_PTOS * probe_timeout;
-    let with_queue = probes + limits::SILENCE_QUEUE_DELAYS * queue;
-    with_queue.clamp(limits::PEER_SILENCE_MIN, limits::CONGESTED_SILENCE_MAX).max(probes)
+    let with_queue = probes + limits::IDLE_QUEUE_DELAYS * queue;
+    with_queue.clamp(limits::PEER_SILENCE_MIN, limits::CONGESTED_IDLE_TIME_MAX).max(probes)
 }
 
 /// Counts idle time in steps of `TUNNEL_TICK`.

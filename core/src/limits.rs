@@ -498,11 +498,11 @@ pub(crate) const PACING_LONG_PATH: Duration = Duration::from_millis(10);
 
 // liveness of tunnel connections
 
-/// A congested connection may be silent for this many times its queueing delay. That leaves time
+/// A congested connection may be idle for this many times its queueing delay. That leaves time
 /// for the peer's second and third probe.
-pub(crate) const SILENCE_QUEUE_DELAYS: u32 = 12;
-/// The longest silence that congestion excuses. It equals QUIC's own idle timeout.
-pub(crate) const CONGESTED_SILENCE_MAX: Duration = Duration::from_secs(10);
+pub(crate) const IDLE_QUEUE_DELAYS: u32 = 12;
+/// The longest idle time on a congested path. It equals QUIC's own idle timeout.
+pub(crate) const CONGESTED_IDLE_TIME_MAX: Duration = Duration::from_secs(10);
 /// A QUIC ping is overdue after this many probe timeouts, so one lost packet is not congestion.
 pub(crate) const PING_OVERDUE_PTOS: u32 = 2;
 /// The least such time. It equals TCP's shortest retransmission timeout.

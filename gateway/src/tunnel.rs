@@ -238,7 +238,7 @@ impl TunnelConnection {
 
     /// Whether only a long or congested path keeps the connection open. The peer may as well be
     /// dead, so new flows avoid it.
-    pub fn is_silent(&self) -> bool {
+    pub fn is_unresponsive(&self) -> bool {
         self.idle_time() >= limits::PEER_SILENCE_MIN
     }
 

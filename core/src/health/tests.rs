@@ -80,7 +80,7 @@ fn a_local_pause_does_not_count_as_peer_silence() {
 }
 
 #[test]
-fn a_peer_behind_a_very_long_queue_is_down_after_ten_seconds_of_silence() {
+fn a_peer_behind_a_very_long_queue_is_down_after_ten_idle_seconds() {
     let now = World::new().now;
     let mut health = Health::default();
     let (cluster, gateway): (ClusterName, InstanceId) = (parse("west"), parse("west-1"));

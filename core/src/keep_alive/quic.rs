@@ -51,7 +51,7 @@ impl QuicKeepAlive {
     ) -> KeepAliveAction {
         let previous = std::mem::replace(&mut self.previous, sample);
         let received = sample.bytes_received.saturating_sub(previous.bytes_received);
-        let silence = self.since_received.update(sample.bytes_received, now);
+        let idle_time = self.since_received.update(sample.bytes_received, now);
         let since_acked = self.since_acked.update(sample.packets_acked, now);
         if sample.packets_acked != previous.packets_acked {
             self.pinged_at = None;
@@ -63,8 +63,8 @@ impl QuicKeepAlive {
         if received > 0 && self.pinged_at.is_some_and(|at| now >= at + ack_timeout) {
             congested.record(peer, now);
         }
-        if silence >= idle_timeout(sample.path, sample.probe_timeout)
-            && !congested.excuses(peer, silence, now)
+        if idle_time >= idle_timeout(sample.path, sample.probe_timeout)
+            && !congested.extends_timeout(peer, idle_time, now)
         {
             return KeepAliveAction::Close;
         }

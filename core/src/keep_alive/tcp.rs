@@ -76,7 +76,7 @@ impl TcpKeepAlive {
         let since_read = self.since_read.update(self.reads, now);
         let since_sent = self.since_sent.update(self.writes, now);
         if since_received >= idle_timeout(sample.path, sample.rto)
-            && !congested.excuses(self.peer, since_received, now)
+            && !congested.extends_timeout(self.peer, since_received, now)
         {
             KeepAliveAction::Close
         } else if since_read.max(since_sent) >= limits::TUNNEL_KEEP_ALIVE {

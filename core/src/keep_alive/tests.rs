@@ -37,14 +37,14 @@ fn idle_time_counts_only_the_ticks_that_this_process_observed() {
 #[test]
 fn congestion_is_remembered_for_one_address_and_a_limited_time() {
     let address = |text: &str| text.parse().expect("an address");
-    let (now, silence) = (World::new().now, Duration::from_secs(2));
+    let (now, idle_time) = (World::new().now, Duration::from_secs(2));
     let mut congested = CongestedPaths::default();
     congested.record(address("::ffff:192.0.2.1"), now);
-    assert!(congested.excuses(PEER, silence, now));
-    assert!(!congested.excuses(address("192.0.2.2"), silence, now));
+    assert!(congested.extends_timeout(PEER, idle_time, now));
+    assert!(!congested.extends_timeout(address("192.0.2.2"), idle_time, now));
 
-    let later = now + limits::CONGESTED_SILENCE_MAX;
-    assert!(!congested.excuses(PEER, silence, later));
+    let later = now + limits::CONGESTED_IDLE_TIME_MAX;
+    assert!(!congested.extends_timeout(PEER, idle_time, later));
     congested.record(address("192.0.2.2"), later);
     assert_eq!(congested.until.len(), 1);
 }

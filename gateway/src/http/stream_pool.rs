@@ -115,7 +115,7 @@ impl StreamPools {
 
 fn is_usable(opened: &OpenedStream) -> bool {
     let connection = &opened.connection;
-    !connection.is_closed() && !connection.is_silent() && !connection.load().is_retired()
+    !connection.is_closed() && !connection.is_unresponsive() && !connection.load().is_retired()
 }
 
 /// Finishes the stream cleanly. The peer treats a stream that is dropped unfinished as an aborted

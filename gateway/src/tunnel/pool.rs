@@ -190,7 +190,7 @@ impl TunnelPool {
         };
         pool.spawn(pool.clone().accept_loop());
         pool.spawn(pool.clone().run_upkeep());
-        pool.spawn(pool.clone().run_silence_checks());
+        pool.spawn(pool.clone().run_idle_checks());
         pool.spawn(pool.clone().run_migrations(requests));
         if TRANSPORTS.into_iter().all(|transport| pool.endpoint().supports(transport)) {
             pool.spawn(pool.clone().run_transport_checks());
@@ -268,7 +268,7 @@ impl TunnelPool {
         self.inner.upkeep_due.notify_one();
     }
 
-    /// Peers whose connections are all silent or have had no reply since a timeout, and those that
+    /// Peers whose connections are all unresponsive or without a reply since a timeout, and those that
     /// were lost and are being redialled.
     pub fn suspects(&self) -> Vec<PeerId> {
         if !self.inner.has_suspects.get() {

@@ -41,7 +41,7 @@ fn segments_that_cannot_be_read_yet_keep_a_connection_open() {
 }
 
 #[test]
-fn congestion_excuses_silence_but_a_dead_path_or_frozen_peer_does_not() {
+fn congestion_extends_the_timeout_but_a_dead_path_or_frozen_peer_does_not() {
     for (case, has_timed_out, acks, expected) in [
         ("a dead path", true, 0, 1_000),
         ("a frozen peer", false, u32::MAX, 1_000),

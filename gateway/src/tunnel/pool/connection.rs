@@ -203,13 +203,13 @@ impl TunnelPool {
         self.inner.upkeep_due.notify_one();
     }
 
-    /// A connection that falls silent causes no event, but flows need another peer or a relay.
-    pub(super) async fn run_silence_checks(self) {
+    /// A connection that stops responding causes no event, but flows need another peer or a relay.
+    pub(super) async fn run_idle_checks(self) {
         loop {
             tokio::time::sleep(limits::TUNNEL_TICK).await;
             let peers = self.inner.peers.borrow();
             let mut connections = peers.values().flat_map(|peer| &peer.connections);
-            if connections.any(|entry| entry.connection.is_silent()) {
+            if connections.any(|entry| entry.connection.is_unresponsive()) {
                 self.inner.has_suspects.set(true);
                 self.inner.upkeep_due.notify_one();
             }

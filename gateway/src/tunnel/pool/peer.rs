@@ -177,7 +177,7 @@ impl PeerConnection {
     }
 
     pub(super) fn is_suspect(&self) -> bool {
-        self.connection.is_silent()
+        self.connection.is_unresponsive()
             || self
                 .replies_at_timeout
                 .is_some_and(|replies| self.connection.stats().replies == replies)

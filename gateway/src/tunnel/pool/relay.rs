@@ -100,7 +100,8 @@ impl TunnelPool {
         let relays = self.connected_relays();
         let is_open = |relay: &PeerId| relays.iter().any(|(open, _)| open == relay);
         let is_lasting = |it: &PeerConnection| {
-            it.is_usable() && it.relay.as_ref().map_or_else(|| !it.connection.is_silent(), is_open)
+            it.is_usable()
+                && it.relay.as_ref().map_or_else(|| !it.connection.is_unresponsive(), is_open)
         };
         let now = Instant::now();
         for (id, peer) in self.inner.peers.borrow_mut().iter_mut() {

@@ -10,7 +10,7 @@ use crate::tunnel::tests::{Authority, endpoint};
 use crate::tunnel::{ByTransport, TransportMode, TunnelEndpoint, TunnelOptions, TunnelVersion};
 
 mod outbound_only;
-mod silence;
+mod unresponsive;
 
 /// A gateway with its pool and the pool's events.
 struct Gateway {

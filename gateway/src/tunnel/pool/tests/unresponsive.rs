@@ -1,11 +1,11 @@
-//! A peer that falls silent behind a congested path.
+//! A peer that stops responding behind a congested path.
 
 use std::net::Ipv4Addr;
 
 use super::*;
 
 #[tokio::test]
-async fn new_flows_avoid_a_silent_peer_while_its_connections_stay_open() {
+async fn new_flows_avoid_an_unresponsive_peer_while_its_connections_stay_open() {
     for transport in TRANSPORTS {
         let test = async {
             let authority = Authority::new();
