@@ -268,8 +268,8 @@ impl TunnelPool {
         self.inner.upkeep_due.notify_one();
     }
 
-    /// Peers whose connections are all unresponsive or without a reply since a timeout, and those that
-    /// were lost and are being redialled.
+    /// Peers whose connections are all unresponsive or without a reply since a timeout, and
+    /// those that were lost and are being redialled.
     pub fn suspects(&self) -> Vec<PeerId> {
         if !self.inner.has_suspects.get() {
             return Vec::new();
