@@ -25,17 +25,19 @@ use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use disk::Disk;
+use event_loop::EventLoop;
 use inbox::{Inbox, InboxError};
 #[doc(hidden)]
 pub use log::fuzz;
 use member::Replica;
 pub use member::{FatalError, RaftStartError};
 pub use result::{AppliedEntry, CommandResult};
-use snapshot_worker::SnapshotWorker;
+use snapshot_worker::SnapshotThread;
 
 pub mod bootstrap;
 pub mod disk;
 mod encoding;
+mod event_loop;
 mod group_commit;
 mod inbox;
 mod log;
@@ -339,7 +341,9 @@ impl Raft {
         let body = move || {
             let mut member = member;
             member.set_peers(peers);
-            let run = AssertUnwindSafe(|| run(&mut member, &inbox, &status_sender, tick));
+            let mut running =
+                EventLoop::new(member, SnapshotThread::default(), tick, Instant::now());
+            let run = AssertUnwindSafe(|| run(&mut running, &inbox, &status_sender));
             match catch_unwind(run) {
                 Ok(Ok(())) => {}
                 Ok(Err(failure)) => on_failure(failure),
@@ -347,7 +351,7 @@ impl Raft {
                 Err(panic) => on_failure(FatalError::Panic(panic_text(panic.as_ref()))),
             }
             inbox.close();
-            drop(member);
+            drop(running);
             ended_sender.send_replace(true);
         };
         std::thread::Builder::new()
@@ -489,48 +493,27 @@ impl Raft {
     }
 }
 
+/// Only waits for events. Whatever the thread does with them belongs in [`EventLoop::turn`].
 fn run(
-    member: &mut Replica,
+    running: &mut EventLoop<SnapshotThread>,
     inbox: &Arc<Inbox>,
     status: &watch::Sender<RaftStatus>,
-    tick: Duration,
 ) -> Result<(), FatalError> {
-    let mut next_tick = Instant::now() + tick;
-    let mut snapshots = SnapshotWorker::default();
-    member.process_ready()?;
-    loop {
-        if member.awaited_writers().is_none() {
-            snapshots.advance(member)?;
-        }
+    let mut events = Vec::new();
+    while running.turn(events, Instant::now())?.is_continue() {
+        let member = &running.replica;
         publish_status(member, status);
-        let wait = next_tick.saturating_duration_since(Instant::now());
-        // Group commit: all events queued since the last flush share the next one.
-        let batch = match member.awaited_writers() {
+        let wait = running.next_tick.saturating_duration_since(Instant::now());
+        events = match member.awaited_writers() {
             Some(count) => inbox.receive_after_yielding(count),
             None => inbox.receive(wait, member.deferrable_bytes()),
         };
-        let now = Instant::now();
         // Without a handle, nobody could stop the thread.
-        let mut stopping = Arc::strong_count(inbox) == 1;
-        for event in batch {
-            if let RaftEvent::Stop = event {
-                stopping = true;
-            } else {
-                member.handle(event)?;
-            }
-        }
-        if now >= next_tick {
-            member.tick()?;
-            // Skip ticks missed during a process pause or slow disk. Catching up would start an
-            // election against a healthy leader.
-            next_tick = now + tick;
-        }
-        member.process_ready()?;
-        if stopping {
-            // This ends a pause, so that the followers learn of the last commit.
-            return member.process_ready();
+        if Arc::strong_count(inbox) == 1 {
+            events.push(RaftEvent::Stop);
         }
     }
+    Ok(())
 }
 
 fn publish_status(member: &Replica, status: &watch::Sender<RaftStatus>) {

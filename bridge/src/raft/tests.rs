@@ -5,6 +5,7 @@ use cluster::{Cluster, id};
 
 mod chaos;
 pub(super) mod cluster;
+mod crash_points;
 mod pause;
 mod slow_snapshot;
 mod thread;

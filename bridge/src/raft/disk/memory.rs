@@ -23,6 +23,18 @@ struct MemoryFiles {
     dirty: Vec<(String, std::ops::Range<usize>)>,
     syncs: u64,
     fails_next_sync: bool,
+    /// How many more changes succeed. All later ones fail without effect.
+    operations_left: Option<usize>,
+    /// While recording: a copy of the disk after each change.
+    images: Option<Vec<MemoryDisk>>,
+}
+
+impl MemoryFiles {
+    fn fork(&self) -> MemoryDisk {
+        let (visible, durable) = (self.visible.clone(), self.durable.clone());
+        let files = MemoryFiles { visible, durable, ..MemoryFiles::default() };
+        MemoryDisk { content: Arc::new(Mutex::new(files)) }
+    }
 }
 
 const SECTOR: usize = 512;
@@ -30,18 +42,28 @@ const SECTOR: usize = 512;
 impl MemoryDisk {
     /// A copy that shares nothing.
     pub(in crate::raft) fn fork(&self) -> MemoryDisk {
-        let content = self.lock();
-        MemoryDisk {
-            content: Arc::new(Mutex::new(MemoryFiles {
-                visible: content.visible.clone(),
-                durable: content.durable.clone(),
-                ..MemoryFiles::default()
-            })),
-        }
+        self.lock().fork()
+    }
+
+    /// Starts to keep a copy of the disk after each change. Returns those kept since the last call.
+    pub(in crate::raft) fn take_images(&self) -> Vec<MemoryDisk> {
+        self.lock().images.replace(Vec::new()).unwrap_or_default()
+    }
+
+    /// Lets that many changes succeed, as if the process then died.
+    pub(in crate::raft) fn fail_after(&self, operations: usize) {
+        self.lock().operations_left = Some(operations);
+    }
+
+    /// Cancels the planned failures. What was not flushed stays readable, as after SIGKILL.
+    pub(in crate::raft) fn repair(&self) {
+        let mut content = self.lock();
+        (content.fails_next_sync, content.operations_left) = (false, None);
     }
 
     /// Simulates a power loss. `keep` decides which unflushed sectors survive.
     pub(in crate::raft) fn crash(&self, mut keep: impl FnMut(usize) -> bool) {
+        self.repair();
         let mut content = self.lock();
         let MemoryFiles { visible: seen, durable, .. } = &mut *content;
         let mut unflushed = 0;
@@ -58,7 +80,6 @@ impl MemoryDisk {
         }
         content.visible = content.durable.clone();
         content.dirty.clear();
-        content.fails_next_sync = false;
     }
 
     /// Fails the next flush as Linux does: the data stays readable but is never written again.
@@ -85,6 +106,19 @@ impl MemoryDisk {
         content.durable.insert(name.to_owned(), bytes);
     }
 
+    fn change(&self, change: impl FnOnce(&mut MemoryFiles) -> io::Result<()>) -> io::Result<()> {
+        let mut content = self.lock();
+        if let Some(left) = &mut content.operations_left {
+            *left = left.checked_sub(1).ok_or_else(|| io::Error::other("the process died"))?;
+        }
+        change(&mut content)?;
+        if let Some(mut images) = content.images.take() {
+            images.push(content.fork());
+            content.images = Some(images);
+        }
+        Ok(())
+    }
+
     fn lock(&self) -> MutexGuard<'_, MemoryFiles> {
         self.content.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -102,39 +136,45 @@ impl Disk for MemoryDisk {
     fn create(&mut self, name: &str, content: &[u8], size: u64) -> io::Result<()> {
         let mut bytes = content.to_vec();
         bytes.resize(size as usize, 0);
-        self.replace(name, bytes);
-        Ok(())
+        self.change(|files| {
+            files.visible.insert(name.to_owned(), bytes.clone());
+            files.durable.insert(name.to_owned(), bytes);
+            Ok(())
+        })
     }
 
     fn write(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let mut content = self.lock();
-        let file = content.visible.get_mut(name).ok_or(io::Error::from(io::ErrorKind::NotFound))?;
-        let range = offset as usize..offset as usize + bytes.len();
-        file[range.clone()].copy_from_slice(bytes);
-        content.dirty.push((name.to_owned(), range));
-        Ok(())
+        self.change(|files| {
+            let file = files.visible.get_mut(name).ok_or(io::ErrorKind::NotFound)?;
+            let range = offset as usize..offset as usize + bytes.len();
+            file[range.clone()].copy_from_slice(bytes);
+            files.dirty.push((name.to_owned(), range));
+            Ok(())
+        })
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
-        let mut content = self.lock();
-        if std::mem::take(&mut content.fails_next_sync) {
-            content.dirty.retain(|(written, _)| written != name);
-            return Err(io::Error::other("the disk is gone"));
-        }
-        let MemoryFiles { visible: seen, durable, dirty, syncs, .. } = &mut *content;
-        for (_, range) in dirty.extract_if(.., |(written, _)| written == name) {
-            if let (Some(seen), Some(durable)) = (seen.get(name), durable.get_mut(name)) {
-                durable[range.clone()].copy_from_slice(&seen[range]);
+        self.change(|files| {
+            if std::mem::take(&mut files.fails_next_sync) {
+                files.dirty.retain(|(written, _)| written != name);
+                return Err(io::Error::other("the disk is gone"));
             }
-        }
-        *syncs += 1;
-        Ok(())
+            let MemoryFiles { visible: seen, durable, dirty, syncs, .. } = files;
+            for (_, range) in dirty.extract_if(.., |(written, _)| written == name) {
+                if let (Some(seen), Some(durable)) = (seen.get(name), durable.get_mut(name)) {
+                    durable[range.clone()].copy_from_slice(&seen[range]);
+                }
+            }
+            *syncs += 1;
+            Ok(())
+        })
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
-        let mut content = self.lock();
-        content.durable.remove(name);
-        content.visible.remove(name).map(|_| ()).ok_or(io::ErrorKind::NotFound.into())
+        self.change(|files| {
+            files.durable.remove(name);
+            files.visible.remove(name).map(|_| ()).ok_or(io::ErrorKind::NotFound.into())
+        })
     }
 
     fn path(&self, name: &str) -> PathBuf {

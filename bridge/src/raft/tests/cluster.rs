@@ -1,18 +1,23 @@
 //! A simulated Raft cluster: one thread, an in-memory network, and ticks in place of time.
+//! Each member runs the product's [`EventLoop`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::super::disk::Disk;
 use super::super::disk::memory::MemoryDisk;
+use super::super::event_loop::EventLoop;
 use super::super::log::Sizes;
 use super::super::member::{FatalError, RaftStartError, Replica};
 use super::super::snapshot::RaftSnapshot;
-use super::super::snapshot_job::SnapshotJob;
+use super::super::snapshot_job::{EncodedSnapshot, SnapshotJob};
+use super::super::snapshot_worker::SnapshotWorker;
 use super::super::transport::{Peers, Unreachable};
 use super::super::{
     AppliedEntry, CommandResult, Error, MemberId, MembershipChange, MembershipError, RaftEvent,
@@ -23,7 +28,7 @@ use super::super::{
 pub(super) type Answer<T> = oneshot::Receiver<T>;
 
 pub(super) struct Cluster {
-    pub(super) members: BTreeMap<u64, Replica>,
+    pub(super) members: BTreeMap<u64, Member>,
     pub(super) disks: BTreeMap<u64, MemoryDisk>,
     pub(super) words: BTreeMap<u64, Words>,
     pub(super) failures: BTreeMap<u64, FatalError>,
@@ -34,13 +39,30 @@ pub(super) struct Cluster {
     pub(super) holds_pauses: bool,
     /// The receiver and the size of each message that arrived.
     pub(super) arrivals: Vec<(u64, usize)>,
-    /// With the ticks that each still takes.
-    snapshot_jobs: BTreeMap<u64, (SnapshotJob, usize)>,
+    /// Whether members wake late at random, so that messages share a turn with others or a tick.
+    pub(super) is_busy: bool,
+    pub(super) log_sizes: Sizes,
+    /// The members that a message does not wake.
+    asleep: BTreeSet<u64>,
     network: Network,
     isolated: BTreeSet<u64>,
     /// One in this many messages is lost; zero disables loss.
     loss: u64,
     random: Random,
+}
+
+pub(super) struct Member {
+    running: EventLoop<SlowWorker>,
+    inbox: Vec<RaftEvent>,
+    now: Instant,
+}
+
+/// Takes ticks in place of a thread, so that runs are reproducible.
+#[derive(Default)]
+struct SlowWorker {
+    ticks_per_job: usize,
+    /// With the ticks that it still takes.
+    job: Option<(SnapshotJob, usize)>,
 }
 
 /// A linear congruential generator, so that a seed reproduces a run.
@@ -82,7 +104,9 @@ impl Cluster {
             snapshot_ticks: 0,
             holds_pauses: false,
             arrivals: Vec::new(),
-            snapshot_jobs: BTreeMap::new(),
+            is_busy: false,
+            log_sizes: Sizes { segment_bytes: 64 * 1024, frame_bytes: 16 * 1024 },
+            asleep: BTreeSet::new(),
             network: Network::default(),
             isolated: BTreeSet::new(),
             loss: 0,
@@ -92,7 +116,11 @@ impl Cluster {
 
     /// Voters 1, 2 and 3; member 1 leads.
     pub(super) fn of_three() -> Cluster {
-        let mut cluster = Cluster::new();
+        Cluster::new().with_three()
+    }
+
+    pub(super) fn with_three(self) -> Cluster {
+        let mut cluster = self;
         cluster.start(1, StartMode::Bootstrap).expect("an empty disk");
         for learner in [2, 3] {
             cluster.start(learner, StartMode::Join).expect("an empty disk");
@@ -110,6 +138,28 @@ impl Cluster {
 
     pub(super) fn start(&mut self, member: u64, start: StartMode) -> Result<(), RaftStartError> {
         let disk = self.disks.entry(member).or_default().clone();
+        let (mut opened, words) = self.open(member, start, &disk)?;
+        let outlet = Outlet { member, network: self.network.clone(), disk };
+        opened.running.replica.set_peers(Box::new(outlet));
+        self.words.insert(member, words);
+        self.members.insert(member, opened);
+        self.settle(member);
+        Ok(())
+    }
+
+    /// What the member would apply if it started from that disk, before it hears from another.
+    pub(super) fn recover(&self, member: u64, disk: &MemoryDisk) -> anyhow::Result<Vec<String>> {
+        let (mut opened, words) = self.open(member, StartMode::Resume, disk)?;
+        opened.turn()?;
+        Ok(words.get())
+    }
+
+    fn open(
+        &self,
+        member: u64,
+        start: StartMode,
+        disk: &MemoryDisk,
+    ) -> Result<(Member, Words), RaftStartError> {
         let words = Words::default();
         let mut options = RaftOptions::new(id(member), start);
         // Each member has its own fixed timeout, so elections have one winner and runs are
@@ -118,15 +168,11 @@ impl Cluster {
         options.timing =
             RaftTiming { election_ticks: election..election + 1, ..RaftTiming::default() };
         options.snapshot_interval_entries = self.snapshot_interval;
-        options.log_sizes = Sizes { segment_bytes: 64 * 1024, frame_bytes: 16 * 1024 };
-        let machine = Box::new(words.clone());
-        let mut opened = Replica::open(&options, Box::new(disk.clone()), machine)?;
-        opened.set_peers(Box::new(Outlet { member, network: self.network.clone(), disk }));
-        self.words.insert(member, words);
-        self.snapshot_jobs.remove(&member);
-        self.members.insert(member, opened);
-        self.settle(member);
-        Ok(())
+        options.log_sizes = self.log_sizes;
+        let replica = Replica::open(&options, Box::new(disk.clone()), Box::new(words.clone()))?;
+        let now = Instant::now();
+        let running = EventLoop::new(replica, SlowWorker::default(), options.timing.tick, now);
+        Ok((Member { running, inbox: Vec::new(), now }, words))
     }
 
     /// Kills a member as SIGKILL does.
@@ -140,6 +186,7 @@ impl Cluster {
 
     pub(super) fn heal(&mut self) {
         self.isolated.clear();
+        self.asleep.clear();
         self.loss = 0;
     }
 
@@ -148,58 +195,71 @@ impl Cluster {
         self.random = Random::new(seed);
     }
 
+    /// Until `heal`, ticks and messages do not wake the member; they wait for `settle`.
+    pub(super) fn put_to_sleep(&mut self, member: u64) {
+        self.asleep.insert(member);
+    }
+
     pub(super) fn tick(&mut self, ticks: usize) {
         for _ in 0..ticks {
             for member in self.running() {
-                if let Some((_, ticks)) = self.snapshot_jobs.get_mut(&member) {
-                    *ticks = ticks.saturating_sub(1);
-                }
-                let ticked = self.members.get_mut(&member).map(Replica::tick);
-                if let Some(Err(failure)) = ticked {
-                    self.fail(member, failure);
-                }
-                self.settle(member);
+                self.members.entry(member).and_modify(Member::pass_tick);
+                self.wake(member);
             }
             self.deliver();
         }
     }
 
+    /// Queues the event for the member's next turn.
     pub(super) fn event(&mut self, member: u64, event: RaftEvent) {
-        let Some(running) = self.members.get_mut(&member) else { return };
-        if let Err(failure) = running.handle(event) {
-            self.fail(member, failure);
+        self.members.entry(member).and_modify(|member| member.inbox.push(event));
+    }
+
+    /// Whether an event for the member's next turn has that word in it.
+    pub(super) fn is_queued(&self, member: u64, word: &str) -> bool {
+        self.members[&member].inbox.iter().any(|event| {
+            let RaftEvent::Message { message, .. } = event else { return false };
+            String::from_utf8_lossy(message).contains(word)
+        })
+    }
+
+    /// Runs a turn, and those that follow without a new event.
+    pub(super) fn settle(&mut self, member: u64) {
+        let Some(awake) = self.members.get_mut(&member) else { return };
+        awake.running.snapshots.ticks_per_job = self.snapshot_ticks;
+        let mut turned = awake.turn();
+        while turned.is_ok() && awake.has_work(self.holds_pauses) {
+            turned = awake.turn();
+        }
+        if let Err(failure) = turned {
+            self.members.remove(&member);
+            self.failures.insert(member, failure);
         }
     }
 
-    pub(super) fn settle(&mut self, member: u64) {
-        let Some(running) = self.members.get_mut(&member) else { return };
-        let mut processed = running.process_ready();
-        if running.awaited_writers().is_some() && !self.holds_pauses {
-            processed = processed.and_then(|()| running.process_ready());
+    fn wake(&mut self, member: u64) {
+        if !self.asleep.contains(&member) {
+            self.settle(member);
         }
-        if let Err(failure) = processed.and_then(|()| self.advance_snapshot(member)) {
-            self.fail(member, failure);
+    }
+
+    fn receive(&mut self, member: u64, event: RaftEvent) {
+        self.event(member, event);
+        match self.is_busy.then(|| self.random.below(6)) {
+            Some(0) => return,
+            Some(1) => drop(self.members.entry(member).and_modify(Member::pass_tick)),
+            _ => {}
         }
+        self.wake(member);
     }
 
     /// Saves the snapshot that the member is encoding. Returns whether there was one.
     pub(super) fn finish_snapshot(&mut self, member: u64) -> bool {
-        let Some((_, ticks)) = self.snapshot_jobs.get_mut(&member) else { return false };
+        let worker = &mut self.members.get_mut(&member).expect("a member").running.snapshots;
+        let Some((_, ticks)) = &mut worker.job else { return false };
         *ticks = 0;
         self.settle(member);
         true
-    }
-
-    /// Does the work of `SnapshotWorker` without a thread, so that runs are reproducible.
-    fn advance_snapshot(&mut self, member: u64) -> Result<(), FatalError> {
-        let running = self.members.get_mut(&member).expect("a running member");
-        let started = self.snapshot_jobs.remove(&member);
-        match started.or_else(|| Some((running.start_due_snapshot()?, self.snapshot_ticks))) {
-            Some((job, 0)) => running.save_snapshot(job.run())?,
-            Some(unfinished) => drop(self.snapshot_jobs.insert(member, unfinished)),
-            None => {}
-        }
-        Ok(())
     }
 
     /// Delivers messages until none is pending.
@@ -218,12 +278,10 @@ impl Cluster {
             let is_snapshot = sent.file.is_some();
             if delivered {
                 self.arrivals.push((to, sent.message.len()));
-                self.event(to, arrival(sent));
-                self.settle(to);
+                self.receive(to, arrival(sent));
             }
             if is_snapshot {
-                self.event(from, RaftEvent::SnapshotSent { member: id(to), delivered });
-                self.settle(from);
+                self.receive(from, RaftEvent::SnapshotSent { member: id(to), delivered });
             }
         }
     }
@@ -300,7 +358,7 @@ impl Cluster {
 
     /// The only leader of the highest term.
     pub(super) fn leader(&self) -> u64 {
-        let leaders = self.members.values().map(Replica::status);
+        let leaders = self.members.values().map(Member::status);
         leaders
             .filter(|status| status.role == RaftRole::Leader)
             .max_by_key(|status| status.term)
@@ -321,10 +379,44 @@ impl Cluster {
     fn running(&self) -> Vec<u64> {
         self.members.keys().copied().collect()
     }
+}
 
-    fn fail(&mut self, member: u64, failure: FatalError) {
-        self.members.remove(&member);
-        self.failures.insert(member, failure);
+impl Member {
+    pub(super) fn status(&self) -> RaftStatus {
+        self.running.replica.status()
+    }
+
+    fn turn(&mut self) -> Result<(), FatalError> {
+        self.running.turn(std::mem::take(&mut self.inbox), self.now).map(drop)
+    }
+
+    fn pass_tick(&mut self) {
+        self.now = self.running.next_tick;
+        if let Some((_, ticks)) = &mut self.running.snapshots.job {
+            *ticks = ticks.saturating_sub(1);
+        }
+    }
+
+    fn has_work(&self, holds_pauses: bool) -> bool {
+        match self.running.replica.awaited_writers() {
+            Some(_) => !holds_pauses,
+            None => matches!(self.running.snapshots.job, Some((_, 0))),
+        }
+    }
+}
+
+impl SnapshotWorker for SlowWorker {
+    fn start(&mut self, job: SnapshotJob) -> io::Result<()> {
+        self.job = Some((job, self.ticks_per_job));
+        Ok(())
+    }
+
+    fn is_busy(&self) -> bool {
+        self.job.is_some()
+    }
+
+    fn take_finished(&mut self) -> Option<EncodedSnapshot> {
+        self.job.take_if(|(_, ticks)| *ticks == 0).map(|(job, _)| job.run())
     }
 }
 
