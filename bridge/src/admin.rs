@@ -40,6 +40,7 @@ impl Admin for BridgeAdmin {
         if status.lag > limits::RAFT_PROMOTE_LAG_MAX {
             pending.push(format!("{} entries from the leader", status.lag));
         }
+        pending.extend(self.node.members.awaited_repair());
         if self.node.store.read().federation().is_none() {
             pending.push("the federation's state".to_string());
         }

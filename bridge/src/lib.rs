@@ -14,6 +14,7 @@
 //! - `trust`: the CAs that this node trusts; `admin`: its health and metrics endpoints
 //! - [`raft`]: the replicated log and its transport
 //! - [`store`]: the applied state; [`replay`]: replays the log in a data directory
+//! - `state_hash`: hashes the state, so that nodes can compare it
 //! - [`recovery`]: backup, restore, and recovery from a single node
 //! - [`publish`]: snapshots and deltas
 //! - [`liveness`]: the components connected to this node; [`members`]: calls to other nodes
@@ -55,6 +56,7 @@ mod run;
 mod service;
 mod session;
 mod start;
+mod state_hash;
 pub mod store;
 mod traffic;
 mod trust;

@@ -226,6 +226,15 @@ pub(crate) const RAFT_SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 /// How often a request without a leader checks for a new one.
 pub(crate) const RAFT_LEADER_RETRY_DELAY: Duration = Duration::from_millis(100);
 
+// state hashes
+
+/// How often a node looks for a state to hash. One that is unchanged since the last look is idle.
+pub(crate) const STATE_HASH_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// After a hash, a node hashes no idle state for this many times as long as the hash took.
+pub(crate) const STATE_HASH_PAUSE_FACTOR: u32 = 100;
+/// Hashes that a node reports: those of half a minute or more, which is longer than a check waits.
+pub(crate) const STATE_HASHES_MAX: usize = 16;
+
 // audit log
 
 /// How often a node retries an audit log that it cannot write.

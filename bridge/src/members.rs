@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use crate::limits;
 use futures::future::join_all;
 use rialto_core::liveness::{self, LivenessReport, MemberReport};
-use rialto_core::members::no_response_warning;
+use rialto_core::members::{MemberMonitor, awaited_repair, no_response_warning};
 use rialto_core::state::trust::Member;
+use rialto_types::api::MemberStatus;
 use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::error::Problem;
 use rialto_types::format::Format;
@@ -39,6 +40,9 @@ pub struct Members {
     seeds: Vec<Member>,
     channels: Mutex<BTreeMap<MemberId, (String, Channel)>>,
     unreachable_since: Mutex<BTreeMap<MemberId, Instant>>,
+    monitor: Mutex<MemberMonitor>,
+    /// Set while the latest reports show that this node is faulty.
+    awaited_repair: Mutex<Option<String>>,
     cached_liveness: tokio::sync::Mutex<Option<(Instant, Arc<LivenessReports>)>>,
     /// The last result of [`Self::liveness_coalesced`], and when it was started.
     coalesced_liveness: tokio::sync::Mutex<Option<(Instant, Arc<LivenessReports>)>>,
@@ -49,6 +53,8 @@ pub struct Members {
 pub struct LivenessReports {
     pub merged: LivenessReport,
     pub members: Vec<MemberReport>,
+    /// Of every node, also one that did not respond.
+    pub statuses: Vec<MemberStatus>,
     /// Names the nodes that became unreachable or restarted less than a lease ago. Components
     /// connected only to them may be missing.
     pub warnings: Vec<String>,
@@ -74,6 +80,8 @@ impl Members {
             seeds,
             channels: Mutex::default(),
             unreachable_since: Mutex::default(),
+            monitor: Mutex::default(),
+            awaited_repair: Mutex::default(),
             cached_liveness: tokio::sync::Mutex::default(),
             coalesced_liveness: tokio::sync::Mutex::default(),
         }
@@ -171,6 +179,7 @@ impl Members {
             }
         }
         gathered.members = reports.iter().filter_map(|report| report.member.clone()).collect();
+        gathered.statuses = self.judge(&gathered.members);
         gathered.warnings.extend(liveness::restart_warnings(&self.all(), &gathered.members));
         let clusters: BTreeSet<ClusterName> =
             self.store.read().clusters().map(|it| it.name.clone()).collect();
@@ -178,6 +187,19 @@ impl Members {
         gathered.merged =
             run_blocking(move || liveness::merge(&reports).filter_clusters(is_member)).await;
         gathered
+    }
+
+    fn judge(&self, reports: &[MemberReport]) -> Vec<MemberStatus> {
+        let members = self.all();
+        let statuses = lock(&self.monitor).observe(&members, reports, Instant::now());
+        let own = members.iter().position(|known| known.raft_id == self.own_id.get());
+        *lock(&self.awaited_repair) = own.and_then(|at| awaited_repair(&statuses[at]));
+        statuses
+    }
+
+    /// Why this node is not ready, if it is faulty. The periodic checks keep this current.
+    pub fn awaited_repair(&self) -> Option<String> {
+        lock(&self.awaited_repair).clone()
     }
 
     /// Like [`Self::gather_liveness`], but briefly cached, and without waiting for a node that is

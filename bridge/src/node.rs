@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use rialto_core::liveness::{self, LivenessReport, MemberReport, NodeDiagnostics};
+use rialto_core::liveness::{LivenessReport, MemberReport, NodeDiagnostics};
 use rialto_core::members::read_timeout_problem;
 use rialto_core::rbac::Permissions;
 use rialto_core::state::command::{Action, Command, Precondition};
 use rialto_core::upgrade;
 use rialto_core::visibility::Visibility;
-use rialto_types::api::{MemberRole, MemberStatus};
+use rialto_types::api::MemberRole;
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
 use rialto_types::id::InstanceId;
@@ -28,6 +28,7 @@ use crate::members::{LivenessReports, Members};
 use crate::metrics::Metrics;
 use crate::raft::transport::forward::LeaderForwarder;
 use crate::raft::{self, Raft, RaftRole};
+use crate::state_hash::StateHasher;
 use crate::store::{CommandOutcome, Store};
 
 /// This node's place in the control plane; one per process. It knows none of the services.
@@ -48,6 +49,7 @@ pub(crate) struct Node {
     pub(crate) audit_finding: watch::Sender<Option<Finding>>,
     /// Set if the last exchange with the identity provider failed.
     pub(crate) oidc_finding: watch::Sender<Option<Finding>>,
+    pub(crate) state_hasher: StateHasher,
     pub(crate) metrics: Metrics,
     pub(crate) shutdown: ShutdownTokens,
 }
@@ -150,7 +152,7 @@ impl Node {
         match self.raft.read_index().await {
             Ok(_) => Ok(()),
             Err(raft::Error::Timeout) => {
-                let members = self.member_statuses(&self.gather_liveness().await);
+                let members = self.gather_liveness().await.statuses;
                 Err(read_timeout_problem(&self.id, &members))
             }
             Err(error) => Err(error.into()),
@@ -184,7 +186,12 @@ impl Node {
         let liveness = self.liveness.lock();
         let now = Instant::now();
         findings.extend(liveness.duplicate_agent_findings(now));
-        let own = NodeDiagnostics { trust: identity.trust_digest(), clock: Some(clock), findings };
+        let own = NodeDiagnostics {
+            trust: identity.trust_digest(),
+            clock: Some(clock),
+            findings,
+            state_hashes: self.state_hasher.latest(),
+        };
         let member = MemberReport {
             raft_id: status.member.get(),
             role,
@@ -204,10 +211,6 @@ impl Node {
     /// Like [`Self::gather_liveness`], but briefly cached, and without unreachable nodes.
     pub(crate) async fn liveness_cached(&self) -> Arc<LivenessReports> {
         self.members.liveness_cached(|| self.local_liveness()).await
-    }
-
-    pub(crate) fn member_statuses(&self, gathered: &LivenessReports) -> Vec<MemberStatus> {
-        liveness::member_statuses(&self.members.all(), &gathered.members)
     }
 
     pub(crate) fn is_leader(&self) -> bool {

@@ -38,6 +38,7 @@ use crate::raft::transport::forward::LeaderForwarder;
 use crate::raft::{FatalError, MemberId, MembershipChange, Raft, RaftOptions, RaftRole, StartMode};
 use crate::service::{Services, issue_credentials};
 use crate::start::{self, PreparedNode};
+use crate::state_hash::StateHasher;
 use crate::store::Store;
 use crate::{dismiss, group, limits, trust, ui};
 
@@ -256,6 +257,7 @@ fn start_node(
         members,
         liveness,
         authority: prepared.authority.clone(),
+        state_hasher: StateHasher::default(),
         metrics: Metrics::new(&prepared.identity),
         shutdown: shutdown.clone(),
     }))
@@ -271,7 +273,7 @@ fn rest_tls(config: &Config, identity: &Identity) -> Arc<rustls::ServerConfig> {
     })
 }
 
-/// Runs the background tasks: membership, trust, certificate renewal.
+/// Runs the background tasks: membership, trust, certificate renewal, state hashes.
 async fn run_background(
     config: &Config,
     prepared: &PreparedNode,
@@ -293,6 +295,7 @@ async fn run_background(
         ended = settled => ended,
         () = node.members.clone().poll_reachability() => Ok(()),
         () = dismiss::run(node) => Ok(()),
+        () = node.state_hasher.run(&node.store, node.raft.status()) => Ok(()),
         () = trust::sync_with_state(node) => Ok(()),
     }
 }

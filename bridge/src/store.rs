@@ -1,9 +1,10 @@
 //! The applied state, behind a lock and a revision watch. Raft writes it and everything else reads
 //! it.
 
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use bytes::Bytes;
+use rialto_core::members::is_hash_point;
 use rialto_core::state::auth::AuthState;
 use rialto_core::state::command::CommandDecodeError;
 use rialto_core::state::{Action, ApplyResult, Command, State, Success, codec};
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use crate::limits;
+use crate::mutex::lock;
 use crate::raft::{BoxError, CommandResult, SnapshotRequest, StateEncoder, StateMachine};
 
 /// The result of a command, as the leader sends it to the proposing node.
@@ -44,6 +46,7 @@ pub struct Store {
     newest_entry: watch::Receiver<Revision>,
     auth: watch::Receiver<AuthState>,
     format: watch::Receiver<Format>,
+    hash_point: Arc<Mutex<Option<State>>>,
 }
 
 /// The write handle, which Raft owns.
@@ -54,6 +57,7 @@ pub struct StoreWriter {
     newest_entry: watch::Sender<Revision>,
     auth: watch::Sender<AuthState>,
     format: watch::Sender<Format>,
+    hash_point: Arc<Mutex<Option<State>>>,
     /// Set after an upgrade, because the first release skips newer commands and only a newer
     /// snapshot keeps it from starting. Also set after a key rotation, so that a restart does not
     /// use replaced keys.
@@ -71,6 +75,7 @@ impl Store {
             newest_entry: writer.newest_entry.subscribe(),
             auth: writer.auth.subscribe(),
             format: writer.format.subscribe(),
+            hash_point: writer.hash_point.clone(),
         };
         (store, writer)
     }
@@ -90,6 +95,11 @@ impl Store {
     /// Returns a copy of the state for slow work, which then blocks nobody.
     pub fn copy(&self) -> State {
         self.read().clone()
+    }
+
+    /// Takes the copy of the state at the latest command after which every node hashes it.
+    pub(crate) fn take_hash_point(&self) -> Option<State> {
+        lock(&self.hash_point).take()
     }
 
     /// Changes whenever the revision does.
@@ -155,7 +165,11 @@ impl StoreWriter {
                 let format = command.action.format().min(written);
                 let agreed = state.agreed_format();
                 let is_write = is_write(&command.action);
+                let clock = state.clock();
                 let applied = state.apply(index, command);
+                if is_hash_point(clock, state.clock()) {
+                    *lock(&self.hash_point) = Some(state.clone());
+                }
                 self.replay_work += applied.changed.len() * state.cluster_count();
                 let outcome = CommandOutcome::new(applied, is_write);
                 if !matches!(outcome, CommandOutcome::Refused(_)) {

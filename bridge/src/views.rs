@@ -23,7 +23,6 @@ use rialto_core::view::{
     Catalog, ClusterPageQuery, FederationView, LevelHistory, ViewLiveness, ViewMetrics, changes,
 };
 use rialto_core::visibility::Visibility;
-use rialto_types::api::MemberStatus;
 use rialto_types::check::{CheckOutcome, CheckReport};
 use rialto_types::cluster::ContactState;
 use rialto_types::object::{Kind, RoleKind};
@@ -257,13 +256,13 @@ impl Views {
         let (gathered, window) =
             tokio::join!(self.node.gather_liveness(), self.traffic.fetch_window(&self.node.store));
         let views = self.clone();
-        let (state, members) = (self.node.store.copy(), self.node.member_statuses(&gathered));
+        let state = self.node.store.copy();
         let services = cached.as_ref().map_or(0, |frame| frame.federation.service_count());
         let is_large = services >= limits::VIEW_LOW_PRIORITY_SERVICES_MIN;
         let priority = if is_large { priority } else { Priority::Normal };
         let made = priority.run_blocking(move || {
             let began = Instant::now();
-            let federation = views.build_federation_view(&state, members, gathered, window);
+            let federation = views.build_federation_view(&state, gathered, window);
             let frame = ViewFrame::new(Arc::new(federation));
             let frame = Arc::new(ViewFrame { build_time: began.elapsed(), ..frame });
             // Cache the frame here, in case the requester has gone.
@@ -277,10 +276,10 @@ impl Views {
     fn build_federation_view(
         &self,
         state: &State,
-        members: Vec<MemberStatus>,
         gathered: LivenessReports,
         window: MetricsWindow,
     ) -> FederationView {
+        let members = gathered.statuses;
         let unreachable = members.iter().filter(|member| member.state != ContactState::Connected);
         let gaps = unreachable.map(|member| ReportingGap {
             member: Some(member.id.clone()),

@@ -436,6 +436,11 @@ pub(crate) const RESPONSIVE_ENDPOINTS_MAX: usize = 16_384;
 
 /// Entries behind the leader above which `check` warns: the node's readers notice.
 pub(crate) const LAG_WARNING_ENTRIES: u64 = 100;
+/// A node that is behind and applies nothing for this long is stalled. Elections and reconnections
+/// take a few seconds.
+pub(crate) const MEMBER_STALL_TIME: Duration = Duration::from_secs(15);
+/// How often nodes hash their state during continuous writes. Each hash encodes the whole state.
+pub(crate) const STATE_HASH_INTERVAL: Duration = Duration::from_secs(60);
 /// `check` warns this long before a CA expires: an organisation may need weeks to sign the next.
 pub(crate) const CA_EXPIRY_WARNING: Duration = Duration::from_secs(30 * 24 * 3600);
 /// After a restore, how long the lost nodes are told to stop if they come back.

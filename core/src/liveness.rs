@@ -28,7 +28,7 @@ mod tracker;
 pub use merge::merge;
 pub use report::{
     AgentReport, GatewayCount, GracefulExit, HeartbeatStatus, LivenessReport, MemberReport,
-    NodeDiagnostics, SubscriberKey,
+    NodeDiagnostics, StateHash, SubscriberKey,
 };
 pub use tracker::{LivenessTracker, StreamId};
 
@@ -178,6 +178,7 @@ pub fn member_statuses(members: &[Member], reports: &[MemberReport]) -> Vec<Memb
             term: report.map(|report| report.term),
             applied: report.map(|report| report.applied),
             lag: report.map(|report| commit.saturating_sub(report.applied)),
+            fault: None,
         }
     };
     members.iter().map(status).collect()

@@ -1,14 +1,18 @@
-//! Decisions about control plane nodes: their addresses, their quorum, and who is behind.
+//! Decisions about control plane nodes: their addresses, their quorum, and who is behind or faulty.
 
 use std::net::SocketAddr;
 
-use rialto_types::api::{MemberRole, MemberStatus};
+use rialto_types::api::{MemberFaultKind, MemberRole, MemberStatus};
 use rialto_types::cluster::ContactState;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::InstanceId;
 
 use crate::limits;
 use crate::state::trust::Member;
+
+mod monitor;
+
+pub use monitor::{MemberMonitor, awaited_repair, is_hash_point};
 
 /// The node addresses to put in a join token. Skips nodes that listen on a wildcard address and
 /// have no `advertise`, because clients cannot connect to those.
@@ -50,8 +54,8 @@ pub fn check_removal(members: &[MemberStatus], removed: &InstanceId) -> Result<(
         let hint = "let another one join first: `rialto join token --member`";
         return refuse(Code::InUse, format!("{removed} is the only member"), hint.into());
     }
-    let disconnected = remaining.iter().filter(|member| member.state != ContactState::Connected);
-    let unreachable: Vec<&InstanceId> = disconnected.map(|member| &member.id).collect();
+    let failed = remaining.iter().filter(|member| !counts_for_quorum(member));
+    let unreachable: Vec<&InstanceId> = failed.map(|member| &member.id).collect();
     let reachable = remaining.len() - unreachable.len();
     let quorum = remaining.len() / 2 + 1;
     match unreachable.first() {
@@ -68,6 +72,12 @@ pub fn check_removal(members: &[MemberStatus], removed: &InstanceId) -> Result<(
     }
 }
 
+/// A diverged node may be stalled too, so neither can be relied on to store the next entry.
+fn counts_for_quorum(member: &MemberStatus) -> bool {
+    let fault = member.fault.as_ref().filter(|fault| fault.kind != MemberFaultKind::Disputed);
+    member.state == ContactState::Connected && fault.is_none()
+}
+
 /// How many entries a reachable node is behind, if its users would notice.
 pub(crate) fn noticeable_lag(member: &MemberStatus) -> Option<u64> {
     let is_connected = member.state == ContactState::Connected;
@@ -77,7 +87,7 @@ pub(crate) fn noticeable_lag(member: &MemberStatus) -> Option<u64> {
 /// Whether the reachable voters are a quorum with `member`, and none without it.
 pub(crate) fn quorum_depends_on(member: &MemberStatus, members: &[MemberStatus]) -> bool {
     let voters = || members.iter().filter(|it| it.role != MemberRole::Learner);
-    let others = voters().filter(|it| it.id != member.id && it.state == ContactState::Connected);
+    let others = voters().filter(|it| it.id != member.id && counts_for_quorum(it));
     member.role != MemberRole::Learner && others.count() == voters().count() / 2
 }
 
@@ -89,8 +99,12 @@ pub fn no_response_warning(node: &InstanceId) -> String {
 /// Explains why the node `own` could not read the latest state in time.
 pub fn read_timeout_problem(own: &InstanceId, members: &[MemberStatus]) -> Problem {
     let has_leader = members.iter().any(|member| member.role == MemberRole::Leader);
-    let lag = members.iter().find(|member| member.id == *own).and_then(noticeable_lag);
-    if let Some(lag) = lag.filter(|_| has_leader) {
+    let status = members.iter().find(|member| member.id == *own).filter(|_| has_leader);
+    if let Some(fault) = status.and_then(|status| status.fault.as_ref()) {
+        let hint = format!("ask another node; {}", fault.fix);
+        return Problem::new(Code::NoLeader, fault.text.clone()).with_hint(hint);
+    }
+    if let Some(lag) = status.and_then(noticeable_lag) {
         let text = format!("node {own} is {lag} entries behind, so it lacks the latest state");
         return Problem::new(Code::NoLeader, text)
             .with_hint("ask another node, or try again later");

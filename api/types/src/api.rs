@@ -190,6 +190,27 @@ pub struct MemberStatus {
     /// Entries that the leader has committed and this member has not applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<u64>,
+    /// Present if the node's state is wrong or does not advance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<MemberFault>,
+}
+
+/// What is wrong with a control plane node's copy of the state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MemberFault {
+    pub kind: MemberFaultKind,
+    pub text: String,
+    /// What to do next.
+    pub fix: String,
+}
+
+/// `Diverged`: more nodes agree on another state. `Disputed`: as many do. `Stalled`: the node is
+/// behind and applies nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum MemberFaultKind {
+    Diverged,
+    Disputed,
+    Stalled,
 }
 
 /// The status of a route, policy or export. Present only if it has problems, or if a cluster

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use async_trait::async_trait;
+use rialto_core::members;
 use rialto_core::state::command::Action;
 use rialto_core::upgrade::{self, Repair};
-use rialto_core::{liveness, members};
 use rialto_types::api::{MemberRemoved, TokenReplaced, TokenReplacement};
 use rialto_types::backup::Backup;
 use rialto_types::cluster::{
@@ -104,7 +104,7 @@ impl AdminApi for AdminService {
         self.node.read_barrier().await?;
         let gathered = self.node.gather_liveness().await;
         let known = self.node.members.all();
-        members::check_removal(&liveness::member_statuses(&known, &gathered.members), &name)?;
+        members::check_removal(&gathered.statuses, &name)?;
         let member = known.into_iter().find(|known| known.name == name);
         let member = member.and_then(|known| MemberId::new(known.raft_id));
         let member = member.ok_or_else(|| Problem::new(Code::NotFound, name.to_string()))?;
@@ -186,8 +186,7 @@ impl AdminService {
     async fn wait_for_all_nodes(&self, revision: Revision) -> Vec<String> {
         let began = Instant::now();
         loop {
-            let gathered = self.node.gather_liveness().await;
-            let mut late = self.node.member_statuses(&gathered);
+            let mut late = self.node.gather_liveness().await.statuses;
             late.retain(|member| member.applied < Some(revision.index));
             if late.is_empty() || began.elapsed() >= limits::UPGRADE_STORED_TIMEOUT {
                 let text = "has not stored it yet: start it with this release only";

@@ -56,7 +56,7 @@ impl StatusApi for DiagnosticsService {
     /// Works without a leader, which is when the status is needed most.
     async fn status(&self, user: &UserInfo) -> FederationStatus {
         let (visibility, gathered) = self.gather_liveness(user).await;
-        self.federation_status(&visibility.state(), &gathered)
+        federation_status(&visibility.state(), &gathered)
     }
 
     async fn check(&self, user: &UserInfo) -> ApiResult<CheckReport> {
@@ -146,7 +146,7 @@ impl DiagnosticsService {
         let ((visibility, gathered), federation) =
             tokio::join!(self.gather_liveness(user), self.views.federation(priority));
         let state = visibility.state();
-        let status = self.federation_status(&state, &gathered);
+        let status = federation_status(&state, &gathered);
         let now = now();
         let group_size = self.config.group.as_ref().map(|group| group.peers.len() + 1);
         let over = TrafficQuery::default().window()?;
@@ -250,11 +250,10 @@ impl DiagnosticsService {
         }
         Err(problem)
     }
+}
 
-    fn federation_status(&self, state: &State, gathered: &LivenessReports) -> FederationStatus {
-        let members = self.node.member_statuses(gathered);
-        status::federation(state, &gathered.merged, members, &gathered.warnings)
-    }
+fn federation_status(state: &State, gathered: &LivenessReports) -> FederationStatus {
+    status::federation(state, &gathered.merged, gathered.statuses.clone(), &gathered.warnings)
 }
 
 fn parse_answer<T: DeserializeOwned>(response: &ExplainAnswer) -> ApiResult<T> {

@@ -71,7 +71,10 @@ pub(super) fn render_members(members: &[MemberStatus]) -> String {
             member.id.to_string(),
             member.address.clone(),
             role_name(member.role).to_string(),
-            format!("{:?}", member.state),
+            match &member.fault {
+                Some(fault) => format!("{:?}", fault.kind),
+                None => format!("{:?}", member.state),
+            },
             number(member.term),
             number(member.applied),
             number(member.lag),

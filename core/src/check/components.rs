@@ -26,7 +26,11 @@ pub(super) fn check_control_plane(status: &FederationStatus) -> Vec<CheckOutcome
     for member in &status.members {
         let id = &member.id;
         let finding = |level, text| finding(level, text).with_subject(format!("member {id}"));
+        if let Some(fault) = &member.fault {
+            findings.push(finding(Level::Failed, fault.text.clone()).with_fix(&fault.fix));
+        }
         match (member.state, members::noticeable_lag(member)) {
+            (ContactState::Connected, _) if member.fault.is_some() => {}
             (ContactState::Connected, Some(lag)) => {
                 let mut text = format!("{id} is {lag} entries behind");
                 if members::quorum_depends_on(member, &status.members) {

@@ -387,3 +387,15 @@ fn one_lost_node_and_one_that_is_behind_are_each_reported_once() {
     assert_eq!(report.matches("bridge-2").count(), 1, "{report}");
     assert!(report.contains("bridge-3 is 900 entries behind; the quorum needs it"), "{report}");
 }
+
+#[test]
+fn a_faulty_node_fails_the_check_with_its_next_step() {
+    let mut status = status();
+    let fault = json!({ "kind": "Stalled", "text": "bridge-1 is stuck", "fix": "replace it" });
+    status.members.truncate(1);
+    status.members[0].fault = serde_json::from_value(fault).expect("a fault");
+    let found = components::check_control_plane(&status);
+    let [_leader, fault] = &found[..] else { panic!("{found:?}") };
+    assert_eq!((fault.level, fault.text.as_str()), (Level::Failed, "bridge-1 is stuck"));
+    assert_eq!(fault.fix.as_deref(), Some("replace it"));
+}

@@ -94,6 +94,18 @@ pub struct NodeDiagnostics {
     /// Its wall clock when it responded.
     pub clock: Option<Timestamp>,
     pub findings: Vec<Finding>,
+    /// Its latest hashes, oldest first.
+    pub state_hashes: Vec<StateHash>,
+}
+
+/// The hash of a node's state after one entry of the Raft log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StateHash {
+    pub index: u64,
+    /// The newest format of the node's release, because another may encode the same state
+    /// differently. It is no `Format`, which reads a newer number as the current one.
+    pub format: u8,
+    pub hash: String,
 }
 
 impl LivenessReport {

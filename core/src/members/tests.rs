@@ -1,9 +1,11 @@
+use rialto_types::api::MemberFault;
+
 use super::*;
 
-/// `NAME` is reachable, `NAME!` is unreachable, `NAME+` is a learner.
+/// `NAME` is reachable, `NAME!` is unreachable, `NAME+` is a learner, `NAME?` is stalled.
 fn members(words: &str) -> Vec<MemberStatus> {
     let member = |word: &str| {
-        let name = word.trim_end_matches(['!', '+']);
+        let name = word.trim_end_matches(['!', '+', '?']);
         let is_silent = word.ends_with('!');
         let role = match word.chars().last() {
             Some('!') => MemberRole::Unknown,
@@ -18,6 +20,11 @@ fn members(words: &str) -> Vec<MemberStatus> {
             term: None,
             applied: None,
             lag: None,
+            fault: word.ends_with('?').then(|| MemberFault {
+                kind: MemberFaultKind::Stalled,
+                text: format!("{name} is stuck"),
+                fix: "replace it".into(),
+            }),
         }
     };
     words.split(' ').map(member).collect()
@@ -84,6 +91,7 @@ fn a_quorum_depends_on_a_member_only_if_no_other_can_replace_it() {
     let cases = [
         ("a b c", false),
         ("a b c!", true),
+        ("a b c?", true),
         ("a b! c!", false),
         ("a b c+", true),
         ("a+ b c!", false),
@@ -102,4 +110,13 @@ fn a_node_that_is_behind_a_leader_does_not_blame_the_quorum() {
     assert!(detail(&members).ends_with("the latest state is unknown; unreachable: c"));
     members[1].role = MemberRole::Leader;
     assert_eq!(detail(&members), "node a is 5000 entries behind, so it lacks the latest state");
+}
+
+#[test]
+fn a_stalled_node_does_not_count_for_the_quorum_and_does_not_blame_it() {
+    assert_eq!(removal_verdict("a b c?", "c"), "yes");
+    assert!(removal_verdict("a b c?", "b").ends_with("`rialto members remove c`"));
+    let mut members = members("a b c?");
+    members[0].role = MemberRole::Leader;
+    assert_eq!(read_timeout_problem(&members[2].id, &members).detail, "c is stuck");
 }

@@ -88,7 +88,8 @@ impl ViewFixture {
         let term = None;
         let applied = None;
         let lag = None;
-        self.liveness.members.push(MemberStatus { id, address, role, state, term, applied, lag });
+        let member = MemberStatus { id, address, role, state, term, applied, lag, fault: None };
+        self.liveness.members.push(member);
     }
 
     /// `agent CLUSTER connected|silent=SECONDS|unknown [NS/NAME:PORT=HEALTHY/TOTAL]...`

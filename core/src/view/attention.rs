@@ -144,6 +144,10 @@ impl FederationView {
                 member_item(id.as_str(), Level::Degraded, format!("node {id}"), detail, fix)
             })
             .collect();
+        items.extend(members.iter().filter_map(|MemberStatus { id, fault, .. }| {
+            let (fault, title) = (fault.as_ref()?, format!("node {id}"));
+            Some(member_item(id.as_str(), Level::Degraded, title, &fault.text, fault.fix.clone()))
+        }));
         if !has_leader(members) {
             let detail = "no leader: traffic continues, but configuration cannot be changed";
             let fix = "start control plane nodes until a quorum (more than half) is running".into();

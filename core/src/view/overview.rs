@@ -94,7 +94,8 @@ impl FederationView {
             .chain(clusters)
             .filter(|level| !matches!(level, Level::Idle | Level::Draining));
         let worst = levels.max_by_key(|level| urgency(*level)).unwrap_or(Level::Healthy);
-        let is_impaired = self.liveness.members.iter().any(|member| !is_member_connected(member));
+        let mut members = self.liveness.members.iter();
+        let is_impaired = members.any(|it| !is_member_connected(it) || it.fault.is_some());
         let is_impaired = is_impaired || !self.disconnected_pairs().is_empty();
         if is_impaired { worse(worst, Level::Degraded) } else { worst }
     }
