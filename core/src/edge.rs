@@ -27,7 +27,8 @@ pub use inputs::{EdgeInputs, PortsByService};
 pub use limiter::ClientLimiter;
 pub use proxy_protocol::{ProxyHeader, ProxyHeaderError, parse_proxy_header};
 pub use router::{
-    Destination, EdgeAction, EdgeConnection, EdgeRouter, RequestDecision, http_error_code,
+    Destination, EdgeAction, EdgeConnection, EdgeRouter, RequestDecision, RouteLoss,
+    http_error_code,
 };
 pub use view::{is_drained, local_view, missing_imports, snapshot_view};
 

@@ -7,6 +7,7 @@
 mod index;
 
 use std::collections::BTreeMap;
+use std::iter;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -78,6 +79,15 @@ pub enum EdgeAction<'a> {
     Preflight(Vec<HeaderField>),
     /// The rule has no backend, or this share belongs to an invalid one.
     Fail(CallError),
+}
+
+/// Why a table no longer sends an open call to its backend.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RouteLoss {
+    /// The rule that matches it leads to other backends, all of them valid.
+    Replaced,
+    /// Its listener or route is gone, or a reference is no longer valid or permitted.
+    Withdrawn,
 }
 
 impl EdgeRouter {
@@ -201,14 +211,48 @@ impl EdgeRouter {
     ) -> Result<Destination<'_>, CallError> {
         let unmatched = || CallError::new(Code::RouteUnmatched, "no route matches the connection");
         let name = hostname::canonical(connection.server_name.unwrap_or_default());
-        let at = self.listener_index(connection, &name);
-        let at = at.filter(|at| !self.table.listeners[*at].protocol.is_http());
-        let at = at.ok_or_else(unmatched)?;
+        let at = self.listener_for_connection(connection, &name).ok_or_else(unmatched)?;
         self.trace_listener(&self.table.listeners[at], trace);
         let first = self.hosts[at].matching(&name).find_map(|host| host.rules.first());
         let prepared = &*self.rules[*first.ok_or_else(unmatched)?];
         trace.step(Stage::Route, format_args!("{} matches", prepared.rule.source));
         destination(choose_backend(prepared, draw, trace))
+    }
+
+    /// Checks an open request against a newer table. It may continue while any rule that matches it
+    /// names its backend, whatever that rule's precedence and the backend's weight.
+    pub fn recheck_request(
+        &self,
+        connection: EdgeConnection<'_>,
+        host: &str,
+        http: HttpRequest<'_>,
+        backend: Destination<'_>,
+    ) -> Result<(), RouteLoss> {
+        let name = hostname::canonical(host);
+        let at = self.listener_for_request(connection, &name).map_err(|_| RouteLoss::Withdrawn)?;
+        let candidates = self.hosts[at].matching(&name).flat_map(|it| it.candidates(http.path));
+        let matching = candidates.filter_map(|index| {
+            let rule = iter::once(&*self.rules[index]);
+            choose::first_match(rule, &FlowKind::Http(http), &host, &mut NoTrace).ok()?
+        });
+        find_backend(matching, backend)
+    }
+
+    /// Like [`Self::recheck_request`], for a connection or UDP flow.
+    pub fn recheck_connection(
+        &self,
+        connection: EdgeConnection<'_>,
+        backend: Destination<'_>,
+    ) -> Result<(), RouteLoss> {
+        let name = hostname::canonical(connection.server_name.unwrap_or_default());
+        let at = self.listener_for_connection(connection, &name).ok_or(RouteLoss::Withdrawn)?;
+        let indexes = self.hosts[at].matching(&name).flat_map(|host| &host.rules);
+        find_backend(indexes.map(|index| &*self.rules[*index]), backend)
+    }
+
+    fn listener_for_connection(&self, connection: EdgeConnection<'_>, name: &str) -> Option<usize> {
+        let at = self.listener_index(connection, name);
+        at.filter(|at| !self.table.listeners[*at].protocol.is_http())
     }
 
     fn listener_index(&self, connection: EdgeConnection<'_>, name: &str) -> Option<usize> {
@@ -303,6 +347,22 @@ fn choose_backend<'a, T: DecisionTrace>(
         trace.step(Stage::Route, format_args!("{backend}, weight {} of {total}", chosen.weight));
     }
     Some(chosen)
+}
+
+/// `matching` is in order of precedence.
+fn find_backend<'a>(
+    matching: impl Iterator<Item = &'a PreparedRule>,
+    wanted: Destination<'_>,
+) -> Result<(), RouteLoss> {
+    let mut loss = None;
+    for PreparedRule { backends, .. } in matching {
+        if backends.iter().any(|it| destination(Some(it)).is_ok_and(|found| found == wanted)) {
+            return Ok(());
+        }
+        let is_valid = !backends.is_empty() && backends.iter().all(|it| it.target.is_ok());
+        loss.get_or_insert(if is_valid { RouteLoss::Replaced } else { RouteLoss::Withdrawn });
+    }
+    Err(loss.unwrap_or(RouteLoss::Withdrawn))
 }
 
 /// The error names no object: it goes to a client outside the federation.

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{Cluster, get, prefix, section, send, service, tcp, terminate, to};
 use crate::choose::HttpRequest;
-use crate::edge::{EdgeAction, EdgeConnection, EdgeRouter};
+use crate::edge::{Destination, EdgeAction, EdgeConnection, EdgeRouter, RouteLoss};
 
 fn with_rules(rules: Value) -> EdgeRouter {
     let mut cluster = Cluster::http();
@@ -310,4 +310,58 @@ fn the_table_grows_by_one_rule_for_each_of_2000_routes() {
     assert_eq!(table.listeners[0].hosts.values().map(Vec::len).sum::<usize>(), 2_000);
     let paths = ["/own", "/p999/a", "/p1000"];
     assert_eq!(paths.map(|path| get(&router, "h7.example.com", path)), ["v1", "v2", "404"]);
+}
+
+#[test]
+fn an_open_call_continues_while_a_matching_rule_names_its_backend() {
+    use RouteLoss::{Replaced, Withdrawn};
+    let web =
+        |weight| json!({ "name": "web", "namespace": "apps", "port": 8080, "weight": weight });
+    let other = json!({ "name": "v1", "port": 8080 });
+    let name = service("apps/web").to_local();
+    let backend = Destination { service: &name, port: 8080 };
+    for (kind, protocol) in [(RouteKind::Http, "HTTP"), (RouteKind::Tcp, "TCP")] {
+        // The backends of each route, the oldest first.
+        for (routes, has_grant, expected) in [
+            (vec![json!([web(1)])], true, Ok(())),
+            (vec![json!([web(0), other])], true, Ok(())),
+            (vec![json!([other]), json!([web(1)])], true, Ok(())),
+            (vec![json!([other])], true, Err(Replaced)),
+            (vec![json!([web(1)])], false, Err(Withdrawn)),
+            (vec![json!([web(0), other])], false, Err(Withdrawn)),
+            (vec![], true, Err(Withdrawn)),
+        ] {
+            let mut cluster =
+                Cluster::new(json!([{ "name": "main", "port": 80, "protocol": protocol }]));
+            for (at, backends) in routes.iter().enumerate() {
+                let spec = json!({ "rules": [{ "backendRefs": backends }] });
+                cluster.route(kind, &format!("infra/route-{at}"), spec);
+            }
+            if has_grant {
+                let group = "gateway.networking.k8s.io";
+                let from = json!({ "group": group, "kind": kind.as_str(), "namespace": "infra" });
+                let to = json!({ "group": "", "kind": "Service" });
+                cluster.grant("apps", json!({ "from": [from], "to": [to] }));
+            }
+            let router = cluster.router();
+            let http = HttpRequest::new("GET", "/", None, &[]);
+            let recheck = |on| match kind.is_http() {
+                true => router.recheck_request(on, "a", http, backend),
+                false => router.recheck_connection(on, backend),
+            };
+            assert_eq!(recheck(tcp(80, None)), expected, "{protocol} {routes:?}");
+            assert_eq!(recheck(tcp(81, None)), Err(Withdrawn), "no listener");
+        }
+    }
+}
+
+#[test]
+fn a_rule_for_other_requests_keeps_no_request_open() {
+    let name = service("infra/v1").to_local();
+    let backend = Destination { service: &name, port: 8080 };
+    let router = with_rules(json!([{ "matches": [{ "method": "PUT" }], "backendRefs": to("v1") }]));
+    for (method, expected) in [("PUT", Ok(())), ("GET", Err(RouteLoss::Withdrawn))] {
+        let http = HttpRequest::new(method, "/", None, &[]);
+        assert_eq!(router.recheck_request(tcp(80, None), "a", http, backend), expected);
+    }
 }
