@@ -14,7 +14,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::thread;
 
-use crate::edge::EdgeClient;
 use crate::limits;
 use crate::metrics::Side;
 use rialto_core::admission::AuditDenial;
@@ -90,13 +89,6 @@ pub struct EdgeRecord {
     pub rule: Option<String>,
     /// Whether the edge selected a backend. If not, the entry's service is the Gateway's name.
     pub is_forwarded: bool,
-}
-
-impl EdgeRecord {
-    pub(crate) fn of(client: &EdgeClient) -> Self {
-        let host = client.server_name.clone();
-        Self { port: client.port, host, rule: None, is_forwarded: false }
-    }
 }
 
 /// One worker's handle to the access log.

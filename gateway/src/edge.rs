@@ -10,7 +10,6 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -22,8 +21,10 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use rialto_core::choose::CallError;
 use rialto_core::edge::{
-    ClientLimiter, EdgeConnection, EdgeRouter, ListenerFaults, missing_imports,
+    ClientLimiter, Destination, EdgeConnection, EdgeRouter, ListenerFaults, RouteLoss,
+    missing_imports,
 };
+use rialto_core::refusal::Rejection;
 use rialto_types::cluster::trust_domain;
 use rialto_types::edge::{EdgeSettings, EdgeTable, ListenerProtocol};
 use rialto_types::error::Code;
@@ -32,11 +33,16 @@ use rialto_types::id::{ClusterName, GatewayName, ServiceName, SpiffeId};
 use rialto_types::service::Transport;
 use rialto_types::snapshot::Snapshot;
 
+use crate::access_log::EdgeRecord;
+use crate::call::permit::{Grant, Revocation};
 use crate::config::EdgeConfig;
 use crate::limits;
-use crate::socket::tls::ClientTls;
+use crate::observe::FlowInfo;
+use crate::shared::Tables;
 
 mod certificates;
+mod forwarded;
+mod stage;
 
 use certificates::CertificateStore;
 
@@ -68,16 +74,24 @@ pub(crate) struct EdgeView {
     pub(crate) state: Arc<EdgeState>,
 }
 
-/// A client's connection after its handshakes.
+/// A client's connection after its handshakes, or its UDP flow.
 #[derive(Debug)]
 pub(crate) struct EdgeClient {
     /// The socket's peer, or the source in its PROXY header.
     pub(crate) peer: IpAddr,
+    transport: Transport,
     /// The listener's port.
     pub(crate) port: u16,
     pub(crate) server_name: Option<String>,
-    /// Set if the edge terminates TLS.
-    pub(crate) tls: Option<Rc<ClientTls>>,
+    /// Whether the edge terminates TLS.
+    pub(crate) is_tls: bool,
+}
+
+/// A connection or UDP flow that a rule has sent to a backend.
+#[derive(Debug)]
+pub(crate) struct RoutedConnection {
+    client: EdgeClient,
+    pub(crate) backend: (ServiceName, u16),
 }
 
 /// Counts a connection or UDP flow towards its address's limit until it is dropped.
@@ -150,6 +164,10 @@ impl EdgeState {
 }
 
 impl EdgeView {
+    fn of(tables: &Tables) -> &Self {
+        tables.edge.as_deref().expect("an edge listens only once it has a table")
+    }
+
     /// Blocks while it reads the certificates that are new in `table`.
     pub(crate) fn new(table: Arc<EdgeTable>, state: Arc<EdgeState>) -> Self {
         state.certificates.add(&table);
@@ -208,9 +226,41 @@ impl EdgeView {
 }
 
 impl EdgeClient {
+    pub(crate) fn new(peer: IpAddr, transport: Transport, port: u16) -> Self {
+        Self { peer, transport, port, server_name: None, is_tls: false }
+    }
+
     pub(crate) fn connection(&self) -> EdgeConnection<'_> {
         let server_name = self.server_name.as_deref();
-        EdgeConnection { transport: Transport::Tcp, port: self.port, server_name }
+        EdgeConnection { transport: self.transport, port: self.port, server_name }
+    }
+
+    fn begin_record(&self, flow: &mut FlowInfo) {
+        let host = self.server_name.clone();
+        let record = EdgeRecord { port: self.port, host, rule: None, is_forwarded: false };
+        flow.edge = Some(Box::new(record));
+    }
+}
+
+impl RoutedConnection {
+    /// The error is the `reason` metric label.
+    pub(crate) fn new(view: &EdgeView, client: EdgeClient) -> Result<Self, &'static str> {
+        let routed = view.router.route_connection(client.connection(), rand::random());
+        let Destination { service, port } = routed.map_err(|error| refusal_reason(&error))?;
+        Ok(Self { backend: (service.clone(), port), client })
+    }
+}
+
+impl Grant for RoutedConnection {
+    fn on_start(&self, flow: &mut FlowInfo) {
+        self.client.begin_record(flow);
+        record(flow).is_forwarded = true;
+    }
+
+    fn recheck(&self, tables: &Tables) -> Result<(), Revocation> {
+        let backend = Destination { service: &self.backend.0, port: self.backend.1 };
+        let router = &EdgeView::of(tables).router;
+        router.recheck_connection(self.client.connection(), backend).map_err(revocation)
     }
 }
 
@@ -220,8 +270,21 @@ impl Drop for ClientSlot {
     }
 }
 
+fn record(flow: &mut FlowInfo) -> &mut EdgeRecord {
+    flow.edge.as_mut().expect("set when the flow starts")
+}
+
+fn revocation(loss: RouteLoss) -> Revocation {
+    let grace = match loss {
+        RouteLoss::Replaced => limits::EDGE_REPLACED_BACKEND_TIME_MAX,
+        RouteLoss::Withdrawn => Duration::ZERO,
+    };
+    let text = "no route of the Gateway leads to the call's backend any more";
+    Revocation { rejection: Rejection::new(Code::RouteUnmatched, "revoked", text), grace }
+}
+
 /// The `reason` metric label for a request or connection that the router refuses.
-pub(crate) fn refusal_reason(error: &CallError) -> &'static str {
+fn refusal_reason(error: &CallError) -> &'static str {
     const REASONS: [(Code, &str); 3] = [
         (Code::RouteUnmatched, "no_route"),
         (Code::RouteWithoutBackend, "invalid_backend"),

@@ -2,12 +2,12 @@
 //!
 //! ```text
 //!   outbound: client's TCP connection --+
-//!             client's stream (http2) --+--> client --+
+//!             client's stream (http2) --+-> pipeline -+
 //!                                                     +--> exchange: request up, response down
 //!   inbound:  a peer gateway's stream ----------------+                 |
 //!                                       upstream: the endpoint's connection, or stream (http2)
 //!
-//!   no I/O:  chunks --> head_reader::HeadReader --> head::RequestHead --> hop::write_request
+//!   no I/O:  chunks --> head_reader::HeadReader --> head::RequestHead --> hop::encode_request
 //!                          |                           |
 //!                          |                           +--> Framing --> body::BodyDecoder
 //!                          +--> CodecError: a status and a reason; nothing is repaired
@@ -35,7 +35,6 @@ mod client_sink;
 mod endpoint;
 mod error;
 mod exchange;
-mod forwarded;
 mod frames;
 pub(crate) mod fuzz;
 mod head;
@@ -45,6 +44,7 @@ pub(crate) mod http2;
 pub(crate) mod inbound;
 mod local_response;
 pub(crate) mod outbound;
+pub(crate) mod pipeline;
 mod policy;
 mod propagation;
 mod replay;
@@ -53,6 +53,11 @@ mod stream_pool;
 mod target;
 mod transport;
 mod upstream;
+
+pub(crate) use error::CodecError;
+pub(crate) use head::{HttpVersion, RequestHead};
+pub(crate) use local_response::LocalResponse;
+pub(crate) use policy::http_request;
 
 /// How many bytes are needed to tell HTTP from other protocols.
 pub(crate) const SNIFF_BYTES: usize = 32;

@@ -23,9 +23,10 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::AbortHandle;
 
 use crate::config::CaptureMode;
-use crate::edge::{EdgeClient, EdgeView};
+use crate::edge::EdgeView;
 use crate::shared::{Tables, WorkerState};
 use crate::socket::set_options;
+use crate::socket::tls::ClientTls;
 use crate::{datagrams, limits};
 
 /// A connection from a local workload, and the service port that it dialled. At an edge, service
@@ -39,8 +40,8 @@ pub(crate) struct Downstream {
     /// Set if the address is the virtual IP of one endpoint.
     pub(crate) endpoint: Option<EndpointName>,
     pub(crate) port: u16,
-    /// Set by an edge after its handshakes.
-    pub(crate) edge: Option<Rc<EdgeClient>>,
+    /// Set if this gateway terminates the client's TLS.
+    pub(crate) tls: Option<Rc<ClientTls>>,
 }
 
 /// The socket to which local workloads send datagrams for a service's port.
@@ -287,7 +288,7 @@ impl ListenerHandlers {
         let ListenerTarget { address, owner: VipKey { service, endpoint }, port } = target.clone();
         let source =
             SocketAddr::new(self.host_address.caller_ip(source.ip(), address), source.port());
-        (self.on_accept)(Downstream { stream, source, service, endpoint, port, edge: None });
+        (self.on_accept)(Downstream { stream, source, service, endpoint, port, tls: None });
     }
 }
 

@@ -421,6 +421,8 @@ pub(crate) const ARENA_PIECE_BYTES_MAX: usize = 1024;
 /// The lists of headers that a thread keeps for reuse, and their length. Few messages have more.
 pub(crate) const HTTP_POOLED_HEADER_LISTS_MAX: usize = 128;
 pub(crate) const HTTP_POOLED_HEADERS: usize = 24;
+/// The room that the first edit of a head reserves. It holds the forwarding or the trace headers.
+pub(crate) const HTTP_HEAD_EDIT_BYTES: usize = 256;
 /// Up to this size, copying chunks into one buffer costs less than a vectored send.
 pub(crate) const SEND_JOINED_BYTES_MAX: usize = 2 * 1024;
 /// Chunks that one system call sends: enough for most messages, and for one read of a stream.
@@ -530,3 +532,6 @@ pub(crate) const EDGE_CERTIFICATE_RELOAD_INTERVAL: Duration = Duration::from_sec
 pub(crate) const EDGE_CERTIFICATE_FILE_BYTES_MAX: u64 = 1024 * 1024;
 /// Findings of one kind that an edge reports, so that its other findings keep their place.
 pub(crate) const EDGE_FINDINGS_MAX: usize = 4;
+/// How long an open call may continue after its route has replaced its backend. Ordinary requests
+/// finish, and a ReferenceGrant that no route uses any more leaves no call open for longer.
+pub(crate) const EDGE_REPLACED_BACKEND_TIME_MAX: Duration = Duration::from_secs(25);

@@ -155,7 +155,7 @@ pub(crate) struct FlowInfo {
     /// Only set if tracing is enabled.
     trace: Option<Box<RefCell<RequestTrace>>>,
     /// Only set at an edge.
-    edge: Option<Box<EdgeRecord>>,
+    pub(crate) edge: Option<Box<EdgeRecord>>,
 }
 
 /// Where a flow was served, or last tried.
@@ -216,28 +216,16 @@ impl FlowInfo {
         Self { transport: Transport::Udp, ..self }
     }
 
-    pub(crate) fn begin_at_edge(&mut self, record: EdgeRecord) {
-        self.edge = Some(Box::new(record));
-    }
-
-    /// Does nothing unless the flow began at an edge.
-    pub(crate) fn update_edge(&mut self, change: impl FnOnce(&mut EdgeRecord)) {
-        if let Some(record) = &mut self.edge {
-            change(record);
-        }
-    }
-
     /// Sets the address of a client that is behind a trusted proxy.
     pub(crate) fn set_client_address(&mut self, address: IpAddr) {
         self.caller_address = Some(address);
         self.caller.address = Some(address);
     }
 
-    /// Makes this a call to the backend that an edge's route selected.
-    pub(crate) fn set_edge_backend(&mut self, service: ServiceName, port: u16) {
+    /// Makes this a call to the service that a stage has selected.
+    pub(crate) fn set_service(&mut self, service: ServiceName, port: u16) {
         self.service = service;
         self.port = port;
-        self.update_edge(|record| record.is_forwarded = true);
     }
 
     /// Makes this a call to the fallback `service`. Metrics still count it for the original
@@ -258,6 +246,10 @@ impl FlowInfo {
 
     pub(crate) fn begin_trace(&mut self, trace: RequestTrace) {
         self.trace = Some(Box::new(RefCell::new(trace)));
+    }
+
+    pub(crate) fn is_traced(&self) -> bool {
+        self.trace.is_some()
     }
 
     /// Does nothing unless tracing is enabled.

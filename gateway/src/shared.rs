@@ -59,7 +59,6 @@ impl WorkerState {
     pub(crate) fn replace_tables(&self, tables: Tables) -> Rc<Tables> {
         if self.tables.with(|before| !Arc::ptr_eq(&before.snapshot, &tables.snapshot)) {
             self.health.state.borrow_mut().handle_runtime(tables.runtime.clone());
-            self.tables.snapshots.increment();
         }
         self.tables.replace(tables)
     }

@@ -10,7 +10,6 @@
 use std::cell::RefCell;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use bytes::Bytes;
 use rialto_core::trace::{SampleRate, TraceContext};
 use rialto_wire::otlp::{Attributes, OtlpSender, OtlpSpan, OtlpSpanKind, Records};
 use tokio::time::Instant;
@@ -79,8 +78,6 @@ pub(crate) struct RequestTrace {
     /// The gRPC method, if any.
     rpc_method: Option<String>,
     host: Option<String>,
-    /// The head to forward, without its trace headers and its final empty line.
-    head: Vec<u8>,
     attempts: Vec<AttemptSpan>,
 }
 
@@ -119,7 +116,6 @@ impl RequestTrace {
             began_unix_ns: u64::try_from(since.as_nanos()).unwrap_or(u64::MAX),
             rpc_method: None,
             host: None,
-            head: Vec::new(),
             attempts: Vec::new(),
         }
     }
@@ -130,26 +126,20 @@ impl RequestTrace {
         self.rpc_method = rpc.map(str::to_owned);
     }
 
-    /// Stores the head to forward, without its trace headers.
-    pub(crate) fn set_head(&mut self, head: &[u8]) {
-        self.head.clear();
-        for line in head.split_inclusive(|byte| *byte == b'\n') {
-            let name = line.split(|byte| *byte == b':').next().unwrap_or_default();
-            if line != b"\r\n" && !self.context.replaces_header(name) {
-                self.head.extend_from_slice(line);
-            }
-        }
+    /// Whether [`Self::next_hop_headers`] replace the request's header of this name.
+    pub(crate) fn replaces_header(&self, name: &[u8]) -> bool {
+        self.context.replaces_header(name)
     }
 
-    /// Returns the head with the trace headers for the next hop.
-    pub(crate) fn next_hop_head(&self) -> Bytes {
+    /// The trace headers for the next hop, as `name: value` lines.
+    pub(crate) fn next_hop_headers(&self) -> String {
         let (span, parent) = match self.attempts.last() {
             Some(attempt) => (attempt.span, Some(self.span)),
             None => (self.span, self.context.parent_span_id),
         };
         let mut headers = String::new();
         self.context.inject(span, parent, &mut headers);
-        [&self.head[..], headers.as_bytes(), b"\r\n"].concat().into()
+        headers
     }
 
     /// Whether the trace is exported regardless of its outcome. Only then is it worth explaining

@@ -10,7 +10,7 @@ use rialto_core::refusal::{RefusalCode, Rejection};
 use rialto_core::retry::{FailedAttempt, Retries, RetryDecision, RetryKind, TriedTarget};
 use rialto_types::service::Transport;
 
-use super::permit::{AdmissionRequest, CheckedPermit};
+use super::permit::{AdmissionRequest, CheckedPermit, ServedBy};
 use super::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, RequestView, as_call};
 use crate::clock;
 use crate::observe::FlowInfo;
@@ -34,7 +34,7 @@ impl Inbound<'_> {
         let CheckedPermit { permit, checked_version, .. } = {
             let call = &as_call(flow, *request);
             let admission = AdmissionRequest { shared, call, transport, token };
-            admission.admit(protocol, flow, RateLimitCharge::Due, None).await?
+            admission.admit(protocol, flow, ServedBy::Endpoint(RateLimitCharge::Due), None).await?
         };
         // The low bits of a UDP flow's id hash its client, so a client returns to the same
         // endpoint.

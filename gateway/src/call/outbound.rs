@@ -19,7 +19,7 @@ use rialto_types::service::Transport;
 use rialto_wire::identity;
 use tokio::time::{Instant, sleep};
 
-use super::permit::{AdmissionRequest, CheckedPermit, hold};
+use super::permit::{AdmissionRequest, CheckedPermit, Grant, ServedBy, hold, until_revoked};
 use super::select::{CallTarget, SelectedTarget, TargetQuery, TargetSelector};
 use super::{
     AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason, RequestView, as_call,
@@ -84,6 +84,23 @@ struct OutboundState {
 }
 
 impl Outbound<'_> {
+    /// Like [`Self::run`], and ends the call when `grant` is revoked.
+    pub(crate) async fn run_granted<P: PeerProtocol>(
+        &mut self,
+        protocol: &mut P,
+        grant: Option<&dyn Grant>,
+    ) -> Result<P::Done, CallAbort> {
+        let shared = self.shared;
+        if let Some(grant) = grant {
+            grant.on_start(self.flow);
+        }
+        let running = pin!(self.run(protocol));
+        let Some(grant) = grant else { return running.await };
+        // The grant may be older than the client's handshake, so the first check is due now.
+        let outdated = shared.tables.snapshots.count().wrapping_sub(1);
+        until_revoked(shared, outdated, None, |tables| grant.recheck(tables), running).await?
+    }
+
     pub(crate) async fn run<P: PeerProtocol>(
         &mut self,
         protocol: &mut P,
@@ -250,8 +267,8 @@ impl Outbound<'_> {
         }
         let call = &as_call(self.flow, self.request);
         let request = self.admission_request(call);
-        let admitted =
-            request.admit(protocol, self.flow, state.rate_charge, state.deadline).await?;
+        let served_by = ServedBy::Endpoint(state.rate_charge);
+        let admitted = request.admit(protocol, self.flow, served_by, state.deadline).await?;
         state.rate_charge = RateLimitCharge::Paid;
         Ok(state.admitted.insert(admitted).has_waited)
     }

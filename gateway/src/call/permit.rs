@@ -3,13 +3,13 @@
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Poll, ready};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use rialto_core::admission::{self, Admission, Permit, QueuedRequest, RateLimitCharge};
 use rialto_core::authorize::Call;
 use rialto_core::refusal::Rejection;
-use rialto_core::runtime::GatewayView;
 use rialto_types::error::Code;
 use rialto_types::service::Transport;
 use tokio::time::{sleep, sleep_until};
@@ -18,10 +18,40 @@ use super::{CallAbort, CallProtocol, HoldReason, token_without_key};
 use crate::clock;
 use crate::jwt::RequestToken;
 use crate::observe::FlowInfo;
-use crate::shared::WorkerState;
+use crate::shared::{Tables, WorkerState};
+
+/// The decision that sent a connection or UDP flow to its service, if its listener did not name
+/// one. A request has a stage for that.
+pub(crate) trait Grant {
+    fn on_start(&self, flow: &mut FlowInfo);
+
+    /// Whether the call may continue under new tables.
+    fn recheck(&self, tables: &Tables) -> Result<(), Revocation>;
+}
+
+/// Why new tables end an open call.
+#[derive(Debug)]
+pub(crate) struct Revocation {
+    pub(crate) rejection: Rejection,
+    /// How long the call may still run. Tables that allow it again cancel its end.
+    pub(crate) grace: Duration,
+}
+
+impl From<Rejection> for Revocation {
+    fn from(rejection: Rejection) -> Self {
+        Self { rejection, grace: Duration::ZERO }
+    }
+}
+
+/// What will serve a call that asks for admission.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum ServedBy {
+    Endpoint(RateLimitCharge),
+    Fallback,
+}
 
 /// A permit, with the snapshot under which it was last checked.
-pub(super) struct CheckedPermit {
+pub(crate) struct CheckedPermit {
     pub(super) permit: Permit,
     pub(super) checked_version: u64,
     /// Whether the call was delayed. Endpoints may have changed in the meantime.
@@ -30,21 +60,21 @@ pub(super) struct CheckedPermit {
 
 /// A call that asks for admission.
 #[derive(Clone, Copy)]
-pub(super) struct AdmissionRequest<'a> {
-    pub(super) shared: &'a WorkerState,
-    pub(super) call: &'a Call<'a>,
-    pub(super) transport: Transport,
-    pub(super) token: Option<&'a RequestToken<'a>>,
+pub(crate) struct AdmissionRequest<'a> {
+    pub(crate) shared: &'a WorkerState,
+    pub(crate) call: &'a Call<'a>,
+    pub(crate) transport: Transport,
+    pub(crate) token: Option<&'a RequestToken<'a>>,
 }
 
 impl AdmissionRequest<'_> {
     /// Checks the call against the current snapshot, and queues it if the circuit breaker requires
     /// that. A request whose token has an unknown key is checked again with fresh keys.
-    pub(super) async fn admit(
+    pub(crate) async fn admit(
         self,
         protocol: &mut impl CallProtocol,
         flow: &FlowInfo,
-        tokens: RateLimitCharge,
+        served_by: ServedBy,
         deadline: Option<tokio::time::Instant>,
     ) -> Result<CheckedPermit, CallAbort> {
         let Self { shared, call, transport, token } = self;
@@ -53,8 +83,13 @@ impl AdmissionRequest<'_> {
         loop {
             flow.audit_access(call, shared);
             let now = clock::coarse();
-            let admission =
-                shared.tables.with(|it| admission::admit(it.view(), call, transport, tokens, now));
+            let admission = shared.tables.with(|it| match served_by {
+                ServedBy::Endpoint(charge) => {
+                    admission::admit(it.view(), call, transport, charge, now)
+                }
+                ServedBy::Fallback => admission::admit_fallback(it.view(), call, now)
+                    .map_or_else(Admission::Refused, |()| Admission::Permit(Permit::default())),
+            });
             // Read before any wait, so that an export removed during the wait is noticed.
             let checked_version = shared.tables.snapshots.count();
             let admitted = match admission {
@@ -86,8 +121,9 @@ impl AdmissionRequest<'_> {
         port: u16,
         attempt: Pin<&mut F>,
     ) -> impl Future<Output = Result<F::Output, CallAbort>> {
-        let recheck =
-            move |view: GatewayView<'_>| admission::recheck(view, self.call, self.transport, port);
+        let recheck = move |tables: &Tables| {
+            Ok(admission::recheck(tables.view(), self.call, self.transport, port)?)
+        };
         until_revoked(self.shared, checked_version, self.token, recheck, attempt)
     }
 
@@ -109,39 +145,46 @@ impl AdmissionRequest<'_> {
     }
 }
 
-/// Runs `work` until it ends, or until a snapshot newer than `checked_version` fails `check`. If
-/// that snapshot needs keys that are still to be fetched, `work` pauses for them first. The caller
+/// Runs `work` until it ends, or until tables newer than `checked_version` fail `check`. If
+/// those tables need keys that are still to be fetched, `work` pauses for them first. The caller
 /// pins `work` because the future is large.
 pub(crate) fn until_revoked<'a, F: Future>(
     shared: &WorkerState,
     checked_version: u64,
     token: Option<&'a RequestToken<'a>>,
-    check: impl Fn(GatewayView<'_>) -> Result<(), Rejection>,
+    check: impl Fn(&Tables) -> Result<(), Revocation>,
     mut work: Pin<&mut F>,
 ) -> impl Future<Output = Result<F::Output, CallAbort>> {
     let mut watch = shared.tables.snapshots.watch(checked_version);
     let mut fetch: Option<LocalBoxFuture<'a, ()>> = None;
+    let mut expiry: Option<LocalBoxFuture<'a, Rejection>> = None;
     poll_fn(move |context| {
-        loop {
+        let rejection = loop {
             if let Some(keys) = &mut fetch {
                 ready!(keys.as_mut().poll(context));
                 fetch = None;
             } else if watch.poll_changed(context).is_pending() {
-                return work.as_mut().poll(context).map(Ok);
+                match expiry.as_mut().map(|it| it.poll_unpin(context)) {
+                    Some(Poll::Ready(rejection)) => break rejection,
+                    Some(Poll::Pending) | None => return work.as_mut().poll(context).map(Ok),
+                }
             } else if let Some(token) = token {
                 token.allow_another_wait();
             }
-            let Err(rejection) = shared.tables.with(|tables| check(tables.view())) else {
+            let Err(Revocation { rejection, grace }) = shared.tables.with(&check) else {
+                expiry = None;
                 continue;
             };
             if let Some(token) = token_without_key(token, &rejection) {
                 fetch = Some(Box::pin(token.wait_for_keys()));
-                continue;
+            } else if grace.is_zero() {
+                break rejection;
+            } else {
+                expiry.get_or_insert_with(|| Box::pin(sleep(grace).map(|()| rejection)));
             }
-            tracing::debug!(reason = %rejection.text, "a configuration change closed a call");
-            let rejection = Rejection { reason: "revoked", ..rejection };
-            return Poll::Ready(Err(CallAbort::Revoked(rejection)));
-        }
+        };
+        tracing::debug!(reason = %rejection.text, "a configuration change closed a call");
+        Poll::Ready(Err(CallAbort::Revoked(Rejection { reason: "revoked", ..rejection })))
     })
 }
 

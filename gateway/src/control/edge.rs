@@ -143,7 +143,7 @@ impl EdgeControl {
                 let routes = routes.await.map_err(|_| Stopping)?;
                 let table = routes.router.table();
                 let before = into.routes.as_ref().map(|before| before.router.table());
-                // A new snapshot makes every open call check its permit again.
+                // Each view is a copy of the whole document.
                 if before.is_none_or(|before| before.services != table.services) {
                     into.snapshot_view = None;
                     into.local_view = None;

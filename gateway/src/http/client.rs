@@ -1,47 +1,28 @@
-//! Routes and proxies a local client's requests, for any HTTP version. `core` chooses the
-//! destination.
-//!
-//! ```text
-//!   headers ─> (edge) ─> routed: filters ─> call::outbound ─> attempt ─> response ─> mirror
-//!                           ^                     │
-//!                           └───── fallback <─────┘ service unavailable
-//! ```
+//! Serves a local client's requests, for any HTTP version: starts each flow, runs the pipeline, and
+//! sends the gateway's own responses.
 
-use std::net::IpAddr;
+use std::cell::OnceCell;
 use std::rc::Rc;
 
 use bytes::Bytes;
 use rialto_core::authorize::CallerInfo;
 use rialto_types::error::Code;
-use rialto_types::id::{EndpointName, ServiceName};
-use rialto_types::route::Scheme;
 use tokio::time::timeout;
 
 use super::alarm::LazyAlarm;
 use super::chunks::Chunks;
-use super::exchange::{ProxyRequest, RequestLimits, RequestOptions, Response, Truncation};
-use super::head::{Framing, RequestHead};
+use super::exchange::{ProxyRequest, RequestLimits, Truncation};
+use super::head::RequestHead;
 use super::hop::ClientConnection;
 use super::local_response::LocalResponse;
+use super::pipeline::{self, ClientInfo, Outcome, Request, RequestAbort, RequestIo, Stage};
 use super::stream_pool::StreamPool;
 use super::transport::{ChunkSink, ChunkSource};
-use super::{HttpContext, ResponseStatus, propagation};
-use crate::access_log::{EdgeRecord, HttpRecord};
-use crate::edge::EdgeClient;
+use super::{HttpContext, ResponseStatus};
+use crate::access_log::HttpRecord;
 use crate::observe::FlowInfo;
 use crate::shared::Tables;
 use crate::{grpc, limits};
-
-mod attempt;
-mod edge;
-mod fallback;
-mod filters;
-mod mirror;
-mod routed;
-
-use attempt::{RequestAbort, RequestIo};
-use edge::EdgeRequest;
-use routed::RoutedRequest;
 
 /// How to close a client's connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,20 +44,6 @@ impl CloseMode {
     }
 }
 
-/// A local client, and the service port that it connected to.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct ClientInfo<'a> {
-    pub(super) address: IpAddr,
-    pub(super) service: &'a ServiceName,
-    /// Set if the client dialled one endpoint. The service's routes and fallback then do not apply.
-    pub(super) endpoint: Option<&'a EndpointName>,
-    pub(super) port: u16,
-    /// Whether the client speaks HTTP/2 on a port that is not declared to translate it to HTTP/1.1.
-    pub(super) is_http2: bool,
-    /// The scheme and port of the edge listener that the client dialled instead, for redirects.
-    pub(super) listener: Option<(Scheme, u16)>,
-}
-
 /// Serves one client: reads its requests from `source` and writes the responses to `sink`.
 pub(super) struct ClientHandler<'a, R, W> {
     pub(super) http: &'a Rc<HttpContext>,
@@ -85,8 +52,8 @@ pub(super) struct ClientHandler<'a, R, W> {
     /// The client's identity according to `tables`.
     pub(super) caller: CallerInfo,
     downstream: ClientInfo<'a>,
-    /// Set at an edge, where each request's route selects its service.
-    edge: Option<&'a EdgeClient>,
+    /// The stage that selects each request's service, if the listener names none.
+    first: Option<&'a dyn Stage>,
     pub(super) source: R,
     pub(super) sink: W,
     /// The stream pool that the last request to a peer gateway used.
@@ -98,14 +65,14 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
     pub(super) fn new(
         http: &'a Rc<HttpContext>,
         downstream: ClientInfo<'a>,
-        edge: Option<&'a EdgeClient>,
+        first: Option<&'a dyn Stage>,
         source: R,
         sink: W,
     ) -> Self {
         let tables = http.shared.tables.current();
         let caller = tables.caller(downstream.address);
         let limits = http.limits.get();
-        Self { http, tables, caller, downstream, edge, source, sink, pool: None, limits }
+        Self { http, tables, caller, downstream, first, source, sink, pool: None, limits }
     }
 
     /// Rejects a request with unparseable headers. The connection must close, because the start of
@@ -129,45 +96,18 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         let (tables, mut flow) = self.start_flow(Some(head));
         let http = self.http;
         let keep_alive = head.is_persistent() && !http.shared.flows.is_draining();
-        let mut at_edge = None;
-        let mut routed = match self.edge.map(|it| EdgeRequest::route(it, &tables, head, &mut flow))
-        {
-            None => RoutedRequest::new(http, &tables, self.downstream, head),
-            Some(Err(response)) => Err(response),
-            Some(Ok(edge)) => {
-                at_edge = Some(edge);
-                let edge = at_edge.as_deref().expect("just set");
-                RoutedRequest::new(http, &tables, edge.downstream, &edge.head)
-            }
-        };
-        let edge = at_edge.as_deref();
-        let (mut result, is_consumed) = match routed {
-            // An unread body would be parsed as the next request.
-            Err(error) => (Err(error), head.framing() == Framing::None),
-            Ok((ref mut routed, bytes)) => {
-                routed.edge_rule = edge.map(|edge| (edge.filters, edge.timeout));
-                let mut request =
-                    ProxyRequest::new(&mut self.source, bytes, routed.head().framing());
-                propagation::inject(&flow, &mut request);
-                let mut options = RequestOptions::new(routed.head(), self.limits);
-                options.keep_alive = keep_alive;
-                options.client_version = head.version();
-                options.flows = Some(&http.shared.flows);
-                options.changes = edge.and_then(|edge| edge.response_headers.as_deref());
-                let Self { sink: client, pool, .. } = self;
-                let mut io = RequestIo { request: &mut request, client, alarm, pool };
-                let result = routed.send(&mut flow, options, &mut io).await;
-                if let (Some(edge), Ok(_)) = (edge, &result) {
-                    let mirrors = edge.filters.sample_mirrors(edge.draw);
-                    mirror::send(http, &tables, edge.downstream, mirrors, &request);
-                }
-                flow.bytes.from_client = request.body_bytes();
-                (result, request.is_consumed())
-            }
-        };
-        if let (Some(edge), Err(abort)) = (edge, &mut result) {
-            edge.adapt_response(abort);
-        }
+        let versions = OnceCell::new();
+        let mut request = Request::new(http, &tables, self.downstream, head, &versions);
+        request.first = self.first;
+        request.keep_alive = keep_alive;
+        let Self { source, sink: client, pool, .. } = self;
+        let mut body = ProxyRequest::new(source, head.framing());
+        let mut io = RequestIo { request: &mut body, client, alarm, pool };
+        let result = request.run(&mut flow, &mut io).await;
+        flow.bytes.from_client = body.body_bytes();
+        // An unread body would be parsed as the next request.
+        let is_consumed = body.is_consumed();
+        drop(body);
         let (close, status) =
             self.finish_request(result, head, (keep_alive, is_consumed), &mut flow).await;
         flow.end_http(http_record(head, status), &http.shared);
@@ -178,7 +118,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
     /// connection.
     async fn finish_request(
         &mut self,
-        result: Result<Response, RequestAbort>,
+        result: Outcome,
         head: &RequestHead,
         (keep_alive, is_consumed): (bool, bool),
         flow: &mut FlowInfo,
@@ -249,10 +189,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         let ClientInfo { address, service, port, .. } = self.downstream;
         let caller = self.caller.clone();
         let mut flow = FlowInfo::outbound(caller, address, service.clone(), port, rand::random());
-        if let Some(edge) = self.edge {
-            flow.begin_at_edge(EdgeRecord::of(edge));
-        }
-        propagation::start_span(&self.http.shared, &mut flow, head);
+        pipeline::stages(self.first).for_each(|it| it.on_start(&self.http.shared, head, &mut flow));
         (tables, flow)
     }
 
@@ -272,13 +209,5 @@ pub(super) fn http_record(head: &RequestHead, status: ResponseStatus) -> HttpRec
         status: status.http,
         traceparent: head.trace_parent(),
         grpc_status: status.grpc.or(refused.map(grpc::status_from_http)),
-    }
-}
-
-/// An HTTP/1.0 request may lack Host. The service's DNS name is the default.
-fn default_host(head: &RequestHead, service: &ServiceName) -> String {
-    match head.host() {
-        Some(_) => String::new(),
-        None => format!("{}.{}.svc.clusterset.local", service.name, service.namespace),
     }
 }

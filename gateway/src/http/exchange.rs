@@ -1,7 +1,7 @@
 //! One attempt of a request: uploads the request while it downloads the response.
 //!
 //! ```text
-//!   client --> ProxyRequest (head, body, replay) --upload--> upstream
+//!   client --> head, ProxyRequest (body, replay) --upload--> upstream
 //!   client <-------------------------download--------------- upstream
 //!                  timeouts: acceptance, deadline, idle body
 //! ```
@@ -24,10 +24,9 @@ use tokio::time::{Instant, timeout};
 use super::alarm::LazyAlarm;
 use super::chunks::Chunks;
 use super::error::CodecError;
-use super::head::neutral::Flags;
 use super::head::{Framing, HeaderLimits, HttpVersion, RequestHead, ResponseHead, WEBSOCKET};
 use super::head_reader::HeadReader;
-use super::hop::ClientConnection;
+use super::hop::{self, ClientConnection};
 use super::replay::ReplayBuffer;
 use super::session::SessionHeaders;
 use super::transport::{AcceptError, ChunkSink, ChunkSource};
@@ -247,8 +246,9 @@ pub(crate) enum Truncation {
     NeedsReset,
 }
 
-/// Sends the request and relays the response.
+/// Sends the request and relays the response. `head` is `None` if the upstream has it already.
 pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
+    head: Option<&RequestHead>,
     request: &mut ProxyRequest<'_, C>,
     upstream: (&mut U, &mut impl ChunkSink),
     client: &mut impl ChunkSink,
@@ -264,7 +264,7 @@ pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
     let sink = &mut Throttled { sink, throttle: options.throttle, progress: &progress };
     let client = &mut Throttled { sink: client, throttle: options.throttle, progress: &progress };
     let mut result = {
-        let mut upload = pin!(upload(request, sink, &progress, options));
+        let mut upload = pin!(upload(head, request, sink, &progress, options));
         let mut download = pin!(download(source, client, &progress, options));
         let mut watch = pin!(wait_for_timeout(&progress, options, alarm));
         let mut is_uploading = true;
@@ -293,21 +293,6 @@ pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
     result
 }
 
-/// Like [`run`], for an upstream that has already received the head.
-pub(crate) async fn run_without_head<C: ChunkSource, U: ChunkSource>(
-    request: &mut ProxyRequest<'_, C>,
-    upstream: (&mut U, &mut impl ChunkSink),
-    client: &mut impl ChunkSink,
-    options: &ExchangeOptions<'_>,
-    alarm: &mut LazyAlarm<'_>,
-) -> Result<Response, ExchangeError> {
-    let head = std::mem::take(&mut request.head);
-    let result = run(request, upstream, client, options, alarm).await;
-    // Another attempt may need it.
-    request.head = head;
-    result
-}
-
 enum UploadError {
     Upstream,
     Client,
@@ -315,6 +300,7 @@ enum UploadError {
 }
 
 async fn upload<C: ChunkSource>(
+    head: Option<&RequestHead>,
     request: &mut ProxyRequest<'_, C>,
     sink: &mut impl ChunkSink,
     progress: &ExchangeProgress,
@@ -322,10 +308,15 @@ async fn upload<C: ChunkSource>(
 ) -> Result<(), UploadError> {
     let mut inbox = Chunks::default();
     let mut out = Chunks::default();
-    let needs_http1 = Flags::parse(&request.head).is_some() && !sink.accepts_neutral();
-    let mut http1 = needs_http1.then(Box::<Http1Request>::default);
+    let mut http1 = None;
+    match head {
+        Some(head) if head.version() == HttpVersion::Http2 && !sink.accepts_neutral() => {
+            http1 = Some(Box::new(Http1Request::start(head, &mut out)));
+        }
+        Some(head) => out.push(hop::encode_request(head)),
+        None => {}
+    }
     let mut defers_accept = options.is_accept_deferred;
-    out.push(request.head.clone());
     for chunk in request.replay.chunks().unwrap_or_default() {
         out.push(chunk.clone());
     }

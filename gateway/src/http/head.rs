@@ -1,6 +1,6 @@
 //! Request and response heads, parsed from HTTP/1.1 or the neutral form and validated. A head is
 //! stored as bytes plus offsets, so forwarding copies each header once and allocates nothing per
-//! header.
+//! header. A request's head can be edited in that form.
 
 use std::mem::MaybeUninit;
 
@@ -33,8 +33,12 @@ impl ByteRange {
         }
         let start = part.as_ptr().addr().wrapping_sub(whole.as_ptr().addr());
         assert!(start + part.len() <= whole.len(), "a span lies inside its head");
+        Self::new(start, part.len())
+    }
+
+    fn new(start: usize, length: usize) -> Self {
         let narrow = |position: usize| u32::try_from(position).expect("heads are below 4 GiB");
-        Self { start: narrow(start), end: narrow(start + part.len()) }
+        Self { start: narrow(start), end: narrow(start + length) }
     }
 
     /// Removes this range from the end of `prefix`, which begins where the head does. `None` if it

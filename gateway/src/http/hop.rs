@@ -10,40 +10,23 @@
 //! - `X-Forwarded-For` and related headers. They are forwarded unchanged, because an ingress in
 //!   front of the caller may have set them. A caller's address is meaningless in another cluster,
 //!   and its identity comes from its certificate, never from a header that it wrote. Only an edge
-//!   replaces them; see `forwarded`.
+//!   replaces them.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use rialto_types::route::HeaderModifier;
 
-use super::forwarded;
 use super::head::neutral::Flags;
 use super::head::{
     Framing, HeaderKind, HeaderList, HttpVersion, RequestHead, ResponseHead, classify,
 };
 
-/// The changes that a route's filters make to a request.
-#[derive(Debug, Default)]
-pub(crate) struct RequestChanges<'a> {
-    pub(crate) path: Option<String>,
-    pub(crate) host: Option<&'a str>,
-    pub(crate) headers: Option<&'a HeaderModifier>,
-    /// An edge's forwarding headers. If there are any, they replace all reserved headers.
-    pub(crate) forwarded: &'a [(&'a str, &'a [u8])],
-}
-
 /// Like [`write_request`], but shares the received bytes if they are already what it would write.
-pub(crate) fn encode_request(
-    request: &RequestHead,
-    default_host: &[u8],
-    changes: &RequestChanges<'_>,
-) -> Bytes {
-    if let RequestChanges { path: None, host: None, headers: None, forwarded: [] } = changes
-        && is_canonical_request(request)
-    {
+pub(crate) fn encode_request(request: &RequestHead) -> Bytes {
+    if is_canonical_request(request) {
         return request.bytes().clone();
     }
     let mut out = BytesMut::new();
-    write_request(request, default_host, changes, &mut out);
+    write_request(request, &mut out);
     out.freeze()
 }
 
@@ -55,7 +38,7 @@ fn is_canonical_request(request: &RequestHead) -> bool {
     };
     // The parser allows only single spaces, and the target is forwarded unless it is absolute.
     let target = line.iter().skip(1).skip_while(|byte| **byte != b' ').nth(1);
-    has_plain_start && target == Some(&b'/') && request.host().is_some()
+    has_plain_start && target == Some(&b'/')
 }
 
 /// Whether [`write_response`] would reproduce the head, for a connection that stays open.
@@ -67,45 +50,29 @@ pub(crate) fn is_canonical_response(response: &ResponseHead) -> bool {
         && response.headers().start_line_if_canonical().is_some_and(has_plain_start)
 }
 
-/// Encodes the request in the form in which it arrived, with an origin-form target. `default_host`
-/// is used if Host is missing.
-pub(crate) fn write_request(
-    request: &RequestHead,
-    default_host: &[u8],
-    changes: &RequestChanges<'_>,
-    out: &mut BytesMut,
-) {
+/// Encodes the request in the form in which it arrived, with an origin-form target.
+fn write_request(request: &RequestHead, out: &mut BytesMut) {
     const ADDED_BYTES_MAX: usize = 64;
-    let added = ADDED_BYTES_MAX * (1 + changes.forwarded.len());
-    out.reserve(request.size() + default_host.len() + added);
-    let path = changes.path.as_deref().unwrap_or(request.path());
+    out.reserve(request.size() + ADDED_BYTES_MAX);
     let is_neutral = request.version() == HttpVersion::Http2;
     if is_neutral {
         Flags { has_body: request.framing() != Framing::None, is_last: false }.write(out);
-        write_method_and_target(request, path, out);
+        write_method_and_target(request, out);
         out.put_slice(b"\r\n");
     } else {
-        write_method_and_target(request, path, out);
+        write_method_and_target(request, out);
         out.put_slice(b" HTTP/1.1\r\n");
-    }
-    if let Some(host) = changes.host {
-        write_header(b"host", host.as_bytes(), out);
-    } else if request.host().is_none() {
-        write_header(b"host", default_host, out);
     }
     if let Some(protocol) = request.upgrade() {
         write_upgrade(protocol, out);
     }
-    for (name, value) in changes.forwarded {
-        if !changes.headers.is_some_and(|headers| headers.replaces(name.as_bytes())) {
-            write_header(name.as_bytes(), value, out);
-        }
-    }
     let expects_continue = request.expects_continue();
-    write_headers(request.headers(), changes.headers, out, |kind, name| match kind {
-        HeaderKind::Host => changes.host.is_none(),
-        HeaderKind::EndToEnd => changes.forwarded.is_empty() || !forwarded::is_reserved(name),
-        HeaderKind::ContentLength | HeaderKind::TransferEncoding | HeaderKind::TraceParent => true,
+    write_headers(request.headers(), None, out, |kind, _| match kind {
+        HeaderKind::Host
+        | HeaderKind::EndToEnd
+        | HeaderKind::ContentLength
+        | HeaderKind::TransferEncoding
+        | HeaderKind::TraceParent => true,
         HeaderKind::Expect => expects_continue || is_neutral,
         HeaderKind::HopByHop | HeaderKind::Connection | HeaderKind::Upgrade => false,
     });
@@ -114,7 +81,7 @@ pub(crate) fn write_request(
 /// Writes a request in the neutral form as HTTP/1.1, with its body framed as `framing`.
 pub(crate) fn write_request_as_http1(request: &RequestHead, framing: Framing, out: &mut BytesMut) {
     out.reserve(request.size() + 64);
-    write_method_and_target(request, request.path(), out);
+    write_method_and_target(request, out);
     out.put_slice(b" HTTP/1.1\r\n");
     if framing == Framing::Chunked {
         write_header(b"transfer-encoding", b"chunked", out);
@@ -140,10 +107,10 @@ pub(crate) fn http1_framing(framing: Framing, headers: &HeaderList) -> Framing {
     }
 }
 
-fn write_method_and_target(request: &RequestHead, path: &str, out: &mut BytesMut) {
+fn write_method_and_target(request: &RequestHead, out: &mut BytesMut) {
     out.put_slice(request.method().as_bytes());
     out.put_u8(b' ');
-    out.put_slice(path.as_bytes());
+    out.put_slice(request.path().as_bytes());
     if let Some(query) = request.query() {
         out.put_u8(b'?');
         out.put_slice(query.as_bytes());

@@ -25,8 +25,9 @@ use super::exchange::{
     Truncation,
 };
 use super::head::{Framing, RequestHead};
-use super::hop::{self, ClientConnection, RequestChanges};
+use super::hop::ClientConnection;
 use super::local_response::LocalResponse;
+use super::pipeline::default_host;
 use super::session::SessionHeaders;
 use super::transport::{ChunkSink, ChunkSource as _, TunnelSink, TunnelSource, wait_closed};
 use super::{HttpContext, ResponseStatus, policy, propagation};
@@ -138,15 +139,20 @@ impl InboundHttpStream<'_> {
 
     async fn serve_request(&mut self) -> StreamAction {
         let mut flow = FlowInfo::inbound(self.caller.clone(), &self.open);
-        let head = {
+        let mut head = {
             let Self { source, limits, alarm, .. } = self;
             let mut inbox = Chunks::default();
             let head = pin!(exchange::read_request_head(source, &mut inbox, limits.headers));
             alarm.timeout(limits.header_timeout, head).await
         };
-        let refusal = match &head {
+        let refusal = match &mut head {
             Some(Ok(Some(head))) => {
                 propagation::start_span(&self.http.shared, &mut flow, Some(head));
+                propagation::inject(&flow, head);
+                // The source gateway adds one too, but is not trusted.
+                if head.host().is_none() {
+                    head.set_host(&default_host(&self.open.service));
+                }
                 let (action, status) = self.serve_head(&mut flow, head).await;
                 flow.end_http(http_record(head, status), &self.http.shared);
                 return action;
@@ -170,8 +176,6 @@ impl InboundHttpStream<'_> {
         head: &RequestHead,
     ) -> (StreamAction, ResponseStatus) {
         let Self { http, open, source, sink, alarm, limits, .. } = self;
-        let bytes =
-            hop::encode_request(head, &default_host(head, open), &RequestChanges::default());
         let mut options = RequestOptions::new(head, *limits);
         options.keep_alive &= open.mode.is_reusable();
         options.flows = Some(&http.shared.flows);
@@ -183,12 +187,11 @@ impl InboundHttpStream<'_> {
             mode: open.mode,
             sends_endpoint_header: self.sends_endpoint_header,
             options: options.for_attempt(deadline),
-            request: ProxyRequest::new(source, bytes, head.framing()),
+            request: ProxyRequest::new(source, head.framing()),
             sink,
             alarm,
             is_accepted: false,
         };
-        propagation::inject(flow, &mut serving.request);
         let token = RequestToken::new(&http.shared.tokens, head, flow.time);
         let request = Some(policy::request_view(head).with_token(&token));
         let inbound = Inbound { shared: &http.shared, flow, open, request };
@@ -357,14 +360,6 @@ fn can_defer_accept(head: &RequestHead) -> bool {
             length <= limits::HTTP_ACCEPT_DELAY_BYTES_MAX
         }
         Framing::Chunked | Framing::UntilClose => false,
-    }
-}
-
-/// The Host to add if the request has none. The source gateway adds one too, but is not trusted.
-fn default_host(head: &RequestHead, open: &OpenHeader) -> Vec<u8> {
-    match head.host() {
-        Some(_) => Vec::new(),
-        None => open.service.to_string().into_bytes(),
     }
 }
 

@@ -16,11 +16,12 @@ use tokio::time::{Instant, timeout};
 
 use super::alarm::LazyAlarm;
 use super::chunks::Chunks;
-use super::client::{ClientHandler, ClientInfo, CloseMode};
+use super::client::{ClientHandler, CloseMode};
 use super::client_sink::ClientSink;
 use super::error::CodecError;
 use super::head::RequestHead;
 use super::local_response::LocalResponse;
+use super::pipeline::{ClientInfo, Stage};
 use super::transport::{ChunkSource, TcpSource};
 use super::{HttpContext, exchange, http2};
 use crate::ingress::Downstream;
@@ -28,13 +29,16 @@ use crate::prefetch::prefetched;
 use crate::socket::ResetGuard;
 
 /// Serves a local workload's connection until it closes, and hands it over if it turns out to be
-/// HTTP/2.
-pub(crate) async fn serve(http: &Rc<HttpContext>, mut incoming: Downstream) {
+/// HTTP/2. Each request passes `first` before the other stages.
+pub(crate) async fn serve(
+    http: &Rc<HttpContext>,
+    mut incoming: Downstream,
+    first: Option<Rc<dyn Stage>>,
+) {
     let mut guard = ResetGuard::new(&mut incoming.stream);
     let action = {
         let (reader, writer) = guard.stream.split();
-        let edge = incoming.edge.as_deref();
-        let tls = edge.and_then(|edge| edge.tls.as_deref());
+        let tls = incoming.tls.as_deref();
         let source = TcpSource::new(reader, &http.shared.scratch).with_tls(tls);
         let address = incoming.source.ip();
         let service = &incoming.service;
@@ -43,13 +47,13 @@ pub(crate) async fn serve(http: &Rc<HttpContext>, mut incoming: Downstream) {
         let downstream =
             ClientInfo { address, service, endpoint, port, is_http2: false, listener: None };
         let sink = ClientSink::new(writer, http.limits.get().half_close_timeout).with_tls(tls);
-        let mut client = ClientHandler::new(http, downstream, edge, source, sink);
+        let mut client = ClientHandler::new(http, downstream, first.as_deref(), source, sink);
         prefetched(pin!(serve_requests(&mut client))).await
     };
     guard.is_complete = !matches!(action, ConnectionAction::Close(CloseMode::Reset));
     drop(guard);
     if let ConnectionAction::Close(CloseMode::Clean | CloseMode::Linger) = action
-        && let Some(tls) = incoming.edge.as_ref().and_then(|edge| edge.tls.as_deref())
+        && let Some(tls) = &incoming.tls
     {
         // Without `close_notify`, a client takes a response that ends with the connection for
         // truncated. Boxed, so that east-west connections have no room for the timer.
@@ -59,7 +63,9 @@ pub(crate) async fn serve(http: &Rc<HttpContext>, mut incoming: Downstream) {
         // For a reset, the guard has already set the socket option.
         ConnectionAction::Close(CloseMode::Clean | CloseMode::Reset) => {}
         ConnectionAction::Close(CloseMode::Linger) => linger(incoming.stream, http).await,
-        ConnectionAction::ServeHttp2(prefix) => http2::server::serve(http, incoming, prefix).await,
+        ConnectionAction::ServeHttp2(prefix) => {
+            http2::server::serve(http, incoming, first, prefix).await
+        }
     }
 }
 

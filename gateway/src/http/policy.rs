@@ -29,7 +29,7 @@ impl AuthorizationHeader for RequestHead {
 }
 
 /// The request as routes match it.
-pub(super) fn http_request<'a>(
+pub(crate) fn http_request<'a>(
     head: &'a RequestHead,
     headers: &'a [(&'a str, &'a [u8])],
 ) -> HttpRequest<'a> {

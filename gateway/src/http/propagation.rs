@@ -1,7 +1,7 @@
 //! Trace context propagation: gives each hop its parent span. A no-op if tracing is disabled.
 
 use super::exchange::ExchangeError::{Interrupted, RetriableStatus};
-use super::exchange::{ExchangeError, ProxyRequest, Response};
+use super::exchange::{ExchangeError, Response};
 use super::head::RequestHead;
 use crate::observe::FlowInfo;
 use crate::shared::WorkerState;
@@ -21,17 +21,14 @@ pub(super) fn start_span(shared: &WorkerState, flow: &mut FlowInfo, head: Option
     flow.begin_trace(trace);
 }
 
-/// Injects the trace context into the request's headers.
-pub(super) fn inject<C>(flow: &FlowInfo, request: &mut ProxyRequest<'_, C>) {
+/// Makes the current span the request's parent: that of the attempt, if there is one.
+pub(super) fn inject(flow: &FlowInfo, head: &mut RequestHead) {
     flow.with_trace(|trace| {
-        trace.set_head(&request.head());
-        request.replace_head(trace.next_hop_head());
+        head.remove_headers(|name| trace.replaces_header(name));
+        for (name, value) in trace.next_hop_headers().lines().filter_map(|it| it.split_once(':')) {
+            head.add_header(name, value.as_bytes());
+        }
     });
-}
-
-/// Injects the span of the current attempt as the parent.
-pub(super) fn inject_attempt<C>(flow: &FlowInfo, request: &mut ProxyRequest<'_, C>) {
-    flow.with_trace(|trace| request.replace_head(trace.next_hop_head()));
 }
 
 /// Records the result of the current attempt.

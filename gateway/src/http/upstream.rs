@@ -215,7 +215,7 @@ pub(crate) async fn serve<C: ChunkSource>(
                         &mut TcpSource::new(reader, scratch).with_stale_check(may_be_stale),
                         &mut EndpointSink::new(writer, ENDPOINT_ACK_TIME_MAX),
                     );
-                    exchange::run(request, upstream, client, options, alarm).await
+                    exchange::run(Some(head), request, upstream, client, options, alarm).await
                 };
                 match result {
                     Ok(response) => {

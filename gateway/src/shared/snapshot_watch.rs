@@ -1,12 +1,12 @@
-//! Wakes open calls when the snapshot changes. Every call checks on each poll, so this takes no
-//! lock.
+//! Wakes open calls when the snapshot or the frontend's table changes. Every call checks on each
+//! poll, so this takes no lock.
 
 use std::cell::{Cell, RefCell};
 use std::task::{Context, Poll, Waker};
 
 use slab::Slab;
 
-/// Counts the snapshots that a worker has served.
+/// Counts the snapshots and frontend tables that a worker has served.
 #[derive(Debug, Default)]
 pub(crate) struct SnapshotCounter {
     count: Cell<u64>,

@@ -95,6 +95,10 @@ impl TableStore {
 
     pub(super) fn replace(&self, tables: Tables) -> Rc<Tables> {
         self.changed.notify_waiters();
+        let routes = |it: &Tables| (Arc::as_ptr(&it.snapshot), it.edge.as_ref().map(Arc::as_ptr));
+        if self.with(routes) != routes(&tables) {
+            self.snapshots.increment();
+        }
         self.current.replace(Rc::new(tables))
     }
 

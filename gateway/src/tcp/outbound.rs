@@ -10,8 +10,8 @@ use super::copy::{self, Direction, RelayBytes, RelayMeter, TcpRelayError};
 use super::detection::{Detection, ServerStream};
 use super::server_name::TlsPreread;
 use super::{RelayResult, connect, early_data};
-use crate::access_log::EdgeRecord;
 use crate::call::outbound::{Outbound, PeerAttempt, PeerProtocol};
+use crate::call::permit::Grant;
 use crate::call::select::TargetQuery;
 use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason};
 use crate::ingress::Downstream;
@@ -31,15 +31,13 @@ pub(crate) async fn serve(
     shared: &WorkerState,
     incoming: Downstream,
     detection: Option<&Detection>,
+    grant: Option<&dyn Grant>,
 ) -> Option<Downstream> {
-    let Downstream { mut stream, source, service, endpoint, port, edge } = incoming;
-    let tls = edge.as_ref().and_then(|edge| edge.tls.as_deref());
+    let Downstream { mut stream, source, service, endpoint, port, tls: terminated } = incoming;
+    let tls = terminated.as_deref();
     let tables = shared.tables.current();
     let caller = tables.caller(source.ip());
     let mut flow = FlowInfo::outbound(caller, source.ip(), service.clone(), port, rand::random());
-    if let Some(edge) = &edge {
-        flow.begin_at_edge(EdgeRecord { is_forwarded: true, ..EdgeRecord::of(edge) });
-    }
     let is_routed = tls.is_none() && endpoint.is_none();
     let hello = match is_routed && choose::reads_server_name(&tables.snapshot, &service, port) {
         true => TlsPreread::read(&mut stream).await,
@@ -68,7 +66,7 @@ pub(crate) async fn serve(
     let bytes = &RelayBytes::default();
     let mut client =
         OutboundTcp { shared, stream, tls, hello: &hello, detection, endpoint: None, bytes };
-    let may_be_http = match outbound.run(&mut client).await {
+    let may_be_http = match outbound.run_granted(&mut client, grant).await {
         Ok(None) => true,
         Ok(Some(relayed)) => {
             super::record_relay_result(&mut flow, relayed, bytes.socket_closed_after_reply.get());
@@ -94,7 +92,7 @@ pub(crate) async fn serve(
     flow.bytes = ByteCounts { from_client: bytes.read.get(), to_client: bytes.written.get() };
     flow.end(shared);
     let stream = client.stream;
-    may_be_http.then_some(Downstream { stream, source, service, endpoint, port, edge })
+    may_be_http.then_some(Downstream { stream, source, service, endpoint, port, tls: terminated })
 }
 
 struct OutboundTcp<'a> {

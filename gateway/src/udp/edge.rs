@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use rialto_core::edge::{Destination, EdgeConnection};
 use rialto_types::edge::ListenerProtocol;
 use rialto_types::service::Transport;
 use tokio::time::timeout;
 
 use super::client::UdpClient;
 use super::outbound;
-use crate::edge::{ClientSlot, EdgeView, refusal_reason};
+use crate::edge::{ClientSlot, EdgeClient, EdgeView, RoutedConnection};
 use crate::limits;
 use crate::metrics::Side;
 use crate::shared::WorkerState;
@@ -19,7 +18,7 @@ pub(crate) async fn serve(shared: &WorkerState, view: Arc<EdgeView>, mut client:
     let routed = route(&view, &mut client);
     drop(view);
     match routed {
-        Ok(_slot) => outbound::serve(shared, client).await,
+        Ok((_slot, routed)) => outbound::serve(shared, client, Some(&routed)).await,
         Err(reason) => {
             shared.metrics.count_refusal(Side::Near, reason);
             let _ = timeout(limits::UDP_REFUSED_TIME, client.discard_until_closed()).await;
@@ -28,13 +27,14 @@ pub(crate) async fn serve(shared: &WorkerState, view: Arc<EdgeView>, mut client:
 }
 
 /// Points `client` at its backend. The error is the `reason` metric label.
-fn route(view: &EdgeView, client: &mut UdpClient) -> Result<ClientSlot, &'static str> {
+fn route(
+    view: &EdgeView,
+    client: &mut UdpClient,
+) -> Result<(ClientSlot, RoutedConnection), &'static str> {
     let slot = view.admit_connection(client.source).ok_or("client_connections")?;
     view.state.count_connection(client.port, ListenerProtocol::Udp);
-    let flow = EdgeConnection { transport: Transport::Udp, port: client.port, server_name: None };
-    let routed = view.router.route_connection(flow, rand::random());
-    let Destination { service, port } = routed.map_err(|error| refusal_reason(&error))?;
-    client.service = service.clone();
-    client.port = port;
-    Ok(slot)
+    let routed =
+        RoutedConnection::new(view, EdgeClient::new(client.source, Transport::Udp, client.port))?;
+    (client.service, client.port) = routed.backend.clone();
+    Ok((slot, routed))
 }

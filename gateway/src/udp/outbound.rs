@@ -16,6 +16,7 @@ use super::relay::{DatagramIo, relay};
 use super::state::UdpFlowState;
 use super::stream::UdpTunnelStream;
 use crate::call::outbound::{Outbound, PeerAttempt, PeerProtocol};
+use crate::call::permit::Grant;
 use crate::call::select::TargetQuery;
 use crate::call::{AttemptError, CallProtocol, EndpointAttempt};
 use crate::limits;
@@ -26,7 +27,7 @@ use crate::tunnel::header::{RefusalCode, StreamMode};
 use crate::tunnel::pool::OpenedStream;
 
 /// Serves a client's flow until it ends.
-pub(crate) async fn serve(shared: &WorkerState, mut client: UdpClient) {
+pub(crate) async fn serve(shared: &WorkerState, mut client: UdpClient, grant: Option<&dyn Grant>) {
     let source = client.source;
     let caller = shared.tables.with(|it| it.caller(source));
     let service = client.service.clone();
@@ -58,7 +59,11 @@ pub(crate) async fn serve(shared: &WorkerState, mut client: UdpClient) {
         retries: Retries::new(RetryKind::Flow, draw),
     };
     let mut sender = OutboundUdp { shared, client, state };
-    let stopped = outbound.run(&mut sender).await.err().map(|stopped| stopped.into_rejection());
+    let stopped = outbound
+        .run_granted(&mut sender, grant)
+        .await
+        .err()
+        .map(|stopped| stopped.into_rejection());
     if let Some(rejection) = &stopped {
         flow.record_failure(rejection.code, rejection.reason);
     }

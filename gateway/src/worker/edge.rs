@@ -5,14 +5,14 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use rialto_core::edge::{self, Destination};
+use rialto_core::edge;
 use rialto_types::edge::EdgeSettings;
 use rialto_types::service::Transport;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::edge::{ClientSlot, EdgeClient, EdgeView, refusal_reason};
+use crate::edge::{ClientSlot, EdgeClient, EdgeView, RoutedConnection};
 use crate::http::HttpContext;
 use crate::ingress::Downstream;
 use crate::memory::MemoryBudget;
@@ -38,8 +38,12 @@ pub(super) async fn serve(http: &Rc<HttpContext>, view: Arc<EdgeView>, mut clien
         Box::pin(timeout(view.state.handshake_time_max, accept(&view, &mut client, budget))).await;
     drop(view);
     match accepted.unwrap_or(Err(AcceptFailure::Refused("handshake_timeout"))) {
-        Ok((_slot, EdgeProxy::Http)) => http::outbound::serve(http, client).await,
-        Ok((_slot, EdgeProxy::Tcp)) => drop(tcp::outbound::serve(shared, client, None).await),
+        Ok((_slot, EdgeProxy::Http(stage))) => {
+            http::outbound::serve(http, client, Some(stage)).await
+        }
+        Ok((_slot, EdgeProxy::Tcp(routed))) => {
+            tcp::outbound::serve(shared, client, None, Some(&routed)).await;
+        }
         Err(AcceptFailure::Closed) => {}
         Err(AcceptFailure::Refused(reason)) => {
             shared.metrics.count_refusal(Side::Near, reason);
@@ -56,8 +60,8 @@ const TLS_HANDSHAKE: &str = "tls_handshake";
 
 /// The proxy that serves an accepted connection.
 enum EdgeProxy {
-    Http,
-    Tcp,
+    Http(Rc<EdgeClient>),
+    Tcp(RoutedConnection),
 }
 
 /// Updates `client` with its true source, its TLS state and, unless it carries HTTP, its backend.
@@ -75,7 +79,7 @@ async fn accept(
     let peer = client.source.ip().to_canonical();
     let slot = view.admit_connection(peer).ok_or(Refused("client_connections"))?;
     let mut protocol = router.port_protocol(Transport::Tcp, port).ok_or(Refused("no_route"))?;
-    let mut accepted = EdgeClient { peer, port, server_name: None, tls: None };
+    let mut accepted = EdgeClient::new(peer, Transport::Tcp, port);
     if protocol.is_tls() {
         accepted.server_name = tcp::peek_server_name(&client.stream).await.ok_or(Closed)?;
         let listener = router.listener(accepted.connection()).ok_or(Refused("server_name"))?;
@@ -87,20 +91,17 @@ async fn accept(
                 tracing::debug!(client = %peer, %error, "TLS handshake failed");
                 Refused(TLS_HANDSHAKE)
             })?;
-            accepted.tls = Some(Rc::new(tls));
+            client.tls = Some(Rc::new(tls));
+            accepted.is_tls = true;
         }
     }
     state.count_connection(port, protocol);
-    let mut proxy = EdgeProxy::Http;
-    if !protocol.is_http() {
-        let routed = router.route_connection(accepted.connection(), rand::random());
-        let Destination { service, port } = routed.map_err(|it| Refused(refusal_reason(&it)))?;
-        client.service = service.clone();
-        client.port = port;
-        proxy = EdgeProxy::Tcp;
+    if protocol.is_http() {
+        return Ok((slot, EdgeProxy::Http(Rc::new(accepted))));
     }
-    client.edge = Some(Rc::new(accepted));
-    Ok((slot, proxy))
+    let routed = RoutedConnection::new(view, accepted).map_err(Refused)?;
+    (client.service, client.port) = routed.backend.clone();
+    Ok((slot, EdgeProxy::Tcp(routed)))
 }
 
 /// Consumes the PROXY protocol header and nothing more, and returns the source that it names.

@@ -68,11 +68,11 @@ impl Worker {
         let mut protocol = detector.detect(shared, &client).await;
         loop {
             let detection = match &protocol {
-                DetectedProtocol::Http => return http::outbound::serve(http, client).await,
+                DetectedProtocol::Http => return http::outbound::serve(http, client, None).await,
                 DetectedProtocol::Tcp => None,
                 DetectedProtocol::Undecided(detection) => Some(&**detection),
             };
-            let returned = tcp::outbound::serve(shared, client, detection).await;
+            let returned = tcp::outbound::serve(shared, client, detection, None).await;
             let Some(returned) = returned else { return };
             client = returned;
             protocol = detector.wait_for_client(shared, &client).await;
@@ -171,7 +171,7 @@ pub(super) fn spawn_udp(
             if capture == CaptureMode::Ports {
                 state.tables.wait_for_caller(client.source).await;
             }
-            udp::outbound::serve(&state, client).await;
+            udp::outbound::serve(&state, client, None).await;
         });
     });
     tokio::task::spawn_local(serve).abort_handle()

@@ -894,7 +894,7 @@ async fn connect_pair(worker: &Rc<Worker>, caller: Ipv4Addr, service: ServiceNam
     socket.bind((caller, 0).into()).expect("all of 127.0.0.0/8 is this machine");
     let (client, accepted) = tokio::join!(socket.connect(address), listener.accept());
     let (stream, source) = accepted.expect("accepts");
-    let outbound = Downstream { stream, source, service, port: PORT, edge: None, endpoint: None };
+    let outbound = Downstream { stream, source, service, port: PORT, tls: None, endpoint: None };
     worker.serve_client(outbound);
     client.expect("connects")
 }
@@ -911,7 +911,7 @@ pub(crate) fn service() -> ServiceName {
     "books/reviews".parse().expect("valid")
 }
 
-fn fallback_service() -> ServiceName {
+pub(crate) fn fallback_service() -> ServiceName {
     "books/static".parse().expect("valid")
 }
 

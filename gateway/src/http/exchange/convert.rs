@@ -13,32 +13,34 @@ use crate::http::session::response_changes;
 
 /// Turns a request in the neutral form into HTTP/1.1, for an endpoint that speaks it or for a
 /// gateway of an earlier release.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Http1Request {
-    /// Set once the head is converted.
-    body: Option<BodyDecoder>,
+    body: BodyDecoder,
+    /// Whether the first chunk, which is the head, is still to come.
+    expects_head: bool,
 }
 
 impl Http1Request {
-    /// Converts `chunks` in place. The first chunk of the first call is the whole head.
+    /// Encodes `head` into `out`.
+    pub(super) fn start(head: &RequestHead, out: &mut Chunks) -> Self {
+        let framing = hop::http1_framing(head.framing(), head.headers());
+        let mut bytes = BytesMut::new();
+        hop::write_request_as_http1(head, framing, &mut bytes);
+        out.push(bytes.freeze());
+        let output =
+            if framing == Framing::Chunked { BodyOutput::Chunked } else { BodyOutput::DataOnly };
+        Self { body: BodyDecoder::prevalidated(head.framing(), output), expects_head: true }
+    }
+
+    /// Converts the body in `chunks` in place.
     pub(super) fn convert(&mut self, chunks: &mut Chunks) -> Result<(), CodecError> {
         let mut neutral = std::mem::take(chunks);
         while let Some(mut chunk) = neutral.pop() {
-            if let Some(body) = &mut self.body {
-                body.decode(&mut chunk, chunks)?;
-                continue;
-            }
-            let head = RequestHead::parse(chunk)?;
-            let framing = hop::http1_framing(head.framing(), head.headers());
-            let mut bytes = BytesMut::new();
-            hop::write_request_as_http1(&head, framing, &mut bytes);
-            chunks.push(bytes.freeze());
-            let output = if framing == Framing::Chunked {
-                BodyOutput::Chunked
+            if std::mem::take(&mut self.expects_head) {
+                chunks.push(chunk);
             } else {
-                BodyOutput::DataOnly
-            };
-            self.body = Some(BodyDecoder::prevalidated(head.framing(), output));
+                self.body.decode(&mut chunk, chunks)?;
+            }
         }
         Ok(())
     }

@@ -11,13 +11,10 @@ use crate::http::replay::ReplayBuffer;
 use crate::http::transport::{ChunkSink, ChunkSource, wait_closed};
 use crate::memory::MemoryBudget;
 
-/// A request that is being proxied. It outlives its attempts.
+/// The body of a request that is being proxied. It outlives its attempts.
 #[derive(Debug)]
 pub(crate) struct ProxyRequest<'a, C> {
     pub(crate) source: &'a mut C,
-    /// The encoded head to forward.
-    pub(super) head: Bytes,
-    pub(super) is_head_replaced: bool,
     pub(super) body: BodyDecoder,
     pub(super) replay: ReplayBuffer,
     /// Bytes that the client sent after a protocol upgrade.
@@ -28,12 +25,10 @@ pub(crate) struct ProxyRequest<'a, C> {
 
 impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
     /// `source` must be positioned after the head.
-    pub(crate) fn new(source: &'a mut C, head: Bytes, framing: Framing) -> Self {
+    pub(crate) fn new(source: &'a mut C, framing: Framing) -> Self {
         let body = BodyDecoder::new(framing, BodyOutput::AsReceived);
         Self {
             source,
-            head,
-            is_head_replaced: false,
             body,
             replay: ReplayBuffer::default(),
             upgraded_bytes: 0,
@@ -60,10 +55,9 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
         self.body.is_complete() && !self.is_upgraded
     }
 
-    /// Returns the head and body if the request is complete and buffered.
-    pub(crate) fn buffered_copy(&self) -> Option<(Bytes, Vec<Bytes>)> {
-        let body = self.replay.chunks().filter(|_| self.can_replay() && self.is_consumed())?;
-        Some((self.head.clone(), body.to_vec()))
+    /// The body, if it is complete and buffered.
+    pub(crate) fn buffered_body(&self) -> Option<&[Bytes]> {
+        self.replay.chunks().filter(|_| self.can_replay() && self.is_consumed())
     }
 
     /// Body bytes read so far.
@@ -109,28 +103,6 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
             self.source.unread(chunk);
         }
         Ok(())
-    }
-}
-
-impl<C> ProxyRequest<'_, C> {
-    /// Forwards this head from now on. If it does not parse, for example because the trace headers
-    /// exceed a limit, the old head stays.
-    pub(crate) fn replace_head(&mut self, head: Bytes) {
-        if RequestHead::parse(head.clone()).is_ok() {
-            self.head = head;
-            self.is_head_replaced = true;
-        }
-    }
-
-    /// The encoded head to forward.
-    pub(crate) fn head(&self) -> Bytes {
-        self.head.clone()
-    }
-
-    /// Parses the replacement head, if there is one. HTTP/2 conversion must use it instead of the
-    /// original.
-    pub(crate) fn replaced_head(&self) -> Option<RequestHead> {
-        self.is_head_replaced.then(|| RequestHead::parse(self.head.clone()).ok()).flatten()
     }
 }
 

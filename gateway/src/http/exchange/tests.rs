@@ -280,8 +280,7 @@ async fn available_data_is_sent_in_one_write() {
 async fn a_retry_resends_the_whole_request() {
     let head = parse(POST);
     let mut client_source = Script::new([Step::Bytes("bo"), Step::Bytes("dyGET /next")]);
-    let bytes = Bytes::copy_from_slice(POST.as_bytes());
-    let mut request = ProxyRequest::new(&mut client_source, bytes, head.framing());
+    let mut request = ProxyRequest::new(&mut client_source, head.framing());
     let options = RequestOptions::new(&head, RequestLimits::default());
     let options = options.for_attempt(None);
     let timer = pin!(LazyAlarm::timer());
@@ -291,7 +290,7 @@ async fn a_retry_resends_the_whole_request() {
         let mut sink = Written::default();
         let mut client = Written::default();
         let upstream = (&mut upstream, &mut sink);
-        let _ = run(&mut request, upstream, &mut client, &options, &mut alarm).await;
+        let _ = run(Some(&head), &mut request, upstream, &mut client, &options, &mut alarm).await;
         assert_eq!(sink.text(), format!("{POST}body"));
     }
     assert!(request.is_consumed() && request.can_replay());
@@ -351,8 +350,7 @@ impl<'a> Case<'a> {
     ) -> Result<Response, ExchangeError> {
         let head = parse(&self.head);
         let mut source = Script::new(self.content.iter().copied());
-        let bytes = Bytes::copy_from_slice(self.head.as_bytes());
-        let mut request = ProxyRequest::new(&mut source, bytes, head.framing());
+        let mut request = ProxyRequest::new(&mut source, head.framing());
         let deadline = self.time_max.map(|time| Instant::now() + time);
         let is_acceptance_held = self.client.is_holding;
         let options = RequestOptions::new(&head, self.limits);
@@ -364,7 +362,7 @@ impl<'a> Case<'a> {
         let upstream = (&mut self.upstream, &mut self.upstream_sink);
         let timer = pin!(LazyAlarm::timer());
         let mut alarm = LazyAlarm::new(timer);
-        run(&mut request, upstream, &mut self.client, &options, &mut alarm).await
+        run(Some(&head), &mut request, upstream, &mut self.client, &options, &mut alarm).await
     }
 }
 

@@ -26,6 +26,12 @@ pub(crate) enum HeaderKind {
     Upgrade,
 }
 
+impl HeaderKind {
+    fn is_editable(self) -> bool {
+        matches!(self, Self::EndToEnd | Self::HopByHop | Self::TraceParent)
+    }
+}
+
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct HeaderEntry {
     name: ByteRange,
@@ -34,9 +40,13 @@ pub(crate) struct HeaderEntry {
 }
 
 /// The headers of one message, in their original order.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct HeaderList {
+    /// The head as received. Edits leave it unchanged.
     pub(super) head: Bytes,
+    /// The text that edits have added. Its ranges continue after the end of `head`.
+    added: Vec<u8>,
+    is_edited: bool,
     list: HeaderEntries,
     pub(super) content_length: Option<u64>,
     pub(super) chunked: bool,
@@ -98,12 +108,63 @@ impl HeaderList {
         Self {
             has_method_override: list.iter().any(|it| is_override_header(it.name.get(&head))),
             head,
+            added: Vec::new(),
+            is_edited: false,
             list,
             content_length: None,
             chunked: false,
             close: false,
             offers_upgrade: false,
         }
+    }
+
+    pub(super) fn get(&self, range: ByteRange) -> &[u8] {
+        let (start, end) = (range.start as usize, range.end as usize);
+        let received = self.head.len();
+        self.head.get(start..end).unwrap_or_else(|| &self.added[start - received..end - received])
+    }
+
+    /// The size of the head as received, and of the text that edits have added.
+    pub(super) fn size(&self) -> usize {
+        self.head.len() + self.added.len()
+    }
+
+    pub(super) fn store(&mut self, text: &[u8]) -> ByteRange {
+        let range = ByteRange::new(self.size(), text.len());
+        if self.added.is_empty() {
+            self.added.reserve(limits::HTTP_HEAD_EDIT_BYTES);
+        }
+        self.added.extend_from_slice(text);
+        self.is_edited = true;
+        range
+    }
+
+    pub(super) fn add(&mut self, name: &[u8], value: &[u8]) {
+        let kind = classify(name);
+        if kind.is_editable() {
+            // The header is meant for the next hop, even if it goes no further.
+            let kind = if kind == HeaderKind::HopByHop { HeaderKind::EndToEnd } else { kind };
+            self.has_method_override |= is_override_header(name);
+            let entry = HeaderEntry { name: self.store(name), value: self.store(value), kind };
+            self.list.push(entry);
+        }
+    }
+
+    pub(super) fn remove(&mut self, is_removed: impl Fn(&[u8]) -> bool) {
+        let mut list = std::mem::take(&mut *self.list);
+        let count = list.len();
+        list.retain(|header| !(header.kind.is_editable() && is_removed(self.get(header.name))));
+        self.is_edited |= list.len() < count;
+        *self.list = list;
+    }
+
+    /// Returns the range of the value.
+    pub(super) fn set_host(&mut self, host: &[u8]) -> ByteRange {
+        let kind = HeaderKind::Host;
+        let entry = HeaderEntry { name: self.store(b"host"), value: self.store(host), kind };
+        self.list.retain(|header| header.kind != kind);
+        self.list.insert(0, entry);
+        entry.value
     }
 
     pub(crate) fn method_override(&self) -> MethodOverride<'_> {
@@ -116,7 +177,7 @@ impl HeaderList {
     /// The start line with its CRLF, if encoding the headers would reproduce the rest of the head:
     /// every hop forwards each of them, and each is written as `name: value`.
     pub(crate) fn start_line_if_canonical(&self) -> Option<&[u8]> {
-        let mut rest = self.head.strip_suffix(b"\r\n")?;
+        let mut rest = self.head.strip_suffix(b"\r\n").filter(|_| !self.is_edited)?;
         for header in self.list.iter().rev() {
             match header.kind {
                 HeaderKind::EndToEnd
@@ -145,9 +206,7 @@ impl HeaderList {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (HeaderKind, &[u8], &[u8])> {
-        self.list
-            .iter()
-            .map(|header| (header.kind, header.name.get(&self.head), header.value.get(&self.head)))
+        self.list.iter().map(|header| (header.kind, self.get(header.name), self.get(header.value)))
     }
 
     /// The names and values of the headers that are forwarded.
@@ -159,14 +218,14 @@ impl HeaderList {
 
     pub(super) fn of_kind(&self, wanted: HeaderKind) -> impl Iterator<Item = &[u8]> {
         let headers = self.list.iter().filter(move |header| header.kind == wanted);
-        headers.map(|header| header.value.get(&self.head))
+        headers.map(|header| self.get(header.value))
     }
 
     /// The first value of a header. `wanted` is its lower-case name.
     pub(crate) fn value(&self, wanted: &[u8]) -> Option<&[u8]> {
         let mut headers = self.list.iter().filter(|header| header.name.len() == wanted.len());
-        let found = headers.find(|header| header.name.get(&self.head).eq_ignore_ascii_case(wanted));
-        found.map(|header| header.value.get(&self.head))
+        let found = headers.find(|header| self.get(header.name).eq_ignore_ascii_case(wanted));
+        found.map(|header| self.get(header.value))
     }
 
     /// The supported protocol that the sender upgrades to, or offers to.

@@ -1,4 +1,4 @@
-//! Parses and validates a request head.
+//! Parses, validates and edits a request head.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use crate::grpc;
 use crate::http::error::CodecError;
 use crate::http::target;
 
-/// A validated, unambiguous request head.
-#[derive(Debug)]
+/// A validated, unambiguous request head. A clone shares the received bytes.
+#[derive(Debug, Clone)]
 pub(crate) struct RequestHead {
     method: ByteRange,
     path: ByteRange,
@@ -104,13 +104,13 @@ impl RequestHead {
         &self.headers.head
     }
 
-    /// The size of the head as received.
+    /// The size of the head as received, and of the text that edits have added.
     pub(crate) fn size(&self) -> usize {
-        self.headers.head.len()
+        self.headers.size()
     }
 
     pub(crate) fn method(&self) -> &str {
-        text(self.method, self.bytes())
+        self.text(self.method)
     }
 
     fn has_method(&self, method: &str) -> bool {
@@ -119,7 +119,7 @@ impl RequestHead {
 
     /// Starts with `/`, or is `*`.
     pub(crate) fn path(&self) -> &str {
-        let path = text(self.path, self.bytes());
+        let path = self.text(self.path);
         if !path.is_empty() {
             return path;
         }
@@ -129,12 +129,12 @@ impl RequestHead {
     }
 
     pub(crate) fn query(&self) -> Option<&str> {
-        self.query.map(|query| text(query, self.bytes()))
+        self.query.map(|query| self.text(query))
     }
 
     /// May be absent in HTTP/1.0 and HTTP/2.
     pub(crate) fn host(&self) -> Option<&[u8]> {
-        self.host.map(|host| host.get(self.bytes()))
+        self.host.map(|host| self.headers.get(host))
     }
 
     pub(crate) fn version(&self) -> HttpVersion {
@@ -208,10 +208,42 @@ impl RequestHead {
         let value = std::str::from_utf8(values.next()?).ok()?;
         values.next().is_none().then_some(value)
     }
-}
 
-fn text(span: ByteRange, head: &[u8]) -> &str {
-    std::str::from_utf8(span.get(head)).expect("methods and targets were checked to be UTF-8")
+    /// Keeps the query. A query within `path` goes before it.
+    pub(crate) fn set_path(&mut self, path: &str) -> Result<(), CodecError> {
+        let target = target::parse(self.method().as_bytes(), path.as_bytes())?;
+        if target.authority.is_some() {
+            return Err(CodecError::Target);
+        }
+        self.path = self.headers.store(target.path);
+        if let Some(first) = target.query {
+            let parts: Vec<_> =
+                [first].into_iter().chain(self.query().map(str::as_bytes)).collect();
+            let query = parts.join(&b'?');
+            self.query = Some(self.headers.store(&query));
+        }
+        Ok(())
+    }
+
+    /// `host` must be a valid host name.
+    pub(crate) fn set_host(&mut self, host: &str) {
+        self.host = Some(self.headers.set_host(host.as_bytes()));
+    }
+
+    /// `name` and `value` must be valid. Like [`Self::remove_headers`], it ignores Host and the
+    /// headers of framing and of the connection, so no edit changes where the request ends.
+    pub(crate) fn add_header(&mut self, name: &str, value: &[u8]) {
+        self.headers.add(name.as_bytes(), value.trim_ascii());
+    }
+
+    pub(crate) fn remove_headers(&mut self, is_removed: impl Fn(&[u8]) -> bool) {
+        self.headers.remove(is_removed);
+    }
+
+    fn text(&self, range: ByteRange) -> &str {
+        str::from_utf8(self.headers.get(range))
+            .expect("methods and targets are checked to be UTF-8")
+    }
 }
 
 fn check_host(headers: &HeaderList, version: HttpVersion) -> Result<(), CodecError> {

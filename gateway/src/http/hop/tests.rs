@@ -33,9 +33,9 @@ fn request_framing_and_expect_headers_are_preserved() {
 }
 
 #[test]
-fn http10_requests_become_http11_with_a_host() {
+fn http10_requests_become_http11() {
     check_request(
-        "GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n",
+        "GET / HTTP/1.0\r\nhost: reviews.books\r\nConnection: keep-alive\r\n\r\n",
         "GET / HTTP/1.1\r\nhost: reviews.books\r\n\r\n",
     );
 }
@@ -44,11 +44,36 @@ fn http10_requests_become_http11_with_a_host() {
 fn a_serialized_request_parses_as_the_same_request() {
     let first = request("PUT /a?b HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nX: y\r\n\r\n");
     let mut once = BytesMut::new();
-    write_request(&first, b"unused", &RequestChanges::default(), &mut once);
+    write_request(&first, &mut once);
     let second = request(std::str::from_utf8(&once).expect("ASCII"));
     let mut twice = BytesMut::new();
-    write_request(&second, b"unused", &RequestChanges::default(), &mut twice);
+    write_request(&second, &mut twice);
     assert_eq!(once, twice);
+}
+
+#[test]
+fn an_edited_request_is_encoded_as_it_reads_and_keeps_its_framing() {
+    let received = request("PUT /a?b HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nX: y\r\n\r\n");
+    let mut edited = received.clone();
+    edited.remove_headers(|_| true);
+    assert_eq!(
+        encode_request(&edited),
+        "PUT /a?b HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n"
+    );
+    edited.set_path("/new?first").expect("a path");
+    edited.set_host("inner");
+    edited.add_header("z", b" 1 ");
+    edited.add_header("Transfer-Encoding", b"chunked");
+    for invalid in ["", ";x", "http://other/", "/a b"] {
+        edited.set_path(invalid).expect_err(invalid);
+    }
+    let expect = "PUT /new?first?b HTTP/1.1\r\nhost: inner\r\nContent-Length: 5\r\nz: 1\r\n\r\n";
+    assert_eq!(encode_request(&edited), expect);
+    let parsed = request(expect);
+    assert_eq!((edited.path(), edited.query()), (parsed.path(), parsed.query()));
+    assert_eq!((edited.host(), edited.framing()), (parsed.host(), parsed.framing()));
+    assert!(edited.headers().iter().eq(parsed.headers().iter()));
+    assert_eq!(encode_request(&received).as_ptr(), received.bytes().as_ptr(), "not copied");
 }
 
 #[test]
@@ -138,7 +163,7 @@ fn a_head_is_forwarded_as_received_only_if_encoding_would_not_change_it() {
             let mut out = BytesMut::new();
             if let Some(head) = RequestHead::parse(bytes.clone()).ok().filter(is_canonical_request)
             {
-                write_request(&head, b"default", &RequestChanges::default(), &mut out);
+                write_request(&head, &mut out);
                 assert_eq!(out, head.bytes());
                 requests += 1;
             } else if let Some(head) = ResponseHead::parse(bytes).ok().filter(is_canonical_response)
@@ -155,7 +180,7 @@ fn a_head_is_forwarded_as_received_only_if_encoding_would_not_change_it() {
 
 fn check_request(input: &str, expect: &str) {
     let mut out = BytesMut::new();
-    write_request(&request(input), b"reviews.books", &RequestChanges::default(), &mut out);
+    write_request(&request(input), &mut out);
     assert_eq!(String::from_utf8_lossy(&out), expect);
 }
 

@@ -24,18 +24,18 @@ use super::socket::{ConnectionEnd, Http2Socket};
 use super::stream::{Http2Stream, SharedSession};
 use super::{encode, keep_alive};
 use crate::clock;
-use crate::edge::EdgeClient;
 use crate::grpc;
 use crate::http::HttpContext;
 use crate::http::alarm::LazyAlarm;
 use crate::http::chunks::Chunks;
-use crate::http::client::{ClientHandler, ClientInfo};
+use crate::http::client::ClientHandler;
 use crate::http::exchange::RequestLimits;
 use crate::http::frames::FrameEncoder;
 use crate::http::head::{Framing, HeaderLimits, RequestHead, ResponseHead};
 use crate::http::head_reader::HeadReader;
 use crate::http::hop::ClientConnection;
 use crate::http::local_response::LocalResponse;
+use crate::http::pipeline::{ClientInfo, Stage};
 use crate::http::stream_pool::StreamPool;
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::ingress::Downstream;
@@ -46,19 +46,23 @@ use crate::shared::FlowGuard;
 const TOO_MANY_RESETS: Violation = Violation::flood("too many streams were reset");
 
 /// Serves a connection until it closes. `prefix` holds the bytes that were already read from it.
-pub(crate) async fn serve(http: &Rc<HttpContext>, incoming: Downstream, prefix: Bytes) {
-    let Downstream { stream, source, service, endpoint, port, edge } = incoming;
+pub(crate) async fn serve(
+    http: &Rc<HttpContext>,
+    incoming: Downstream,
+    first: Option<Rc<dyn Stage>>,
+    prefix: Bytes,
+) {
+    let Downstream { stream, source, service, endpoint, port, tls } = incoming;
     let protocol =
         http.shared.tables.with(|tables| choose::port_protocol(&tables.snapshot, &service, port));
     let is_translated = protocol == Some(AppProtocol::Http);
-    let tls = edge.as_ref().and_then(|edge| edge.tls.clone());
     let address = source.ip();
     let caller = Http2Client {
         address,
         service,
         endpoint,
         port,
-        edge,
+        first,
         is_translated,
         active: Cell::new(0),
         pool: RefCell::default(),
@@ -112,7 +116,7 @@ async fn drive(
             }
             // With a gateway of an earlier release, the client's next connection is forwarded
             // unparsed.
-            if caller.edge.is_none() && !shared.pool.all_support(upstream.min_format()) {
+            if caller.first.is_none() && !shared.pool.all_support(upstream.min_format()) {
                 session.borrow_mut().shut_down();
             }
             Poll::Pending
@@ -256,7 +260,7 @@ struct Http2Client {
     service: ServiceName,
     endpoint: Option<EndpointName>,
     port: u16,
-    edge: Option<Rc<EdgeClient>>,
+    first: Option<Rc<dyn Stage>>,
     /// The port declares that its endpoints speak HTTP/1.1.
     is_translated: bool,
     /// Requests in flight.
@@ -330,8 +334,8 @@ async fn serve_request(
         is_http2: !caller.is_translated,
         listener: None,
     };
-    let edge = caller.edge.as_deref();
-    let mut client = ClientHandler::new(http, downstream, edge, RequestSource(stream), sink);
+    let first = caller.first.as_deref();
+    let mut client = ClientHandler::new(http, downstream, first, RequestSource(stream), sink);
     let head = match &parsed {
         Ok(head) => head,
         Err(error) => {

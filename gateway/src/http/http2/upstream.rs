@@ -252,9 +252,7 @@ pub(crate) async fn serve<C: ChunkSource>(
     (options, alarm): (&ExchangeOptions<'_>, &mut LazyAlarm<'_>),
 ) -> Http2Outcome {
     let framing = head.framing();
-    let sent =
-        slot.send_request(request.replaced_head().as_ref().unwrap_or(head), options.deadline);
-    let stream = match sent {
+    let stream = match slot.send_request(head, options.deadline) {
         Ok(Some(stream)) => stream,
         Ok(None) => return Http2Outcome::Unprocessed,
         Err(error) => return Http2Outcome::Done(Err(ExchangeError::BadRequest(error))),
@@ -264,7 +262,7 @@ pub(crate) async fn serve<C: ChunkSource>(
     }
     let mut reader = ResponseReader::new(&stream, head, options);
     let upstream = (&mut reader, &mut SendBody::new(&stream, framing));
-    let result = exchange::run_without_head(request, upstream, client, options, alarm).await;
+    let result = exchange::run(None, request, upstream, client, options, alarm).await;
     if reader.is_unprocessed() && result == Err(ExchangeError::NoResponse) {
         return Http2Outcome::Unprocessed;
     }

@@ -6,13 +6,14 @@ use bytes::Bytes;
 use rialto_types::edge::{BackendTarget, EdgeMirror, EdgeTable, ListenerProtocol};
 use rialto_types::route::{Fraction, HttpFilter};
 use rialto_types::service::ServicePort;
+use rialto_types::snapshot::MirrorEntry;
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::jwt::{SigningKey, policy, provider};
 use super::*;
-use crate::worker::tests::PORT;
-use crate::worker::tests::edge::{CALLER, Certificate, Edge, edge_table, import};
+use crate::worker::tests::edge::{CALLER, Certificate, Edge, WITHDRAWALS, edge_table, import};
+use crate::worker::tests::{PORT, fallback_service};
 
 const HOST: &str = "shop.example";
 const FORGED: &str = "X-Forwarded-For: 192.0.2.66\r\nX_Forwarded_For: 192.0.2.66\r\n\
@@ -26,10 +27,9 @@ async fn a_client_cannot_forge_or_remove_forwarding_headers() {
         let mut edge = Edge::start(&world, http_table()).await;
         for headers in [FORGED, "Connection: X-Forwarded-For, Forwarded\r\n"] {
             let (status, seen) = get(&edge, "/", headers).await;
-            let expected = "GET / HTTP/1.1\r\nx-forwarded-for: 127.0.0.1\r\n\
+            let expected = "GET / HTTP/1.1\r\nHost: shop.example\r\nx-forwarded-for: 127.0.0.1\r\n\
                 x-forwarded-proto: http\r\nx-forwarded-host: shop.example\r\n\
-                forwarded: for=127.0.0.1;proto=http;host=\"shop.example\"\r\n\
-                Host: shop.example\r\n\r\n";
+                forwarded: for=127.0.0.1;proto=http;host=\"shop.example\"\r\n\r\n";
             assert_eq!((status, seen.as_str()), (200, expected));
         }
         let inside = json!({ "headers": [{ "name": "x-forwarded-for", "value": "192.0.2.66" }] });
@@ -174,6 +174,90 @@ async fn an_open_connection_follows_changes_of_filters_and_backends() {
         edge.apply(&world);
         client.send(&request("/", "")).await;
         assert!(client.head().await.contains("x-edge: 1\r\n"));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn each_mirror_gets_the_head_as_its_own_rule_left_it() {
+    local(async {
+        let (mut world, server) = echo_in("east").await;
+        let shadow = Server::start(|_| text("seen")).await;
+        world.fallback_service = Some(("east", shadow.origin.address));
+        let set = |name: &str| {
+            let set = json!({ "set": [{ "name": name, "value": "1" }] });
+            filter(json!({ "type": "RequestHeaderModifier", "requestHeaderModifier": set }))
+        };
+        let path = json!({ "type": "ReplaceFullPath", "replaceFullPath": "/internal" });
+        let rewrite = filter(json!({ "type": "URLRewrite", "urlRewrite": { "path": path } }));
+        let own = MirrorEntry { service: service(), port: None, numerator: 1, denominator: 1 };
+        let filters = vec![set("x-api-key"), rewrite];
+        world.rules = vec![RouteRule { filters, mirrors: vec![own], ..route() }];
+        let mut edge = Edge::start(&world, http_table()).await;
+        let target = BackendTarget::Import { service: fallback_service(), port: PORT };
+        let share = Fraction { numerator: 1, denominator: 1 };
+        edge.first_rule().mirrors = vec![EdgeMirror { target, share }];
+        edge.first_rule().rule.filters = vec![set("x-edge")];
+        edge.apply(&world);
+
+        let (_, served) = get(&edge, "/reviews", "").await;
+        assert!(served.starts_with("GET /internal ") && served.contains("x-api-key"), "{served}");
+        until("both copies", || (shadow.request_count(), server.request_count()) == (1, 2)).await;
+        assert_eq!(server.requests.borrow()[1], served);
+        let expected = served.replace("/internal", "/reviews").replace("x-api-key: 1\r\n", "");
+        assert!(expected.contains("x-edge: 1\r\n"), "{expected}");
+        assert_eq!(*shadow.requests.borrow(), [expected]);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn websockets_and_streamed_responses_end_only_when_their_route_is_withdrawn() {
+    const UPGRADE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\n";
+    // The service sends its head at once, and two more bytes when it is notified.
+    let more = Rc::new(tokio::sync::Notify::new());
+    let serve = |more: Rc<tokio::sync::Notify>| async move {
+        Origin::start(move |mut stream| {
+            let more = Rc::clone(&more);
+            async move {
+                let head = read_head(&mut stream).await.expect("a request");
+                let start = match head.contains("websocket") {
+                    true => format!("HTTP/1.1 101 Switching Protocols\r\n{UPGRADE}\r\n"),
+                    false => "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n".to_owned(),
+                };
+                stream.write_all(start.as_bytes()).await.expect("writes");
+                more.notified().await;
+                stream.write_all(b"\x81\x00").await.expect("writes");
+                let _ = read_all(&mut stream).await;
+            }
+        })
+        .await
+    };
+    local(async {
+        for cluster in ["east", "west"] {
+            let mut world = World::new(&["east", "west"]);
+            world.protocol = AppProtocol::Http;
+            world.serve(cluster, &serve(Rc::clone(&more)).await);
+            world.start().await;
+            let mut edge = Edge::start(&world, http_table()).await;
+            for (headers, withdraw) in
+                [UPGRADE, ""].into_iter().flat_map(|it| WITHDRAWALS.map(|w| (it, w)))
+            {
+                edge.table = http_table();
+                edge.apply(&world);
+                let before = edge.refusals("revoked");
+                let mut client = Client { stream: edge.connect().await };
+                client.send(&request("/", headers)).await;
+                client.head().await;
+                edge.shift_weight(&world);
+                more.notify_one();
+                client.stream.read_exact(&mut [0; 2]).await.expect("it goes on");
+                withdraw(&mut edge.table);
+                edge.apply_routes();
+                read_all(&mut client.stream).await.expect_err("a reset");
+                assert_eq!(edge.refusals("revoked"), before + 1, "{cluster} {headers}");
+            }
+        }
     })
     .await;
 }

@@ -219,6 +219,26 @@ async fn a_static_fallback_response_is_sent_when_no_endpoint_is_available() {
 }
 
 #[tokio::test]
+async fn a_static_fallback_response_counts_towards_the_rate_limit() {
+    local(async {
+        let (server, _gate) = slow_server().await;
+        let traffic = json!({
+            "fallback": stated(json!({ "answer": { "status": 200 } })),
+            "limits": stated(json!([{ "requests": 1, "per": "1h", "burst": 1 }])),
+        });
+        let mut world = world("west", &server, traffic).await;
+        world.unserve("west");
+        world.apply();
+        let mut client = Client::of(&world).await;
+        for status in [200, 429] {
+            client.send(GET).await;
+            assert_eq!(client.response().await.0, status);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_fallback_service_is_used_when_no_endpoint_is_available() {
     local(async {
         for cluster in ["east", "west"] {

@@ -235,8 +235,7 @@ async fn ask(
     let options = exchange::RequestOptions::new(&head, RequestLimits::default());
     let options = options.for_attempt(None);
     let mut nothing = Nothing;
-    let bytes = Bytes::copy_from_slice(request.as_bytes());
-    let mut request = ProxyRequest::new(&mut nothing, bytes, head.framing());
+    let mut request = ProxyRequest::new(&mut nothing, head.framing());
     let connect_time_max = options.request.limits.connect_timeout;
     let connection = origins.connect(endpoint, AppProtocol::Http, &head, connect_time_max).await;
     let connection = connection.expect("somebody listens");

@@ -37,7 +37,7 @@ async fn a_silent_client_falls_back_to_tcp_only_once_either_end_sends_non_http()
                 panic!("the client has said nothing");
             };
             client.write_all(sent_late.as_bytes()).await.expect("writes");
-            let served = crate::tcp::outbound::serve(shared, near, Some(&detection));
+            let served = crate::tcp::outbound::serve(shared, near, Some(&detection), None);
             if is_http {
                 let near = served.await.expect("the connection is returned");
                 client.write_all(b"GET / HTTP/1.1\r\n").await.expect("writes");
@@ -72,7 +72,7 @@ async fn a_silent_client_is_reset_if_no_endpoint_is_available() {
         let (_client, near) = silent_client().await;
         let detection = crate::tcp::detection::Detection::new(service(), PORT);
         let shared = &world.gateways["east"].worker.shared;
-        assert!(crate::tcp::outbound::serve(shared, near, Some(&detection)).await.is_none());
+        assert!(crate::tcp::outbound::serve(shared, near, Some(&detection), None).await.is_none());
     })
     .await;
 }
@@ -93,7 +93,7 @@ async fn silent_client() -> (TcpStream, Downstream) {
     let (stream, source) = listener.accept().await.expect("accepts");
     (
         client,
-        Downstream { stream, source, service: service(), port: PORT, edge: None, endpoint: None },
+        Downstream { stream, source, service: service(), port: PORT, tls: None, endpoint: None },
     )
 }
 

@@ -11,7 +11,9 @@ use rustls::pki_types::ServerName;
 use tokio::net::UdpSocket;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
 
+use super::revocation::echoes;
 use super::*;
 use crate::config::EdgeConfig;
 use crate::edge::{EdgeState, EdgeView};
@@ -21,6 +23,18 @@ use crate::socket::tls::ClientTls;
 
 pub(crate) const CALLER: &str = "spiffe://east.rialto/ns/books/gateway/public";
 const HOST: &str = "shop.example";
+/// What the agent makes of a deleted ReferenceGrant, route and listener.
+pub(crate) const WITHDRAWALS: [fn(&mut EdgeTable); 3] = [
+    |table| {
+        let target = BackendTarget::Invalid { reason: "no ReferenceGrant allows it".into() };
+        Arc::make_mut(&mut table.rules[0]).backends[0].target = target;
+    },
+    |table| {
+        table.listeners[0].hosts.clear();
+        table.rules.clear();
+    },
+    |table| table.listeners.clear(),
+];
 
 #[tokio::test]
 async fn a_tcp_listener_calls_another_cluster_as_the_gateway() {
@@ -50,7 +64,7 @@ async fn an_edge_accepts_no_tunnel() {
 }
 
 #[tokio::test]
-async fn connections_outlive_their_listener() {
+async fn a_removed_listener_closes_its_socket_and_its_connections() {
     local(async {
         let world = world_with(&Origin::echo().await).await;
         let mut table = edge_table(ListenerProtocol::Tcp, import());
@@ -64,15 +78,88 @@ async fn connections_outlive_their_listener() {
         edge.table.listeners.clear();
         edge.apply(&world);
         assert!(edge.gateway.worker.listeners.borrow().addresses().is_empty());
-        client.write_all(b" and ended").await.expect("writes");
-        client.shutdown().await.expect("half-closes");
-        assert_eq!(read_all(&mut client).await.expect("an end"), b" and ended");
+        read_all(&mut client).await.expect_err("a reset");
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_udp_listener_relays_datagrams() {
+async fn connections_end_only_when_their_route_is_withdrawn() {
+    use ListenerProtocol::{Tcp, TlsPassthrough, TlsTerminate};
+    local(async {
+        let dir = tempfile::tempdir().expect("a directory");
+        let certificate = Certificate::write(dir.path(), HOST);
+        let hello = client_hello(&certificate, HOST);
+        for cluster in ["east", "west"] {
+            let mut world = World::new(&["east", "west"]);
+            let echo = Origin::start(async |mut stream| {
+                tokio::task::spawn_local(async move {
+                    let (mut read, mut write) = stream.split();
+                    tokio::io::copy(&mut read, &mut write).await
+                });
+            });
+            world.serve(cluster, &echo.await);
+            world.start().await;
+            let mut edge = Edge::start(&world, edge_table(Tcp, import())).await;
+            let protocols = [Tcp, TlsPassthrough, TlsTerminate].into_iter();
+            for (protocol, withdraw) in protocols.flat_map(|it| WITHDRAWALS.map(|w| (it, w))) {
+                edge.table = edge_table(protocol, import());
+                edge.table.listeners[0].certificates = vec![certificate.files.clone()];
+                edge.apply(&world);
+                let before = edge.refusals("revoked");
+                let stream = edge.connect().await;
+                let mut client = match protocol.terminates_tls() {
+                    true => Either::Left(certificate.connect(stream, HOST).await.expect("TLS")),
+                    false => Either::Right(stream),
+                };
+                for _ in 0..2 {
+                    client.write_all(&hello).await.expect("writes");
+                    client.read_exact(&mut hello.clone()).await.expect("echoed");
+                    edge.shift_weight(&world);
+                }
+                withdraw(&mut edge.table);
+                edge.apply_routes();
+                let error = client.read_u8().await.expect_err("closed");
+                assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset, "{protocol:?}");
+                assert_eq!(edge.refusals("revoked"), before + 1, "{cluster} {protocol:?}");
+            }
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_connection_outlives_the_replacement_of_its_backend_for_a_limited_time() {
+    local(async {
+        let mut world = World::new(&["east"]);
+        world.serve("east", &Origin::echo().await);
+        world.begin();
+        let mut edge = Edge::start(&world, edge_table(ListenerProtocol::Tcp, import())).await;
+        let mut client = edge.connect().await;
+        echoes(&mut client).await.expect("served");
+        let other = BackendTarget::Import { service: fallback_service(), port: PORT };
+        // A route that returns to the backend cancels the connection's end.
+        for (targets, is_open) in
+            [([other.clone(), import()], true), ([other.clone(), other], false)]
+        {
+            for target in targets {
+                edge.first_rule().backends[0].target = target;
+                edge.apply_routes();
+                echoes(&mut client).await.expect("still served");
+            }
+            tokio::time::pause();
+            tokio::time::advance(limits::EDGE_REPLACED_BACKEND_TIME_MAX + Duration::from_secs(1))
+                .await;
+            tokio::time::resume();
+            assert_eq!(echoes(&mut client).await.is_ok(), is_open);
+        }
+        assert_eq!(edge.refusals("revoked"), 1);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_udp_listener_relays_datagrams_until_its_route_is_withdrawn() {
     local(async {
         let bind = async || UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
         let origin = bind().await;
@@ -83,7 +170,7 @@ async fn a_udp_listener_relays_datagrams() {
         let address = bind().await.local_addr().expect("bound");
         let mut table = edge_table(ListenerProtocol::Udp, import());
         table.listeners[0].port = address.port();
-        let _edge = Edge::start_on(&world, table, &[address.ip()]).await;
+        let mut edge = Edge::start_on(&world, table, &[address.ip()]).await;
         let client = bind().await;
         client.send_to(b"ping", address).await.expect("sends");
         let mut datagram = [0; 4];
@@ -92,6 +179,14 @@ async fn a_udp_listener_relays_datagrams() {
         origin.send_to(b"pong", sender).await.expect("sends");
         assert_eq!(client.recv_from(&mut datagram).await.expect("returns"), (4, address));
         assert_eq!(&datagram, b"pong");
+
+        edge.shift_weight(&world);
+        client.send_to(b"more", address).await.expect("sends");
+        assert_eq!(origin.recv_from(&mut datagram).await.expect("arrives"), (4, sender));
+        assert_eq!(edge.refusals("revoked"), 0);
+        WITHDRAWALS[0](&mut edge.table);
+        edge.apply_routes();
+        until("the flow's end", || edge.refusals("revoked") == 1).await;
     })
     .await;
 }
@@ -409,6 +504,23 @@ impl Edge {
             edge: Some(Arc::new(view)),
         };
         self.gateway.workers.iter().for_each(|worker| worker.apply_tables(tables.clone()));
+    }
+
+    /// Applies only the edge table, as when no local Service has changed.
+    pub(crate) fn apply_routes(&self) {
+        let view = EdgeView::new(Arc::new(self.table.clone()), Arc::clone(&self.state));
+        let before = self.gateway.worker.shared.tables.with(Tables::clone);
+        let tables = Tables { edge: Some(Arc::new(view)), ..before };
+        self.gateway.workers.iter().for_each(|worker| worker.apply_tables(tables.clone()));
+    }
+
+    /// Sends all new calls of the first rule to another backend.
+    pub(crate) fn shift_weight(&mut self, world: &World) {
+        let target = BackendTarget::Import { service: fallback_service(), port: PORT };
+        let backends = &mut self.first_rule().backends;
+        backends[0].weight = 0;
+        backends.push(EdgeBackend { target, weight: 1, filters: Vec::new() });
+        self.apply(world);
     }
 
     pub(crate) async fn connect(&self) -> TcpStream {

@@ -20,6 +20,14 @@ impl HeaderEntries {
     }
 }
 
+impl Clone for HeaderEntries {
+    fn clone(&self) -> Self {
+        let mut copy = Self::new();
+        copy.extend_from_slice(self);
+        copy
+    }
+}
+
 impl Drop for HeaderEntries {
     fn drop(&mut self) {
         // This fails only while the thread exits.

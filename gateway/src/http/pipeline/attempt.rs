@@ -14,29 +14,29 @@ use rialto_types::error::Code;
 use rialto_types::format::Format;
 use tokio::time::Instant;
 
-use super::ClientInfo;
-use super::filters::RouteResponse;
+use super::route::RouteResponse;
+use super::{ClientInfo, Outcome, Request};
 use crate::call::outbound::{self, PeerAttempt, PeerProtocol, RetryContext};
 use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason};
 use crate::clock;
 use crate::http::alarm::LazyAlarm;
 use crate::http::endpoint::EndpointCall;
+use crate::http::error::CodecError;
 use crate::http::exchange::{
     self, AcceptTimeout, ExchangeError, ExchangeOptions, ProxyRequest, RequestOptions, Response,
     Truncation,
 };
-use crate::http::head::RequestHead;
 use crate::http::local_response::LocalResponse;
 use crate::http::session::SessionHeaders;
 use crate::http::stream_pool::{PoolKey, StreamPool};
 use crate::http::transport::{ChunkSink, ChunkSource, TunnelSink, TunnelSource};
-use crate::http::{HttpContext, propagation, upstream};
+use crate::http::{propagation, upstream};
 use crate::observe::FlowInfo;
 use crate::tunnel::header::{NextRequestHeader, StreamMode, StreamRefusal};
 use crate::tunnel::pool::OpenedStream;
 
 /// Why a request ends without a complete response from the service.
-pub(super) enum RequestAbort {
+pub(crate) enum RequestAbort {
     /// The gateway responds with an error.
     Local(LocalResponse),
     /// The route makes the gateway respond, for example with a redirect.
@@ -51,6 +51,12 @@ pub(super) enum RequestAbort {
     ClientGone,
     /// An injected fault resets it.
     Reset,
+}
+
+impl From<CodecError> for RequestAbort {
+    fn from(error: CodecError) -> Self {
+        Self::Local(LocalResponse::from_error(error))
+    }
 }
 
 impl RequestAbort {
@@ -76,20 +82,17 @@ impl RequestAbort {
 }
 
 /// The client-side I/O that all attempts of a request share, including those on a fallback.
-pub(super) struct RequestIo<'a, 'r, 't, R, W> {
-    pub(super) request: &'a mut ProxyRequest<'r, R>,
-    pub(super) client: &'a mut W,
-    pub(super) alarm: &'a mut LazyAlarm<'t>,
+pub(crate) struct RequestIo<'a, 'r, 't, R, W> {
+    pub(crate) request: &'a mut ProxyRequest<'r, R>,
+    pub(crate) client: &'a mut W,
+    pub(crate) alarm: &'a mut LazyAlarm<'t>,
     /// The stream pool that the client's last request to a peer used.
-    pub(super) pool: &'a mut Option<Rc<StreamPool>>,
+    pub(crate) pool: &'a mut Option<Rc<StreamPool>>,
 }
 
 /// A request that is being sent to one service.
 pub(super) struct OutboundRequest<'s, 'a, 'r, 't, R, W> {
-    pub(super) http: &'s HttpContext,
-    pub(super) downstream: ClientInfo<'s>,
-    /// The request head after route filters.
-    pub(super) head: &'s RequestHead,
+    pub(super) staged: &'s Request<'s>,
     pub(super) options: &'s RequestOptions<'s>,
     pub(super) session: Option<&'s StickySession<'s>>,
     pub(super) per_try_timeout: Option<Duration>,
@@ -97,7 +100,7 @@ pub(super) struct OutboundRequest<'s, 'a, 'r, 't, R, W> {
 }
 
 impl<R: ChunkSource, W: ChunkSink> CallProtocol for OutboundRequest<'_, '_, '_, '_, R, W> {
-    type Done = Result<Response, RequestAbort>;
+    type Done = Outcome;
 
     async fn proxy_to_endpoint(
         &mut self,
@@ -105,16 +108,19 @@ impl<R: ChunkSource, W: ChunkSink> CallProtocol for OutboundRequest<'_, '_, '_, 
     ) -> Result<Self::Done, AttemptError> {
         let retry = attempt.retry.expect("the outbound loop has a plan");
         let should_retry = |status| retry.retries.try_retry_status(status, clock::coarse());
-        let session =
-            self.session.map(|it| SessionHeaders::for_endpoint(it, self.downstream.port, attempt));
+        let session = self
+            .session
+            .map(|it| SessionHeaders::for_endpoint(it, self.staged.downstream.port, attempt));
         let options = ExchangeOptions {
             session: session.as_ref(),
             should_retry: Some(&should_retry),
             ..self.options.for_attempt(self.deadline(retry))
         };
         let RequestIo { request, client, alarm, .. } = &mut *self.io;
-        propagation::inject_attempt(attempt.flow, request);
-        let call = EndpointCall::new(self.http, attempt, self.head, self.downstream.is_http2);
+        let edited = self.staged.head_for_attempt(attempt.flow);
+        let head = edited.as_deref().unwrap_or(self.staged.head);
+        let call =
+            EndpointCall::new(self.staged.http, attempt, head, self.staged.downstream.is_http2);
         let result = match call.connect(self.options.limits.connect_timeout).await {
             Some(connection) => call.exchange(connection, request, *client, &options, alarm).await,
             None => Err(ExchangeError::NotSent),
@@ -151,9 +157,10 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
     ) -> Result<Response, ExchangeError> {
         let PeerAttempt { flow, retry, .. } = *attempt;
         self.check_peer_format(attempt)?;
-        propagation::inject_attempt(flow, self.io.request);
+        let edited = self.staged.head_for_attempt(flow);
+        let head = edited.as_deref().unwrap_or(self.staged.head);
         let deadline = self.deadline(retry);
-        let streams = &self.http.streams;
+        let streams = &self.staged.http.streams;
         let pool = self.stream_pool(attempt);
         let deadline_ms = retry.deadline.map(milliseconds_until);
         let (OpenedStream { send, recv, connection }, opened_at, next) =
@@ -162,7 +169,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
                     (opened, opened_at, NextRequestHeader { flow: flow.id, deadline_ms }.encode())
                 }
                 None => {
-                    let mode = if self.downstream.is_http2 {
+                    let mode = if self.staged.downstream.is_http2 {
                         StreamMode::Http2Reusable
                     } else {
                         StreamMode::HttpReusable
@@ -177,7 +184,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
             ping: &|| connection.ping(),
             on_timeout: &|| attempt.on_accept_timeout(),
         };
-        let session = SessionHeaders::for_peer(self.session, self.downstream.port, attempt);
+        let session = SessionHeaders::for_peer(self.session, self.staged.downstream.port, attempt);
         let options = ExchangeOptions {
             session: session.as_ref(),
             accept_timeout: Some(accept_timeout),
@@ -187,11 +194,12 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         };
         let mut source = TunnelSource::new(recv);
         let mut sink = TunnelSink::new(send);
-        sink.accepts_neutral = self.http.shared.pool.supports(attempt.peer, Format::EIGHTH);
+        sink.accepts_neutral = self.staged.http.shared.pool.supports(attempt.peer, Format::EIGHTH);
         sink.defer(next);
         let RequestIo { request, client, alarm, .. } = &mut *self.io;
         let result =
-            exchange::run(request, (&mut source, &mut sink), *client, &options, alarm).await;
+            exchange::run(Some(head), request, (&mut source, &mut sink), *client, &options, alarm)
+                .await;
         let response = result.inspect_err(|_| *is_revoked = source.is_revoked)?;
         if response.is_reusable && source.is_reusable {
             let opened = OpenedStream { send: sink.stream, recv: source.stream, connection };
@@ -211,8 +219,8 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
     /// endpoint.
     fn check_peer_format(&self, attempt: &PeerAttempt<'_>) -> Result<(), ExchangeError> {
         let PeerAttempt { peer, chosen, tables, .. } = attempt;
-        let pool = &self.http.shared.pool;
-        let sent = upstream::client_protocol(self.head, self.downstream.is_http2);
+        let pool = &self.staged.http.shared.pool;
+        let sent = upstream::client_protocol(self.staged.head, self.staged.downstream.is_http2);
         let upstream =
             || detect::upstream_protocol(&tables.snapshot, &chosen.backend, chosen.port, sent);
         if pool.supports(peer, Format::CURRENT) || pool.supports(peer, upstream().min_format()) {
@@ -227,7 +235,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         let PeerAttempt { peer, chosen, flow, .. } = *attempt;
         let caller = &flow.caller.identity;
         let affinity = chosen.affinity.map(AffinityKey::number);
-        let ClientInfo { service, endpoint, port, is_http2, .. } = self.downstream;
+        let ClientInfo { service, endpoint, port, is_http2, .. } = self.staged.downstream;
         // Compare without cloning: most requests of a client go to the same destination as its last
         // one.
         let is_same = |key: &PoolKey| {
@@ -251,7 +259,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
             affinity,
             is_http2,
         };
-        Rc::clone(self.io.pool.insert(self.http.streams.get_or_create(key)))
+        Rc::clone(self.io.pool.insert(self.staged.http.streams.get_or_create(key)))
     }
 
     /// Separates final results from failures that `core::retry` may retry.
@@ -259,7 +267,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         &self,
         flow: &FlowInfo,
         result: Result<Response, ExchangeError>,
-    ) -> Result<Result<Response, RequestAbort>, AttemptError> {
+    ) -> Result<Outcome, AttemptError> {
         propagation::end_attempt(flow, &result);
         let failure = match result {
             Ok(response) => return Ok(Ok(response)),

@@ -3,39 +3,24 @@
 
 use std::net::IpAddr;
 
-/// The values of the forwarding headers of one request.
-#[derive(Debug)]
-pub(super) struct ForwardedHeaders<'a> {
-    client: String,
-    scheme: &'static str,
-    host: &'a str,
-    forwarded: String,
-}
+use crate::http::RequestHead;
 
-impl<'a> ForwardedHeaders<'a> {
-    /// `host` is a validated `Host`, which has no quote or backslash.
-    pub(super) fn new(client: IpAddr, scheme: &'static str, host: &'a str) -> Self {
-        let text = client.to_string();
-        // RFC 7239, sections 4 and 6: a value with a colon is quoted.
-        let (open, close) = if client.is_ipv6() { ("\"[", "]\"") } else { ("", "") };
-        let forwarded = ["for=", open, &text, close, ";proto=", scheme, ";host=\"", host, "\""];
-        let forwarded = forwarded.concat();
-        Self { client: text, scheme, host, forwarded }
-    }
-
-    pub(super) fn fields(&self) -> [(&str, &[u8]); 4] {
-        [
-            ("x-forwarded-for", self.client.as_bytes()),
-            ("x-forwarded-proto", self.scheme.as_bytes()),
-            ("x-forwarded-host", self.host.as_bytes()),
-            ("forwarded", self.forwarded.as_bytes()),
-        ]
-    }
+/// Replaces the reserved headers. `host` is a validated `Host`, which has no quote or backslash.
+pub(super) fn replace(head: &mut RequestHead, client: IpAddr, scheme: &str, host: &str) {
+    let address = client.to_string();
+    // RFC 7239, sections 4 and 6: a value with a colon is quoted.
+    let (open, close) = if client.is_ipv6() { ("\"[", "]\"") } else { ("", "") };
+    let forwarded = ["for=", open, &address, close, ";proto=", scheme, ";host=\"", host, "\""];
+    head.remove_headers(is_reserved);
+    head.add_header("x-forwarded-for", address.as_bytes());
+    head.add_header("x-forwarded-proto", scheme.as_bytes());
+    head.add_header("x-forwarded-host", host.as_bytes());
+    head.add_header("forwarded", forwarded.concat().as_bytes());
 }
 
 /// Whether only proxies may write this header, so that an edge drops it from a client's request.
 /// `_` counts as `-`, because CGI and WSGI servers cannot tell them apart.
-pub(super) fn is_reserved(name: &[u8]) -> bool {
+fn is_reserved(name: &[u8]) -> bool {
     const PREFIXES: [&str; 3] = ["x-forwarded-", "rialto-", "x-rialto-"];
     // CGI servers turn `Proxy` into the variable HTTP_PROXY.
     const NAMES: [&str; 4] = ["forwarded", "x-forwarded", "x-real-ip", "proxy"];

@@ -1,0 +1,161 @@
+//! The edge's stage of the request pipeline: health path, rate limit, forwarding headers and the
+//! Gateway's rule. Its result is a request to one service, which continues like any other.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use rialto_core::choose::{self, CallError, RouteFilters};
+use rialto_core::edge::{self, Destination, EdgeAction, RequestDecision};
+use rialto_core::refusal::Rejection;
+use rialto_types::error::Code;
+use rialto_types::route::{HeaderField, Scheme};
+
+use super::{EdgeClient, EdgeView, forwarded, record, refusal_reason, revocation};
+use crate::call::permit::Revocation;
+use crate::http::pipeline::{ClientInfo, Ended, Request, RequestAbort, RouteResponse, Stage};
+use crate::http::{CodecError, HttpVersion, LocalResponse, RequestHead, http_request};
+use crate::observe::FlowInfo;
+use crate::shared::{Tables, WorkerState};
+
+impl Stage for EdgeClient {
+    fn on_start(&self, _: &WorkerState, _: Option<&RequestHead>, flow: &mut FlowInfo) {
+        self.begin_record(flow);
+    }
+
+    fn on_request<'a>(
+        &'a self,
+        request: &mut Request<'a>,
+        flow: &mut FlowInfo,
+    ) -> Result<(), RequestAbort> {
+        let Request { tables, received, .. } = *request;
+        let view = EdgeView::of(tables);
+        let (address, scheme) = client_of(view, self, received);
+        flow.set_client_address(address);
+        if view.router.is_health_check(received.method(), received.path()) {
+            return Err(RequestAbort::Route(health_response(view, tables)));
+        }
+        let host = host_of(received).ok_or(CodecError::HostMissing)?;
+        record(flow).host = Some(host.to_owned());
+        view.admit_request(address).map_err(rate_limited)?;
+
+        // Rules match on what the service will get, never on what a client has forged.
+        request.edit_head(|head| forwarded::replace(head, address, scheme, host));
+        let head = request.head();
+        let headers: Vec<_> = head.headers().end_to_end().collect();
+        let http = http_request(head, &headers);
+        let decision = view.router.route_request(self.connection(), host, http, rand::random());
+        let RequestDecision { listener, rule, filters, timeout, action } =
+            decision.map_err(refused)?;
+        // The port's protocol may have changed since the client connected.
+        if listener.protocol.is_tls() != self.is_tls {
+            return Err(refused(CallError::new(Code::Misdirected, "open a new connection")));
+        }
+        record(flow).rule = Some(rule.to_owned());
+        let Destination { service, port } = destination(action, filters, &http)?;
+        request.apply_filters(filters, &http)?;
+        request.retry = filters.retry();
+        request.timeout = timeout;
+        request.attempt_timeout = filters.attempt_timeout();
+
+        flow.set_service(service.clone(), port);
+        record(flow).is_forwarded = true;
+        // A browser's choice of HTTP/2 says nothing about the backend, but gRPC needs it.
+        let is_http2 = received.version() == HttpVersion::Http2 && received.is_grpc();
+        let listener = Some((if self.is_tls { Scheme::Https } else { Scheme::Http }, self.port));
+        request.downstream =
+            ClientInfo { address, service, endpoint: None, port, is_http2, listener };
+        Ok(())
+    }
+
+    /// Derives again what the rule matched on, so that an open request stores nothing for this.
+    fn recheck(&self, request: &Request<'_>, tables: &Tables) -> Result<(), Revocation> {
+        let ClientInfo { service, port, .. } = request.downstream;
+        let host = host_of(request.received).unwrap_or_default();
+        let (address, scheme) = client_of(EdgeView::of(request.tables), self, request.received);
+        let mut head = request.received.clone();
+        forwarded::replace(&mut head, address, scheme, host);
+        let headers: Vec<_> = head.headers().end_to_end().collect();
+        let http = http_request(&head, &headers);
+        let backend = Destination { service, port };
+        let router = &EdgeView::of(tables).router;
+        router.recheck_request(self.connection(), host, http, backend).map_err(revocation)
+    }
+
+    fn on_end(&self, _: &Request<'_>, ended: &mut Ended<'_>) {
+        if let Err(RequestAbort::Local(response)) = ended.outcome
+            && let code = edge::http_error_code(response.code)
+            && code != response.code
+            && response.fallback.is_none()
+        {
+            let error = CallError::new(code, std::mem::take(&mut response.text));
+            let headers = std::mem::take(&mut response.headers);
+            *response = LocalResponse { headers, ..error_response(error) };
+        }
+    }
+}
+
+fn host_of(head: &RequestHead) -> Option<&str> {
+    str::from_utf8(head.host()?).ok()
+}
+
+/// The client's address and scheme, which a trusted proxy may report.
+fn client_of(view: &EdgeView, client: &EdgeClient, head: &RequestHead) -> (IpAddr, &'static str) {
+    let own_scheme = if client.is_tls { "https" } else { "http" };
+    if !edge::trusts_forwarded_headers(view.settings(), client.peer) {
+        return (client.peer, own_scheme);
+    }
+    let forwarded_for = header_values(head, "x-forwarded-for").into_iter();
+    let scheme = header_values(head, "x-forwarded-proto").pop().and_then(forwarded::parse_scheme);
+    (
+        edge::client_address(view.settings(), client.peer, forwarded_for),
+        scheme.unwrap_or(own_scheme),
+    )
+}
+
+fn header_values<'h>(head: &'h RequestHead, wanted: &str) -> Vec<&'h [u8]> {
+    let named = head.headers().end_to_end().filter(|(name, _)| name.eq_ignore_ascii_case(wanted));
+    named.map(|(_, value)| value).collect()
+}
+
+fn health_response(view: &EdgeView, tables: &Tables) -> RouteResponse {
+    let is_out =
+        view.state.is_stopping() || edge::is_drained(&tables.snapshot, &tables.local.cluster);
+    let headers = vec![HeaderField { name: "cache-control".into(), value: "no-store".into() }];
+    RouteResponse { status: if is_out { 503 } else { 200 }, headers }
+}
+
+/// The backend, or the response with which the rule ends the request.
+fn destination<'a>(
+    action: EdgeAction<'a>,
+    filters: RouteFilters<'_>,
+    request: &choose::HttpRequest<'_>,
+) -> Result<Destination<'a>, RequestAbort> {
+    Err(match action {
+        EdgeAction::Forward(destination) => return Ok(destination),
+        EdgeAction::Redirect { status, location } => {
+            let headers = filters.local_reply_headers(request);
+            RequestAbort::Route(RouteResponse::redirect(status, location, headers))
+        }
+        EdgeAction::Preflight(headers) => {
+            RequestAbort::Route(RouteResponse { status: 204, headers })
+        }
+        EdgeAction::Fail(error) => RequestAbort::Local(LocalResponse {
+            headers: filters.local_reply_headers(request),
+            ..error_response(error)
+        }),
+    })
+}
+
+fn refused(error: CallError) -> RequestAbort {
+    RequestAbort::Local(error_response(error))
+}
+
+fn error_response(error: CallError) -> LocalResponse {
+    LocalResponse::new(error.code, refusal_reason(&error), error.text)
+}
+
+fn rate_limited(wait: Duration) -> RequestAbort {
+    let text = "this address sends too many requests";
+    let rejection = Rejection::new(Code::LimitReached, "client_rate", text);
+    RequestAbort::Local(Rejection { retry_after: Some(wait), ..rejection }.into())
+}

@@ -1,0 +1,135 @@
+//! The stage of a service's route: request changes, redirects and CORS preflight responses.
+
+use bytes::Bytes;
+use rialto_core::choose::{self, HttpRequest, RouteFilters};
+use rialto_types::id::ServiceName;
+use rialto_types::route::{HeaderField, Scheme};
+
+use super::{ClientInfo, Request, RequestAbort, Stage};
+use crate::http::error::CodecError;
+use crate::http::head::{RequestHead, reason_phrase};
+use crate::http::hop::ClientConnection;
+use crate::http::local_response::format_headers;
+use crate::http::policy::http_request;
+use crate::observe::FlowInfo;
+use crate::shared::Tables;
+
+pub(super) struct ServiceRoute;
+
+impl Stage for ServiceRoute {
+    fn on_request<'a>(
+        &'a self,
+        request: &mut Request<'a>,
+        _: &mut FlowInfo,
+    ) -> Result<(), RequestAbort> {
+        let Request { tables, downstream, head, .. } = *request;
+        if head.host().is_none() {
+            request.edit_head(|head| head.set_host(&default_host(downstream.service)));
+        }
+        let headers = headers_for_routes(tables, downstream, head);
+        let http = http_request(head, &headers);
+        request.route = route_filters(tables, downstream, http);
+        if let Some(mut response) = route_response(request, http) {
+            if let Some(earlier) = &request.response_headers {
+                response.headers.retain(|field| !earlier.replaces(field.name.as_bytes()));
+                response.headers.extend(earlier.headers_to_write().cloned());
+            }
+            return Err(RequestAbort::Route(response));
+        }
+        if let Some(filters) = request.route {
+            request.apply_filters(filters, &http)?;
+        }
+        request.matched = head;
+        request.matched_headers = headers;
+        Ok(())
+    }
+}
+
+/// The Host of a request that has none, as HTTP/1.0 and HTTP/2 allow.
+pub(crate) fn default_host(service: &ServiceName) -> String {
+    format!("{}.{}.svc.clusterset.local", service.name, service.namespace)
+}
+
+/// Collects the headers only if needed: just routes and load balancing read them, and most services
+/// have neither.
+pub(super) fn headers_for_routes<'a>(
+    tables: &Tables,
+    downstream: ClientInfo<'_>,
+    head: &'a RequestHead,
+) -> Vec<(&'a str, &'a [u8])> {
+    let snapshot = &tables.snapshot;
+    let service = downstream.service;
+    if !snapshot.routes.contains_key(service) && !snapshot.traffic.contains_key(service) {
+        return Vec::new();
+    }
+    head.headers().end_to_end().collect()
+}
+
+/// Returns the filters of the matching rule. Services without a route skip the matching.
+fn route_filters<'a>(
+    tables: &'a Tables,
+    downstream: ClientInfo<'_>,
+    http: HttpRequest<'_>,
+) -> Option<RouteFilters<'a>> {
+    let ClientInfo { service, port, endpoint: None, .. } = downstream else { return None };
+    tables.snapshot.routes.get(service)?;
+    choose::route_filters(&tables.snapshot, service, port, http)
+}
+
+pub(super) fn modify_request(
+    filters: &RouteFilters<'_>,
+    head: &mut RequestHead,
+) -> Result<(), CodecError> {
+    if let Some(path) = filters.rewritten_path(head.path()) {
+        head.set_path(&path)?;
+    }
+    if let Some(host) = filters.rewritten_host() {
+        head.set_host(host);
+    }
+    if let Some(changes) = filters.request_headers() {
+        head.remove_headers(|name| changes.replaces(name));
+        changes.headers_to_write().for_each(|it| head.add_header(&it.name, it.value.as_bytes()));
+    }
+    Ok(())
+}
+
+/// A response of a stage that is no error, such as a redirect or a CORS preflight response.
+pub(crate) struct RouteResponse {
+    pub(crate) status: u16,
+    pub(crate) headers: Vec<HeaderField>,
+}
+
+fn route_response(request: &Request<'_>, http: HttpRequest<'_>) -> Option<RouteResponse> {
+    let Request { tables, downstream, head, route, .. } = *request;
+    let ClientInfo { service, port, endpoint: None, .. } = downstream else { return None };
+    if let Some(headers) = choose::preflight_headers(&tables.snapshot, service, port, http) {
+        return Some(RouteResponse { status: 204, headers });
+    }
+    let changes = route.filter(RouteFilters::redirects)?;
+    let host = String::from_utf8_lossy(head.host()?);
+    let (scheme, port) = downstream.listener.unwrap_or((Scheme::Http, port));
+    let (status, location) = changes.redirect_from(scheme, &host, port, &http)?;
+    Some(RouteResponse::redirect(status, location, changes.local_reply_headers(&http)))
+}
+
+impl RouteResponse {
+    /// A `Location` among the rule's `headers` wins.
+    pub(crate) fn redirect(status: u16, location: String, mut headers: Vec<HeaderField>) -> Self {
+        if !headers.iter().any(|field| field.name.eq_ignore_ascii_case("location")) {
+            headers.insert(0, HeaderField { name: "location".into(), value: location });
+        }
+        Self { status, headers }
+    }
+
+    pub(crate) fn encode(&self, connection: ClientConnection) -> Bytes {
+        // RFC 9110, section 8.6: 204 has no length.
+        let (phrase, length) = match self.status {
+            204 => ("No Content", ""),
+            300..=399 => ("Redirect", "content-length: 0\r\n"),
+            status => (reason_phrase(status), "content-length: 0\r\n"),
+        };
+        let closing = connection.header();
+        let headers = format_headers(&self.headers);
+        format!("HTTP/1.1 {} {phrase}\r\n{closing}{headers}{length}\r\n", self.status).into()
+    }
+}
