@@ -22,10 +22,8 @@ use crate::metrics::Metrics;
 use crate::tunnel::{TransportMode, TunnelOptions, quic};
 pub use crate::udp_flows::UdpLimits;
 
-mod edge;
 mod http;
 
-pub use edge::{EdgeConfig, EdgeTunnelConfig};
 pub use http::{Http1Config, Http2Config, HttpConfig, InvalidLimit};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -211,7 +209,7 @@ impl Config {
     }
 
     /// The checks that apply to an edge too, which advertises no address.
-    fn check_common(&self) -> Result<(), Error> {
+    pub(crate) fn check_common(&self) -> Result<(), Error> {
         let TunnelConfig { mtu_max, send_window_bytes, .. } = self.tunnel;
         if !(1_200..=8_972).contains(&mtu_max) {
             return Err(Error::Mtu(mtu_max));
@@ -295,19 +293,19 @@ fn admin_default() -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, 9_903))
 }
 
-fn drain_default() -> Duration {
+pub(crate) fn drain_default() -> Duration {
     Duration::from_secs(25)
 }
 
-fn certificate_grace_default() -> Duration {
+pub(crate) fn certificate_grace_default() -> Duration {
     limits::CERTIFICATE_GRACE
 }
 
-fn mtu_default() -> u16 {
+pub(crate) fn mtu_default() -> u16 {
     limits::TUNNEL_MTU_MAX
 }
 
-fn send_window_default() -> u64 {
+pub(crate) fn send_window_default() -> u64 {
     limits::TUNNEL_SEND_WINDOW_BYTES
 }
 

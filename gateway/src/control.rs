@@ -43,20 +43,19 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::config::{Config, EdgeConfig};
+use crate::config::Config;
+use crate::edge::{self, EdgeConfig, EdgeControl, EdgeUpdate};
 use crate::jwt::KeyStore;
 use crate::metrics::Metrics;
 use crate::outbox::Outbox;
 use crate::quota::LocalQuotas;
 use crate::tunnel::quic;
 use crate::worker::{self, WorkerCommand, WorkerGroup, WorkerOptions};
-use crate::workers::{WorkerThreads, Workers};
+use crate::workers::{Stopping, WorkerThreads, Workers};
 use crate::{handover, limits};
 
-mod edge;
 mod telemetry;
 
-use edge::{EdgeControl, EdgeUpdate};
 use telemetry::Telemetry;
 
 /// Runs a gateway until `stop`, then drains it.
@@ -147,6 +146,7 @@ impl Gateway {
             identity: identity.clone(),
             tunnel,
             capture: config.capture,
+            frontend: edge.as_ref().map(|_| edge::FRONTEND),
             http: config.http,
             cluster: cluster.clone(),
             metrics: Arc::clone(&metrics),
@@ -267,7 +267,7 @@ impl ConfigHandler for GatewayControl {
         self.import_timeout.send_replace(snapshot.on_demand().and_then(|it| it.request_timeout()));
         self.merge_anchors();
         if let Some(edge) = &self.edge {
-            edge.update(EdgeUpdate::Snapshot(snapshot), self).await?;
+            self.update_edge(edge, EdgeUpdate::Snapshot(snapshot)).await?;
         } else {
             let runtime = self.prepare_snapshot(&snapshot);
             self.workers.apply_snapshot(&snapshot, &runtime).await?;
@@ -279,7 +279,7 @@ impl ConfigHandler for GatewayControl {
 
     async fn apply_table(&self, table: Arc<LocalTable>) {
         let applied = match &self.edge {
-            Some(edge) => edge.update(EdgeUpdate::Local(table), self).await,
+            Some(edge) => self.update_edge(edge, EdgeUpdate::Local(table)).await,
             None => self.workers.apply_table(&table).await,
         };
         if applied.is_ok() {
@@ -290,17 +290,17 @@ impl ConfigHandler for GatewayControl {
     async fn apply_edge_table(&self, table: Arc<EdgeTable>) {
         if let Some(edge) = &self.edge {
             // An error only means that the gateway is stopping.
-            let _ = edge.update(EdgeUpdate::Routes(table), self).await;
+            let _ = self.update_edge(edge, EdgeUpdate::Routes(table)).await;
         }
     }
 
     async fn explain(&self, request: ExplainRequest) -> Result<Explanation, Problem> {
-        let explained = self.workers.explain(request).await;
+        let explained = self.workers.query(move |worker| worker.explain(&request)).await;
         explained.map_err(|error| Problem::new(Code::Internal, error.to_string()))
     }
 
     async fn explain_edge(&self, request: EdgeExplainRequest) -> Result<EdgeExplanation, Problem> {
-        let explained = self.workers.explain_edge(request).await;
+        let explained = self.workers.query(move |worker| edge::explain(worker, &request)).await;
         let explained = explained.map_err(|it| Problem::new(Code::Internal, it.to_string()))?;
         let text =
             "the edge has no configuration yet; `rialto check` shows if it reaches its agent";
@@ -367,6 +367,10 @@ impl GatewayControl {
             import_timeout: watch::Sender::default(),
             edge,
         }
+    }
+
+    async fn update_edge(&self, edge: &EdgeControl, update: EdgeUpdate) -> Result<(), Stopping> {
+        edge.update(update, &self.workers, &self.keys, |it| self.prepare_snapshot(it)).await
     }
 
     /// Derives the counters, quotas and keys that the workers need together with a snapshot.

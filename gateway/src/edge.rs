@@ -2,14 +2,15 @@
 //! federation. `core::edge` makes the decisions.
 //!
 //! ```text
-//!   control/edge ─> EdgeView, in the workers' tables
-//!                      │
-//!   ingress ─> worker/edge: PROXY header, limits, TLS ─┬─> http/client/edge ─> call::outbound
-//!                                                      └─> tcp, udp ─────────> call::outbound
+//!   control ─> EdgeView, the workers' FrontendTable
+//!                 │
+//!   ingress ─> accept: PROXY header, limits, TLS ─┬─> http, with `stage` first ─> call::outbound
+//!                                                 └─> tcp, udp ─────────────────> call::outbound
 //! ```
 
+use std::any::Any;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -35,16 +36,22 @@ use rialto_types::snapshot::Snapshot;
 
 use crate::access_log::EdgeRecord;
 use crate::call::permit::{Grant, Revocation};
-use crate::config::EdgeConfig;
+use crate::ingress::FailedListeners;
 use crate::limits;
 use crate::observe::FlowInfo;
-use crate::shared::Tables;
+use crate::shared::{FrontendTable, Tables};
 
+mod accept;
 mod certificates;
+mod config;
+mod control;
 mod forwarded;
 mod stage;
 
+pub(crate) use accept::FRONTEND;
 use certificates::CertificateStore;
+pub use config::{EdgeConfig, EdgeTunnelConfig};
+pub(crate) use control::{EdgeControl, EdgeUpdate, explain, reload_certificates};
 
 /// What the workers of an edge share. It outlives every table.
 #[derive(Debug)]
@@ -163,9 +170,32 @@ impl EdgeState {
     }
 }
 
+impl FrontendTable for EdgeView {
+    fn caller(&self) -> &SpiffeId {
+        &self.state.caller
+    }
+
+    fn name(&self) -> &ServiceName {
+        &self.state.name
+    }
+
+    /// Listeners of one port share a socket, so only adding or removing a port opens or closes one.
+    fn listen_addresses(&self) -> Vec<(Transport, SocketAddr)> {
+        let addresses = |(transport, port)| {
+            self.state.addresses.iter().map(move |ip| (transport, SocketAddr::new(*ip, port)))
+        };
+        self.router.ports().flat_map(addresses).collect()
+    }
+}
+
 impl EdgeView {
+    fn find(tables: &Tables) -> Option<&Self> {
+        let table: &dyn Any = tables.frontend.as_deref()?;
+        table.downcast_ref()
+    }
+
     fn of(tables: &Tables) -> &Self {
-        tables.edge.as_deref().expect("an edge listens only once it has a table")
+        Self::find(tables).expect("an edge listens only once it has a table")
     }
 
     /// Blocks while it reads the certificates that are new in `table`.
@@ -184,9 +214,17 @@ impl EdgeView {
         &self.router.table().settings
     }
 
-    /// Unusable certificates and missing ServiceImports. An agent on a machine knows neither.
-    pub(crate) fn findings(&self, snapshot: &Snapshot) -> Vec<Finding> {
+    /// Unbound ports, unusable certificates and missing ServiceImports. An agent on a machine knows
+    /// none of them.
+    fn findings(&self, snapshot: &Snapshot, failed: &FailedListeners) -> Vec<Finding> {
         let table = self.router.table();
+        let unbound = failed.iter().take(limits::EDGE_FINDINGS_MAX).map(|(address, error)| {
+            let gateway = &table.gateway;
+            let text = format!("an edge of Gateway {gateway} cannot listen on {address}: {error}");
+            Finding::new("listeners", FindingLevel::Failed, text).with_fix(
+                "free the port or choose another; one below 1024 needs CAP_NET_BIND_SERVICE",
+            )
+        });
         let finding = |(service, port): (&ServiceName, u16)| {
             let text = format!(
                 "a route of Gateway {} leads to port {port} of ServiceImport {service}, which this \
@@ -197,7 +235,7 @@ impl EdgeView {
                 .with_fix("export the service with that port, or correct the route's `backendRefs`")
         };
         let missing = missing_imports(snapshot, table).into_iter().take(limits::EDGE_FINDINGS_MAX);
-        self.state.certificates.findings().into_iter().chain(missing.map(finding)).collect()
+        unbound.chain(self.state.certificates.findings()).chain(missing.map(finding)).collect()
     }
 
     pub(crate) fn faults(&self, unbound_ports: BTreeSet<(Transport, u16)>) -> ListenerFaults {

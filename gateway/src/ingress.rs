@@ -1,6 +1,5 @@
 //! Listeners for local workloads: one per virtual IP and port of a service, or one per gateway
-//! port. They are opened and closed as the snapshot changes. An edge has one per address and port
-//! of its Gateway instead.
+//! port. They are opened and closed as the snapshot changes. A frontend names its own instead.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,14 +22,13 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::AbortHandle;
 
 use crate::config::CaptureMode;
-use crate::edge::EdgeView;
-use crate::shared::{Tables, WorkerState};
+use crate::shared::{FrontendTable, Tables, WorkerState};
 use crate::socket::set_options;
 use crate::socket::tls::ClientTls;
 use crate::{datagrams, limits};
 
-/// A connection from a local workload, and the service port that it dialled. At an edge, service
-/// and port are the Gateway's name and the listener's port until a route replaces them.
+/// A connection from a local workload, and the service port that it dialled. With a frontend, they
+/// are its name and the listener's port until it selects a service.
 #[derive(Debug)]
 pub(crate) struct Downstream {
     pub(crate) stream: TcpStream,
@@ -59,7 +57,7 @@ pub(crate) struct IngressListeners {
     capture: CaptureMode,
     handlers: ListenerHandlers,
     open: BTreeMap<ListenAddress, IngressListener>,
-    failed: BTreeMap<ListenAddress, String>,
+    failed: FailedListeners,
     /// Addresses that are not bound because no endpoint can serve them.
     unserved: ServicePorts,
 }
@@ -79,6 +77,8 @@ impl fmt::Display for ListenAddress {
         }
     }
 }
+
+pub(crate) type FailedListeners = BTreeMap<ListenAddress, io::Error>;
 
 /// The service or endpoint, and the port, behind each listen address.
 type ServicePorts = BTreeMap<ListenAddress, (VipKey, u16)>;
@@ -137,7 +137,7 @@ impl IngressListeners {
         self.open.keys().copied().collect()
     }
 
-    pub(crate) fn failed(&self) -> &BTreeMap<ListenAddress, String> {
+    pub(crate) fn failed(&self) -> &FailedListeners {
         &self.failed
     }
 
@@ -147,8 +147,8 @@ impl IngressListeners {
             return;
         }
         let tables = shared.tables.current();
-        let (wanted, unserved): (ServicePorts, ServicePorts) = match &tables.edge {
-            Some(edge) => (edge_listeners(edge), ServicePorts::new()),
+        let (wanted, unserved): (ServicePorts, ServicePorts) = match &tables.frontend {
+            Some(frontend) => (frontend_listeners(&**frontend), ServicePorts::new()),
             None if self.capture == CaptureMode::Off => return,
             None => {
                 self.handlers.host_address.0.set(host_address(&tables.local));
@@ -181,38 +181,14 @@ impl IngressListeners {
                 Err(error) if error.raw_os_error() == Some(Errno::EAFNOSUPPORT as i32) => {}
                 Err(error) => {
                     shared.metrics.listener_failures.inc();
-                    let is_new = self.failed.insert(listening, error.to_string()).is_none();
-                    if is_new && worker == 0 && tables.edge.is_some() {
-                        tracing::warn!(
-                            address = %listening,
-                            %error,
-                            "cannot open a listener; is the port free, and may the edge bind it?"
-                        );
-                    } else if is_new && worker == 0 {
-                        tracing::warn!(
-                            address = %listening,
-                            %error,
-                            "cannot listen for a service; is the port free, and the range of a \
-                             virtual IP routed to this host (`ip route add local RANGE dev lo`)?"
-                        );
+                    if worker == 0 && !self.failed.contains_key(&listening) {
+                        tracing::warn!(address = %listening, %error, "cannot open a listener; `rialto check` says what to do");
                     }
+                    self.failed.insert(listening, error);
                 }
             }
         }
         shared.metrics.workers.update(worker, |stats| stats.listeners = self.open.len());
-    }
-
-    /// Listener failures that an operator must fix.
-    pub(crate) fn findings(&self, edge: Option<&EdgeView>) -> Vec<Finding> {
-        let Some(edge) = edge else { return findings(&self.failed) };
-        let finding = |(address, error): (&ListenAddress, &String)| {
-            let gateway = &edge.router.table().gateway;
-            let text = format!("an edge of Gateway {gateway} cannot listen on {address}: {error}");
-            Finding::new("listeners", FindingLevel::Failed, text).with_fix(
-                "free the port or choose another; one below 1024 needs CAP_NET_BIND_SERVICE",
-            )
-        };
-        self.failed.iter().take(limits::EDGE_FINDINGS_MAX).map(finding).collect()
     }
 
     pub(crate) fn failed_ports(&self) -> BTreeSet<(Transport, u16)> {
@@ -323,19 +299,15 @@ fn desired_listeners(snapshot: &Snapshot, capture: CaptureMode) -> ServicePorts 
     wanted
 }
 
-/// Listeners of one port share a socket, so only adding or removing a port opens or closes one.
-fn edge_listeners(edge: &EdgeView) -> ServicePorts {
-    let mut wanted = BTreeMap::new();
-    for (transport, port) in edge.router.ports() {
-        for ip in &edge.state.addresses {
-            let listen_address = ListenAddress { transport, address: SocketAddr::new(*ip, port) };
-            wanted.insert(listen_address, (VipKey::service(&edge.state.name), port));
-        }
-    }
-    wanted
+fn frontend_listeners(frontend: &dyn FrontendTable) -> ServicePorts {
+    let listener = |(transport, address): (Transport, SocketAddr)| {
+        (ListenAddress { transport, address }, (VipKey::service(frontend.name()), address.port()))
+    };
+    frontend.listen_addresses().into_iter().map(listener).collect()
 }
 
-fn findings(failed: &BTreeMap<ListenAddress, String>) -> Vec<Finding> {
+/// The failures of listeners for local workloads, which an operator must fix.
+pub(crate) fn findings(failed: &FailedListeners) -> Vec<Finding> {
     let Some((listen_address, error)) = failed.first_key_value() else { return Vec::new() };
     let address = listen_address.address;
     let others = match failed.len() - 1 {
@@ -347,16 +319,19 @@ fn findings(failed: &BTreeMap<ListenAddress, String>) -> Vec<Finding> {
          there{others}: {error}"
     );
     let port = address.port();
-    let fix = if error.starts_with(&io::Error::from_raw_os_error(Errno::EACCES as i32).to_string())
-    {
+    let fix = if error.kind() == io::ErrorKind::PermissionDenied {
         "let the gateway bind privileged ports: run it as root or with CAP_NET_BIND_SERVICE"
             .to_owned()
-    } else {
+    } else if error.kind() == io::ErrorKind::AddrInUse {
         let of = if listen_address.transport == Transport::Udp { 'u' } else { 't' };
         format!(
             "`ss -l{of}np 'sport = :{port}'` shows the process that has bound the port on all \
              addresses; configure it to listen on a specific address"
         )
+    } else {
+        "check the gateway's limit on open files, and that the range of the virtual IPs is routed \
+         to this host (`ip route add local RANGE dev lo`)"
+            .to_owned()
     };
     vec![Finding::new("listeners", FindingLevel::Failed, text).with_fix(fix)]
 }

@@ -9,8 +9,8 @@
 //!                           └──> shared: per-worker state (tables, health, flows, telemetry)
 //! ```
 //!
-//! Modules depend only on lower layers. From the top: `worker`; `tcp`, `udp` and `http`; `call`,
-//! `throttle` and `observe`; `shared`; `edge`, `jwt` and `tunnel`.
+//! Modules depend only on lower layers. From the top: `control`; `edge`; `worker`; `tcp`, `udp` and
+//! `http`; `call`, `throttle` and `observe`; `shared`; `jwt` and `tunnel`.
 
 pub mod access_log;
 mod arena;
@@ -56,8 +56,9 @@ pub mod fuzz {
     pub use crate::tunnel::fuzz::frames;
 }
 
-pub use config::{Config, EdgeConfig};
+pub use config::Config;
 pub use control::{Gateway, run, run_edge};
+pub use edge::{EdgeConfig, EdgeTunnelConfig};
 
 #[cfg(test)]
 mod tests;

@@ -25,7 +25,7 @@ mod unknown_sources;
 pub(crate) use demand::{DemandTracker, OpenCall};
 pub(crate) use flows::{FlowGuard, FlowTracker};
 pub(crate) use health::HealthTracker;
-pub(crate) use tables::{TableStore, Tables};
+pub(crate) use tables::{FrontendTable, TableStore, Tables};
 
 /// The components of one worker. Each has one job, and none depends on another.
 pub(crate) struct WorkerState {

@@ -16,7 +16,6 @@ use rialto_types::service::Transport;
 use crate::call::{AttemptError, EndpointAttempt};
 use crate::shared::WorkerState;
 
-pub(crate) mod edge;
 pub(crate) mod inbound;
 pub(crate) mod outbound;
 
@@ -27,7 +26,7 @@ mod relay;
 mod state;
 mod stream;
 
-pub(crate) use client::UdpDispatcher;
+pub(crate) use client::{UdpClient, UdpDispatcher};
 use relay::RelayEnd;
 use state::UdpFlowState;
 

@@ -43,11 +43,11 @@ use crate::udp_flows::UdpFlows;
 
 mod command;
 mod detect;
-mod edge;
 mod flows;
 mod inspect;
 mod run;
 
+pub(crate) use flows::Frontend;
 use flows::InboundStream;
 
 pub(crate) use command::{WorkerCommand, WorkerGroup, WorkerOptions, WorkerStartError, start};
@@ -62,9 +62,8 @@ pub(crate) struct Worker {
     gateway: InstanceId,
     identity: Identity,
     capture: CaptureMode,
-    /// An edge only dials: it accepts no tunnel and no stream.
-    is_edge: bool,
-    listeners: RefCell<IngressListeners>,
+    frontend: Option<&'static dyn Frontend>,
+    pub(crate) listeners: RefCell<IngressListeners>,
     streams: TaskPool<InboundStream>,
     clients: TaskPool<(Downstream, FlowGuard)>,
     detector: detect::ProtocolDetector,
@@ -72,7 +71,7 @@ pub(crate) struct Worker {
     summary_due: Notify,
     /// When the current interval began, and the refused connections in it.
     refusal_warnings: Cell<(Instant, u32)>,
-    /// An edge's findings cost a pass over all routes, so they follow a change within a second.
+    /// A frontend's findings cost a pass over its table, so they follow a change within a second.
     has_stale_findings: Cell<bool>,
 }
 
@@ -85,9 +84,11 @@ impl Worker {
             client: Arc::new(identity.client_config(ExpectedPeer::Role(GATEWAY), &[])),
             server: Arc::new(identity.server_config(client_auth, &[])),
         };
-        let is_edge = identity.id().as_edge().is_some();
-        let tunnel =
-            TunnelOptions { is_outbound_only: tunnel.is_outbound_only || is_edge, ..tunnel };
+        let frontend = options.frontend;
+        let tunnel = TunnelOptions {
+            is_outbound_only: tunnel.is_outbound_only || frontend.is_some(),
+            ..tunnel
+        };
         let endpoint = TunnelEndpoint::bind(&tunnel, &tls)?;
         let siblings = (!group.others.is_empty()).then(|| group.connections.clone());
         let no_socket = |source| BindError::Socket { address: tunnel.quic.listen, source };
@@ -126,7 +127,8 @@ impl Worker {
             });
             let on_accept = Rc::new(callback(worker, Self::serve_client));
             let for_udp = Rc::clone(&shared);
-            let spawn_udp = Rc::new(move |port| flows::spawn_udp(&for_udp, capture, port));
+            let spawn_udp =
+                Rc::new(move |port| flows::spawn_udp(&for_udp, capture, frontend, port));
             let workers = group.others.len() + 1;
             Self {
                 http: Rc::new(HttpContext::new(Rc::clone(&shared), &options.http, workers)),
@@ -135,7 +137,7 @@ impl Worker {
                 gateway,
                 identity,
                 capture,
-                is_edge,
+                frontend,
                 listeners: RefCell::new(IngressListeners::new(capture, on_accept, spawn_udp)),
                 streams: TaskPool::new(limits::TASKS_IDLE_MAX),
                 clients: TaskPool::new(limits::CLIENT_TASKS_IDLE_MAX),
@@ -226,7 +228,7 @@ impl Worker {
                 }
             }
             // Dropping the stream resets it.
-            PoolEvent::Stream { .. } if self.is_edge => {}
+            PoolEvent::Stream { .. } if self.frontend.is_some() => {}
             PoolEvent::Stream { peer, send, recv } => {
                 self.serve_inbound(InboundStream { peer, send, recv })
             }

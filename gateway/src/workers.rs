@@ -12,8 +12,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use rialto_core::runtime::Runtime;
-use rialto_types::api::{ExplainRequest, Explanation};
-use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation};
 use rialto_types::id::ServiceName;
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
@@ -24,7 +22,7 @@ use crate::shared::Tables;
 use crate::tunnel::bind_worker_sockets;
 use crate::tunnel::quic::{BindError, WorkerSocket};
 use crate::worker::{
-    self, WorkerCommand, WorkerDump, WorkerGroup, WorkerOptions, WorkerStartError,
+    self, Worker, WorkerCommand, WorkerDump, WorkerGroup, WorkerOptions, WorkerStartError,
 };
 use crate::{limits, traffic};
 
@@ -102,22 +100,14 @@ impl Workers {
     }
 
     /// Uses the first worker's view. All workers soon learn the same about endpoints and peers.
-    pub(crate) async fn explain(&self, request: ExplainRequest) -> Result<Explanation, Stopping> {
-        let (reply, explained) = oneshot::channel();
-        let command = WorkerCommand::Explain { request, reply };
-        self.commands[0].send(command).await.map_err(|_| Stopping)?;
-        explained.await.map_err(|_| Stopping)
-    }
-
-    /// `None` until the workers serve a Gateway.
-    pub(crate) async fn explain_edge(
+    pub(crate) async fn query<T: Send + 'static>(
         &self,
-        request: EdgeExplainRequest,
-    ) -> Result<Option<EdgeExplanation>, Stopping> {
-        let (reply, explained) = oneshot::channel();
-        let command = WorkerCommand::ExplainEdge { request, reply };
+        read: impl FnOnce(&Worker) -> T + Send + 'static,
+    ) -> Result<T, Stopping> {
+        let (reply, replied) = oneshot::channel();
+        let command = WorkerCommand::Query(Box::new(|worker| drop(reply.send(read(worker)))));
         self.commands[0].send(command).await.map_err(|_| Stopping)?;
-        explained.await.map_err(|_| Stopping)
+        replied.await.map_err(|_| Stopping)
     }
 
     /// The merged traffic of all workers since the last report.

@@ -51,17 +51,22 @@ fn a_caller_with_the_virtual_ip_as_its_source_is_the_local_host() {
 }
 
 #[test]
-fn an_address_in_use_is_reported_with_a_fix() {
+fn a_failed_listener_is_reported_with_the_fix_for_its_error() {
     assert_eq!(findings(&BTreeMap::new()), []);
     let door = |port| ListenAddress {
         transport: Transport::Tcp,
         address: SocketAddr::from(([246, 0, 0, 5], port)),
     };
-    let taken = |port| (door(port), "Address in use".to_owned());
+    let taken = |port| (door(port), Errno::EADDRINUSE.into());
     let found = findings(&BTreeMap::from([taken(80), taken(443), taken(8080)]));
     let [Finding { text, fix: Some(fix), .. }] = &found[..] else { panic!("{found:?}") };
     assert!(text.contains("246.0.0.5:80") && text.contains("2 other addresses"), "{text}");
     assert!(fix.contains("sport = :80'"), "{fix}");
+    for (errno, advice) in [(Errno::EACCES, "CAP_NET_BIND_SERVICE"), (Errno::EMFILE, "open files")]
+    {
+        let found = findings(&BTreeMap::from([(door(80), errno.into())]));
+        assert!(found[0].fix.as_ref().is_some_and(|fix| fix.contains(advice)), "{found:?}");
+    }
 }
 
 /// A cluster's pods may have IPv4 addresses, IPv6 addresses or both.

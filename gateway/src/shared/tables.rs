@@ -1,23 +1,25 @@
 //! The routing tables that a worker currently serves.
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::fmt::Debug;
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
 use rialto_core::authorize::{self, CallerInfo};
 use rialto_core::runtime::{GatewayView, Runtime};
-use rialto_types::id::ClusterName;
+use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
 use rialto_types::local::LocalTable;
+use rialto_types::service::Transport;
 use rialto_types::snapshot::Snapshot;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use super::snapshot_watch::SnapshotCounter;
 use super::unknown_sources::UnknownSources;
-use crate::edge::EdgeView;
 use crate::limits;
 use crate::notify::wait_until;
 
@@ -28,8 +30,18 @@ pub(crate) struct Tables {
     pub(crate) local: Arc<LocalTable>,
     /// The counters that belong to this snapshot.
     pub(crate) runtime: Runtime,
-    /// Only at an edge, whose snapshot and local table then include its local Services.
-    pub(crate) edge: Option<Arc<EdgeView>>,
+    pub(crate) frontend: Option<Arc<dyn FrontendTable>>,
+}
+
+/// One version of the configuration of a worker's `Frontend`, which downcasts it to read the rest.
+pub(crate) trait FrontendTable: Any + Debug + Send + Sync {
+    /// The caller of every call.
+    fn caller(&self) -> &SpiffeId;
+
+    /// Stands in for the service of a call until the frontend has selected one.
+    fn name(&self) -> &ServiceName;
+
+    fn listen_addresses(&self) -> Vec<(Transport, SocketAddr)>;
 }
 
 impl Tables {
@@ -44,7 +56,7 @@ impl Tables {
             usage: BTreeMap::new(),
         };
         let local = Arc::new(local);
-        Self { snapshot: Arc::default(), local, runtime: Runtime::default(), edge: None }
+        Self { snapshot: Arc::default(), local, runtime: Runtime::default(), frontend: None }
     }
 
     pub(crate) fn view(&self) -> GatewayView<'_> {
@@ -56,13 +68,13 @@ impl Tables {
         Arc::ptr_eq(&self.snapshot, &other.snapshot) && Arc::ptr_eq(&self.local, &other.local)
     }
 
-    /// The local workload with this source address. At an edge, every caller is the Gateway.
+    /// The local workload with this source address. A frontend has no such callers.
     pub(crate) fn caller(&self, source: IpAddr) -> CallerInfo {
-        let Some(edge) = &self.edge else {
+        let Some(frontend) = &self.frontend else {
             return authorize::local_caller(&self.snapshot, &self.local, source);
         };
         CallerInfo {
-            identity: Some(edge.state.caller.clone()),
+            identity: Some(frontend.caller().clone()),
             cluster: self.local.cluster.clone(),
             address: Some(source.to_canonical()),
         }
@@ -95,7 +107,8 @@ impl TableStore {
 
     pub(super) fn replace(&self, tables: Tables) -> Rc<Tables> {
         self.changed.notify_waiters();
-        let routes = |it: &Tables| (Arc::as_ptr(&it.snapshot), it.edge.as_ref().map(Arc::as_ptr));
+        let frontend = |it: &Tables| it.frontend.as_ref().map(|it| Arc::as_ptr(it).addr());
+        let routes = |it: &Tables| (Arc::as_ptr(&it.snapshot), frontend(it));
         if self.with(routes) != routes(&tables) {
             self.snapshots.increment();
         }

@@ -53,9 +53,9 @@ pub(crate) struct UdpClient {
     _guard: FlowGuard,
     /// The address that identifies the calling workload.
     pub(crate) source: IpAddr,
-    pub(super) service: ServiceName,
+    pub(crate) service: ServiceName,
     pub(super) endpoint: Option<EndpointName>,
-    pub(super) port: u16,
+    pub(crate) port: u16,
 }
 
 impl UdpDispatcher {
@@ -173,7 +173,7 @@ impl UdpClient {
     }
 
     /// Discards the client's datagrams until the listener closes.
-    pub(super) async fn discard_until_closed(&mut self) {
+    pub(crate) async fn discard_until_closed(&mut self) {
         let mut dropped = Vec::new();
         poll_fn(|context| {
             while let Poll::Ready(received) = self.poll_receive(context, &mut dropped) {

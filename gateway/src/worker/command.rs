@@ -6,8 +6,6 @@ use std::time::Duration;
 use std::{io, thread};
 
 use rialto_core::runtime::Runtime;
-use rialto_types::api::{ExplainRequest, Explanation};
-use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation};
 use rialto_types::id::{ClusterName, InstanceId, ServiceName};
 use rialto_types::local::LocalTable;
 use rialto_types::service::Transport;
@@ -17,7 +15,7 @@ use rialto_wire::identity::{Identity, TrustBundle};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
 
-use super::{Worker, WorkerDump};
+use super::{Frontend, Worker, WorkerDump};
 use crate::access_log::AccessLog;
 use crate::config::CaptureMode;
 use crate::jwt::KeyStore;
@@ -29,24 +27,13 @@ use crate::tunnel::pool::SharedConnections;
 use crate::tunnel::quic::{BindError, WorkerSocket};
 
 /// A command to a worker.
-#[derive(Debug)]
 pub(crate) enum WorkerCommand {
     /// Apply this snapshot. `done` fires once all new flows use it.
-    Snapshot {
-        snapshot: Arc<Snapshot>,
-        runtime: Runtime,
-        done: oneshot::Sender<()>,
-    },
+    Snapshot { snapshot: Arc<Snapshot>, runtime: Runtime, done: oneshot::Sender<()> },
     /// Apply this local table, with the same acknowledgement.
-    Table {
-        table: Arc<LocalTable>,
-        done: oneshot::Sender<()>,
-    },
-    /// Replace all tables at once, with the same acknowledgement. An edge's depend on each other.
-    Tables {
-        tables: Tables,
-        done: oneshot::Sender<()>,
-    },
+    Table { table: Arc<LocalTable>, done: oneshot::Sender<()> },
+    /// Replace all tables at once, with the same acknowledgement.
+    Tables { tables: Tables, done: oneshot::Sender<()> },
     /// The gateway has a new certificate.
     RenewConnections,
     /// The trust anchors have changed.
@@ -54,37 +41,18 @@ pub(crate) enum WorkerCommand {
         /// CAs replaced by rotation. Connections that they authenticated may stay open.
         rotated: Arc<TrustBundle>,
     },
-    Explain {
-        request: ExplainRequest,
-        reply: oneshot::Sender<Explanation>,
-    },
-    /// The reply is `None` until the worker serves a Gateway.
-    ExplainEdge {
-        request: EdgeExplainRequest,
-        reply: oneshot::Sender<Option<EdgeExplanation>>,
-    },
+    /// Run this function, which reads the worker's state and sends its own reply.
+    Query(Box<dyn FnOnce(&Worker) + Send>),
     /// Another worker has ejected an endpoint.
-    Ejected {
-        transport: Transport,
-        address: SocketAddr,
-        duration: Duration,
-    },
+    Ejected { transport: Transport, address: SocketAddr, duration: Duration },
     /// Report the traffic since the last report.
-    ReportTraffic {
-        reply: oneshot::Sender<TrafficReport>,
-    },
+    ReportTraffic { reply: oneshot::Sender<TrafficReport> },
     /// Report the services that callers have used since the last such command.
-    TakeUsed {
-        reply: oneshot::Sender<Vec<ServiceName>>,
-    },
+    TakeUsed { reply: oneshot::Sender<Vec<ServiceName>> },
     /// Report the worker's state for the debug endpoint.
-    Inspect {
-        reply: std::sync::mpsc::SyncSender<WorkerDump>,
-    },
+    Inspect { reply: std::sync::mpsc::SyncSender<WorkerDump> },
     /// Stop accepting, drain open flows for at most `within`, then exit.
-    Stop {
-        within: Duration,
-    },
+    Stop { within: Duration },
 }
 
 /// A worker's index, and the channels to the gateway's other workers.
@@ -128,6 +96,7 @@ pub(crate) struct WorkerOptions {
     pub(crate) tunnel: TunnelOptions,
     pub(crate) sends_early_data: bool,
     pub(crate) capture: CaptureMode,
+    pub(crate) frontend: Option<&'static dyn Frontend>,
     pub(crate) http: crate::config::HttpConfig,
     pub(crate) cluster: ClusterName,
     pub(crate) metrics: Arc<Metrics>,

@@ -1,8 +1,10 @@
 //! Starts flows: dispatches each client connection and tunnel stream to its protocol's handler.
 
+use std::fmt::Debug;
 use std::pin::pin;
 use std::rc::Rc;
 
+use rialto_types::finding::Finding;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
@@ -10,10 +12,11 @@ use super::Worker;
 use super::detect::DetectedProtocol;
 use crate::call::peer;
 use crate::config::CaptureMode;
-use crate::ingress::{Downstream, UdpListener};
+use crate::http::HttpContext;
+use crate::ingress::{Downstream, FailedListeners, UdpListener};
 use crate::metrics::Side;
 use crate::prefetch::prefetched;
-use crate::shared::WorkerState;
+use crate::shared::{FlowGuard, Tables, WorkerState};
 use crate::socket::reset_on_drop;
 use crate::tunnel::header::{
     self, FirstHeader, RefusalCode, RelayHeader, StreamMode, StreamRefusal,
@@ -21,6 +24,18 @@ use crate::tunnel::header::{
 use crate::tunnel::pool::PeerId;
 use crate::tunnel::{RecvStream, SendStream};
 use crate::{http, limits, tcp, udp};
+
+/// Serves clients outside the federation, in place of local workloads. A worker that has one only
+/// calls: it accepts no tunnel and no stream. Its configuration is the `FrontendTable`.
+pub(crate) trait Frontend: Debug + Sync {
+    /// Spawns the connection's task, which holds `guard`.
+    fn accept_connection(&self, http: &Rc<HttpContext>, client: Downstream, guard: FlowGuard);
+
+    /// Spawns the flow's task.
+    fn accept_flow(&self, shared: &Rc<WorkerState>, client: udp::UdpClient);
+
+    fn findings(&self, tables: &Tables, failed: &FailedListeners) -> Vec<Finding>;
+}
 
 /// A stream that a peer opened.
 #[derive(Debug)]
@@ -32,7 +47,7 @@ pub(super) struct InboundStream {
 
 impl Worker {
     /// Serves a local workload's connection in a task of its own.
-    pub(super) fn serve_client(self: &Rc<Self>, client: Downstream) {
+    pub(crate) fn serve_client(self: &Rc<Self>, client: Downstream) {
         let shared = &self.shared;
         shared.metrics.arrivals.set();
         let Some(guard) = shared.flows.track(Side::Near) else {
@@ -40,13 +55,10 @@ impl Worker {
             reset_on_drop(&client.stream);
             return;
         };
-        let worker = Rc::clone(self);
-        if let Some(view) = shared.tables.with(|tables| tables.edge.clone()) {
-            return shared.flows.spawn(async move {
-                let _guard = guard;
-                super::edge::serve(&worker.http, view, client).await;
-            });
+        if let Some(frontend) = self.frontend {
+            return frontend.accept_connection(&self.http, client, guard);
         }
+        let worker = Rc::clone(self);
         self.clients.submit((client, guard), || shared.flows.spawn(worker.serve_clients()));
     }
 
@@ -158,15 +170,16 @@ async fn relay(
 pub(super) fn spawn_udp(
     shared: &Rc<WorkerState>,
     capture: CaptureMode,
+    frontend: Option<&'static dyn Frontend>,
     port: UdpListener,
 ) -> AbortHandle {
     let dispatcher = udp::UdpDispatcher::new(Rc::clone(shared), port);
     let shared = Rc::clone(shared);
     let serve = dispatcher.run(move |client| {
-        let state = Rc::clone(&shared);
-        if let Some(view) = shared.tables.with(|tables| tables.edge.clone()) {
-            return shared.flows.spawn(async move { udp::edge::serve(&state, view, client).await });
+        if let Some(frontend) = frontend {
+            return frontend.accept_flow(&shared, client);
         }
+        let state = Rc::clone(&shared);
         shared.flows.spawn(async move {
             if capture == CaptureMode::Ports {
                 state.tables.wait_for_caller(client.source).await;

@@ -33,7 +33,7 @@ impl Worker {
             connections: shared.pool.connections(),
             listeners: listeners.addresses().iter().map(ToString::to_string).collect(),
             failed_listeners: failed
-                .map(|(address, why)| (address.to_string(), why.clone()))
+                .map(|(address, why)| (address.to_string(), why.to_string()))
                 .collect(),
             outbound: shared.flows.count(Side::Near),
             inbound: shared.flows.count(Side::Far),

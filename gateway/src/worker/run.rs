@@ -8,7 +8,6 @@ use std::time::Duration;
 use rialto_core::health::{self, Health, HealthEvent};
 use rialto_core::{explain, imports, rate};
 use rialto_types::api::{ExplainRequest, Explanation};
-use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation};
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::ServiceName;
 use rialto_wire::identity::{self, ExpectedPeer};
@@ -16,11 +15,10 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::{GATEWAY, Worker, WorkerCommand};
-use crate::limits;
 use crate::metrics::{PeerLabel, PeerStats, Side};
 use crate::shared::Tables;
-use crate::traffic;
 use crate::tunnel::pool::ConnectionReport;
+use crate::{ingress, limits, traffic};
 
 impl Worker {
     pub(super) async fn run(self: Rc<Self>, mut commands: mpsc::Receiver<WorkerCommand>) {
@@ -69,10 +67,7 @@ impl Worker {
             }
             WorkerCommand::RenewConnections => self.shared.pool.renew_connections(),
             WorkerCommand::RecheckTrust { rotated } => self.recheck_identities(&rotated),
-            WorkerCommand::Explain { request, reply } => drop(reply.send(self.explain(&request))),
-            WorkerCommand::ExplainEdge { request, reply } => {
-                drop(reply.send(self.explain_edge(&request)));
-            }
+            WorkerCommand::Query(query) => query(self),
             WorkerCommand::Ejected { transport, address, duration } => {
                 let event = HealthEvent::EjectedElsewhere { transport, address, duration };
                 self.shared.health.observe(event);
@@ -86,7 +81,7 @@ impl Worker {
         ControlFlow::Continue(())
     }
 
-    pub(super) fn apply_tables(&self, tables: Tables) {
+    pub(crate) fn apply_tables(&self, tables: Tables) {
         let before = self.shared.replace_tables(tables.clone());
         let Tables { snapshot, local, .. } = &tables;
         if !(before.snapshot.traffic.is_empty() && snapshot.traffic.is_empty()) {
@@ -109,7 +104,7 @@ impl Worker {
             if self.shared.demand.is_on_demand() {
                 self.update_tunnels();
             }
-            if tables.edge.is_some() {
+            if tables.frontend.is_some() {
                 self.listeners.borrow_mut().reconcile(&self.shared, self.group.index);
                 self.has_stale_findings.set(true);
             }
@@ -130,7 +125,7 @@ impl Worker {
         let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
         let is_relay = snapshot.clusters.get(&local.cluster).is_some_and(|own| own.relay);
         let needs_all =
-            !self.is_edge && (is_relay || self.shared.pool.endpoint().is_outbound_only());
+            self.frontend.is_none() && (is_relay || self.shared.pool.endpoint().is_outbound_only());
         self.shared.demand.update_clusters(&snapshot, &local.cluster, needs_all);
         self.shared.update_peers();
     }
@@ -152,10 +147,14 @@ impl Worker {
     fn update_findings(&self) {
         self.has_stale_findings.set(false);
         if self.is_first() {
-            let Tables { snapshot, local, edge, .. } = self.shared.tables.with(Tables::clone);
-            let mut findings = self.listeners.borrow().findings(edge.as_deref());
-            findings.extend(edge.iter().flat_map(|edge| edge.findings(&snapshot)));
-            findings.extend(missing_load_finding(rate::services_without_usage(&snapshot, &local)));
+            let tables = self.shared.tables.current();
+            let listeners = self.listeners.borrow();
+            let mut findings = match self.frontend {
+                Some(frontend) => frontend.findings(&tables, listeners.failed()),
+                None => ingress::findings(listeners.failed()),
+            };
+            let unreported = rate::services_without_usage(&tables.snapshot, &tables.local);
+            findings.extend(missing_load_finding(unreported));
             findings.extend(self.shared.tokens.keys.findings());
             findings.extend(self.shared.metrics.memory.finding());
             self.shared.metrics.set_findings(findings);
@@ -217,15 +216,17 @@ impl Worker {
         let totals = &self.shared.metrics.traffic;
         let now = std::time::Instant::now();
         let mut report = self.shared.telemetry.traffic.take_report(&connections, totals, now);
-        if self.is_edge || self.shared.tables.with(|it| it.snapshot.on_demand().is_some()) {
+        if self.frontend.is_some()
+            || self.shared.tables.with(|it| it.snapshot.on_demand().is_some())
+        {
             traffic::add_failed_links(&mut report, self.shared.pool.unreachable_peers());
         }
         report
     }
 
     fn publish_summary(&self) {
-        // Peers do not call an edge, and could not read the names of its local Services.
-        if self.is_edge {
+        // Peers do not call such a gateway, and could not read the names of its own services.
+        if self.frontend.is_some() {
             return;
         }
         let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
@@ -259,7 +260,7 @@ impl Worker {
 
     /// A call tries a peer that was never connected, and moves on. An explanation has one attempt,
     /// so it must know that such a peer is unreachable.
-    fn explained_health(&self) -> Health {
+    pub(crate) fn explained_health(&self) -> Health {
         let mut health = self.shared.health.state.borrow().clone();
         for peer in &self.shared.pool.unreachable_peers() {
             let lost = HealthEvent::PeerLost { peer: super::peer_ref(peer) };
@@ -268,29 +269,20 @@ impl Worker {
         health
     }
 
-    fn explain(&self, request: &ExplainRequest) -> Explanation {
+    pub(crate) fn explain(&self, request: &ExplainRequest) -> Explanation {
         let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
         let health = self.explained_health();
         let view = explain::LocalView { table: &local, health: &health };
         let now = (std::time::Instant::now(), identity::now());
         let mut explanation = explain::explain(&snapshot, Some(view), request, now, rand::random());
-        self.shared.pool.explain_transports(&mut explanation.steps);
-        Explanation { gateway: Some(self.gateway.clone()), ..explanation }
+        self.complete_explanation(&mut explanation);
+        explanation
     }
 
-    fn explain_edge(&self, request: &EdgeExplainRequest) -> Option<EdgeExplanation> {
-        let Tables { snapshot, local, edge, .. } = self.shared.tables.with(Tables::clone);
-        let edge = edge?;
-        let health = self.explained_health();
-        let views = (&*snapshot, explain::LocalView { table: &local, health: &health });
-        let now = (std::time::Instant::now(), identity::now());
-        let faults = edge.faults(self.listeners.borrow().failed_ports());
-        let (router, caller) = ((&edge.router, &faults), &edge.state.caller);
-        let mut explained =
-            rialto_core::edge::explain(router, views, caller, request, now, rand::random());
-        self.shared.pool.explain_transports(&mut explained.explanation.steps);
-        explained.explanation.gateway = Some(self.gateway.clone());
-        Some(explained)
+    /// Adds what `core` does not know: the tunnels' transports and this gateway's id.
+    pub(crate) fn complete_explanation(&self, explanation: &mut Explanation) {
+        self.shared.pool.explain_transports(&mut explanation.steps);
+        explanation.gateway = Some(self.gateway.clone());
     }
 
     /// Stops accepting, and lets open flows finish for at most `within`.

@@ -666,7 +666,8 @@ impl World {
     fn begin(&mut self) {
         let clusters: Vec<&'static str> = self.issuers.keys().copied().collect();
         for cluster in clusters {
-            let gateway = self.start_gateway(cluster, LocalComponent::new(GATEWAY, instance()));
+            let gateway =
+                self.start_gateway(cluster, LocalComponent::new(GATEWAY, instance()), None);
             self.gateways.insert(cluster, gateway);
         }
         self.apply();
@@ -683,7 +684,12 @@ impl World {
         })
     }
 
-    fn start_gateway(&self, cluster: &'static str, component: LocalComponent) -> Gateway {
+    fn start_gateway(
+        &self,
+        cluster: &'static str,
+        component: LocalComponent,
+        frontend: Option<&'static dyn Frontend>,
+    ) -> Gateway {
         let issuer = &self.issuers[cluster];
         let id = component.spiffe_id(issuer.domain());
         let request = KeyRequest::new().expect("a key");
@@ -723,6 +729,7 @@ impl World {
                 udp: self.udp,
                 sends_early_data: self.sends_early_data,
                 capture: CaptureMode::Bind,
+                frontend,
                 http: self.http,
                 keys: Arc::clone(&keys),
             });
@@ -743,7 +750,7 @@ impl World {
             gateway.worker.shared.tokens.keys.add(&snapshot, &name(cluster));
             let runtime = gateway.worker.shared.tables.current().runtime.for_snapshot(&snapshot);
             let local = Arc::new(self.table(cluster));
-            let tables = Tables { snapshot, local, runtime, edge: None };
+            let tables = Tables { snapshot, local, runtime, frontend: None };
             gateway.workers.iter().for_each(|worker| worker.apply_tables(tables.clone()));
         }
     }

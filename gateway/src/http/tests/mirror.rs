@@ -49,7 +49,7 @@ impl World {
                 snapshot: Arc::new(snapshot),
                 local: Arc::new(local),
                 runtime,
-                edge: None,
+                frontend: None,
             };
             gateway.worker.shared.replace_tables(tables);
         }

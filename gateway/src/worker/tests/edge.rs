@@ -15,8 +15,7 @@ use tokio_util::either::Either;
 
 use super::revocation::echoes;
 use super::*;
-use crate::config::EdgeConfig;
-use crate::edge::{EdgeState, EdgeView};
+use crate::edge::{EdgeConfig, EdgeState, EdgeView, FRONTEND};
 use crate::memory::MemoryBudget;
 use crate::metrics::SideReason;
 use crate::socket::tls::ClientTls;
@@ -477,7 +476,11 @@ impl Edge {
     async fn start_on(world: &World, table: EdgeTable, addresses: &[IpAddr]) -> Self {
         let config = config(addresses);
         let state = Arc::new(EdgeState::new(&config, &name("east")).expect("starts"));
-        let gateway = world.start_gateway("east", LocalComponent::edge(config.gateway, instance()));
+        let gateway = world.start_gateway(
+            "east",
+            LocalComponent::edge(config.gateway, instance()),
+            Some(FRONTEND),
+        );
         let edge = Self { gateway, state, table, is_drained: false };
         edge.apply(world);
         for worker in &edge.gateway.workers {
@@ -501,7 +504,7 @@ impl Edge {
             runtime: shared.tables.current().runtime.for_snapshot(&snapshot),
             snapshot,
             local: Arc::new(local_view(&world.table("east"), &self.table)),
-            edge: Some(Arc::new(view)),
+            frontend: Some(Arc::new(view)),
         };
         self.gateway.workers.iter().for_each(|worker| worker.apply_tables(tables.clone()));
     }
@@ -510,7 +513,7 @@ impl Edge {
     pub(crate) fn apply_routes(&self) {
         let view = EdgeView::new(Arc::new(self.table.clone()), Arc::clone(&self.state));
         let before = self.gateway.worker.shared.tables.with(Tables::clone);
-        let tables = Tables { edge: Some(Arc::new(view)), ..before };
+        let tables = Tables { frontend: Some(Arc::new(view)), ..before };
         self.gateway.workers.iter().for_each(|worker| worker.apply_tables(tables.clone()));
     }
 

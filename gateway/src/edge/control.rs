@@ -1,30 +1,35 @@
 //! The control side of an edge: joins the snapshot, the local table and the edge table into the
-//! tables that its workers serve, and reloads certificates.
+//! tables that its workers serve, reloads certificates, and explains requests.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Instant;
 
 use anyhow::Context as _;
 use rialto_core::edge;
-use rialto_types::edge::{BackendTarget, EdgeTable};
+use rialto_core::explain::LocalView;
+use rialto_core::runtime::Runtime;
+use rialto_types::edge::{BackendTarget, EdgeExplainRequest, EdgeExplanation, EdgeTable};
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
+use rialto_wire::identity;
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, watch};
 use tokio::task::spawn_blocking;
 
-use super::GatewayControl;
-use crate::config::EdgeConfig;
-use crate::edge::{EdgeState, EdgeView};
+use super::{EdgeConfig, EdgeState, EdgeView};
+use crate::jwt::KeyStore;
 use crate::limits;
 use crate::shared::Tables;
-use crate::workers::Stopping;
+use crate::worker::Worker;
+use crate::workers::{Stopping, Workers};
 
-pub(super) struct EdgeControl {
-    pub(super) state: Arc<EdgeState>,
+pub(crate) struct EdgeControl {
+    cluster: ClusterName,
+    pub(crate) state: Arc<EdgeState>,
     /// The newest edge table, for the admin endpoints.
-    pub(super) table: watch::Sender<Option<Arc<EdgeTable>>>,
+    pub(crate) table: watch::Sender<Option<Arc<EdgeTable>>>,
     /// Held until the workers have the result, because two subscriptions deliver updates and the
     /// workers must get them in order.
     documents: Mutex<EdgeDocuments>,
@@ -36,69 +41,61 @@ struct EdgeDocuments {
     snapshot: Option<Arc<Snapshot>>,
     local: Option<Arc<LocalTable>>,
     routes: Option<Arc<EdgeView>>,
-    snapshot_view: Option<Arc<Snapshot>>,
+    snapshot_view: Option<(Arc<Snapshot>, Runtime)>,
     local_view: Option<Arc<LocalTable>>,
 }
 
-pub(super) enum EdgeUpdate {
+pub(crate) enum EdgeUpdate {
     Snapshot(Arc<Snapshot>),
     Local(Arc<LocalTable>),
     Routes(Arc<EdgeTable>),
 }
 
 impl EdgeControl {
-    pub(super) fn new(config: &EdgeConfig, cluster: &ClusterName) -> anyhow::Result<Self> {
+    pub(crate) fn new(config: &EdgeConfig, cluster: &ClusterName) -> anyhow::Result<Self> {
         let state = EdgeState::new(config, cluster).context("cannot set up TLS for listeners")?;
         let (table, documents) = Default::default();
-        Ok(Self { state: Arc::new(state), table, documents })
+        Ok(Self { cluster: cluster.clone(), state: Arc::new(state), table, documents })
     }
 
     /// Returns once all new flows use the update. The workers get nothing, and so open no listener,
     /// until all three documents are there: without a snapshot, access policies are unknown.
-    pub(super) async fn update(
+    /// `prepare` derives what the workers need together with a snapshot.
+    pub(crate) async fn update(
         &self,
         update: EdgeUpdate,
-        control: &GatewayControl,
+        workers: &Workers,
+        keys: &KeyStore,
+        prepare: impl FnOnce(&Arc<Snapshot>) -> Runtime,
     ) -> Result<(), Stopping> {
         let mut documents = self.documents.lock().await;
         self.store(update, &mut documents).await?;
-        self.serve(&mut documents, control).await?;
-        self.table.send_replace(documents.routes.as_ref().map(|it| Arc::clone(it.router.table())));
-        Ok(())
-    }
-
-    async fn serve(
-        &self,
-        documents: &mut EdgeDocuments,
-        control: &GatewayControl,
-    ) -> Result<(), Stopping> {
-        let (Some(snapshot), Some(local), Some(routes)) =
-            (&documents.snapshot, &documents.local, &documents.routes)
-        else {
-            return Ok(());
-        };
+        let EdgeDocuments { snapshot, local, routes, snapshot_view, local_view } = &mut *documents;
+        let Some(routes) = routes else { return Ok(()) };
         let table = routes.router.table();
-        let snapshot = documents.snapshot_view.get_or_insert_with(|| {
-            let view = Arc::new(edge::snapshot_view(snapshot, table, &control.cluster));
-            control.prepare_snapshot(&view);
-            view
-        });
-        let local =
-            documents.local_view.get_or_insert_with(|| Arc::new(edge::local_view(local, table)));
-        let tables = Tables {
-            snapshot: Arc::clone(snapshot),
-            local: Arc::clone(local),
-            runtime: control.runtime.borrow().clone(),
-            edge: Some(Arc::clone(routes)),
-        };
-        control.workers.apply_tables(&tables).await?;
-        control.keys.retain(&tables.snapshot);
-        self.state.certificates.retain(table);
+        if let (Some(snapshot), Some(local)) = (snapshot, local) {
+            let (snapshot, runtime) = snapshot_view.get_or_insert_with(|| {
+                let view = Arc::new(edge::snapshot_view(snapshot, table, &self.cluster));
+                let runtime = prepare(&view);
+                (view, runtime)
+            });
+            let local = local_view.get_or_insert_with(|| Arc::new(edge::local_view(local, table)));
+            let tables = Tables {
+                snapshot: Arc::clone(snapshot),
+                local: Arc::clone(local),
+                runtime: runtime.clone(),
+                frontend: Some(routes.clone()),
+            };
+            workers.apply_tables(&tables).await?;
+            keys.retain(snapshot);
+            self.state.certificates.retain(table);
+        }
+        self.table.send_replace(Some(Arc::clone(table)));
         Ok(())
     }
 
     /// The ServiceImports that the routes lead or mirror to.
-    pub(super) fn routed_imports(&self) -> BTreeSet<ServiceName> {
+    pub(crate) fn routed_imports(&self) -> BTreeSet<ServiceName> {
         let Some(table) = self.table.borrow().clone() else { return BTreeSet::new() };
         let targets = table.rules.iter().flat_map(|rule| {
             let backends = rule.backends.iter().map(|it| &it.target);
@@ -113,7 +110,7 @@ impl EdgeControl {
 
     /// For the debug endpoint and support bundles. Rules are only counted, because their filters
     /// may set secret headers. Listeners have the paths of keys, never their content.
-    pub(super) fn to_json(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         let Some(table) = self.table.borrow().clone() else { return Value::Null };
         json!({
             "gateway": table.gateway.to_string(),
@@ -155,8 +152,22 @@ impl EdgeControl {
     }
 }
 
+/// `None` until the worker serves a Gateway.
+pub(crate) fn explain(worker: &Worker, request: &EdgeExplainRequest) -> Option<EdgeExplanation> {
+    let tables = worker.shared.tables.current();
+    let view = EdgeView::find(&tables)?;
+    let health = worker.explained_health();
+    let views = (&*tables.snapshot, LocalView { table: &tables.local, health: &health });
+    let now = (Instant::now(), identity::now());
+    let router = (&view.router, &view.faults(worker.listeners.borrow().failed_ports()));
+    let mut explained =
+        edge::explain(router, views, &view.state.caller, request, now, rand::random());
+    worker.complete_explanation(&mut explained.explanation);
+    Some(explained)
+}
+
 /// Never returns.
-pub(super) async fn reload_certificates(state: Arc<EdgeState>) {
+pub(crate) async fn reload_certificates(state: Arc<EdgeState>) {
     loop {
         tokio::time::sleep(limits::EDGE_CERTIFICATE_RELOAD_INTERVAL).await;
         let state = Arc::clone(&state);

@@ -13,8 +13,9 @@ use rialto_wire::enroll::AgentService;
 use rialto_wire::otlp::OtlpCollector;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    AccessLogTarget, CaptureMode, Config, Error, HttpConfig, JwksConfig, TunnelConfig, UdpLimits,
+use crate::config::{
+    self, AccessLogTarget, CaptureMode, Config, Error, HttpConfig, JwksConfig, TunnelConfig,
+    UdpLimits,
 };
 use crate::limits;
 use crate::tunnel::TransportMode;
@@ -65,9 +66,9 @@ pub struct EdgeConfig {
     /// this long, so that load balancers notice.
     #[serde(default = "handover_default", with = "duration")]
     pub handover_time_max: Duration,
-    #[serde(default = "super::drain_default", with = "duration")]
+    #[serde(default = "config::drain_default", with = "duration")]
     pub drain_time_max: Duration,
-    #[serde(default = "super::certificate_grace_default", with = "duration")]
+    #[serde(default = "config::certificate_grace_default", with = "duration")]
     pub certificate_grace: Duration,
 }
 
@@ -136,8 +137,8 @@ impl Default for EdgeTunnelConfig {
         Self {
             source: Ipv4Addr::UNSPECIFIED.into(),
             carriers: TransportMode::default(),
-            mtu_max: super::mtu_default(),
-            send_window_bytes: super::send_window_default(),
+            mtu_max: config::mtu_default(),
+            send_window_bytes: config::send_window_default(),
         }
     }
 }

@@ -1,25 +1,47 @@
 //! Accepts a client's connection at an edge: PROXY header, connection limit, server name and TLS
-//! handshake. Then it hands the connection to the HTTP or TCP proxy.
+//! handshake. Then it hands the connection to the HTTP or TCP proxy. Also accepts UDP flows.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use rialto_core::edge;
-use rialto_types::edge::EdgeSettings;
+use rialto_types::edge::{EdgeSettings, ListenerProtocol};
+use rialto_types::finding::Finding;
 use rialto_types::service::Transport;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::edge::{ClientSlot, EdgeClient, EdgeView, RoutedConnection};
+use super::{ClientSlot, EdgeClient, EdgeView, RoutedConnection};
 use crate::http::HttpContext;
-use crate::ingress::Downstream;
+use crate::ingress::{Downstream, FailedListeners};
 use crate::memory::MemoryBudget;
 use crate::metrics::Side;
+use crate::shared::{FlowGuard, Tables, WorkerState};
 use crate::socket::tls::ClientTls;
 use crate::socket::{peek_until, reset_on_drop};
-use crate::{http, limits, tcp};
+use crate::udp::UdpClient;
+use crate::worker::Frontend;
+use crate::{http, limits, tcp, udp};
+
+pub(crate) const FRONTEND: &dyn Frontend = &EdgeFrontend;
+
+#[derive(Debug)]
+struct EdgeFrontend;
+
+impl Frontend for EdgeFrontend {
+    fn accept_connection(&self, http: &Rc<HttpContext>, client: Downstream, guard: FlowGuard) {
+        http.shared.flows.spawn(serve_connection(Rc::clone(http), client, guard));
+    }
+
+    fn accept_flow(&self, shared: &Rc<WorkerState>, client: UdpClient) {
+        shared.flows.spawn(serve_flow(Rc::clone(shared), client));
+    }
+
+    fn findings(&self, tables: &Tables, failed: &FailedListeners) -> Vec<Finding> {
+        EdgeView::find(tables).map_or_else(Vec::new, |it| it.findings(&tables.snapshot, failed))
+    }
+}
 
 /// Why a connection ends before it is proxied.
 enum AcceptFailure {
@@ -29,14 +51,16 @@ enum AcceptFailure {
     Refused(&'static str),
 }
 
-/// Serves a connection until it ends. `view` decides only until the handshakes are done.
-pub(super) async fn serve(http: &Rc<HttpContext>, view: Arc<EdgeView>, mut client: Downstream) {
+async fn serve_connection(http: Rc<HttpContext>, mut client: Downstream, _guard: FlowGuard) {
+    let http = &http;
     let shared = &http.shared;
     let budget = &shared.metrics.memory;
-    // Boxed, so that an open connection does not keep the memory of its handshake.
-    let accepted =
-        Box::pin(timeout(view.state.handshake_time_max, accept(&view, &mut client, budget))).await;
-    drop(view);
+    let accepted = {
+        let tables = shared.tables.current();
+        let view = EdgeView::of(&tables);
+        // Boxed, so that an open connection does not keep the memory of its handshake.
+        Box::pin(timeout(view.state.handshake_time_max, accept(view, &mut client, budget))).await
+    };
     match accepted.unwrap_or(Err(AcceptFailure::Refused("handshake_timeout"))) {
         Ok((_slot, EdgeProxy::Http(stage))) => {
             http::outbound::serve(http, client, Some(stage)).await
@@ -126,4 +150,27 @@ async fn read_source(
     let header = parsed.map_err(refused)?;
     stream.read_exact(&mut vec![0; header.length]).await.map_err(|_| AcceptFailure::Closed)?;
     Ok(header.source.unwrap_or(peer))
+}
+
+async fn serve_flow(shared: Rc<WorkerState>, mut client: UdpClient) {
+    match shared.tables.with(|tables| route_flow(EdgeView::of(tables), &mut client)) {
+        Ok((_slot, routed)) => udp::outbound::serve(&shared, client, Some(&routed)).await,
+        Err(reason) => {
+            shared.metrics.count_refusal(Side::Near, reason);
+            let _ = timeout(limits::UDP_REFUSED_TIME, client.discard_until_closed()).await;
+        }
+    }
+}
+
+/// Points `client` at its backend. The error is the `reason` metric label.
+fn route_flow(
+    view: &EdgeView,
+    client: &mut UdpClient,
+) -> Result<(ClientSlot, RoutedConnection), &'static str> {
+    let slot = view.admit_connection(client.source).ok_or("client_connections")?;
+    view.state.count_connection(client.port, ListenerProtocol::Udp);
+    let accepted = EdgeClient::new(client.source, Transport::Udp, client.port);
+    let routed = RoutedConnection::new(view, accepted)?;
+    (client.service, client.port) = routed.backend.clone();
+    Ok((slot, routed))
 }
