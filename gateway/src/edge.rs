@@ -331,3 +331,6 @@ fn refusal_reason(error: &CallError) -> &'static str {
     let known = REASONS.into_iter().find(|(code, _)| *code == error.code);
     known.map_or("ambiguous_request", |(_, reason)| reason)
 }
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -142,4 +142,4 @@ impl HttpContext {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

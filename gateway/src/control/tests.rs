@@ -29,8 +29,8 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::*;
 use crate::config::{AccessLogTarget, CaptureMode, TunnelConfig};
+use crate::edge::tests::{edge_table, import};
 use crate::tests::until_async;
-use crate::worker::tests::edge::{edge_table, import};
 
 const PORT: u16 = 9080;
 

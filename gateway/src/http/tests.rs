@@ -21,9 +21,8 @@ use crate::worker::tests::{Origin, Power, World, local, read_all, service};
 mod balancing;
 mod changes;
 mod disconnect;
-mod edge;
 mod http2;
-mod jwt;
+pub(crate) mod jwt;
 mod mirror;
 mod outcomes;
 mod policies;
@@ -31,7 +30,7 @@ mod retry;
 mod session;
 mod traces;
 mod traffic;
-mod websocket;
+pub(crate) mod websocket;
 
 const GET: &str = "GET /reviews/1 HTTP/1.1\r\nHost: reviews\r\n\r\n";
 const POST: &str = "POST /reviews HTTP/1.1\r\nHost: reviews\r\nContent-Length: 2\r\n\r\nhi";
@@ -626,7 +625,7 @@ async fn a_stopping_gateway_responds_with_connection_close() {
 }
 
 impl World {
-    fn of(servers: &[(&'static str, &Server)]) -> Self {
+    pub(crate) fn of(servers: &[(&'static str, &Server)]) -> Self {
         let mut world = World::new(&["east", "west", "vms"]);
         world.protocol = AppProtocol::Http;
         for (cluster, server) in servers {
@@ -644,8 +643,8 @@ impl World {
 }
 
 /// A workload of `east` that is connected to the service.
-struct Client {
-    stream: TcpStream,
+pub(crate) struct Client {
+    pub(crate) stream: TcpStream,
 }
 
 impl Client {
@@ -653,16 +652,16 @@ impl Client {
         Self { stream: world.connect("east").await }
     }
 
-    async fn send(&mut self, bytes: &str) {
+    pub(crate) async fn send(&mut self, bytes: &str) {
         self.stream.write_all(bytes.as_bytes()).await.expect("writes");
     }
 
-    async fn head(&mut self) -> String {
+    pub(crate) async fn head(&mut self) -> String {
         read_head(&mut self.stream).await.expect("a head")
     }
 
     /// Reads a response that has a Content-Length and returns its status and body.
-    async fn response(&mut self) -> (u16, String) {
+    pub(crate) async fn response(&mut self) -> (u16, String) {
         let head = self.head().await;
         let status = head[9..12].parse().expect("a status");
         let mut content = vec![0; content_length(&head)];
@@ -672,7 +671,7 @@ impl Client {
 }
 
 /// Routes requests with the path prefix `/reviews` to the service itself.
-fn route() -> RouteRule {
+pub(crate) fn route() -> RouteRule {
     let path = PathMatch { kind: PathMatchKind::PathPrefix, value: "/reviews".into() };
     RouteRule {
         source: "HTTPRoute books/reviews rule 0".into(),
@@ -689,16 +688,16 @@ fn route() -> RouteRule {
 }
 
 /// An endpoint that speaks HTTP/1.1.
-struct Server {
-    origin: Origin,
-    requests: Rc<RefCell<Vec<String>>>,
+pub(crate) struct Server {
+    pub(crate) origin: Origin,
+    pub(crate) requests: Rc<RefCell<Vec<String>>>,
     connections: Rc<RefCell<usize>>,
 }
 
 impl Server {
     /// `answer` gets the whole request and returns the bytes to send. If they end with `close`, the
     /// server sends the bytes before that suffix and closes the connection.
-    async fn start(answer: impl Fn(String) -> String + Clone + 'static) -> Self {
+    pub(crate) async fn start(answer: impl Fn(String) -> String + Clone + 'static) -> Self {
         let requests = Rc::<RefCell<Vec<String>>>::default();
         let connections = Rc::<RefCell<usize>>::default();
         let seen = Rc::clone(&requests);
@@ -726,7 +725,7 @@ impl Server {
         Self { origin, requests, connections }
     }
 
-    fn request_count(&self) -> usize {
+    pub(crate) fn request_count(&self) -> usize {
         self.requests.borrow().len()
     }
 
@@ -735,12 +734,12 @@ impl Server {
     }
 }
 
-fn text(content: &str) -> String {
+pub(crate) fn text(content: &str) -> String {
     format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{content}", content.len())
 }
 
 /// A response that echoes the request as its body.
-fn ok(request: &str) -> String {
+pub(crate) fn ok(request: &str) -> String {
     text(request)
 }
 
@@ -760,7 +759,7 @@ async fn read_request(stream: &mut TcpStream) -> Option<String> {
     Some(request)
 }
 
-async fn read_head(stream: &mut TcpStream) -> Option<String> {
+pub(crate) async fn read_head(stream: &mut TcpStream) -> Option<String> {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         head.push(stream.read_u8().await.ok()?);

@@ -36,12 +36,11 @@ mod breaker;
 mod datagrams;
 mod detection;
 mod early_data;
-pub(crate) mod edge;
 mod edge_peer;
 mod http3;
 mod long_path;
 mod resets;
-mod revocation;
+pub(crate) mod revocation;
 
 pub(crate) const PORT: u16 = 9080;
 
@@ -484,7 +483,7 @@ impl Origin {
         Self { address, task }
     }
 
-    async fn echo() -> Self {
+    pub(crate) async fn echo() -> Self {
         Self::start(async |mut stream| {
             tokio::task::spawn_local(async move {
                 let (mut read, mut write) = stream.split();
@@ -495,7 +494,7 @@ impl Origin {
         .await
     }
 
-    async fn saying(text: &'static str) -> Self {
+    pub(crate) async fn saying(text: &'static str) -> Self {
         Self::start(async |mut stream| {
             // The client may have disconnected already.
             let _ = stream.write_all(text.as_bytes()).await;
@@ -548,9 +547,9 @@ pub(crate) struct World {
 pub(crate) struct Gateway {
     /// The worker that local workloads connect to, unless a test picks another.
     pub(crate) worker: Rc<Worker>,
-    workers: Vec<Rc<Worker>>,
+    pub(crate) workers: Vec<Rc<Worker>>,
     pub(crate) metrics: Arc<Metrics>,
-    address: SocketAddr,
+    pub(crate) address: SocketAddr,
     commands: Vec<mpsc::Sender<WorkerCommand>>,
     tasks: JoinSet<()>,
 }
@@ -663,7 +662,7 @@ impl World {
     }
 
     /// Starts every gateway without waiting for them to connect.
-    fn begin(&mut self) {
+    pub(crate) fn begin(&mut self) {
         let clusters: Vec<&'static str> = self.issuers.keys().copied().collect();
         for cluster in clusters {
             let gateway =
@@ -674,7 +673,7 @@ impl World {
     }
 
     /// Whether the worker has received the service's health from every other cluster.
-    fn is_informed(&self, worker: &Worker) -> bool {
+    pub(crate) fn is_informed(&self, worker: &Worker) -> bool {
         let own = worker.shared.tables.current().local.cluster.clone();
         let health = worker.shared.health.state.borrow();
         let now = std::time::Instant::now();
@@ -684,7 +683,7 @@ impl World {
         })
     }
 
-    fn start_gateway(
+    pub(crate) fn start_gateway(
         &self,
         cluster: &'static str,
         component: LocalComponent,
@@ -755,7 +754,7 @@ impl World {
         }
     }
 
-    fn snapshot(&self) -> Snapshot {
+    pub(crate) fn snapshot(&self) -> Snapshot {
         let mut snapshot = Snapshot { revision: Revision::default(), ..Snapshot::default() };
         for (cluster, gateway) in &self.gateways {
             let id = "g1".parse().expect("valid");
@@ -834,7 +833,7 @@ impl World {
         snapshot
     }
 
-    fn table(&self, cluster: &str) -> LocalTable {
+    pub(crate) fn table(&self, cluster: &str) -> LocalTable {
         let mut table = (*Tables::empty(name(cluster)).local).clone();
         table.epoch = 1;
         use EndpointHealth::{Healthy, Unhealthy};
@@ -894,7 +893,11 @@ impl World {
 }
 
 /// Hands `worker` a connection as if its listener for `service` had accepted it.
-async fn connect_pair(worker: &Rc<Worker>, caller: Ipv4Addr, service: ServiceName) -> TcpStream {
+pub(crate) async fn connect_pair(
+    worker: &Rc<Worker>,
+    caller: Ipv4Addr,
+    service: ServiceName,
+) -> TcpStream {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
     let address = listener.local_addr().expect("bound");
     let socket = TcpSocket::new_v4().expect("a socket");
@@ -906,11 +909,11 @@ async fn connect_pair(worker: &Rc<Worker>, caller: Ipv4Addr, service: ServiceNam
     client.expect("connects")
 }
 
-fn instance() -> InstanceId {
+pub(crate) fn instance() -> InstanceId {
     "g1".parse().expect("valid")
 }
 
-fn name(cluster: &str) -> ClusterName {
+pub(crate) fn name(cluster: &str) -> ClusterName {
     cluster.parse().expect("valid")
 }
 

@@ -23,13 +23,13 @@ mod interop;
 
 const ISSUER: &str = "https://id.example";
 
-pub(super) struct SigningKey {
+pub(crate) struct SigningKey {
     id: &'static str,
     pair: Ed25519KeyPair,
 }
 
 impl SigningKey {
-    pub(super) fn new(id: &'static str) -> Self {
+    pub(crate) fn new(id: &'static str) -> Self {
         let pair = Ed25519KeyPair::from_seed_unchecked(&rand::random::<[u8; 32]>());
         Self { id, pair: pair.expect("a key") }
     }
@@ -39,11 +39,11 @@ impl SigningKey {
         json!({ "kty": "OKP", "crv": "Ed25519", "kid": self.id, "x": x })
     }
 
-    pub(super) fn key_set(&self) -> String {
+    pub(crate) fn key_set(&self) -> String {
         json!({ "keys": [self.public()] }).to_string()
     }
 
-    pub(super) fn token(&self) -> String {
+    pub(crate) fn token(&self) -> String {
         self.sign(&json!({ "alg": "EdDSA", "kid": self.id }), &claims("sub", json!("ann")))
     }
 
@@ -66,14 +66,14 @@ fn claims(name: &str, value: Value) -> Value {
     claims
 }
 
-pub(super) fn provider(field: &str, value: &str) -> Value {
+pub(crate) fn provider(field: &str, value: &str) -> Value {
     let mut provider = json!({ "issuer": ISSUER, "audiences": ["reviews"] });
     provider[field] = value.into();
     provider
 }
 
 /// Allows tokens with the scope `read`.
-pub(super) fn policy(service: &str, provider: &Value) -> SnapshotEntry {
+pub(crate) fn policy(service: &str, provider: &Value) -> SnapshotEntry {
     let rule = json!({ "from": [], "to": [], "claims": [{ "name": "scope", "values": ["read"] }] });
     let policy = json!({ "name": "users", "action": "ALLOW", "rules": [rule], "jwt": provider });
     let entry = json!({ "service": service, "policies": [policy] });

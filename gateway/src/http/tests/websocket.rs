@@ -12,7 +12,7 @@ const ACCEPTED: &str = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\
 
 /// Accepts any upgrade, echoes what it receives, and keeps sending after the client has
 /// half-closed.
-pub(super) async fn echo() -> Origin {
+pub(crate) async fn echo() -> Origin {
     Origin::start(async |mut stream| {
         tokio::task::spawn_local(async move {
             let request = read_head(&mut stream).await.expect("a request");

@@ -50,7 +50,7 @@ pub(super) fn open(world: &World, cluster: &str) -> SocketAddr {
         port: PORT,
         host_address: HostAddress::default(),
     };
-    flows::spawn_udp(&world.gateways[cluster].worker.shared, CaptureMode::Bind, port);
+    flows::spawn_udp(&world.gateways[cluster].worker.shared, CaptureMode::Bind, None, port);
     address
 }
 

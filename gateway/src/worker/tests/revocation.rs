@@ -2,7 +2,7 @@
 
 use super::*;
 
-pub(super) async fn echoes(client: &mut TcpStream) -> std::io::Result<u8> {
+pub(crate) async fn echoes(client: &mut TcpStream) -> std::io::Result<u8> {
     client.write_all(b"1").await?;
     client.read_u8().await
 }

@@ -1,24 +1,36 @@
 //! An edge in the cluster `east` of a [`World`], and its TCP, TLS and UDP listeners.
 
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::path::Path;
 
 use rialto_core::edge::{local_view, snapshot_view};
 use rialto_types::edge::{
-    BackendTarget, CertificateFiles, EdgeBackend, EdgeListener, EdgeRule, EdgeSettings, EdgeTable,
-    ListenerProtocol, ObjectName,
+    BackendTarget, CertificateFiles, EdgeBackend, EdgeListener, EdgeRule, ObjectName,
 };
-use rustls::pki_types::ServerName;
-use tokio::net::UdpSocket;
+use rialto_types::service::AppProtocol;
+use rialto_types::snapshot::{ClusterEntry, RouteRule};
+use rialto_wire::enroll::LocalComponent;
+use rialto_wire::identity;
+use rustls::pki_types::{CertificateDer, ServerName};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
-use super::revocation::echoes;
 use super::*;
-use crate::edge::{EdgeConfig, EdgeState, EdgeView, FRONTEND};
 use crate::memory::MemoryBudget;
-use crate::metrics::SideReason;
+use crate::metrics::{Side, SideReason};
 use crate::socket::tls::ClientTls;
+use crate::tests::{until, until_async};
+use crate::worker::tests::revocation::echoes;
+use crate::worker::tests::{
+    Gateway, Origin, PORT, World, connect_pair, fallback_service, instance, local, name, read_all,
+    service,
+};
+
+mod requests;
 
 pub(crate) const CALLER: &str = "spiffe://east.rialto/ns/books/gateway/public";
 const HOST: &str = "shop.example";

@@ -1,21 +1,19 @@
 //! Requests that enter through an edge.
 
-use std::net::Ipv4Addr;
+use std::rc::Rc;
 
 use bytes::Bytes;
-use rialto_types::edge::{BackendTarget, EdgeMirror, EdgeTable, ListenerProtocol};
+use rialto_types::edge::EdgeMirror;
 use rialto_types::route::{Fraction, HttpFilter};
 use rialto_types::service::ServicePort;
 use rialto_types::snapshot::MirrorEntry;
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::jwt::{SigningKey, policy, provider};
 use super::*;
-use crate::worker::tests::edge::{CALLER, Certificate, Edge, WITHDRAWALS, edge_table, import};
-use crate::worker::tests::{PORT, fallback_service};
+use crate::http::tests::jwt::{SigningKey, policy, provider};
+use crate::http::tests::{Client, Server, ok, read_head, route, text, websocket};
 
-const HOST: &str = "shop.example";
 const FORGED: &str = "X-Forwarded-For: 192.0.2.66\r\nX_Forwarded_For: 192.0.2.66\r\n\
                       Forwarded: for=192.0.2.66\r\nX-Real-IP: 192.0.2.66\r\n\
                       X-Forwarded-Proto: https\r\nRialto-Endpoint: 66\r\n";
