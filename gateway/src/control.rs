@@ -49,10 +49,11 @@ use crate::jwt::KeyStore;
 use crate::metrics::Metrics;
 use crate::outbox::Outbox;
 use crate::quota::LocalQuotas;
+use crate::shared::Tables;
 use crate::tunnel::quic;
-use crate::worker::{self, WorkerCommand, WorkerGroup, WorkerOptions};
+use crate::worker::{self, Worker, WorkerCommand, WorkerGroup, WorkerOptions};
 use crate::workers::{Stopping, WorkerThreads, Workers};
-use crate::{handover, limits};
+use crate::{handover, limits, traffic};
 
 mod telemetry;
 
@@ -174,13 +175,11 @@ impl Gateway {
         };
         let control_plane = component.start(&control, &mut tasks);
         control.spawn_tasks(&mut tasks, admin);
-        let Config { handover_time_max, drain_time_max, .. } = config;
-        let admin = admin_address;
         Ok(Self {
-            handover_time_max,
-            drain_time_max,
+            handover_time_max: config.handover_time_max,
+            drain_time_max: config.drain_time_max,
             control,
-            admin,
+            admin: admin_address,
             threads,
             telemetry,
             tasks,
@@ -270,7 +269,8 @@ impl ConfigHandler for GatewayControl {
             self.update_edge(edge, EdgeUpdate::Snapshot(snapshot)).await?;
         } else {
             let runtime = self.prepare_snapshot(&snapshot);
-            self.workers.apply_snapshot(&snapshot, &runtime).await?;
+            let new = Arc::clone(&snapshot);
+            self.workers.update_tables(|old| Tables { snapshot: new, runtime, ..old }).await?;
             self.keys.retain(&snapshot);
         }
         self.metrics.snapshot_index.set(index);
@@ -280,7 +280,7 @@ impl ConfigHandler for GatewayControl {
     async fn apply_table(&self, table: Arc<LocalTable>) {
         let applied = match &self.edge {
             Some(edge) => self.update_edge(edge, EdgeUpdate::Local(table)).await,
-            None => self.workers.apply_table(&table).await,
+            None => self.workers.update_tables(|old| Tables { local: table, ..old }).await,
         };
         if applied.is_ok() {
             self.has_table.send_replace(true);
@@ -295,12 +295,13 @@ impl ConfigHandler for GatewayControl {
     }
 
     async fn explain(&self, request: ExplainRequest) -> Result<Explanation, Problem> {
-        let explained = self.workers.query(move |worker| worker.explain(&request)).await;
+        let explained = self.workers.request_first(move |worker| worker.explain(&request)).await;
         explained.map_err(|error| Problem::new(Code::Internal, error.to_string()))
     }
 
     async fn explain_edge(&self, request: EdgeExplainRequest) -> Result<EdgeExplanation, Problem> {
-        let explained = self.workers.query(move |worker| edge::explain(worker, &request)).await;
+        let explained =
+            self.workers.request_first(move |worker| edge::explain(worker, &request)).await;
         let explained = explained.map_err(|it| Problem::new(Code::Internal, it.to_string()))?;
         let text =
             "the edge has no configuration yet; `rialto check` shows if it reaches its agent";
@@ -320,7 +321,10 @@ impl ConfigHandler for GatewayControl {
         let idle_timeout = (*self.import_timeout.borrow())?;
         let services = match &self.edge {
             Some(edge) => edge.routed_imports(),
-            None => self.workers.take_used().await.ok()?,
+            None => {
+                let used = self.workers.request_all(|worker| worker.shared.demand.take_used());
+                used.await.ok()?.into_iter().flatten().collect()
+            }
         };
         Some(UsedImports { idle_timeout, services })
     }
@@ -451,7 +455,7 @@ impl GatewayControl {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            match self.workers.report_traffic().await {
+            match self.workers.request_all(Worker::report_traffic).await.map(traffic::merge) {
                 Ok(mut report) => {
                     // An edge's local Services are not services of the federation.
                     report.entries.retain(|entry| !entry.key.service.is_local());

@@ -78,17 +78,14 @@ pub(crate) struct Worker {
 impl Worker {
     /// Must be called inside the `LocalSet` of the worker's runtime.
     fn new(options: WorkerOptions) -> Result<Rc<Self>, BindError> {
-        let WorkerOptions { group, gateway, identity, tunnel, capture, metrics, .. } = options;
+        let WorkerOptions { group, gateway, identity, mut tunnel, capture, metrics, .. } = options;
         let client_auth = identity::ClientAuth::Required(ExpectedPeer::TunnelClient);
         let tls = TunnelTls {
             client: Arc::new(identity.client_config(ExpectedPeer::Role(GATEWAY), &[])),
             server: Arc::new(identity.server_config(client_auth, &[])),
         };
         let frontend = options.frontend;
-        let tunnel = TunnelOptions {
-            is_outbound_only: tunnel.is_outbound_only || frontend.is_some(),
-            ..tunnel
-        };
+        tunnel.is_outbound_only |= frontend.is_some();
         let endpoint = TunnelEndpoint::bind(&tunnel, &tls)?;
         let siblings = (!group.others.is_empty()).then(|| group.connections.clone());
         let no_socket = |source| BindError::Socket { address: tunnel.quic.listen, source };

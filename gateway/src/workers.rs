@@ -6,25 +6,19 @@
 //!                         └─> worker … ─┘
 //! ```
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use rialto_core::runtime::Runtime;
-use rialto_types::id::ServiceName;
-use rialto_types::local::LocalTable;
-use rialto_types::snapshot::Snapshot;
-use rialto_types::traffic::TrafficReport;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::limits;
 use crate::shared::Tables;
 use crate::tunnel::bind_worker_sockets;
 use crate::tunnel::quic::{BindError, WorkerSocket};
 use crate::worker::{
     self, Worker, WorkerCommand, WorkerDump, WorkerGroup, WorkerOptions, WorkerStartError,
 };
-use crate::{limits, traffic};
 
 /// The command channels to all workers. Clones reach the same workers.
 #[derive(Debug, Clone)]
@@ -73,61 +67,39 @@ impl Workers {
         Ok((Self { commands: commands.into() }, threads, address))
     }
 
-    /// Returns once all new flows use this snapshot.
-    pub(crate) async fn apply_snapshot(
+    /// Changes each worker's tables, and returns once all new flows use the result.
+    pub(crate) async fn update_tables(
         &self,
-        snapshot: &Arc<Snapshot>,
-        runtime: &Runtime,
+        update: impl FnOnce(Tables) -> Tables + Clone + Send + 'static,
     ) -> Result<(), Stopping> {
-        let snapshot = |done| WorkerCommand::Snapshot {
-            snapshot: Arc::clone(snapshot),
-            runtime: runtime.clone(),
-            done,
-        };
-        self.request_all(snapshot).await.map(drop)
-    }
-
-    /// Returns once all new flows use this local table.
-    pub(crate) async fn apply_table(&self, table: &Arc<LocalTable>) -> Result<(), Stopping> {
-        let table = |done| WorkerCommand::Table { table: Arc::clone(table), done };
-        self.request_all(table).await.map(drop)
-    }
-
-    /// Returns once all new flows use these tables.
-    pub(crate) async fn apply_tables(&self, tables: &Tables) -> Result<(), Stopping> {
-        let tables = |done| WorkerCommand::Tables { tables: tables.clone(), done };
-        self.request_all(tables).await.map(drop)
+        let apply = |it: &Worker| it.apply_tables(update(it.shared.tables.with(Tables::clone)));
+        self.request_all(apply).await.map(drop)
     }
 
     /// Uses the first worker's view. All workers soon learn the same about endpoints and peers.
-    pub(crate) async fn query<T: Send + 'static>(
+    pub(crate) async fn request_first<T: Send + 'static>(
         &self,
-        read: impl FnOnce(&Worker) -> T + Send + 'static,
+        serve: impl FnOnce(&Worker) -> T + Send + 'static,
     ) -> Result<T, Stopping> {
-        let (reply, replied) = oneshot::channel();
-        let command = WorkerCommand::Query(Box::new(|worker| drop(reply.send(read(worker)))));
-        self.commands[0].send(command).await.map_err(|_| Stopping)?;
-        replied.await.map_err(|_| Stopping)
+        request(&self.commands[0], serve).await
     }
 
-    /// The merged traffic of all workers since the last report.
-    pub(crate) async fn report_traffic(&self) -> Result<TrafficReport, Stopping> {
-        let reports = self.request_all(|reply| WorkerCommand::ReportTraffic { reply }).await?;
-        Ok(traffic::merge(reports))
-    }
-
-    /// The services that the callers of any worker have used since the last call of this.
-    pub(crate) async fn take_used(&self) -> Result<BTreeSet<ServiceName>, Stopping> {
-        let used = self.request_all(|reply| WorkerCommand::TakeUsed { reply }).await?;
-        Ok(used.into_iter().flatten().collect())
+    pub(crate) async fn request_all<T: Send + 'static>(
+        &self,
+        serve: impl FnOnce(&Worker) -> T + Clone + Send + 'static,
+    ) -> Result<Vec<T>, Stopping> {
+        let requests: Vec<_> = self.commands.iter().map(|it| request(it, serve.clone())).collect();
+        futures::future::try_join_all(requests).await
     }
 
     /// The state of the workers that respond in time. Blocks for at most `INSPECT_TIME_MAX`.
     pub(crate) fn inspect(&self) -> Vec<WorkerDump> {
         let (reply, inspected) = std::sync::mpsc::sync_channel(self.commands.len());
         for commands in &*self.commands {
+            let reply = reply.clone();
+            let inspect = move |worker: &Worker| drop(reply.try_send(worker.inspect()));
             // A worker whose queue is full is left out.
-            let _ = commands.try_send(WorkerCommand::Inspect { reply: reply.clone() });
+            let _ = commands.try_send(WorkerCommand::Request(Box::new(inspect)));
         }
         drop(reply);
         let deadline = Instant::now() + limits::INSPECT_TIME_MAX;
@@ -153,18 +125,17 @@ impl Workers {
         let sends = futures::future::join_all(sends).await;
         if sends.iter().all(Result::is_ok) { Ok(()) } else { Err(Stopping) }
     }
+}
 
-    async fn request_all<T>(
-        &self,
-        make: impl Fn(oneshot::Sender<T>) -> WorkerCommand,
-    ) -> Result<Vec<T>, Stopping> {
-        let requests = self.commands.iter().map(async |commands| {
-            let (reply, replied) = oneshot::channel();
-            commands.send(make(reply)).await.map_err(|_| Stopping)?;
-            replied.await.map_err(|_| Stopping)
-        });
-        futures::future::try_join_all(requests).await
-    }
+async fn request<T: Send + 'static>(
+    commands: &mpsc::Sender<WorkerCommand>,
+    serve: impl FnOnce(&Worker) -> T + Send + 'static,
+) -> Result<T, Stopping> {
+    let (reply, replied) = oneshot::channel();
+    // The requester may be gone by the time of the reply.
+    let command = WorkerCommand::Request(Box::new(|worker| drop(reply.send(serve(worker)))));
+    commands.send(command).await.map_err(|_| Stopping)?;
+    replied.await.map_err(|_| Stopping)
 }
 
 impl WorkerThreads {

@@ -86,7 +86,7 @@ impl EdgeControl {
                 runtime: runtime.clone(),
                 frontend: Some(routes.clone()),
             };
-            workers.apply_tables(&tables).await?;
+            workers.update_tables(|_| tables).await?;
             keys.retain(snapshot);
             self.state.certificates.retain(table);
         }

@@ -5,22 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
 
-use rialto_core::runtime::Runtime;
-use rialto_types::id::{ClusterName, InstanceId, ServiceName};
-use rialto_types::local::LocalTable;
+use rialto_types::id::{ClusterName, InstanceId};
 use rialto_types::service::Transport;
-use rialto_types::snapshot::Snapshot;
-use rialto_types::traffic::TrafficReport;
 use rialto_wire::identity::{Identity, TrustBundle};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
 
-use super::{Frontend, Worker, WorkerDump};
+use super::{Frontend, Worker};
 use crate::access_log::AccessLog;
 use crate::config::CaptureMode;
 use crate::jwt::KeyStore;
 use crate::metrics::Metrics;
-use crate::shared::Tables;
 use crate::trace::Tracer;
 use crate::tunnel::TunnelOptions;
 use crate::tunnel::pool::SharedConnections;
@@ -28,12 +23,8 @@ use crate::tunnel::quic::{BindError, WorkerSocket};
 
 /// A command to a worker.
 pub(crate) enum WorkerCommand {
-    /// Apply this snapshot. `done` fires once all new flows use it.
-    Snapshot { snapshot: Arc<Snapshot>, runtime: Runtime, done: oneshot::Sender<()> },
-    /// Apply this local table, with the same acknowledgement.
-    Table { table: Arc<LocalTable>, done: oneshot::Sender<()> },
-    /// Replace all tables at once, with the same acknowledgement.
-    Tables { tables: Tables, done: oneshot::Sender<()> },
+    /// Run this function, which sends its own reply.
+    Request(Box<dyn FnOnce(&Worker) + Send>),
     /// The gateway has a new certificate.
     RenewConnections,
     /// The trust anchors have changed.
@@ -41,16 +32,8 @@ pub(crate) enum WorkerCommand {
         /// CAs replaced by rotation. Connections that they authenticated may stay open.
         rotated: Arc<TrustBundle>,
     },
-    /// Run this function, which reads the worker's state and sends its own reply.
-    Query(Box<dyn FnOnce(&Worker) + Send>),
     /// Another worker has ejected an endpoint.
     Ejected { transport: Transport, address: SocketAddr, duration: Duration },
-    /// Report the traffic since the last report.
-    ReportTraffic { reply: oneshot::Sender<TrafficReport> },
-    /// Report the services that callers have used since the last such command.
-    TakeUsed { reply: oneshot::Sender<Vec<ServiceName>> },
-    /// Report the worker's state for the debug endpoint.
-    Inspect { reply: std::sync::mpsc::SyncSender<WorkerDump> },
     /// Stop accepting, drain open flows for at most `within`, then exit.
     Stop { within: Duration },
 }

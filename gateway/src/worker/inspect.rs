@@ -23,7 +23,7 @@ pub(crate) struct WorkerDump {
 }
 
 impl Worker {
-    pub(super) fn inspect(&self) -> WorkerDump {
+    pub(crate) fn inspect(&self) -> WorkerDump {
         let shared = &self.shared;
         let listeners = self.listeners.borrow();
         let failed = listeners.failed().iter();

@@ -48,34 +48,17 @@ impl Worker {
         self.stop(within).await;
     }
 
-    /// Breaks with the drain time if the worker must stop. A requester may be gone by now, so send
-    /// errors are ignored.
+    /// Breaks with the drain time if the worker must stop.
     fn handle(&self, command: WorkerCommand) -> ControlFlow<Duration> {
-        let tables = || self.shared.tables.with(Tables::clone);
         match command {
-            WorkerCommand::Snapshot { snapshot, runtime, done } => {
-                self.apply_tables(Tables { snapshot, runtime, ..tables() });
-                let _ = done.send(());
-            }
-            WorkerCommand::Table { table, done } => {
-                self.apply_tables(Tables { local: table, ..tables() });
-                let _ = done.send(());
-            }
-            WorkerCommand::Tables { tables, done } => {
-                self.apply_tables(tables);
-                let _ = done.send(());
-            }
+            WorkerCommand::Request(serve) => serve(self),
             WorkerCommand::RenewConnections => self.shared.pool.renew_connections(),
             WorkerCommand::RecheckTrust { rotated } => self.recheck_identities(&rotated),
-            WorkerCommand::Query(query) => query(self),
             WorkerCommand::Ejected { transport, address, duration } => {
                 let event = HealthEvent::EjectedElsewhere { transport, address, duration };
                 self.shared.health.observe(event);
                 self.summary_due.notify_one();
             }
-            WorkerCommand::ReportTraffic { reply } => drop(reply.send(self.report_traffic())),
-            WorkerCommand::TakeUsed { reply } => drop(reply.send(self.shared.demand.take_used())),
-            WorkerCommand::Inspect { reply } => drop(reply.try_send(self.inspect())),
             WorkerCommand::Stop { within } => return ControlFlow::Break(within),
         }
         ControlFlow::Continue(())
@@ -211,7 +194,7 @@ impl Worker {
         });
     }
 
-    fn report_traffic(&self) -> rialto_types::traffic::TrafficReport {
+    pub(crate) fn report_traffic(&self) -> rialto_types::traffic::TrafficReport {
         let connections = self.shared.pool.connections();
         let totals = &self.shared.metrics.traffic;
         let now = std::time::Instant::now();
