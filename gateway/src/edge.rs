@@ -81,31 +81,21 @@ pub(crate) struct EdgeView {
     pub(crate) state: Arc<EdgeState>,
 }
 
-/// A client's connection after its handshakes, or its UDP flow.
+/// A client's connection after its handshakes, or its UDP flow. It counts towards its address's
+/// limit until it is dropped.
 #[derive(Debug)]
-pub(crate) struct EdgeClient {
+struct EdgeClient {
+    state: Arc<EdgeState>,
     /// The socket's peer, or the source in its PROXY header.
-    pub(crate) peer: IpAddr,
+    peer: IpAddr,
     transport: Transport,
     /// The listener's port.
-    pub(crate) port: u16,
-    pub(crate) server_name: Option<String>,
+    port: u16,
+    server_name: Option<String>,
     /// Whether the edge terminates TLS.
-    pub(crate) is_tls: bool,
-}
-
-/// A connection or UDP flow that a rule has sent to a backend.
-#[derive(Debug)]
-pub(crate) struct RoutedConnection {
-    client: EdgeClient,
-    pub(crate) backend: (ServiceName, u16),
-}
-
-/// Counts a connection or UDP flow towards its address's limit until it is dropped.
-#[derive(Debug)]
-pub(crate) struct ClientSlot {
-    state: Arc<EdgeState>,
-    address: IpAddr,
+    is_tls: bool,
+    /// `None` for HTTP, where each request has its own.
+    backend: Option<(ServiceName, u16)>,
 }
 
 impl EdgeState {
@@ -247,10 +237,24 @@ impl EdgeView {
         }
     }
 
-    /// `None` if the address has reached its limit.
-    pub(crate) fn admit_connection(&self, address: IpAddr) -> Option<ClientSlot> {
-        self.state.limiter.lock().open(self.settings(), address).ok()?;
-        Some(ClientSlot { state: Arc::clone(&self.state), address })
+    /// The error is the `reason` metric label.
+    fn admit(
+        &self,
+        peer: IpAddr,
+        transport: Transport,
+        port: u16,
+    ) -> Result<EdgeClient, &'static str> {
+        self.state.limiter.lock().open(self.settings(), peer).map_err(|_| "client_connections")?;
+        let state = Arc::clone(&self.state);
+        Ok(EdgeClient {
+            state,
+            peer,
+            transport,
+            port,
+            server_name: None,
+            is_tls: false,
+            backend: None,
+        })
     }
 
     /// The error is the time until the client may send a request.
@@ -264,52 +268,38 @@ impl EdgeView {
 }
 
 impl EdgeClient {
-    pub(crate) fn new(peer: IpAddr, transport: Transport, port: u16) -> Self {
-        Self { peer, transport, port, server_name: None, is_tls: false }
-    }
-
-    pub(crate) fn connection(&self) -> EdgeConnection<'_> {
+    fn connection(&self) -> EdgeConnection<'_> {
         let server_name = self.server_name.as_deref();
         EdgeConnection { transport: self.transport, port: self.port, server_name }
     }
 
-    fn begin_record(&self, flow: &mut FlowInfo) {
-        let host = self.server_name.clone();
-        let record = EdgeRecord { port: self.port, host, rule: None, is_forwarded: false };
-        flow.edge = Some(Box::new(record));
-    }
-}
-
-impl RoutedConnection {
-    /// The error is the `reason` metric label.
-    pub(crate) fn new(view: &EdgeView, client: EdgeClient) -> Result<Self, &'static str> {
-        let routed = view.router.route_connection(client.connection(), rand::random());
+    /// Selects the backend of a connection or UDP flow. The error is the `reason` metric label.
+    fn route(&mut self, router: &EdgeRouter) -> Result<(ServiceName, u16), &'static str> {
+        let routed = router.route_connection(self.connection(), rand::random());
         let Destination { service, port } = routed.map_err(|error| refusal_reason(&error))?;
-        Ok(Self { backend: (service.clone(), port), client })
+        Ok(self.backend.insert((service.clone(), port)).clone())
     }
 }
 
-impl Grant for RoutedConnection {
+impl Grant for EdgeClient {
     fn on_start(&self, flow: &mut FlowInfo) {
-        self.client.begin_record(flow);
-        record(flow).is_forwarded = true;
+        let host = self.server_name.clone();
+        let is_forwarded = self.backend.is_some();
+        flow.edge = Some(Box::new(EdgeRecord { port: self.port, host, rule: None, is_forwarded }));
     }
 
     fn recheck(&self, tables: &Tables) -> Result<(), Revocation> {
-        let backend = Destination { service: &self.backend.0, port: self.backend.1 };
+        let (service, port) = self.backend.as_ref().expect("routed before it is proxied");
+        let backend = Destination { service, port: *port };
         let router = &EdgeView::of(tables).router;
-        router.recheck_connection(self.client.connection(), backend).map_err(revocation)
+        router.recheck_connection(self.connection(), backend).map_err(revocation)
     }
 }
 
-impl Drop for ClientSlot {
+impl Drop for EdgeClient {
     fn drop(&mut self) {
-        self.state.limiter.lock().close(self.address);
+        self.state.limiter.lock().close(self.peer);
     }
-}
-
-fn record(flow: &mut FlowInfo) -> &mut EdgeRecord {
-    flow.edge.as_mut().expect("set when the flow starts")
 }
 
 fn revocation(loss: RouteLoss) -> Revocation {

@@ -182,7 +182,8 @@ impl IngressListeners {
                 Err(error) => {
                     shared.metrics.listener_failures.inc();
                     if worker == 0 && !self.failed.contains_key(&listening) {
-                        tracing::warn!(address = %listening, %error, "cannot open a listener; `rialto check` says what to do");
+                        tracing::warn!(address = %listening, %error, "cannot open a listener; \
+                             `rialto check` says what to do");
                     }
                     self.failed.insert(listening, error);
                 }

@@ -38,7 +38,7 @@ use crate::task_pool::TaskPool;
 use crate::traffic::TrafficCounters;
 use crate::tunnel::pool::{Authenticate, IdentityError, PeerId, PoolEvent, TunnelPool};
 use crate::tunnel::quic::{BindError, TunnelTls};
-use crate::tunnel::{ConnectionId, ConnectionLost, ConnectionStats, TunnelEndpoint, TunnelOptions};
+use crate::tunnel::{ConnectionId, ConnectionLost, ConnectionStats, TunnelEndpoint};
 use crate::udp_flows::UdpFlows;
 
 mod command;

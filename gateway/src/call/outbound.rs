@@ -12,7 +12,7 @@ use rialto_core::choose::affinity::AffinityKey;
 use rialto_core::fault::{self, FaultAction, InjectedFault};
 use rialto_core::refusal::{RefusalCode, Rejection};
 use rialto_core::retry::{
-    AttemptFailure, FailedAttempt, GiveUpReason, Retries, RetryDecision, TriedTarget,
+    AttemptFailure, FailedAttempt, GiveUpReason, Retries, RetryDecision, RetryKind, TriedTarget,
 };
 use rialto_types::error::{Chain, Code};
 use rialto_types::service::Transport;
@@ -83,24 +83,27 @@ struct OutboundState {
     last_error: Option<Rejection>,
 }
 
-impl Outbound<'_> {
-    /// Like [`Self::run`], and ends the call when `grant` is revoked.
-    pub(crate) async fn run_granted<P: PeerProtocol>(
-        &mut self,
-        protocol: &mut P,
-        grant: Option<&dyn Grant>,
-    ) -> Result<P::Done, CallAbort> {
-        let shared = self.shared;
-        if let Some(grant) = grant {
-            grant.on_start(self.flow);
-        }
-        let running = pin!(self.run(protocol));
-        let Some(grant) = grant else { return running.await };
-        // The grant may be older than the client's handshake, so the first check is due now.
-        let outdated = shared.tables.snapshots.count().wrapping_sub(1);
-        until_revoked(shared, outdated, None, |tables| grant.recheck(tables), running).await?
-    }
+/// Runs the loop for a connection or UDP flow, and ends it when its `grant` is revoked.
+pub(crate) async fn run_flow<P: PeerProtocol>(
+    shared: &WorkerState,
+    flow: &mut FlowInfo,
+    query: TargetQuery<'_>,
+    grant: Option<&dyn Grant>,
+    protocol: &mut P,
+) -> Result<P::Done, CallAbort> {
+    grant.inspect(|grant| grant.on_start(flow));
+    let timeout = (query.flow.transport() == Transport::Tcp).then_some(limits::FLOW_OPEN_TIME_MAX);
+    let retries = Retries::new(RetryKind::Flow, query.draw);
+    let mut outbound =
+        Outbound { shared, flow, query, request: None, routed_by: None, timeout, retries };
+    let running = pin!(outbound.run(protocol));
+    let Some(grant) = grant else { return running.await };
+    // The grant may be older than the client's handshake, so the first check is due now.
+    let outdated = shared.tables.snapshots.count().wrapping_sub(1);
+    until_revoked(shared, outdated, None, |tables| grant.recheck(tables), running).await?
+}
 
+impl Outbound<'_> {
     pub(crate) async fn run<P: PeerProtocol>(
         &mut self,
         protocol: &mut P,

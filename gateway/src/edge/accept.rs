@@ -12,7 +12,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::{ClientSlot, EdgeClient, EdgeView, RoutedConnection};
+use super::{EdgeClient, EdgeView};
 use crate::http::HttpContext;
 use crate::ingress::{Downstream, FailedListeners};
 use crate::memory::MemoryBudget;
@@ -52,7 +52,6 @@ enum AcceptFailure {
 }
 
 async fn serve_connection(http: Rc<HttpContext>, mut client: Downstream, _guard: FlowGuard) {
-    let http = &http;
     let shared = &http.shared;
     let budget = &shared.metrics.memory;
     let accepted = {
@@ -62,12 +61,10 @@ async fn serve_connection(http: Rc<HttpContext>, mut client: Downstream, _guard:
         Box::pin(timeout(view.state.handshake_time_max, accept(view, &mut client, budget))).await
     };
     match accepted.unwrap_or(Err(AcceptFailure::Refused("handshake_timeout"))) {
-        Ok((_slot, EdgeProxy::Http(stage))) => {
-            http::outbound::serve(http, client, Some(stage)).await
+        Ok(accepted) if accepted.backend.is_some() => {
+            tcp::outbound::serve(shared, client, None, Some(&accepted)).await;
         }
-        Ok((_slot, EdgeProxy::Tcp(routed))) => {
-            tcp::outbound::serve(shared, client, None, Some(&routed)).await;
-        }
+        Ok(accepted) => http::outbound::serve(&http, client, Some(Rc::new(accepted))).await,
         Err(AcceptFailure::Closed) => {}
         Err(AcceptFailure::Refused(reason)) => {
             shared.metrics.count_refusal(Side::Near, reason);
@@ -82,18 +79,12 @@ async fn serve_connection(http: Rc<HttpContext>, mut client: Downstream, _guard:
 
 const TLS_HANDSHAKE: &str = "tls_handshake";
 
-/// The proxy that serves an accepted connection.
-enum EdgeProxy {
-    Http(Rc<EdgeClient>),
-    Tcp(RoutedConnection),
-}
-
 /// Updates `client` with its true source, its TLS state and, unless it carries HTTP, its backend.
 async fn accept(
     view: &EdgeView,
     client: &mut Downstream,
     budget: &MemoryBudget,
-) -> Result<(ClientSlot, EdgeProxy), AcceptFailure> {
+) -> Result<EdgeClient, AcceptFailure> {
     use AcceptFailure::{Closed, Refused};
     let EdgeView { router, state } = view;
     let port = client.port;
@@ -101,9 +92,8 @@ async fn accept(
         client.source = read_source(view.settings(), &mut client.stream, client.source).await?;
     }
     let peer = client.source.ip().to_canonical();
-    let slot = view.admit_connection(peer).ok_or(Refused("client_connections"))?;
+    let mut accepted = view.admit(peer, Transport::Tcp, port).map_err(Refused)?;
     let mut protocol = router.port_protocol(Transport::Tcp, port).ok_or(Refused("no_route"))?;
-    let mut accepted = EdgeClient::new(peer, Transport::Tcp, port);
     if protocol.is_tls() {
         accepted.server_name = tcp::peek_server_name(&client.stream).await.ok_or(Closed)?;
         let listener = router.listener(accepted.connection()).ok_or(Refused("server_name"))?;
@@ -120,12 +110,10 @@ async fn accept(
         }
     }
     state.count_connection(port, protocol);
-    if protocol.is_http() {
-        return Ok((slot, EdgeProxy::Http(Rc::new(accepted))));
+    if !protocol.is_http() {
+        (client.service, client.port) = accepted.route(router).map_err(Refused)?;
     }
-    let routed = RoutedConnection::new(view, accepted).map_err(Refused)?;
-    (client.service, client.port) = routed.backend.clone();
-    Ok((slot, EdgeProxy::Tcp(routed)))
+    Ok(accepted)
 }
 
 /// Consumes the PROXY protocol header and nothing more, and returns the source that it names.
@@ -153,24 +141,18 @@ async fn read_source(
 }
 
 async fn serve_flow(shared: Rc<WorkerState>, mut client: UdpClient) {
-    match shared.tables.with(|tables| route_flow(EdgeView::of(tables), &mut client)) {
-        Ok((_slot, routed)) => udp::outbound::serve(&shared, client, Some(&routed)).await,
+    let routed = shared.tables.with(|tables| {
+        let view = EdgeView::of(tables);
+        let mut accepted = view.admit(client.source, Transport::Udp, client.port)?;
+        view.state.count_connection(client.port, ListenerProtocol::Udp);
+        (client.service, client.port) = accepted.route(&view.router)?;
+        Ok(accepted)
+    });
+    match routed {
+        Ok(accepted) => udp::outbound::serve(&shared, client, Some(&accepted)).await,
         Err(reason) => {
             shared.metrics.count_refusal(Side::Near, reason);
             let _ = timeout(limits::UDP_REFUSED_TIME, client.discard_until_closed()).await;
         }
     }
-}
-
-/// Points `client` at its backend. The error is the `reason` metric label.
-fn route_flow(
-    view: &EdgeView,
-    client: &mut UdpClient,
-) -> Result<(ClientSlot, RoutedConnection), &'static str> {
-    let slot = view.admit_connection(client.source).ok_or("client_connections")?;
-    view.state.count_connection(client.port, ListenerProtocol::Udp);
-    let accepted = EdgeClient::new(client.source, Transport::Udp, client.port);
-    let routed = RoutedConnection::new(view, accepted)?;
-    (client.service, client.port) = routed.backend.clone();
-    Ok((slot, routed))
 }

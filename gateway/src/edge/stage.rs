@@ -10,8 +10,9 @@ use rialto_core::refusal::Rejection;
 use rialto_types::error::Code;
 use rialto_types::route::{HeaderField, Scheme};
 
-use super::{EdgeClient, EdgeView, forwarded, record, refusal_reason, revocation};
-use crate::call::permit::Revocation;
+use super::{EdgeClient, EdgeView, forwarded, refusal_reason, revocation};
+use crate::access_log::EdgeRecord;
+use crate::call::permit::{Grant, Revocation};
 use crate::http::pipeline::{ClientInfo, Ended, Request, RequestAbort, RouteResponse, Stage};
 use crate::http::{CodecError, HttpVersion, LocalResponse, RequestHead, http_request};
 use crate::observe::FlowInfo;
@@ -19,7 +20,7 @@ use crate::shared::{Tables, WorkerState};
 
 impl Stage for EdgeClient {
     fn on_start(&self, _: &WorkerState, _: Option<&RequestHead>, flow: &mut FlowInfo) {
-        self.begin_record(flow);
+        Grant::on_start(self, flow);
     }
 
     fn on_request<'a>(
@@ -92,6 +93,10 @@ impl Stage for EdgeClient {
             *response = LocalResponse { headers, ..error_response(error) };
         }
     }
+}
+
+fn record(flow: &mut FlowInfo) -> &mut EdgeRecord {
+    flow.edge.as_mut().expect("set when the flow starts")
 }
 
 fn host_of(head: &RequestHead) -> Option<&str> {

@@ -26,7 +26,7 @@ use super::chunks::Chunks;
 use super::error::CodecError;
 use super::head::{Framing, HeaderLimits, HttpVersion, RequestHead, ResponseHead, WEBSOCKET};
 use super::head_reader::HeadReader;
-use super::hop::{self, ClientConnection};
+use super::hop::ClientConnection;
 use super::replay::ReplayBuffer;
 use super::session::SessionHeaders;
 use super::transport::{AcceptError, ChunkSink, ChunkSource};
@@ -43,7 +43,7 @@ mod throttled;
 mod timeouts;
 mod websocket;
 
-use convert::Http1Request;
+use convert::encode_request_head;
 use progress::ExchangeProgress;
 pub(crate) use request::{ProxyRequest, read_request_head};
 use response_body::{BodyRelay, read_upstream};
@@ -308,14 +308,7 @@ async fn upload<C: ChunkSource>(
 ) -> Result<(), UploadError> {
     let mut inbox = Chunks::default();
     let mut out = Chunks::default();
-    let mut http1 = None;
-    match head {
-        Some(head) if head.version() == HttpVersion::Http2 && !sink.accepts_neutral() => {
-            http1 = Some(Box::new(Http1Request::start(head, &mut out)));
-        }
-        Some(head) => out.push(hop::encode_request(head)),
-        None => {}
-    }
+    let mut http1 = head.and_then(|it| encode_request_head(it, sink.accepts_neutral(), &mut out));
     let mut defers_accept = options.is_accept_deferred;
     for chunk in request.replay.chunks().unwrap_or_default() {
         out.push(chunk.clone());

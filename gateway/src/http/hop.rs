@@ -20,14 +20,13 @@ use super::head::{
     Framing, HeaderKind, HeaderList, HttpVersion, RequestHead, ResponseHead, classify,
 };
 
-/// Like [`write_request`], but shares the received bytes if they are already what it would write.
+/// Encodes the request in the form in which it arrived. Shares the received bytes if they are
+/// already what it would write.
 pub(crate) fn encode_request(request: &RequestHead) -> Bytes {
     if is_canonical_request(request) {
         return request.bytes().clone();
     }
-    let mut out = BytesMut::new();
-    write_request(request, &mut out);
-    out.freeze()
+    write_request(request, None)
 }
 
 fn is_canonical_request(request: &RequestHead) -> bool {
@@ -50,52 +49,38 @@ pub(crate) fn is_canonical_response(response: &ResponseHead) -> bool {
         && response.headers().start_line_if_canonical().is_some_and(has_plain_start)
 }
 
-/// Encodes the request in the form in which it arrived, with an origin-form target.
-fn write_request(request: &RequestHead, out: &mut BytesMut) {
+/// Writes the request with an origin-form target. With `as_http1`, one in the neutral form becomes
+/// HTTP/1.1 with that framing.
+pub(crate) fn write_request(request: &RequestHead, as_http1: Option<Framing>) -> Bytes {
     const ADDED_BYTES_MAX: usize = 64;
-    out.reserve(request.size() + ADDED_BYTES_MAX);
-    let is_neutral = request.version() == HttpVersion::Http2;
+    let mut out = BytesMut::with_capacity(request.size() + ADDED_BYTES_MAX);
+    let is_neutral = request.version() == HttpVersion::Http2 && as_http1.is_none();
     if is_neutral {
-        Flags { has_body: request.framing() != Framing::None, is_last: false }.write(out);
-        write_method_and_target(request, out);
-        out.put_slice(b"\r\n");
-    } else {
-        write_method_and_target(request, out);
-        out.put_slice(b" HTTP/1.1\r\n");
+        Flags { has_body: request.framing() != Framing::None, is_last: false }.write(&mut out);
     }
+    out.put_slice(request.method().as_bytes());
+    out.put_u8(b' ');
+    out.put_slice(request.path().as_bytes());
+    if let Some(query) = request.query() {
+        out.put_u8(b'?');
+        out.put_slice(query.as_bytes());
+    }
+    out.put_slice(if is_neutral { b"\r\n" } else { b" HTTP/1.1\r\n" });
     if let Some(protocol) = request.upgrade() {
-        write_upgrade(protocol, out);
+        write_upgrade(protocol, &mut out);
     }
-    let expects_continue = request.expects_continue();
-    write_headers(request.headers(), None, out, |kind, _| match kind {
-        HeaderKind::Host
-        | HeaderKind::EndToEnd
-        | HeaderKind::ContentLength
-        | HeaderKind::TransferEncoding
-        | HeaderKind::TraceParent => true,
-        HeaderKind::Expect => expects_continue || is_neutral,
+    let becomes_chunked = as_http1 == Some(Framing::Chunked);
+    if becomes_chunked {
+        write_header(b"transfer-encoding", b"chunked", &mut out);
+    }
+    write_headers(request.headers(), None, &mut out, |kind, name| match kind {
+        HeaderKind::EndToEnd => as_http1.is_none() || classify(name) == HeaderKind::EndToEnd,
+        HeaderKind::ContentLength => !becomes_chunked,
+        HeaderKind::Host | HeaderKind::TransferEncoding | HeaderKind::TraceParent => true,
+        HeaderKind::Expect => is_neutral || request.expects_continue(),
         HeaderKind::HopByHop | HeaderKind::Connection | HeaderKind::Upgrade => false,
     });
-}
-
-/// Writes a request in the neutral form as HTTP/1.1, with its body framed as `framing`.
-pub(crate) fn write_request_as_http1(request: &RequestHead, framing: Framing, out: &mut BytesMut) {
-    out.reserve(request.size() + 64);
-    write_method_and_target(request, out);
-    out.put_slice(b" HTTP/1.1\r\n");
-    if framing == Framing::Chunked {
-        write_header(b"transfer-encoding", b"chunked", out);
-    }
-    write_headers(request.headers(), None, out, |kind, name| match kind {
-        HeaderKind::ContentLength => framing != Framing::Chunked,
-        HeaderKind::Expect => request.expects_continue(),
-        HeaderKind::EndToEnd => classify(name) == HeaderKind::EndToEnd,
-        HeaderKind::Host | HeaderKind::TraceParent => true,
-        HeaderKind::TransferEncoding
-        | HeaderKind::HopByHop
-        | HeaderKind::Connection
-        | HeaderKind::Upgrade => false,
-    });
+    out.freeze()
 }
 
 /// The HTTP/1.1 equivalent of `framing`. Trailers require chunked encoding.
@@ -104,16 +89,6 @@ pub(crate) fn http1_framing(framing: Framing, headers: &HeaderList) -> Framing {
         Framing::Frames(Some(length)) if !headers.expects_trailers() => Framing::Length(length),
         Framing::Frames(_) => Framing::Chunked,
         Framing::None | Framing::Length(_) | Framing::Chunked | Framing::UntilClose => framing,
-    }
-}
-
-fn write_method_and_target(request: &RequestHead, out: &mut BytesMut) {
-    out.put_slice(request.method().as_bytes());
-    out.put_u8(b' ');
-    out.put_slice(request.path().as_bytes());
-    if let Some(query) = request.query() {
-        out.put_u8(b'?');
-        out.put_slice(query.as_bytes());
     }
 }
 

@@ -2,7 +2,6 @@
 
 use rialto_core::choose;
 use rialto_core::early_data::EarlyDataPolicy;
-use rialto_core::retry::{Retries, RetryKind};
 use rialto_types::error::Code;
 use tokio::net::TcpStream;
 
@@ -10,7 +9,7 @@ use super::copy::{self, Direction, RelayBytes, RelayMeter, TcpRelayError};
 use super::detection::{Detection, ServerStream};
 use super::server_name::TlsPreread;
 use super::{RelayResult, connect, early_data};
-use crate::call::outbound::{Outbound, PeerAttempt, PeerProtocol};
+use crate::call::outbound::{PeerAttempt, PeerProtocol, run_flow};
 use crate::call::permit::Grant;
 use crate::call::select::TargetQuery;
 use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason};
@@ -44,7 +43,6 @@ pub(crate) async fn serve(
         false => TlsPreread::default(),
     };
     drop(tables);
-    let draw = rand::random();
     let kind = choose::FlowKind::Tcp { server_name: hello.server_name.as_deref() };
     let query = TargetQuery {
         service: &service,
@@ -52,21 +50,12 @@ pub(crate) async fn serve(
         port,
         flow: kind,
         caller: source.ip(),
-        draw,
-    };
-    let mut outbound = Outbound {
-        shared,
-        flow: &mut flow,
-        query,
-        request: None,
-        routed_by: None,
-        timeout: Some(limits::FLOW_OPEN_TIME_MAX),
-        retries: Retries::new(RetryKind::Flow, draw),
+        draw: rand::random(),
     };
     let bytes = &RelayBytes::default();
     let mut client =
         OutboundTcp { shared, stream, tls, hello: &hello, detection, endpoint: None, bytes };
-    let may_be_http = match outbound.run_granted(&mut client, grant).await {
+    let may_be_http = match run_flow(shared, &mut flow, query, grant, &mut client).await {
         Ok(None) => true,
         Ok(Some(relayed)) => {
             super::record_relay_result(&mut flow, relayed, bytes.socket_closed_after_reply.get());

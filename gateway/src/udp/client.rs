@@ -9,12 +9,11 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use rialto_types::id::{EndpointName, ServiceName};
-use tokio::net::UdpSocket;
 use tokio::time::Instant;
 
 use super::relay::{DatagramIo, UdpRelayError};
 use crate::datagrams::UdpPeer;
-use crate::ingress::{HostAddress, UdpListener};
+use crate::ingress::UdpListener;
 use crate::limits;
 use crate::metrics::Side;
 use crate::shared::{FlowGuard, WorkerState};
@@ -23,11 +22,7 @@ use crate::udp_flows::FlowSlot;
 /// Receives the datagrams for a service port and dispatches them to flows by sender.
 pub(crate) struct UdpDispatcher {
     shared: Rc<WorkerState>,
-    socket: Rc<UdpSocket>,
-    service: ServiceName,
-    endpoint: Option<EndpointName>,
-    port: u16,
-    host_address: HostAddress,
+    listener: Rc<UdpListener>,
     inboxes: Rc<Inboxes>,
 }
 
@@ -45,7 +40,7 @@ struct ClientInbox {
 /// The client end of a flow.
 pub(crate) struct UdpClient {
     shared: Rc<WorkerState>,
-    socket: Rc<UdpSocket>,
+    listener: Rc<UdpListener>,
     peer: UdpPeer,
     inbox: Rc<ClientInbox>,
     inboxes: Rc<Inboxes>,
@@ -59,33 +54,28 @@ pub(crate) struct UdpClient {
 }
 
 impl UdpDispatcher {
-    pub(crate) fn new(shared: Rc<WorkerState>, port: UdpListener) -> Self {
-        let UdpListener { socket, service, endpoint, port, host_address: callers } = port;
-        let socket = Rc::new(socket);
-        Self {
-            shared,
-            socket,
-            service,
-            endpoint,
-            port,
-            host_address: callers,
-            inboxes: Rc::default(),
-        }
+    pub(crate) fn new(shared: Rc<WorkerState>, listener: UdpListener) -> Self {
+        Self { shared, listener: Rc::new(listener), inboxes: Rc::default() }
     }
 
     /// Calls `start` for each new client. Dropping this future closes all its clients.
     pub(crate) async fn run(self, start: impl Fn(UdpClient)) {
         loop {
             let read = poll_fn(|context| {
-                self.shared.udp_batcher.poll_receive(&self.socket, context, |peer, datagram| {
-                    if let Some(client) = self.dispatch(peer, datagram) {
-                        start(client);
-                    }
-                })
+                self.shared.udp_batcher.poll_receive(
+                    &self.listener.socket,
+                    context,
+                    |peer, datagram| {
+                        if let Some(client) = self.dispatch(peer, datagram) {
+                            start(client);
+                        }
+                    },
+                )
             });
             if let Err(error) = read.await {
                 // An ICMP error for an earlier response, whose client is gone.
-                tracing::debug!(%error, service = %self.service, "a UDP client is unreachable");
+                let service = &self.listener.service;
+                tracing::debug!(%error, %service, "a UDP client is unreachable");
             }
         }
     }
@@ -103,7 +93,7 @@ impl UdpDispatcher {
 
     fn add_client(&self, peer: UdpPeer) -> Option<UdpClient> {
         let local_ip = peer.local_ip.unwrap_or(peer.address.ip());
-        let source = self.host_address.caller_ip(peer.address.ip(), local_ip);
+        let source = self.listener.host_address.caller_ip(peer.address.ip(), local_ip);
         let slot = self.shared.udp_flows.add_outbound(source, Instant::now());
         self.shared.metrics.arrivals.set();
         let Some((slot, guard)) = slot.zip(self.shared.flows.track(Side::Near)) else {
@@ -114,16 +104,16 @@ impl UdpDispatcher {
         self.inboxes.borrow_mut().insert(peer, Rc::clone(&inbox));
         Some(UdpClient {
             shared: Rc::clone(&self.shared),
-            socket: Rc::clone(&self.socket),
+            listener: Rc::clone(&self.listener),
             peer,
             inbox,
             inboxes: Rc::clone(&self.inboxes),
             slot,
             _guard: guard,
             source,
-            service: self.service.clone(),
-            endpoint: self.endpoint.clone(),
-            port: self.port,
+            service: self.listener.service.clone(),
+            endpoint: self.listener.endpoint.clone(),
+            port: self.listener.port,
         })
     }
 }
@@ -212,7 +202,9 @@ impl DatagramIo for UdpClient {
 
     fn send(&mut self, _: &mut Context<'_>, datagrams: &[Bytes]) -> Result<(), UdpRelayError> {
         // All clients share the socket, so an error may concern another client.
-        if let Err(error) = self.shared.udp_batcher.send(&self.socket, self.peer, datagrams) {
+        if let Err(error) =
+            self.shared.udp_batcher.send(&self.listener.socket, self.peer, datagrams)
+        {
             tracing::debug!(%error, client = %self.peer.address, "cannot send a UDP response");
         }
         Ok(())

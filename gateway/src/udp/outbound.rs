@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::task::{Context, Waker};
 
 use rialto_core::choose::FlowKind;
-use rialto_core::retry::{AttemptFailure, Retries, RetryKind};
+use rialto_core::retry::AttemptFailure;
 use rialto_types::format::Format;
 use tokio::time::timeout;
 
@@ -15,10 +15,10 @@ use super::filter::{DatagramFilter, RelayPosition};
 use super::relay::{DatagramIo, relay};
 use super::state::UdpFlowState;
 use super::stream::UdpTunnelStream;
-use crate::call::outbound::{Outbound, PeerAttempt, PeerProtocol};
+use crate::call::outbound::{PeerAttempt, PeerProtocol, run_flow};
 use crate::call::permit::Grant;
 use crate::call::select::TargetQuery;
-use crate::call::{AttemptError, CallProtocol, EndpointAttempt};
+use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt};
 use crate::limits;
 use crate::observe::FlowInfo;
 use crate::shared::WorkerState;
@@ -42,28 +42,18 @@ pub(crate) async fn serve(shared: &WorkerState, mut client: UdpClient, grant: Op
     let mut first = Vec::new();
     let _ = client.poll_receive(&mut Context::from_waker(Waker::noop()), &mut first);
     state.record_requests(&mut first);
-    let mut outbound = Outbound {
-        shared,
-        flow: &mut flow,
-        query: TargetQuery {
-            service: &service,
-            endpoint: endpoint.as_ref(),
-            port,
-            flow: FlowKind::Udp,
-            caller: source,
-            draw,
-        },
-        request: None,
-        routed_by: None,
-        timeout: None,
-        retries: Retries::new(RetryKind::Flow, draw),
+    let endpoint = endpoint.as_ref();
+    let query = TargetQuery {
+        service: &service,
+        endpoint,
+        port,
+        flow: FlowKind::Udp,
+        caller: source,
+        draw,
     };
     let mut sender = OutboundUdp { shared, client, state };
-    let stopped = outbound
-        .run_granted(&mut sender, grant)
-        .await
-        .err()
-        .map(|stopped| stopped.into_rejection());
+    let served = run_flow(shared, &mut flow, query, grant, &mut sender);
+    let stopped = served.await.err().map(CallAbort::into_rejection);
     if let Some(rejection) = &stopped {
         flow.record_failure(rejection.code, rejection.reason);
     }

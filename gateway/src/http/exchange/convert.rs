@@ -11,6 +11,24 @@ use crate::http::head::{Framing, HttpVersion, RequestHead, ResponseHead};
 use crate::http::hop::{self, ClientConnection};
 use crate::http::session::response_changes;
 
+/// Appends the head to `out`. Returns the converter for the body, if the receiver needs one.
+pub(super) fn encode_request_head(
+    head: &RequestHead,
+    accepts_neutral: bool,
+    out: &mut Chunks,
+) -> Option<Box<Http1Request>> {
+    if accepts_neutral || head.version() != HttpVersion::Http2 {
+        out.push(hop::encode_request(head));
+        return None;
+    }
+    let framing = hop::http1_framing(head.framing(), head.headers());
+    out.push(hop::write_request(head, Some(framing)));
+    let output =
+        if framing == Framing::Chunked { BodyOutput::Chunked } else { BodyOutput::DataOnly };
+    let body = BodyDecoder::prevalidated(head.framing(), output);
+    Some(Box::new(Http1Request { body, expects_head: true }))
+}
+
 /// Turns a request in the neutral form into HTTP/1.1, for an endpoint that speaks it or for a
 /// gateway of an earlier release.
 #[derive(Debug)]
@@ -21,17 +39,6 @@ pub(super) struct Http1Request {
 }
 
 impl Http1Request {
-    /// Encodes `head` into `out`.
-    pub(super) fn start(head: &RequestHead, out: &mut Chunks) -> Self {
-        let framing = hop::http1_framing(head.framing(), head.headers());
-        let mut bytes = BytesMut::new();
-        hop::write_request_as_http1(head, framing, &mut bytes);
-        out.push(bytes.freeze());
-        let output =
-            if framing == Framing::Chunked { BodyOutput::Chunked } else { BodyOutput::DataOnly };
-        Self { body: BodyDecoder::prevalidated(head.framing(), output), expects_head: true }
-    }
-
     /// Converts the body in `chunks` in place.
     pub(super) fn convert(&mut self, chunks: &mut Chunks) -> Result<(), CodecError> {
         let mut neutral = std::mem::take(chunks);

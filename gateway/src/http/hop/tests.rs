@@ -43,11 +43,9 @@ fn http10_requests_become_http11() {
 #[test]
 fn a_serialized_request_parses_as_the_same_request() {
     let first = request("PUT /a?b HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nX: y\r\n\r\n");
-    let mut once = BytesMut::new();
-    write_request(&first, &mut once);
+    let once = write_request(&first, None);
     let second = request(std::str::from_utf8(&once).expect("ASCII"));
-    let mut twice = BytesMut::new();
-    write_request(&second, &mut twice);
+    let twice = write_request(&second, None);
     assert_eq!(once, twice);
 }
 
@@ -163,8 +161,7 @@ fn a_head_is_forwarded_as_received_only_if_encoding_would_not_change_it() {
             let mut out = BytesMut::new();
             if let Some(head) = RequestHead::parse(bytes.clone()).ok().filter(is_canonical_request)
             {
-                write_request(&head, &mut out);
-                assert_eq!(out, head.bytes());
+                assert_eq!(write_request(&head, None), head.bytes());
                 requests += 1;
             } else if let Some(head) = ResponseHead::parse(bytes).ok().filter(is_canonical_response)
             {
@@ -179,8 +176,7 @@ fn a_head_is_forwarded_as_received_only_if_encoding_would_not_change_it() {
 }
 
 fn check_request(input: &str, expect: &str) {
-    let mut out = BytesMut::new();
-    write_request(&request(input), &mut out);
+    let out = write_request(&request(input), None);
     assert_eq!(String::from_utf8_lossy(&out), expect);
 }
 

@@ -3,13 +3,11 @@
 
 use std::cell::OnceCell;
 use std::io;
-use std::net::IpAddr;
 use std::pin::pin;
 use std::rc::Rc;
 
 use bytes::Bytes;
 use rialto_core::choose;
-use rialto_types::id::ServiceName;
 use rialto_types::snapshot::MirrorEntry;
 use tokio::time::timeout;
 
@@ -44,21 +42,32 @@ fn send(mirror: &MirrorEntry, head: &RequestHead, request: &Request<'_>, ended: 
         return count_mirrored(http, "too_many");
     }
     let snapshot = choose::mirror_snapshot(&tables.snapshot, &mirror.service);
-    let mut copy = MirrorRequest {
-        tables: Rc::new(Tables { snapshot, ..Tables::clone(tables) }),
-        address: downstream.address,
-        is_http2: downstream.is_http2,
-        service: mirror.service.clone(),
-        port: mirror.port.unwrap_or(downstream.port),
-        head: head.clone(),
-        body: BufferedBody(Vec::from(body).into_iter()),
-    };
-    propagation::inject(ended.flow, &mut copy.head);
+    let tables = Rc::new(Tables { snapshot, ..Tables::clone(tables) });
+    let ClientInfo { address, is_http2, .. } = downstream;
+    let service = mirror.service.clone();
+    let port = mirror.port.unwrap_or(downstream.port);
+    let mut body = BufferedBody(Vec::from(body).into_iter());
+    let mut head = head.clone();
+    propagation::inject(ended.flow, &mut head);
     let guard = MirrorGuard::new(http);
     http.shared.flows.spawn(async move {
         let http = &guard.0;
-        let responded = timeout(limits::MIRROR_TIME_MAX, copy.send(http)).await;
-        count_mirrored(http, if responded == Ok(true) { "answered" } else { "failed" });
+        // The copy is attributed to the mirror, not to the original service.
+        let caller = tables.caller(address);
+        let mut flow = FlowInfo::outbound(caller, address, service.clone(), port, rand::random());
+        let service = &service;
+        let downstream =
+            ClientInfo { endpoint: None, address, service, port, is_http2, listener: None };
+        let versions = OnceCell::new();
+        let mut copy = Request::new(http, &tables, downstream, &head, &versions);
+        copy.is_copy = true;
+        copy.matched_headers = headers_for_routes(&tables, downstream, &head);
+        let timer = pin!(LazyAlarm::timer());
+        let request = &mut ProxyRequest::new(&mut body, head.framing());
+        let alarm = &mut LazyAlarm::new(timer);
+        let io = &mut RequestIo { request, client: &mut NullSink, alarm, pool: &mut None };
+        let sent = timeout(limits::MIRROR_TIME_MAX, copy.send(&mut flow, io)).await;
+        count_mirrored(http, if matches!(sent, Ok(Ok(_))) { "answered" } else { "failed" });
     });
 }
 
@@ -79,43 +88,6 @@ impl MirrorGuard {
 impl Drop for MirrorGuard {
     fn drop(&mut self) {
         self.0.active_mirrors.set(self.0.active_mirrors.get() - 1);
-    }
-}
-
-/// A copy of a request whose client already has its response.
-struct MirrorRequest {
-    tables: Rc<Tables>,
-    address: IpAddr,
-    is_http2: bool,
-    /// The mirror service. The request is attributed to it, not to the original service.
-    service: ServiceName,
-    port: u16,
-    head: RequestHead,
-    body: BufferedBody,
-}
-
-impl MirrorRequest {
-    /// Returns whether the mirror responded.
-    async fn send(mut self, http: &Rc<HttpContext>) -> bool {
-        let Self { ref tables, address, is_http2, ref service, port, ref head, .. } = self;
-        let caller = tables.caller(address);
-        let mut flow = FlowInfo::outbound(caller, address, service.clone(), port, rand::random());
-        let downstream =
-            ClientInfo { endpoint: None, address, service, port, is_http2, listener: None };
-        let versions = OnceCell::new();
-        let request = Request {
-            is_copy: true,
-            matched_headers: headers_for_routes(tables, downstream, head),
-            ..Request::new(http, tables, downstream, head, &versions)
-        };
-        let timer = pin!(LazyAlarm::timer());
-        let io = &mut RequestIo {
-            request: &mut ProxyRequest::new(&mut self.body, head.framing()),
-            client: &mut NullSink,
-            alarm: &mut LazyAlarm::new(timer),
-            pool: &mut None,
-        };
-        request.send(&mut flow, io).await.is_ok()
     }
 }
 
