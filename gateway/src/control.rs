@@ -26,7 +26,7 @@ use rialto_types::cluster::{bridge_trust_domain, trust_domain};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::finding::Finding;
-use rialto_types::id::{ClusterName, InstanceId, Role, TrustDomain};
+use rialto_types::id::{ClusterName, Role, TrustDomain};
 use rialto_types::local::LocalTable;
 use rialto_types::quota::{Demands, QuotaShares};
 use rialto_types::snapshot::Snapshot;
@@ -51,7 +51,7 @@ use crate::outbox::Outbox;
 use crate::quota::LocalQuotas;
 use crate::shared::Tables;
 use crate::tunnel::quic;
-use crate::worker::{self, Worker, WorkerCommand, WorkerGroup, WorkerOptions};
+use crate::worker::{self, Worker, WorkerGroup, WorkerOptions};
 use crate::workers::{Stopping, WorkerThreads, Workers};
 use crate::{handover, limits, traffic};
 
@@ -122,7 +122,8 @@ impl Gateway {
         let id = config.id()?.clone();
         let introducer = config.bootstrap_source()?;
         let grace = config.certificate_grace;
-        let own = local_component(&id, edge);
+        let own = edge.map(|edge| LocalComponent::edge(edge.gateway.clone(), id.clone()));
+        let own = own.unwrap_or_else(|| LocalComponent::new(Role::Gateway, id.clone()));
         let enrolled = enroll::load_or_bootstrap_component(&identity_dir, &introducer, &own, grace);
         let enrolled = enrolled.await.context("no identity for this gateway")?;
         let contacts = enrolled.contacts;
@@ -203,9 +204,7 @@ impl Gateway {
             () = self.control.workers.any_exited() => Some(Ok("a worker")),
         };
         tracing::info!("gateway is draining");
-        let within = self.drain_time_max;
-        // An error only means that a worker has already exited.
-        let _ = self.control.workers.broadcast(|| WorkerCommand::Stop { within }).await;
+        self.control.workers.stop(self.drain_time_max).await;
         self.threads.join().await;
         self.tasks.shutdown().await;
         if failed.is_none() {
@@ -218,13 +217,6 @@ impl Gateway {
             Some(Ok(component)) => anyhow::bail!("{component} ended"),
             Some(Err(error)) => Err(error).context("a task of the gateway panicked"),
         }
-    }
-}
-
-fn local_component(id: &InstanceId, edge: Option<&EdgeConfig>) -> LocalComponent {
-    match edge {
-        Some(edge) => LocalComponent::edge(edge.gateway.clone(), id.clone()),
-        None => LocalComponent::new(Role::Gateway, id.clone()),
     }
 }
 
@@ -477,10 +469,9 @@ impl GatewayControl {
             let renewed = self.identity.svid();
             let notified = if Arc::ptr_eq(&renewed, &certificate) {
                 let rotated = Arc::new(self.rotated_cas.borrow().clone());
-                let recheck = || WorkerCommand::RecheckTrust { rotated: Arc::clone(&rotated) };
-                self.workers.broadcast(recheck).await
+                self.workers.request_all(move |worker| worker.recheck_identities(&rotated)).await
             } else {
-                self.workers.broadcast(|| WorkerCommand::RenewConnections).await
+                self.workers.request_all(|worker| worker.shared.pool.renew_connections()).await
             };
             certificate = renewed;
             if notified.is_err() {

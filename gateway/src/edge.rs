@@ -165,16 +165,12 @@ impl FrontendTable for EdgeView {
         &self.state.caller
     }
 
-    fn name(&self) -> &ServiceName {
-        &self.state.name
-    }
-
     /// Listeners of one port share a socket, so only adding or removing a port opens or closes one.
-    fn listen_addresses(&self) -> Vec<(Transport, SocketAddr)> {
+    fn listeners(&self) -> (&ServiceName, Vec<(Transport, SocketAddr)>) {
         let addresses = |(transport, port)| {
             self.state.addresses.iter().map(move |ip| (transport, SocketAddr::new(*ip, port)))
         };
-        self.router.ports().flat_map(addresses).collect()
+        (&self.state.name, self.router.ports().flat_map(addresses).collect())
     }
 }
 
@@ -188,16 +184,15 @@ impl EdgeView {
         Self::find(tables).expect("an edge listens only once it has a table")
     }
 
-    /// Blocks while it reads the certificates that are new in `table`.
-    pub(crate) fn new(table: Arc<EdgeTable>, state: Arc<EdgeState>) -> Self {
+    /// Blocks while it reads the certificates that are new in `table`. Reuses the work for the
+    /// rules that `before` has too.
+    fn new(table: Arc<EdgeTable>, state: Arc<EdgeState>, before: Option<&Self>) -> Self {
         state.certificates.add(&table);
-        Self { router: EdgeRouter::new(table), state }
-    }
-
-    /// Like [`Self::new`], and reuses the work for the rules that both tables have.
-    pub(crate) fn updated(&self, table: Arc<EdgeTable>) -> Self {
-        self.state.certificates.add(&table);
-        Self { router: self.router.updated(table), state: Arc::clone(&self.state) }
+        let router = match before {
+            Some(before) => before.router.updated(table),
+            None => EdgeRouter::new(table),
+        };
+        Self { router, state }
     }
 
     pub(crate) fn settings(&self) -> &EdgeSettings {

@@ -90,8 +90,8 @@ pub(crate) struct HttpContext {
     upstreams: upstream::UpstreamPool,
     pub(crate) streams: stream_pool::StreamPools,
     retry_budget: budget::DefaultRetryBudget,
-    /// The number of mirrored requests in flight.
-    active_mirrors: Cell<usize>,
+    /// Each mirrored request in flight holds a clone.
+    active_mirrors: Rc<()>,
     /// Limits the unread body bytes of queued inbound requests.
     pending_bytes: Semaphore,
     /// A `Cell` so that tests can shorten the timeouts.
@@ -113,7 +113,7 @@ impl HttpContext {
             upstreams,
             streams: stream_pool::StreamPools::default(),
             retry_budget: budget::DefaultRetryBudget::per_worker(workers),
-            active_mirrors: Cell::default(),
+            active_mirrors: Rc::default(),
             pending_bytes: Semaphore::new(limits::HTTP_PENDING_UNREAD_BYTES_MAX),
             limits: Cell::new(config.into()),
             linger_time_max: config.http1.linger_time_max,

@@ -57,7 +57,7 @@ pub(crate) struct IngressListeners {
     capture: CaptureMode,
     handlers: ListenerHandlers,
     open: BTreeMap<ListenAddress, IngressListener>,
-    failed: FailedListeners,
+    pub(crate) failed: FailedListeners,
     /// Addresses that are not bound because no endpoint can serve them.
     unserved: ServicePorts,
 }
@@ -135,10 +135,6 @@ impl IngressListeners {
 
     pub(crate) fn addresses(&self) -> Vec<ListenAddress> {
         self.open.keys().copied().collect()
-    }
-
-    pub(crate) fn failed(&self) -> &FailedListeners {
-        &self.failed
     }
 
     /// Opens missing listeners and closes those of removed services. Open flows continue.
@@ -301,10 +297,11 @@ fn desired_listeners(snapshot: &Snapshot, capture: CaptureMode) -> ServicePorts 
 }
 
 fn frontend_listeners(frontend: &dyn FrontendTable) -> ServicePorts {
+    let (name, addresses) = frontend.listeners();
     let listener = |(transport, address): (Transport, SocketAddr)| {
-        (ListenAddress { transport, address }, (VipKey::service(frontend.name()), address.port()))
+        (ListenAddress { transport, address }, (VipKey::service(name), address.port()))
     };
-    frontend.listen_addresses().into_iter().map(listener).collect()
+    addresses.into_iter().map(listener).collect()
 }
 
 /// The failures of listeners for local workloads, which an operator must fix.

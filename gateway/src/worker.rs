@@ -156,7 +156,11 @@ impl Worker {
             HealthNotice::EndpointEjected { transport, address, duration } => {
                 self.shared.metrics.ejections.inc();
                 self.summary_due.notify_one();
-                self.group.broadcast(|| WorkerCommand::Ejected { transport, address, duration });
+                self.group.broadcast(move |other| {
+                    let event = HealthEvent::EjectedElsewhere { transport, address, duration };
+                    other.shared.health.observe(event);
+                    other.summary_due.notify_one();
+                });
                 tracing::debug!(%address, ?transport, ?duration, "endpoint ejected");
             }
             HealthNotice::EndpointReturned { address, .. } => {

@@ -8,7 +8,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::sync::{mpsc, oneshot};
 
@@ -120,10 +120,10 @@ impl Workers {
         self.commands.iter().any(mpsc::Sender::is_closed)
     }
 
-    pub(crate) async fn broadcast(&self, make: impl Fn() -> WorkerCommand) -> Result<(), Stopping> {
-        let sends = self.commands.iter().map(|commands| commands.send(make()));
-        let sends = futures::future::join_all(sends).await;
-        if sends.iter().all(Result::is_ok) { Ok(()) } else { Err(Stopping) }
+    /// Tells the workers that still run to drain for at most `within`.
+    pub(crate) async fn stop(&self, within: Duration) {
+        let sends = self.commands.iter().map(|it| it.send(WorkerCommand::Stop { within }));
+        futures::future::join_all(sends).await;
     }
 }
 

@@ -133,10 +133,7 @@ impl EdgeControl {
             }
             EdgeUpdate::Routes(table) => {
                 let (state, before) = (Arc::clone(&self.state), into.routes.clone());
-                let routes = spawn_blocking(move || match before {
-                    Some(before) => before.updated(table),
-                    None => EdgeView::new(table, state),
-                });
+                let routes = spawn_blocking(move || EdgeView::new(table, state, before.as_deref()));
                 let routes = routes.await.map_err(|_| Stopping)?;
                 let table = routes.router.table();
                 let before = into.routes.as_ref().map(|before| before.router.table());

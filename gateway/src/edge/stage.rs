@@ -13,7 +13,7 @@ use rialto_types::route::{HeaderField, Scheme};
 use super::{EdgeClient, EdgeView, forwarded, refusal_reason, revocation};
 use crate::access_log::EdgeRecord;
 use crate::call::permit::{Grant, Revocation};
-use crate::http::pipeline::{ClientInfo, Ended, Request, RequestAbort, RouteResponse, Stage};
+use crate::http::pipeline::{ClientInfo, Ended, Request, RequestAbort, RouteResponse, Stage, Step};
 use crate::http::{CodecError, HttpVersion, LocalResponse, RequestHead, http_request};
 use crate::observe::FlowInfo;
 use crate::shared::{Tables, WorkerState};
@@ -23,11 +23,7 @@ impl Stage for EdgeClient {
         Grant::on_start(self, flow);
     }
 
-    fn on_request<'a>(
-        &'a self,
-        request: &mut Request<'a>,
-        flow: &mut FlowInfo,
-    ) -> Result<(), RequestAbort> {
+    fn on_request<'a>(&'a self, request: &mut Request<'a>, flow: &mut FlowInfo) -> Step {
         let Request { tables, received, .. } = *request;
         let view = EdgeView::of(tables);
         let (address, scheme) = client_of(view, self, received);
@@ -41,7 +37,7 @@ impl Stage for EdgeClient {
 
         // Rules match on what the service will get, never on what a client has forged.
         request.edit_head(|head| forwarded::replace(head, address, scheme, host));
-        let head = request.head();
+        let head = request.head;
         let headers: Vec<_> = head.headers().end_to_end().collect();
         let http = http_request(head, &headers);
         let decision = view.router.route_request(self.connection(), host, http, rand::random());

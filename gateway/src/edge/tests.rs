@@ -511,7 +511,7 @@ impl Edge {
         let snapshot = Arc::new(snapshot);
         let shared = &self.gateway.worker.shared;
         shared.tokens.keys.add(&snapshot, &east);
-        let view = EdgeView::new(Arc::new(self.table.clone()), Arc::clone(&self.state));
+        let view = EdgeView::new(Arc::new(self.table.clone()), Arc::clone(&self.state), None);
         let tables = Tables {
             runtime: shared.tables.current().runtime.for_snapshot(&snapshot),
             snapshot,
@@ -523,7 +523,7 @@ impl Edge {
 
     /// Applies only the edge table, as when no local Service has changed.
     pub(crate) fn apply_routes(&self) {
-        let view = EdgeView::new(Arc::new(self.table.clone()), Arc::clone(&self.state));
+        let view = EdgeView::new(Arc::new(self.table.clone()), Arc::clone(&self.state), None);
         let before = self.gateway.worker.shared.tables.with(Tables::clone);
         let tables = Tables { frontend: Some(Arc::new(view)), ..before };
         self.gateway.workers.iter().for_each(|worker| worker.apply_tables(tables.clone()));

@@ -36,14 +36,6 @@ pub(super) enum CloseMode {
     Reset,
 }
 
-impl CloseMode {
-    /// The mode after a complete response to `head`.
-    fn after_response(head: &RequestHead, is_quiet: bool) -> Self {
-        // A client that asked to close the connection sends nothing more.
-        if is_quiet && !head.is_persistent() { Self::Clean } else { Self::Linger }
-    }
-}
-
 /// Serves one client: reads its requests from `source` and writes the responses to `sink`.
 pub(super) struct ClientHandler<'a, R, W> {
     pub(super) http: &'a Rc<HttpContext>,
@@ -99,7 +91,6 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         let versions = OnceCell::new();
         let mut request = Request::new(http, &tables, self.downstream, head, &versions);
         request.first = self.first;
-        request.keep_alive = keep_alive;
         let Self { source, sink: client, pool, .. } = self;
         let mut body = ProxyRequest::new(source, head.framing());
         let mut io = RequestIo { request: &mut body, client, alarm, pool };
@@ -137,10 +128,10 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                 let is_reusable = response.keep_alive && is_consumed;
                 let status =
                     ResponseStatus { http: Some(response.status), grpc: response.grpc_status };
-                // A client that has sent more than its last request may go on sending.
-                let has_sent_more = self.source.has_unread();
-                let is_quiet = is_consumed & !has_sent_more;
-                ((!is_reusable).then(|| CloseMode::after_response(head, is_quiet)), status)
+                // A client that asked to close sends nothing more, unless it already has.
+                let is_quiet = is_consumed && !self.source.has_unread() && !head.is_persistent();
+                let close = if is_quiet { CloseMode::Clean } else { CloseMode::Linger };
+                ((!is_reusable).then_some(close), status)
             }
             Err(RequestAbort::Local(reply)) => {
                 let reply = reply.for_caller(&flow.caller);
@@ -151,7 +142,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
             Err(RequestAbort::Route(reply)) => {
                 (after(self.write(reply.encode(connection)).await), reply.status.into())
             }
-            Err(RequestAbort::Revoked(rejection)) => {
+            Err(RequestAbort::Reset(rejection)) => {
                 flow.record_failure(rejection.code, rejection.reason);
                 (Some(CloseMode::Reset), ResponseStatus::default())
             }
@@ -162,10 +153,6 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                     Truncation::NeedsReset => CloseMode::Reset,
                 };
                 (Some(close), status.into())
-            }
-            Err(RequestAbort::Reset) => {
-                flow.record_failure(Code::FaultOnDemand, "fault");
-                (Some(CloseMode::Reset), ResponseStatus::default())
             }
             Err(RequestAbort::ClientGone) => {
                 // A gRPC client cancels its call when the deadline passes.

@@ -158,12 +158,6 @@ impl From<&config::HttpConfig> for RequestLimits {
     }
 }
 
-impl Default for RequestLimits {
-    fn default() -> Self {
-        Self::from(&config::HttpConfig::default())
-    }
-}
-
 /// The summary of a response that the client received completely.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Response {

@@ -62,11 +62,7 @@ pub(crate) trait Stage {
     fn on_start(&self, _shared: &WorkerState, _head: Option<&RequestHead>, _flow: &mut FlowInfo) {}
 
     /// Edits the request, or ends it with a response of the gateway.
-    fn on_request<'a>(
-        &'a self,
-        _request: &mut Request<'a>,
-        _flow: &mut FlowInfo,
-    ) -> Result<(), RequestAbort> {
+    fn on_request<'a>(&'a self, _request: &mut Request<'a>, _flow: &mut FlowInfo) -> Step {
         Ok(())
     }
 
@@ -89,6 +85,8 @@ pub(crate) trait Stage {
     fn on_end(&self, _request: &Request<'_>, _ended: &mut Ended<'_>) {}
 }
 
+/// Whether a request goes on to the next stage.
+pub(crate) type Step = Result<(), RequestAbort>;
 pub(crate) type Outcome = Result<Response, RequestAbort>;
 
 pub(crate) struct Ended<'a> {
@@ -119,13 +117,11 @@ pub(crate) struct Request<'a> {
     pub(crate) tables: &'a Rc<Tables>,
     pub(super) first: Option<&'a dyn Stage>,
     pub(crate) downstream: ClientInfo<'a>,
-    /// Whether the client's connection may stay open.
-    pub(super) keep_alive: bool,
     /// Whether this is a mirror's copy, which has no stages, upgrade or fallback.
     is_copy: bool,
     pub(crate) received: &'a RequestHead,
     /// The head after all edits so far. Policies evaluate it, because the service gets it.
-    head: &'a RequestHead,
+    pub(crate) head: &'a RequestHead,
     next_version: &'a OnceCell<Box<HeadVersion>>,
     /// The head before the filters of the service's route, which selects the backend by it.
     matched: &'a RequestHead,
@@ -162,7 +158,6 @@ impl<'a> Request<'a> {
             tables,
             first: None,
             downstream,
-            keep_alive: true,
             is_copy: false,
             received: head,
             head,
@@ -176,10 +171,6 @@ impl<'a> Request<'a> {
             response_headers: None,
             mirrors: Vec::new(),
         }
-    }
-
-    pub(crate) fn head(&self) -> &'a RequestHead {
-        self.head
     }
 
     pub(crate) fn edit_head<T>(&mut self, edit: impl FnOnce(&mut RequestHead) -> T) -> T {
@@ -253,7 +244,7 @@ impl<'a> Request<'a> {
         let session =
             route.and_then(|it| it.session(&request, identity::now(), draw).map(Box::new));
         let mut options = RequestOptions::new(head, http.limits.get());
-        options.keep_alive = self.keep_alive;
+        options.keep_alive &= !http.shared.flows.is_draining();
         options.may_upgrade &= !self.is_copy;
         options.flows = Some(&http.shared.flows);
         options.changes = self.response_headers.as_deref();

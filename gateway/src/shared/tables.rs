@@ -38,10 +38,8 @@ pub(crate) trait FrontendTable: Any + Debug + Send + Sync {
     /// The caller of every call.
     fn caller(&self) -> &SpiffeId;
 
-    /// Stands in for the service of a call until the frontend has selected one.
-    fn name(&self) -> &ServiceName;
-
-    fn listen_addresses(&self) -> Vec<(Transport, SocketAddr)>;
+    /// The name that stands in for a call's service until one is selected, and the addresses.
+    fn listeners(&self) -> (&ServiceName, Vec<(Transport, SocketAddr)>);
 }
 
 impl Tables {

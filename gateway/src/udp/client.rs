@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
-use rialto_types::id::{EndpointName, ServiceName};
+use rialto_types::id::ServiceName;
 use tokio::time::Instant;
 
 use super::relay::{DatagramIo, UdpRelayError};
@@ -40,7 +40,7 @@ struct ClientInbox {
 /// The client end of a flow.
 pub(crate) struct UdpClient {
     shared: Rc<WorkerState>,
-    listener: Rc<UdpListener>,
+    pub(super) listener: Rc<UdpListener>,
     peer: UdpPeer,
     inbox: Rc<ClientInbox>,
     inboxes: Rc<Inboxes>,
@@ -49,7 +49,6 @@ pub(crate) struct UdpClient {
     /// The address that identifies the calling workload.
     pub(crate) source: IpAddr,
     pub(crate) service: ServiceName,
-    pub(super) endpoint: Option<EndpointName>,
     pub(crate) port: u16,
 }
 
@@ -112,7 +111,6 @@ impl UdpDispatcher {
             _guard: guard,
             source,
             service: self.listener.service.clone(),
-            endpoint: self.listener.endpoint.clone(),
             port: self.listener.port,
         })
     }

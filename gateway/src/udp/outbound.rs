@@ -31,7 +31,7 @@ pub(crate) async fn serve(shared: &WorkerState, mut client: UdpClient, grant: Op
     let source = client.source;
     let caller = shared.tables.with(|it| it.caller(source));
     let service = client.service.clone();
-    let endpoint = client.endpoint.clone();
+    let endpoint = client.listener.endpoint.clone();
     let port = client.port;
     // Hash the client, so that it gets the same endpoint after an idle timeout or through another
     // gateway.

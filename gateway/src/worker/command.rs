@@ -6,8 +6,7 @@ use std::time::Duration;
 use std::{io, thread};
 
 use rialto_types::id::{ClusterName, InstanceId};
-use rialto_types::service::Transport;
-use rialto_wire::identity::{Identity, TrustBundle};
+use rialto_wire::identity::Identity;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
 
@@ -23,17 +22,8 @@ use crate::tunnel::quic::{BindError, WorkerSocket};
 
 /// A command to a worker.
 pub(crate) enum WorkerCommand {
-    /// Run this function, which sends its own reply.
+    /// Run this function, which sends its own reply if there is one.
     Request(Box<dyn FnOnce(&Worker) + Send>),
-    /// The gateway has a new certificate.
-    RenewConnections,
-    /// The trust anchors have changed.
-    RecheckTrust {
-        /// CAs replaced by rotation. Connections that they authenticated may stay open.
-        rotated: Arc<TrustBundle>,
-    },
-    /// Another worker has ejected an endpoint.
-    Ejected { transport: Transport, address: SocketAddr, duration: Duration },
     /// Stop accepting, drain open flows for at most `within`, then exit.
     Stop { within: Duration },
 }
@@ -49,9 +39,9 @@ pub(crate) struct WorkerGroup {
 }
 
 impl WorkerGroup {
-    pub(super) fn broadcast(&self, make: impl Fn() -> WorkerCommand) {
+    pub(super) fn broadcast(&self, notify: impl Fn(&Worker) + Clone + Send + 'static) {
         for other in self.others.iter().filter_map(mpsc::WeakSender::upgrade) {
-            if other.try_send(make()).is_err() {
+            if other.try_send(WorkerCommand::Request(Box::new(notify.clone()))).is_err() {
                 // That worker will detect the failure itself.
                 tracing::debug!("notification to another worker dropped");
             }

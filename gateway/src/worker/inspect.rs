@@ -26,7 +26,7 @@ impl Worker {
     pub(crate) fn inspect(&self) -> WorkerDump {
         let shared = &self.shared;
         let listeners = self.listeners.borrow();
-        let failed = listeners.failed().iter();
+        let failed = listeners.failed.iter();
         WorkerDump {
             worker: self.group.index,
             tables: shared.tables.with(Tables::clone),

@@ -1,7 +1,6 @@
 //! The worker's main loop: commands, periodic work and shutdown.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -35,33 +34,16 @@ impl Worker {
         let within = loop {
             tokio::select! {
                 biased;
-                command = commands.recv() => {
-                    let command = command.unwrap_or(WorkerCommand::Stop { within: Duration::ZERO });
-                    if let ControlFlow::Break(within) = self.handle(command) {
-                        break within;
-                    }
-                }
+                command = commands.recv() => match command {
+                    Some(WorkerCommand::Request(serve)) => serve(&self),
+                    Some(WorkerCommand::Stop { within }) => break within,
+                    None => break Duration::ZERO,
+                },
                 () = self.summary_due.notified() => self.publish_summary(),
                 _ = ticks.tick() => self.tick(&mut timers),
             }
         };
         self.stop(within).await;
-    }
-
-    /// Breaks with the drain time if the worker must stop.
-    fn handle(&self, command: WorkerCommand) -> ControlFlow<Duration> {
-        match command {
-            WorkerCommand::Request(serve) => serve(self),
-            WorkerCommand::RenewConnections => self.shared.pool.renew_connections(),
-            WorkerCommand::RecheckTrust { rotated } => self.recheck_identities(&rotated),
-            WorkerCommand::Ejected { transport, address, duration } => {
-                let event = HealthEvent::EjectedElsewhere { transport, address, duration };
-                self.shared.health.observe(event);
-                self.summary_due.notify_one();
-            }
-            WorkerCommand::Stop { within } => return ControlFlow::Break(within),
-        }
-        ControlFlow::Continue(())
     }
 
     pub(crate) fn apply_tables(&self, tables: Tables) {
@@ -133,8 +115,8 @@ impl Worker {
             let tables = self.shared.tables.current();
             let listeners = self.listeners.borrow();
             let mut findings = match self.frontend {
-                Some(frontend) => frontend.findings(&tables, listeners.failed()),
-                None => ingress::findings(listeners.failed()),
+                Some(frontend) => frontend.findings(&tables, &listeners.failed),
+                None => ingress::findings(&listeners.failed),
             };
             let unreported = rate::services_without_usage(&tables.snapshot, &tables.local);
             findings.extend(missing_load_finding(unreported));
@@ -218,7 +200,8 @@ impl Worker {
         self.shared.pool.publish_summary(summaries, health::dead_ports(&snapshot, &local));
     }
 
-    fn recheck_identities(&self, rotated: &identity::TrustBundle) {
+    /// Connections that were authenticated by a CA in `rotated` may stay open.
+    pub(crate) fn recheck_identities(&self, rotated: &identity::TrustBundle) {
         let bundle = self.identity.bundle();
         self.shared.pool.close_if("trust was withdrawn", |certificates| {
             // An old connection may outlive its certificate, so only the issuing CA is checked.

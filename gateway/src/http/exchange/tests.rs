@@ -530,3 +530,9 @@ impl ChunkSink for Written {
         Ok(std::mem::take(&mut self.is_holding))
     }
 }
+
+impl Default for RequestLimits {
+    fn default() -> Self {
+        Self::from(&config::HttpConfig::default())
+    }
+}

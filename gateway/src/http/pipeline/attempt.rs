@@ -46,11 +46,9 @@ pub(crate) enum RequestAbort {
         truncation: Truncation,
         timed_out: bool,
     },
-    /// A new snapshot revoked the request in the middle of its response.
-    Revoked(Rejection),
+    /// The request is reset: it was revoked in the middle of its response, or a fault was injected.
+    Reset(Rejection),
     ClientGone,
-    /// An injected fault resets it.
-    Reset,
 }
 
 impl From<CodecError> for RequestAbort {
@@ -63,7 +61,7 @@ impl RequestAbort {
     pub(super) fn from_abort(abort: CallAbort, flow: &FlowInfo) -> Self {
         match abort {
             CallAbort::Revoked(rejection) if flow.timing.response().is_some() => {
-                Self::Revoked(rejection)
+                Self::Reset(rejection)
             }
             CallAbort::Rejected(rejection) | CallAbort::Revoked(rejection) => {
                 Self::Local(rejection.into())
@@ -72,7 +70,7 @@ impl RequestAbort {
                 status,
                 ..LocalResponse::new(Code::FaultOnDemand, "fault", text)
             }),
-            CallAbort::FaultReset => Self::Reset,
+            CallAbort::FaultReset => Self::Reset(abort.into_rejection()),
             CallAbort::CallerClosed => {
                 flow.timing.set_waiting_since(flow.started.into_std());
                 Self::ClientGone

@@ -13,7 +13,7 @@ use rialto_types::service::Transport;
 use rialto_types::snapshot::FallbackEntry;
 
 use super::attempt::OutboundRequest;
-use super::{Outcome, Request, RequestAbort, Stage};
+use super::{Outcome, Request, RequestAbort, Stage, Step};
 use crate::call::RequestView;
 use crate::call::permit::{AdmissionRequest, Revocation, ServedBy};
 use crate::http::local_response::LocalResponse;
@@ -30,11 +30,7 @@ struct Fallback<'a> {
 }
 
 impl Stage for Fallback<'_> {
-    fn on_request<'a>(
-        &'a self,
-        request: &mut Request<'a>,
-        flow: &mut FlowInfo,
-    ) -> Result<(), RequestAbort> {
+    fn on_request<'a>(&'a self, request: &mut Request<'a>, flow: &mut FlowInfo) -> Step {
         flow.set_fallback(self.service.clone());
         request.downstream.service = self.service;
         Ok(())

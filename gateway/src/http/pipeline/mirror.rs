@@ -38,7 +38,7 @@ impl Stage for Mirrors {
 fn send(mirror: &MirrorEntry, head: &RequestHead, request: &Request<'_>, ended: &Ended<'_>) {
     let Request { http, tables, downstream, .. } = *request;
     let Some(body) = ended.body else { return count_mirrored(http, "not_kept") };
-    if http.active_mirrors.get() >= limits::MIRRORED_REQUESTS_MAX {
+    if Rc::strong_count(&http.active_mirrors) > limits::MIRRORED_REQUESTS_MAX {
         return count_mirrored(http, "too_many");
     }
     let snapshot = choose::mirror_snapshot(&tables.snapshot, &mirror.service);
@@ -49,9 +49,9 @@ fn send(mirror: &MirrorEntry, head: &RequestHead, request: &Request<'_>, ended: 
     let mut body = BufferedBody(Vec::from(body).into_iter());
     let mut head = head.clone();
     propagation::inject(ended.flow, &mut head);
-    let guard = MirrorGuard::new(http);
+    let active = (Rc::clone(http), Rc::clone(&http.active_mirrors));
     http.shared.flows.spawn(async move {
-        let http = &guard.0;
+        let (ref http, _counted) = active;
         // The copy is attributed to the mirror, not to the original service.
         let caller = tables.caller(address);
         let mut flow = FlowInfo::outbound(caller, address, service.clone(), port, rand::random());
@@ -73,22 +73,6 @@ fn send(mirror: &MirrorEntry, head: &RequestHead, request: &Request<'_>, ended: 
 
 fn count_mirrored(http: &HttpContext, reason: &'static str) {
     http.shared.metrics.mirrored.get_or_create(&ReasonLabel { reason }).inc();
-}
-
-/// Counts a mirrored request as active until it is dropped.
-struct MirrorGuard(Rc<HttpContext>);
-
-impl MirrorGuard {
-    fn new(http: &Rc<HttpContext>) -> Self {
-        http.active_mirrors.set(http.active_mirrors.get() + 1);
-        Self(Rc::clone(http))
-    }
-}
-
-impl Drop for MirrorGuard {
-    fn drop(&mut self) {
-        self.0.active_mirrors.set(self.0.active_mirrors.get() - 1);
-    }
 }
 
 struct BufferedBody(std::vec::IntoIter<Bytes>);

@@ -5,7 +5,7 @@ use rialto_core::choose::{self, HttpRequest, RouteFilters};
 use rialto_types::id::ServiceName;
 use rialto_types::route::{HeaderField, Scheme};
 
-use super::{ClientInfo, Request, RequestAbort, Stage};
+use super::{ClientInfo, Request, RequestAbort, Stage, Step};
 use crate::http::error::CodecError;
 use crate::http::head::{RequestHead, reason_phrase};
 use crate::http::hop::ClientConnection;
@@ -17,18 +17,19 @@ use crate::shared::Tables;
 pub(super) struct ServiceRoute;
 
 impl Stage for ServiceRoute {
-    fn on_request<'a>(
-        &'a self,
-        request: &mut Request<'a>,
-        _: &mut FlowInfo,
-    ) -> Result<(), RequestAbort> {
+    fn on_request<'a>(&'a self, request: &mut Request<'a>, _: &mut FlowInfo) -> Step {
         let Request { tables, downstream, head, .. } = *request;
         if head.host().is_none() {
             request.edit_head(|head| head.set_host(&default_host(downstream.service)));
         }
+        request.matched = head;
+        request.route = None;
+        let ClientInfo { service, port, .. } = downstream;
         let headers = headers_for_routes(tables, downstream, head);
         let http = http_request(head, &headers);
-        request.route = route_filters(tables, downstream, http);
+        if downstream.endpoint.is_none() && tables.snapshot.routes.contains_key(service) {
+            request.route = choose::route_filters(&tables.snapshot, service, port, http);
+        }
         if let Some(mut response) = route_response(request, http) {
             if let Some(earlier) = &request.response_headers {
                 response.headers.retain(|field| !earlier.replaces(field.name.as_bytes()));
@@ -39,7 +40,6 @@ impl Stage for ServiceRoute {
         if let Some(filters) = request.route {
             request.apply_filters(filters, &http)?;
         }
-        request.matched = head;
         request.matched_headers = headers;
         Ok(())
     }
@@ -63,17 +63,6 @@ pub(super) fn headers_for_routes<'a>(
         return Vec::new();
     }
     head.headers().end_to_end().collect()
-}
-
-/// Returns the filters of the matching rule. Services without a route skip the matching.
-fn route_filters<'a>(
-    tables: &'a Tables,
-    downstream: ClientInfo<'_>,
-    http: HttpRequest<'_>,
-) -> Option<RouteFilters<'a>> {
-    let ClientInfo { service, port, endpoint: None, .. } = downstream else { return None };
-    tables.snapshot.routes.get(service)?;
-    choose::route_filters(&tables.snapshot, service, port, http)
 }
 
 pub(super) fn modify_request(
