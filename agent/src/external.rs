@@ -90,7 +90,9 @@ impl ExternalResolver {
         };
         // A lookup that is cut short must not be first again.
         server.due = Some(Instant::now() + limits::EXTERNAL_ROUND_TIME_MAX * 2);
-        let result = Resolver::new(name_servers).lookup_host(server.spec.host.as_str()).await;
+        // Fully qualified, so that no name in a search domain can stand in for the host.
+        let host = format!("{}.", server.spec.host);
+        let result = Resolver::new(name_servers).lookup_host(&host).await;
         server.handle_lookup(result, Instant::now());
     }
 }

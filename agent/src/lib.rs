@@ -10,7 +10,7 @@
 //! - `documents`: the main loop; `control`: startup and shutdown
 //! - [`link`]: the control plane session
 //! - [`refused_exports`]: the exports that no grant of the cluster covers
-//! - [`dns_query`]: a minimal DNS client; [`resolver`]: resolves host names and SRV records
+//! - [`resolver`]: resolves host names and SRV records
 //! - [`edge`]: the tables of edge gateways, and their source outside Kubernetes
 //! - [`external`]: resolves the external services that this cluster leads to
 //! - [`feed`]: certificates and the local table for gateways and DNS proxies
@@ -20,7 +20,6 @@ pub mod check;
 pub mod config;
 mod control;
 pub mod discovery;
-pub mod dns_query;
 mod documents;
 pub mod edge;
 mod events;

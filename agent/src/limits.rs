@@ -214,11 +214,9 @@ pub(crate) const HOST_LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) const HOST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval of cluster diagnostics. An operator who fixed something checks again soon.
 pub(crate) const DIAGNOSE_INTERVAL: Duration = Duration::from_secs(15);
-/// The timeout of one query to a resolver or gateway, and the attempts per resolver.
+/// The timeout of one query to a gateway, and the attempts per resolver.
 pub(crate) const DIAGNOSE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const DIAGNOSE_ATTEMPTS: u32 = 2;
-/// Bytes of a UDP DNS response that no network fragments (DNS Flag Day 2020).
-pub(crate) const DNS_ANSWER_BYTES_MAX: usize = 1_232;
 /// Connections made to test the source address; each may reach any gateway.
 pub(crate) const DIAGNOSE_PROBES: usize = 4;
 /// Bytes of a gateway's response: HTTP headers and an address.

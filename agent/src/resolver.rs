@@ -1,14 +1,26 @@
 //! Resolves host names and SRV records, and returns how long the result is valid.
 //!
-//! The C library's resolver hides TTLs, has no SRV lookup and cannot be given name servers.
+//! `hickory-resolver` asks the name servers. This module chooses the next name and the next server,
+//! because the library's search hides a failure behind a later NXDOMAIN (decision 0118).
 //! There is no cache here: callers keep the result until its TTL ends.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::dns_query::{self, LookupType, NXDOMAIN, QueryResponse, SrvRecord};
+use hickory_resolver::TokioResolver;
+use hickory_resolver::config::{NameServerConfig, ResolveHosts, ResolverConfig};
+use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::net::{DnsError, NetError};
+use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
+use resolv_conf::ScopedIp;
+
 use crate::limits;
+
+// Response codes (RFC 1035, 4.1.1).
+const SERVFAIL: u8 = 2;
+const NXDOMAIN: u8 = 3;
+const REFUSED: u8 = 5;
 
 /// Clones are cheap. The system's files are read for each lookup, so edits apply at once.
 #[derive(Debug, Clone)]
@@ -26,14 +38,27 @@ pub struct Resolved<T> {
     pub ttl: Duration,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+pub struct SrvRecord {
+    pub priority: u16,
+    /// In lower case, without the final dot; empty for the target `.`.
+    pub target: String,
+    pub port: u16,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ResolveError {
-    /// A name server says so. Forget the earlier result.
+    /// A name server says so. After any other error, keep the earlier result.
     #[error("the name does not exist or has no such record")]
     NotFound,
-    /// No name server knows. Keep the earlier result.
-    #[error("{0}")]
-    Failed(String),
+    #[error("/etc/resolv.conf has no name server")]
+    NoServer,
+    #[error("name server {0} returned {code}", code = code_name(*.1))]
+    Code(SocketAddr, u8),
+    #[error("name server {0} did not respond")]
+    Timeout(SocketAddr),
+    #[error("name server {0} cannot be asked: {1}")]
+    Exchange(SocketAddr, String),
 }
 
 impl ResolveError {
@@ -61,47 +86,50 @@ impl Resolver {
         if !listed.is_empty() {
             return Ok(Resolved::new(listed, limits::RESOLVE_RETRY));
         }
-        let (servers, names) = self.servers_and_names(name).await;
-        for name in names {
-            let v4 = ask(&servers, &name, LookupType::A);
-            let (v4, v6) = tokio::join!(v4, ask(&servers, &name, LookupType::Aaaa));
-            let v4 = v4?;
-            // Some servers fail every AAAA query.
-            let v6 = if v4.addresses.is_empty() { v6? } else { v6.unwrap_or_default() };
-            let found = [v4, v6].into_iter().filter(|response| !response.addresses.is_empty());
-            let found: Vec<QueryResponse> = found.collect();
-            if let Some(ttl_s) = found.iter().map(|response| response.ttl_s).min() {
-                let addresses = found.iter().flat_map(|response| &response.addresses);
-                let addresses = addresses.map(IpAddr::to_canonical).collect();
-                return Ok(Resolved::new(addresses, Duration::from_secs(ttl_s.into())));
-            }
-        }
-        Err(ResolveError::NotFound)
+        let found = self.search(name, &[RecordType::A, RecordType::AAAA]).await?;
+        let addresses = found.iter().filter_map(|record| record.data.ip_addr());
+        Ok(Resolved::new(addresses.map(|it| it.to_canonical()).collect(), lowest_ttl(&found)))
     }
 
     /// Returns the records of the lowest priority. There are none if the target is `.`, which says
     /// that the service is not offered (RFC 2782).
     pub async fn lookup_srv(&self, name: &str) -> Result<Resolved<SrvRecord>, ResolveError> {
-        let (servers, names) = self.servers_and_names(name).await;
-        for name in names {
-            let QueryResponse { mut services, ttl_s, .. } =
-                ask(&servers, &name, LookupType::Srv).await?;
-            if let Some(lowest) = services.iter().map(|record| record.priority).min() {
-                services.retain(|record| record.priority == lowest && !record.target.is_empty());
-                return Ok(Resolved::new(services, Duration::from_secs(ttl_s.into())));
+        let found = self.search(name, &[RecordType::SRV]).await?;
+        let services = found.iter().filter_map(|record| {
+            let RData::SRV(srv) = &record.data else { return None };
+            let target = srv.target.to_ascii().trim_end_matches('.').to_ascii_lowercase();
+            Some(SrvRecord { priority: srv.priority, target, port: srv.port })
+        });
+        let lowest = services.clone().map(|record| record.priority).min();
+        let services = services.filter(|it| Some(it.priority) == lowest && !it.target.is_empty());
+        Ok(Resolved::new(services.collect(), lowest_ttl(&found)))
+    }
+
+    /// The records of the first name in the search list that has any. Only the first kind must not
+    /// fail, because some servers fail every AAAA query.
+    async fn search(&self, name: &str, kinds: &[RecordType]) -> Result<Vec<Record>, ResolveError> {
+        let text = tokio::fs::read(&self.resolv_conf).await.unwrap_or_default();
+        let (servers, config) = parse_resolv_conf(&text);
+        let servers = if self.name_servers.is_empty() { &servers } else { &self.name_servers };
+        for candidate in search_list(name, &config) {
+            let queries = kinds.iter().map(|kind| query_in_order(servers, &candidate, *kind));
+            let mut found = Vec::new();
+            for result in futures::future::join_all(queries).await {
+                match result {
+                    Ok(records) => found.extend(records),
+                    // Configured servers, such as Consul's, may not serve the search domains.
+                    Err(ResolveError::Code(_, REFUSED)) if candidate != name => {}
+                    Err(error) if error != ResolveError::NotFound && found.is_empty() => {
+                        return Err(error);
+                    }
+                    Err(_) => {}
+                }
+            }
+            if !found.is_empty() {
+                return Ok(found);
             }
         }
         Err(ResolveError::NotFound)
-    }
-
-    /// The servers to ask and the names to try. Only a name without a dot gets search domains.
-    async fn servers_and_names(&self, name: &str) -> (Vec<SocketAddr>, Vec<String>) {
-        let text = tokio::fs::read(&self.resolv_conf).await.unwrap_or_default();
-        let (system, search) = parse_resolv_conf(&String::from_utf8_lossy(&text));
-        let servers = if self.name_servers.is_empty() { system } else { self.name_servers.clone() };
-        let search = search.iter().filter(|_| !name.contains('.'));
-        let names = search.map(|domain| format!("{name}.{domain}")).chain([name.to_owned()]);
-        (servers, names.collect())
     }
 }
 
@@ -123,62 +151,115 @@ pub fn is_dns_name(name: &str) -> bool {
     name.len() <= 253 && name.split('.').all(is_label)
 }
 
-/// Returns the first response that is a success or says that the name does not exist.
-async fn ask(
-    servers: &[SocketAddr],
-    name: &str,
-    kind: LookupType,
-) -> Result<QueryResponse, ResolveError> {
-    let mut reason = "/etc/resolv.conf has no name server".to_owned();
-    for server in servers.iter().cycle().take(servers.len() * limits::RESOLVE_ATTEMPTS) {
-        let query = dns_query::query(*server, name, kind);
-        reason = match tokio::time::timeout(limits::RESOLVE_TIMEOUT, query).await {
-            Ok(Ok(response)) => match response.code {
-                0 | NXDOMAIN => return Ok(response),
-                2 => format!("name server {server} returned SERVFAIL"),
-                5 => format!("name server {server} returned REFUSED"),
-                code => format!("name server {server} returned response code {code}"),
-            },
-            Ok(Err(error)) => format!("name server {server} cannot be asked: {error}"),
-            Err(_) => format!("name server {server} did not respond"),
-        };
-    }
-    Err(ResolveError::Failed(reason))
+/// Asks one server for an IPv4 address of a fully qualified name.
+pub async fn query_ipv4(server: SocketAddr, name: &str) -> Result<IpAddr, ResolveError> {
+    let found = query(server, name, RecordType::A).await?;
+    found.iter().find_map(|record| record.data.ip_addr()).ok_or(ResolveError::NotFound)
 }
 
-/// The words of each line, without comments.
-fn lines_of(text: &str) -> impl Iterator<Item = std::str::SplitWhitespace<'_>> {
-    let lines = text.trim_start_matches('\u{feff}').lines();
-    lines.map(|line| line.split(['#', ';']).next().unwrap_or_default().split_whitespace())
+/// Asks one server whether a fully qualified name has a TXT record.
+pub(crate) async fn query_txt(server: SocketAddr, name: &str) -> Result<(), ResolveError> {
+    query(server, name, RecordType::TXT).await.map(drop)
+}
+
+/// Returns the first response that is a success or says that the name does not exist.
+async fn query_in_order(
+    servers: &[SocketAddr],
+    name: &str,
+    kind: RecordType,
+) -> Result<Vec<Record>, ResolveError> {
+    let mut result = Err(ResolveError::NoServer);
+    for server in servers.iter().cycle().take(servers.len() * limits::RESOLVE_ATTEMPTS) {
+        result = query(*server, name, kind).await;
+        if matches!(result, Ok(_) | Err(ResolveError::NotFound)) {
+            break;
+        }
+    }
+    result
+}
+
+/// Returns at least one record of `kind`, and the aliases that lead to it.
+async fn query(
+    server: SocketAddr,
+    name: &str,
+    kind: RecordType,
+) -> Result<Vec<Record>, ResolveError> {
+    let mut name_server = NameServerConfig::udp_and_tcp(server.ip());
+    name_server.connections.iter_mut().for_each(|connection| connection.port = server.port());
+    let config = ResolverConfig::from_name_servers(vec![name_server]);
+    let mut builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
+    let options = builder.options_mut();
+    options.timeout = limits::RESOLVE_TIMEOUT;
+    options.attempts = 0;
+    options.cache_size = 0;
+    options.use_hosts_file = ResolveHosts::Never;
+    // The library's own choice may take a port that a component is about to listen on.
+    options.os_port_selection = true;
+    // Without EDNS, Consul returns three SRV records and does not say that there are more.
+    options.edns0 = kind == RecordType::SRV;
+    let lookup = async {
+        let mut name = Name::from_ascii(name)?;
+        name.set_fqdn(true);
+        builder.build()?.lookup(name, kind).await
+    };
+    match lookup.await {
+        Ok(found) if found.answers().iter().any(|record| record.record_type() == kind) => {
+            Ok(found.answers().to_vec())
+        }
+        Ok(_) => Err(ResolveError::NotFound),
+        Err(NetError::Dns(DnsError::NoRecordsFound(none))) => match none.response_code.low() {
+            0 | NXDOMAIN => Err(ResolveError::NotFound),
+            code => Err(ResolveError::Code(server, code)),
+        },
+        Err(NetError::Dns(DnsError::ResponseCode(code))) => {
+            Err(ResolveError::Code(server, code.low()))
+        }
+        Err(NetError::Timeout) => Err(ResolveError::Timeout(server)),
+        Err(error) => Err(ResolveError::Exchange(server, error.to_string())),
+    }
+}
+
+fn code_name(code: u8) -> String {
+    match code {
+        SERVFAIL => "SERVFAIL".into(),
+        REFUSED => "REFUSED".into(),
+        code => format!("response code {code}"),
+    }
+}
+
+fn lowest_ttl(records: &[Record]) -> Duration {
+    Duration::from_secs(records.iter().map(|record| record.ttl).min().unwrap_or(0).into())
+}
+
+/// The names to try, in the order of resolv.conf(5).
+fn search_list(name: &str, config: &resolv_conf::Config) -> Vec<String> {
+    let domains = config.get_last_search_or_domain().take(limits::SEARCH_DOMAINS_MAX);
+    let names = domains.map(|domain| format!("{name}.{domain}"));
+    // A name with a final dot gets an empty label, so only the name itself remains.
+    let mut names: Vec<String> = names.filter(|name| is_dns_name(name)).collect();
+    let is_first = name.matches('.').count() >= config.ndots as usize;
+    names.insert(if is_first { 0 } else { names.len() }, name.to_owned());
+    names
 }
 
 fn find_in_hosts(text: &str, name: &str) -> Vec<IpAddr> {
     let name = name.trim_end_matches('.');
-    let found = lines_of(text).filter_map(|mut words| {
+    let found = text.trim_start_matches('\u{feff}').lines().filter_map(|line| {
+        let mut words = line.split(['#', ';']).next()?.split_whitespace();
         let address: IpAddr = words.next()?.parse().ok()?;
         words.any(|word| word.eq_ignore_ascii_case(name)).then(|| address.to_canonical())
     });
     found.collect()
 }
 
-/// Returns the name servers and the search domains.
-fn parse_resolv_conf(text: &str) -> (Vec<SocketAddr>, Vec<String>) {
-    let (mut servers, mut search) = (Vec::new(), Vec::new());
-    for mut words in lines_of(text) {
-        match words.next() {
-            Some("nameserver") => {
-                let address = words.next().and_then(|word| word.parse::<IpAddr>().ok());
-                servers.extend(address.map(|address| SocketAddr::new(address, 53)));
-            }
-            Some("search" | "domain") => {
-                let domains = words.filter(|domain| is_dns_name(domain));
-                search = domains.take(limits::SEARCH_DOMAINS_MAX).map(str::to_owned).collect();
-            }
-            Some(_) | None => {}
-        }
-    }
-    servers.truncate(limits::NAME_SERVERS_MAX);
-    (servers, search)
+/// Returns the name servers and the other settings. Like the C library, it skips bad lines.
+pub(crate) fn parse_resolv_conf(text: &[u8]) -> (Vec<SocketAddr>, resolv_conf::Config) {
+    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+    let (config, _) = resolv_conf::Config::parse_with_errors(text);
+    // The library cannot reach a link-local address through its interface.
+    let servers = config.nameservers.iter().filter(|it| !matches!(it, ScopedIp::V6(_, Some(_))));
+    let servers = servers.take(limits::NAME_SERVERS_MAX).map(|it| SocketAddr::new(it.into(), 53));
+    (servers.collect(), config)
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use rialto_agent::dns_query::{self, LookupType};
+use rialto_agent::resolver::{self, ResolveError};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
@@ -148,10 +148,9 @@ pub(crate) async fn resolve(url: &Url, client: ClientOptions) -> Result<IpAddr, 
         return addresses.find(IpAddr::is_ipv4).ok_or(RequestFailure::Name);
     };
     for _ in 0..limits::RESOLVE_ATTEMPTS {
-        let query = dns_query::query(server, &url.host, LookupType::A);
-        if let Ok(answer) = timeout(limits::RESOLVE_TIMEOUT, query).await {
-            let address = answer.ok().and_then(|answer| answer.addresses.first().copied());
-            return address.ok_or(RequestFailure::Name);
+        match resolver::query_ipv4(server, &url.host).await {
+            Err(ResolveError::Timeout(_)) => {}
+            found => return found.map_err(|_| RequestFailure::Name),
         }
     }
     Err(RequestFailure::Timeout)

@@ -90,8 +90,7 @@ pub(crate) const DATAGRAM_TIMEOUT: Duration = Duration::from_secs(2);
 /// Concurrent lookups by the system resolver, each of which blocks a thread. More would overflow a
 /// DNS server's socket, and each lost datagram costs the resolver's five-second timeout.
 pub(crate) const RESOLVING_MAX: usize = 16;
-/// The timeout of one DNS query, and the number of attempts.
-pub(crate) const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Attempts of a DNS query that gets no response.
 pub(crate) const RESOLVE_ATTEMPTS: usize = 2;
 
 // scenario

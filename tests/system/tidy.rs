@@ -92,7 +92,7 @@ fn third_party_types_stay_in_their_adapter_modules() {
         ("quinn_udp::", &["gateway/src/tunnel/quic", "gateway/src/datagrams.rs"]),
         ("quinn_proto::", &["gateway/src/tunnel/quic"]),
         ("hickory_server::", &["dns/src/convert", "dns/src/forward", "dns/src/server"]),
-        ("hickory_proto::", &["agent/src/dns_query"]),
+        ("hickory_resolver::", &["agent/src/resolver"]),
         ("axum::", &["api/wire/src/rest", "api/wire/src/admin", "api/wire/src/openapi"]),
         ("tonic::", exceptions::GRPC),
         ("httparse::", &["gateway/src/http/head", "api/wire/src/proxy"]),

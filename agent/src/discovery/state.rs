@@ -10,9 +10,9 @@ use rialto_types::id::ServiceName;
 use rialto_types::service::{AppProtocol, ServiceOrigin};
 use serde::{Deserialize, Serialize};
 
-use crate::dns_query::SrvRecord;
 use crate::limits;
 use crate::provider::Lookup;
+use crate::resolver::SrvRecord;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DiscoveryState {

@@ -1,6 +1,5 @@
-use hickory_proto::op::{Message, OpCode, ResponseCode};
-use hickory_proto::rr::rdata::SRV;
-use hickory_proto::rr::{Name, RData, Record, RecordType};
+use hickory_resolver::proto::op::{Message, OpCode, ResponseCode};
+use hickory_resolver::proto::rr::rdata::{CNAME, SRV};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, UdpSocket};
 
@@ -22,8 +21,17 @@ fn respond(query: &[u8], is_udp: bool) -> Vec<u8> {
     let records = match (name.as_str(), question.query_type()) {
         ("db.corp.test.", RecordType::A) => vec![a(2), a(1)],
         ("db.corp.test.", _) | ("broken.test.", _) => fail(ResponseCode::ServFail),
+        ("db.prod.corp.test." | "both.test.corp.test.", RecordType::A) => vec![a(3)],
+        ("both.test." | "broken.test.corp.test.", RecordType::A) => vec![a(4)],
+        ("alias.test.", _) => {
+            vec![RData::CNAME(CNAME(Name::from_ascii("both.test.").expect("a name")))]
+        }
+        ("flaky.other.test.", _) => fail(ResponseCode::ServFail),
+        ("refused.test." | "gone.consul.other.test.", _) => fail(ResponseCode::Refused),
+        ("odd.test.", _) => fail(ResponseCode::Unknown(12)),
         ("large.test.", RecordType::A) if !is_udp => (1..=200).map(a).collect(),
         ("large.test.", _) => Vec::new(),
+        ("_db._tcp.test.", _) if query.edns.is_none() => Vec::new(),
         ("_db._tcp.test.", _) => vec![srv(20, "spare.test."), srv(10, "DB.corp.test.")],
         ("_none._tcp.test.", _) => vec![srv(0, ".")],
         _ => fail(ResponseCode::NXDomain),
@@ -83,8 +91,50 @@ async fn a_missing_name_differs_from_a_failure() {
     let dir = tempfile::tempdir().expect("a directory");
     let resolver = resolver(&dir).await;
     assert_eq!(resolver.lookup_host("missing.test").await, Err(ResolveError::NotFound));
-    let failed = resolver.lookup_host("broken.test").await;
-    assert!(matches!(failed, Err(ResolveError::Failed(why)) if why.contains("SERVFAIL")));
+    assert_eq!(resolver.lookup_host("gone.consul").await, Err(ResolveError::NotFound));
+    // A later name of the search list neither hides a failure nor stands in for the failed name.
+    for (name, code) in [
+        ("broken.test", "SERVFAIL"),
+        ("flaky", "SERVFAIL"),
+        ("refused.test", "REFUSED"),
+        ("odd.test", "response code 12"),
+    ] {
+        let failed = resolver.lookup_host(name).await.expect_err(name).to_string();
+        assert_eq!(failed, format!("name server {} returned {code}", resolver.name_servers[0]));
+    }
+}
+
+#[tokio::test]
+async fn ndots_decides_whether_search_domains_come_first() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let resolver = resolver(&dir).await;
+    for (ndots, name, expected) in [
+        (1, "db.prod", Some(3)),
+        (1, "db.prod.", None),
+        (1, "both.test", Some(4)),
+        (5, "both.test", Some(3)),
+        (5, "both.test.", Some(4)),
+        (5, "alias.test", Some(4)),
+    ] {
+        let text = format!("search . other.test corp.test\noptions ndots:{ndots}\n");
+        std::fs::write(&resolver.resolv_conf, text).expect("a file");
+        let found = resolver.lookup_host(name).await.map(|found| found.records);
+        let expected = expected.map(|last| vec![IpAddr::from([10, 0, 0, last])]);
+        assert_eq!(found, expected.ok_or(ResolveError::NotFound), "{name} with ndots:{ndots}");
+    }
+}
+
+#[tokio::test]
+async fn a_silent_server_is_followed_by_the_next() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut resolver = resolver(&dir).await;
+    let silent = UdpSocket::bind("127.0.0.1:0").await.expect("a port");
+    let silent = silent.local_addr().expect("bound");
+    resolver.name_servers.insert(0, silent);
+    let (alone, found) =
+        tokio::join!(query_ipv4(silent, "both.test"), resolver.lookup_host("both.test"));
+    assert_eq!(alone, Err(ResolveError::Timeout(silent)));
+    assert_eq!(found.expect("from the second server").records, [IpAddr::from([10, 0, 0, 4])]);
 }
 
 #[tokio::test]
@@ -100,5 +150,5 @@ async fn srv_records_of_the_lowest_priority_are_returned() {
 fn resolv_conf_is_read_with_comments_and_bad_lines() {
     let text = "# a\r\nnameserver 10.0.0.53 ; b\r\nnameserver x\r\nnameserver ::1\r\nsearch .\r\n";
     let servers = ["10.0.0.53:53", "[::1]:53"].map(|it| it.parse().expect("an address"));
-    assert_eq!(parse_resolv_conf(text), (servers.to_vec(), Vec::new()));
+    assert_eq!(parse_resolv_conf(text.as_bytes()).0, servers);
 }

@@ -26,7 +26,7 @@ const FORBIDDEN: &[(&str, &[&str], &[&str])] = &[
         &["raft", "quinn", "hickory", "kube"],
     ),
     ("bridge", &["agent", "gateway", "dns", "demo", "cli"], &["kube", "quinn", "hickory"]),
-    ("agent", &["bridge", "gateway", "dns", "demo", "cli"], &["raft", "quinn", "hickory-net"]),
+    ("agent", &["bridge", "gateway", "dns", "demo", "cli"], &["raft", "quinn", "hickory-server"]),
     ("gateway", &["bridge", "agent", "dns", "demo", "cli"], &["raft", "kube", "hickory"]),
     ("dns", &["bridge", "agent", "gateway", "demo", "cli"], &["raft", "quinn", "kube"]),
 ];

@@ -3,8 +3,8 @@ use rialto_types::service::{AppProtocol, ServiceOrigin};
 
 use super::*;
 use crate::discovery::state::SourceEndpoint;
-use crate::dns_query::SrvRecord;
 use crate::provider::static_file::document;
+use crate::resolver::SrvRecord;
 
 fn service(name: &str, original: &str, hosts: &[&str]) -> SourceService {
     let endpoints = hosts.iter().map(|host| SourceEndpoint {

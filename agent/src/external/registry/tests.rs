@@ -29,7 +29,7 @@ fn a_failed_lookup_keeps_the_addresses_and_a_removed_name_drops_them() {
     assert_eq!((addresses(&server), &server.problem), (vec!["192.0.2.1".to_owned()], &None));
     assert_eq!(server.due, Some(now + Duration::from_secs(30)));
 
-    server.handle_lookup(Err(ResolveError::Failed("SERVFAIL".into())), now);
+    server.handle_lookup(Err(ResolveError::Code(([10, 0, 0, 53], 53).into(), 2)), now);
     assert_eq!(addresses(&server), ["192.0.2.1"]);
     assert!(server.problem.as_ref().is_some_and(|it| it.0.ends_with("using the last addresses")));
 

@@ -26,22 +26,14 @@ async fn a_resolver_is_recognized_by_its_version_record() -> std::io::Result<()>
         (3, None, ForwardingStatus::NxDomain),
         (2, None, ForwardingStatus::Refused(2)),
     ];
-    let server = UdpSocket::bind("127.0.0.1:0").await?;
     for (code, text, expected) in cases {
+        let server = UdpSocket::bind("127.0.0.1:0").await?;
         let (asked, served) =
             tokio::join!(query_server(server.local_addr()?), serve(&server, code, text));
         served?;
-        assert_eq!(asked?, expected, "{code} {text:?}");
+        assert_eq!(asked.expect("a response"), expected, "{code} {text:?}");
     }
     Ok(())
-}
-
-#[test]
-fn the_first_nameserver_in_the_file_is_queried() {
-    let text = "search shop.svc.cluster.local\nnameserver 10.101.0.10\nnameserver 9.9.9.9\n";
-    assert_eq!(first_server(text), "10.101.0.10:53".parse().ok());
-    assert_eq!(first_server("nameserver fd00::a"), "[fd00::a]:53".parse().ok());
-    assert_eq!(first_server("search shop\n"), None);
 }
 
 #[tokio::test]
