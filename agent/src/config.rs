@@ -149,8 +149,8 @@ pub enum Error {
          all three"
     )]
     EdgePods,
-    #[error("{0}")]
-    Discovery(String),
+    #[error(transparent)]
+    Discovery(crate::discovery::config::Error),
 }
 
 impl Config {

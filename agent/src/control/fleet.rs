@@ -41,7 +41,7 @@ pub(super) fn start(
     for source in &config.discovery.sources {
         let owner = source.publish.as_ref().and_then(|publish| publish.owner.as_ref());
         let owner = owner.map_or(joined.cluster.as_str(), |owner| owner.as_str());
-        let adapter = source.adapter(owner).map_err(anyhow::Error::msg)?;
+        let adapter = source.adapter(owner)?;
         let stored = file(&format!("source-{}", source.name));
         let watcher = SourceWatcher::new(source.clone(), state.clone(), stored, metrics());
         if let Some(publish) = source.publish.clone() {

@@ -111,11 +111,31 @@ pub struct Record {
     pub content: serde_json::Value,
 }
 
+/// Why a registry cannot have a service.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RenderError {
+    #[error("the name `consul` belongs to Consul's servers")]
+    ConsulName,
+    #[error(
+        "the name {0:?} may have only letters, digits, `-`, `_` and `.`; set another in \
+         `publish.services`"
+    )]
+    Name(String),
+    #[error("{0:?}: write `dubbo:///INTERFACE?group=GROUP&version=VERSION`")]
+    DubboUrl(String),
+    #[error("{0:?}: the protocol must be `dubbo` or `tri`")]
+    DubboProtocol(String),
+    #[error("{key:?}: {interface:?} is not the name of an interface")]
+    DubboInterface { key: String, interface: String },
+    #[error("{key:?}: {text:?} has white space or one of `&?#%`")]
+    DubboText { key: String, text: String },
+}
+
 /// Writes one owner's records into a registry. Each record has the owner under [`OWNER_KEY`].
 #[async_trait]
 pub trait RegistryPublisher: Send + Sync + 'static {
     /// The records for a service, or why this registry cannot have it. Pure.
-    fn render(&self, service: &PublishedService) -> Result<Vec<Record>, String>;
+    fn render(&self, service: &PublishedService) -> Result<Vec<Record>, RenderError>;
 
     /// The form in which the registry's clients compare names.
     fn normalize(&self, name: &str) -> String {
@@ -141,6 +161,23 @@ pub trait RegistryPublisher: Send + Sync + 'static {
     fn sync_interval(&self) -> Duration {
         limits::PUBLISH_RESYNC
     }
+}
+
+/// Why a source's settings give no adapter.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SettingError {
+    #[error("set exactly one of `consul`, `eureka` and `zookeeper`")]
+    Kind,
+    #[error("`{field}` is empty; {fix}")]
+    Empty { field: &'static str, fix: &'static str },
+    #[error("`eureka.{field}` must be between {min} and {max}")]
+    EurekaRange { field: &'static str, min: String, max: String },
+    #[error("`zookeeper.servers[{0}]` must be one `HOST:PORT`")]
+    ZookeeperServer(usize),
+    #[error("`zookeeper.{field}` is {path:?}; write a path like `/a/b`")]
+    ZookeeperPath { field: &'static str, path: String },
+    #[error("`zookeeper.servicesPath` and `dubboPath` must not overlap")]
+    ZookeeperOverlap,
 }
 
 /// Both directions of one registry. Creating them does no I/O.

@@ -11,10 +11,12 @@ use rialto_types::id::{Namespace, ResourceName, ServiceName};
 use rialto_types::service::AppProtocol;
 use serde::{Deserialize, Serialize};
 
-use crate::discovery::adapter::Adapter;
+use crate::discovery::adapter::{Adapter, SettingError};
 use crate::discovery::consul::ConsulConfig;
 use crate::discovery::eureka::EurekaConfig;
-use crate::discovery::registration::config::{REGISTRATION_SOURCE, RegistrationConfig};
+use crate::discovery::registration::config::{
+    REGISTRATION_SOURCE, RegistrationConfig, RegistrationError,
+};
 use crate::discovery::zookeeper::ZookeeperConfig;
 use crate::limits;
 
@@ -29,36 +31,58 @@ pub struct DiscoveryConfig {
     pub registration: Option<RegistrationConfig>,
 }
 
+/// What is wrong with `discovery`.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    #[error(
+        "`discovery.sources` and `discovery.registration` need `registry.static`; in Kubernetes \
+         remove them"
+    )]
+    NotAFleet,
+    #[error("`discovery.sources` has more than {}", limits::SOURCES_MAX)]
+    TooManySources,
+    #[error("`discovery.sources[{0}]`: the name `{1}` is taken; choose another")]
+    NameTaken(usize, ResourceName),
+    #[error(
+        "`discovery.sources[{0}]`: it could delete the entries that `{1}` publishes; give one of \
+         them its own `publish.owner`"
+    )]
+    SharedOwner(usize, ResourceName),
+    #[error(
+        "`discovery.sources[{0}]`: `restartGrace` is at most {most}",
+        most = duration::format(limits::REGISTRY_RESTART_GRACE_MAX)
+    )]
+    RestartGrace(usize),
+    #[error("`discovery.sources[{0}]`")]
+    Source(usize, #[source] SettingError),
+    #[error("`discovery.registration`")]
+    Registration(#[from] RegistrationError),
+}
+
 impl DiscoveryConfig {
     /// Returns the first error, with the path of its field.
-    pub fn check(&self, is_fleet: bool) -> Result<(), String> {
+    pub fn check(&self, is_fleet: bool) -> Result<(), Error> {
         if !is_fleet && (!self.sources.is_empty() || self.registration.is_some()) {
-            return Err(
-                "`discovery.sources` and `discovery.registration` need `registry.static`; \
-                        in Kubernetes remove them"
-                    .into(),
-            );
+            return Err(Error::NotAFleet);
         }
         if self.sources.len() > limits::SOURCES_MAX {
-            return Err(format!("`discovery.sources` has more than {}", limits::SOURCES_MAX));
+            return Err(Error::TooManySources);
         }
         for (at, source) in self.sources.iter().enumerate() {
-            let is_taken = source.name.as_str() == REGISTRATION_SOURCE
-                || self.sources[..at].iter().any(|earlier| earlier.name == source.name);
-            let rival = self.sources[..at].iter().find(|earlier| earlier.shares_owner(source));
-            let checked = match (is_taken, rival) {
-                (true, _) => Err(format!("the name `{}` is taken; choose another", source.name)),
-                (false, Some(rival)) => Err(format!(
-                    "it could delete the entries that `{}` publishes; give one of them its own \
-                     `publish.owner`",
-                    rival.name
-                )),
-                (false, None) => source.check(),
-            };
-            checked.map_err(|error| format!("`discovery.sources[{at}]`: {error}"))?;
+            let earlier = &self.sources[..at];
+            let is_taken = earlier.iter().any(|it| it.name == source.name);
+            if is_taken || source.name.as_str() == REGISTRATION_SOURCE {
+                return Err(Error::NameTaken(at, source.name.clone()));
+            }
+            if let Some(rival) = earlier.iter().find(|it| it.shares_owner(source)) {
+                return Err(Error::SharedOwner(at, rival.name.clone()));
+            }
+            if source.restart_grace > limits::REGISTRY_RESTART_GRACE_MAX {
+                return Err(Error::RestartGrace(at));
+            }
+            source.adapter("check").map_err(|error| Error::Source(at, error))?;
         }
-        let registration = self.registration.as_ref().map_or(Ok(()), RegistrationConfig::check);
-        registration.map_err(|error| format!("`discovery.registration`: {error}"))
+        Ok(self.registration.iter().try_for_each(RegistrationConfig::check)?)
     }
 
     /// The files with credentials and certificates, each with the path of its field.
@@ -131,14 +155,6 @@ pub struct SourceConfig {
 }
 
 impl SourceConfig {
-    fn check(&self) -> Result<(), String> {
-        if self.restart_grace > limits::REGISTRY_RESTART_GRACE_MAX {
-            let most = duration::format(limits::REGISTRY_RESTART_GRACE_MAX);
-            return Err(format!("`restartGrace` is at most {most}"));
-        }
-        self.adapter("check").map(drop)
-    }
-
     /// Whether both publish under one owner into the same kind of registry.
     fn shares_owner(&self, other: &Self) -> bool {
         let kind = |it: &Self| (it.consul.is_some(), it.eureka.is_some(), it.zookeeper.is_some());
@@ -147,15 +163,15 @@ impl SourceConfig {
     }
 
     /// The adapter of the one kind of registry that is set.
-    pub fn adapter(&self, owner: &str) -> Result<Adapter, String> {
+    pub fn adapter(&self, owner: &str) -> Result<Adapter, SettingError> {
         match <[_; 1]>::try_from(self.adapters(owner)) {
             Ok([adapter]) => adapter,
-            Err(_) => Err("set exactly one of `consul`, `eureka` and `zookeeper`".into()),
+            Err(_) => Err(SettingError::Kind),
         }
     }
 
     /// One adapter for each kind of registry that is set. `owner` marks what they publish.
-    pub fn adapters(&self, owner: &str) -> Vec<Result<Adapter, String>> {
+    pub fn adapters(&self, owner: &str) -> Vec<Result<Adapter, SettingError>> {
         let adapters = [
             self.consul.as_ref().map(|it| it.adapter(owner)),
             self.eureka.as_ref().map(|it| it.adapter(owner)),

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::discovery::adapter::{
     Adapter, Continuity, Listing, OWNER_KEY, PublishedService, Record, RegistryPublisher,
-    RegistryReader,
+    RegistryReader, RenderError, SettingError,
 };
 use crate::discovery::http::{Credentials, RegistryClient, escape, expect_success};
 use crate::limits;
@@ -38,9 +38,10 @@ pub struct ConsulConfig {
 }
 
 impl ConsulConfig {
-    pub fn adapter(&self, owner: &str) -> Result<Adapter, String> {
+    pub fn adapter(&self, owner: &str) -> Result<Adapter, SettingError> {
         if self.urls.is_empty() {
-            return Err("`consul.urls` is empty; add one such as `http://127.0.0.1:8500`".into());
+            let fix = "add one such as `http://127.0.0.1:8500`";
+            return Err(SettingError::Empty { field: "consul.urls", fix });
         }
         let credentials = self.token_file.clone().map_or(Credentials::None, Credentials::Bearer);
         let client = RegistryClient::new(self.urls.clone(), self.ca_file.clone(), credentials);
@@ -109,7 +110,7 @@ impl ConsulPublisher {
 
 #[async_trait]
 impl RegistryPublisher for ConsulPublisher {
-    fn render(&self, service: &PublishedService) -> Result<Vec<Record>, String> {
+    fn render(&self, service: &PublishedService) -> Result<Vec<Record>, RenderError> {
         catalog::render(service, &self.owner).map(|record| vec![record])
     }
 

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use siphasher::sip::SipHasher24;
 
-use crate::discovery::adapter::{OWNER_KEY, PublishedService};
+use crate::discovery::adapter::{OWNER_KEY, PublishedService, RenderError};
 
 const KEY_PREFIX: &str = "dubbo.rialto.dev/";
 
@@ -99,22 +99,26 @@ impl ProviderUrl {
     }
 
     /// The URL that consumers dial, from an entry that another cluster sent.
-    fn published(entry: &str, owner: &str, service: &PublishedService) -> Result<Self, String> {
+    fn published(
+        (key, entry): (&String, &String),
+        owner: &str,
+        service: &PublishedService,
+    ) -> Result<Self, RenderError> {
         let url = Self::parse(entry.trim()).map(|url| url.carried());
-        let mut url = url.ok_or("write `dubbo:///INTERFACE?group=GROUP&version=VERSION`")?;
+        let mut url = url.ok_or_else(|| RenderError::DubboUrl(key.clone()))?;
         if !PROTOCOLS.contains(&url.protocol.as_str()) {
-            return Err("the protocol must be `dubbo` or `tri`".into());
+            return Err(RenderError::DubboProtocol(key.clone()));
         }
         let interface = url.interface().to_owned();
         if !is_interface_name(&interface) {
-            return Err(format!("{interface:?} is not the name of an interface"));
+            return Err(RenderError::DubboInterface { key: key.clone(), interface });
         }
         url.parameters.insert("application".into(), service.name.clone());
         let parameters = url.parameters.iter().flat_map(|(key, value)| [key, value]);
         let texts: Vec<&String> = parameters.chain([&url.path]).collect();
         let is_reserved = |it: char| it.is_whitespace() || it.is_control() || "&?#%".contains(it);
         if let Some(text) = texts.iter().find(|text| text.contains(is_reserved)) {
-            return Err(format!("{text:?} has white space or one of `&?#%`"));
+            return Err(RenderError::DubboText { key: key.clone(), text: (*text).clone() });
         }
         url.authority = SocketAddr::new(service.address, service.port).to_string();
         let added = [
@@ -159,14 +163,14 @@ pub(super) fn is_dubbo(service: &PublishedService) -> bool {
 pub(super) fn published_urls(
     owner: &str,
     service: &PublishedService,
-) -> Result<Vec<ProviderUrl>, String> {
+) -> Result<Vec<ProviderUrl>, RenderError> {
     let mut urls = Vec::new();
     let mut first_error = None;
-    for (key, entry) in service.metadata.iter().filter(|(key, _)| key.starts_with(KEY_PREFIX)) {
+    for entry in service.metadata.iter().filter(|(key, _)| key.starts_with(KEY_PREFIX)) {
         match ProviderUrl::published(entry, owner, service) {
             Ok(url) if urls.contains(&url) => {}
             Ok(url) => urls.push(url),
-            Err(reason) => drop(first_error.get_or_insert(format!("{key:?}: {reason}"))),
+            Err(error) => drop(first_error.get_or_insert(error)),
         }
     }
     first_error.filter(|_| urls.is_empty()).map_or(Ok(urls), Err)

@@ -12,7 +12,8 @@ use rialto_wire::web::BaseUrl;
 use serde::{Deserialize, Serialize};
 
 use crate::discovery::adapter::{
-    Adapter, Listing, PublishedService, Record, RegistryPublisher, RegistryReader,
+    Adapter, Listing, PublishedService, Record, RegistryPublisher, RegistryReader, RenderError,
+    SettingError,
 };
 use crate::discovery::http::{Credentials, RegistryClient, escape, expect_success};
 use crate::limits;
@@ -48,9 +49,10 @@ fn lease_duration_default() -> Duration {
 }
 
 impl EurekaConfig {
-    pub fn adapter(&self, owner: &str) -> Result<Adapter, String> {
+    pub fn adapter(&self, owner: &str) -> Result<Adapter, SettingError> {
         if self.urls.is_empty() {
-            return Err("`eureka.urls` is empty; write `[http://HOST:8761/eureka]`".into());
+            let fix = "write `[http://HOST:8761/eureka]`";
+            return Err(SettingError::Empty { field: "eureka.urls", fix });
         }
         for (field, value, range) in [
             ("pollInterval", self.poll_interval, limits::EUREKA_POLL_RANGE),
@@ -58,7 +60,7 @@ impl EurekaConfig {
         ] {
             if !range.contains(&value) {
                 let (min, max) = (duration::format(*range.start()), duration::format(*range.end()));
-                return Err(format!("`eureka.{field}` must be between {min} and {max}"));
+                return Err(SettingError::EurekaRange { field, min, max });
             }
         }
         let credentials = self.basic_auth_file.clone().map(Credentials::Basic).unwrap_or_default();
@@ -132,7 +134,7 @@ fn application_path(record: &Record) -> String {
 
 #[async_trait]
 impl RegistryPublisher for EurekaPublisher {
-    fn render(&self, service: &PublishedService) -> Result<Vec<Record>, String> {
+    fn render(&self, service: &PublishedService) -> Result<Vec<Record>, RenderError> {
         document::render(&self.owner, self.lease, service)
     }
 

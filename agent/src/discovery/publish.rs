@@ -108,9 +108,9 @@ impl Publisher {
     }
 
     /// Writes before it deletes, so that a service whose record is replaced is never missing.
-    async fn sync(&self, wanted: &BTreeMap<String, Record>, renews: bool) -> Result<(), String> {
+    async fn sync(&self, wanted: &BTreeMap<String, Record>, renews: bool) -> anyhow::Result<()> {
         let registry = &*self.registry;
-        let held = registry.list().await.map_err(|error| format!("{error:#}"))?;
+        let held = registry.list().await?;
         let plan::Plan { put, delete, keep } = plan::plan(wanted, &held);
         if !put.is_empty() || !delete.is_empty() {
             let (source, put, delete) = (&self.source, put.len(), delete.len());
@@ -121,13 +121,14 @@ impl Publisher {
         errors.extend(write_all(&put, |record| registry.put(record)).await);
         errors.extend(write_all(&delete, |record| registry.delete(record)).await);
         errors.sort();
-        if errors.is_empty() { Ok(()) } else { Err(summarize(&errors)) }
+        anyhow::ensure!(errors.is_empty(), summarize(&errors));
+        Ok(())
     }
 
-    fn report(&self, outcome: Result<(), String>, entries: usize, problems: &[String]) {
+    fn report(&self, outcome: anyhow::Result<()>, entries: usize, problems: &[String]) {
         let about = format!("publishing to {}", self.source);
         let finding = match outcome {
-            Err(error) => Finding::new(&about, FindingLevel::Failed, error)
+            Err(error) => Finding::new(&about, FindingLevel::Failed, format!("{error:#}"))
                 .with_fix("check that the source's credentials may write"),
             Ok(()) if problems.is_empty() => {
                 Finding::new(&about, FindingLevel::Good, format!("entries: {entries}"))

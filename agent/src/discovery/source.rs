@@ -81,7 +81,7 @@ impl SourceWatcher {
                     }
                 }
             };
-            match read.map_err(|error| format!("{error:#}")).and_then(check_size) {
+            match read.and_then(check_size).map_err(|error| format!("{error:#}")) {
                 Ok(listing) => {
                     self.handle_listing(listing);
                     backoff.reset();
@@ -143,7 +143,7 @@ impl SourceWatcher {
         });
         if self.error.is_none() && self.saved.as_deref() != Some(known) {
             let known = Arc::new(known.clone());
-            self.saved = self.file.save(known.clone()).await.ok().map(|()| known);
+            self.saved = self.file.save(known.clone()).await.then_some(known);
         }
     }
 
@@ -186,11 +186,10 @@ impl SourceWatcher {
     }
 }
 
-fn check_size(listing: Listing) -> Result<Listing, String> {
+fn check_size(listing: Listing) -> anyhow::Result<Listing> {
     // Published entries do not become endpoints, and there is about one for each service.
     let limit = limits::ENDPOINTS_PER_CLUSTER_MAX + limits::SERVICES_PER_CLUSTER_MAX;
-    match listing.instances.len() {
-        count if count > limit => Err(format!("it has {count} instances, more than {limit}")),
-        _ => Ok(listing),
-    }
+    let count = listing.instances.len();
+    anyhow::ensure!(count <= limit, "it has {count} instances, more than {limit}");
+    Ok(listing)
 }

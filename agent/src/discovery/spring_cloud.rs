@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use crate::discovery::adapter::{Instance, OWNER_KEY, PublishedService};
+use crate::discovery::adapter::{Instance, OWNER_KEY, PublishedService, RenderError};
 use rialto_types::service::AppProtocol;
 
 /// With the value `true`, clients must speak TLS. Spring Cloud Consul reads the same key.
@@ -29,15 +29,12 @@ pub(super) fn instance_id(owner: &str, service: &PublishedService) -> String {
 }
 
 /// The published name, which becomes a path segment and the host of a client's URL.
-pub(super) fn checked_name(service: &PublishedService) -> Result<&str, String> {
+pub(super) fn checked_name(service: &PublishedService) -> Result<&str, RenderError> {
     let name = &service.name;
     if name.starts_with(|first: char| first.is_ascii_alphanumeric()) && is_plain(name) {
         return Ok(name);
     }
-    Err(format!(
-        "the name {name:?} may have only letters, digits, `-`, `_` and `.`; set another in \
-         `publish.services`"
-    ))
+    Err(RenderError::Name(name.clone()))
 }
 
 /// The address as a URL's host, because clients join host and port without looking at them.

@@ -31,14 +31,17 @@ impl StateFile {
         None
     }
 
-    /// Logs and returns the reason of a failure.
-    pub(crate) async fn save<T: Serialize + Send + 'static>(&self, value: T) -> Result<(), String> {
+    /// Returns whether the value is on disk, and logs why not.
+    #[must_use]
+    pub(crate) async fn save<T: Serialize + Send + 'static>(&self, value: T) -> bool {
         let path = self.0.clone();
         let write = move || {
             let bytes = serde_json::to_vec(&value).expect("it has text keys only");
-            file::write_private(&path, &bytes).map_err(|error| Chain(&error).to_string())
+            let written = file::write_private(&path, &bytes).inspect_err(|error| {
+                tracing::warn!(error = %Chain(error), "cannot save state for the next start");
+            });
+            written.is_ok()
         };
-        let written = tokio::task::spawn_blocking(write).await.map_err(|it| it.to_string())?;
-        written.inspect_err(|error| tracing::warn!(error, "cannot save state for the next start"))
+        tokio::task::spawn_blocking(write).await.unwrap_or(false)
     }
 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::discovery::adapter::Adapter;
+use crate::discovery::adapter::{Adapter, SettingError};
 use layout::Layout;
 pub use layout::Payload;
 use publisher::ZookeeperPublisher;
@@ -50,7 +50,7 @@ fn dubbo_path_default() -> String {
 }
 
 impl ZookeeperConfig {
-    pub fn adapter(&self, owner: &str) -> Result<Adapter, String> {
+    pub fn adapter(&self, owner: &str) -> Result<Adapter, SettingError> {
         let ensemble = Ensemble::new(&self.servers, self.digest_file.clone())?;
         let layout = Layout::new(&self.services_path, &self.dubbo_path, self.payload)?;
         let reader = ZookeeperReader::new(ensemble.clone(), layout.clone());

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rialto_core::edge::{self, EdgeCompilation, EdgeInputs};
+use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::report::ClusterReport;
 use tokio::sync::watch;
@@ -103,7 +104,7 @@ impl Directory {
             let file = self.files.entry(path.clone()).or_default();
             let Some(text) = file.watch.read_if_changed(&path) else { continue };
             let parsed = text.map_err(|error| error.to_string()).and_then(|text| {
-                document::parse(&text).map_err(|error| format!("{}: {error}", path.display()))
+                document::parse(&text).map_err(|it| format!("{}: {}", path.display(), Chain(&it)))
             });
             is_changed |= parsed.is_ok() || parsed.as_ref().err() != file.error.as_ref();
             match parsed {

@@ -7,7 +7,7 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use crate::discovery::adapter::{
-    EXPORT_KEY, Instance, Listing, OWNER_KEY, PublishedService, Record,
+    EXPORT_KEY, Instance, Listing, OWNER_KEY, PublishedService, Record, RenderError,
 };
 use crate::limits;
 
@@ -99,9 +99,9 @@ fn instance(service: Service, node_address: &str, is_down: bool) -> Instance {
 }
 
 /// Leaves out metadata that Consul would reject, such as the keys of Dubbo's interfaces.
-pub(super) fn render(service: &PublishedService, owner: &str) -> Result<Record, String> {
+pub(super) fn render(service: &PublishedService, owner: &str) -> Result<Record, RenderError> {
     if service.name.eq_ignore_ascii_case(CONSUL_SERVICE) {
-        return Err("the name `consul` belongs to Consul's servers".into());
+        return Err(RenderError::ConsulName);
     }
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
     let pairs = service.metadata.iter().filter(|(key, value)| {

@@ -7,7 +7,9 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use crate::discovery::adapter::{Continuity, Instance, Listing, PublishedService, Record};
+use crate::discovery::adapter::{
+    Continuity, Instance, Listing, PublishedService, Record, RenderError,
+};
 use crate::discovery::dubbo;
 use crate::discovery::spring_cloud::{self, read_port, scalar};
 
@@ -190,7 +192,7 @@ pub(super) fn render(
     owner: &str,
     lease: Duration,
     service: &PublishedService,
-) -> Result<Vec<Record>, String> {
+) -> Result<Vec<Record>, RenderError> {
     if dubbo::is_dubbo(service) {
         return Ok(Vec::new());
     }

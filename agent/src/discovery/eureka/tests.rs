@@ -134,6 +134,7 @@ fn a_configuration_error_names_the_field() {
             .expect("valid")
             .adapter("east")
             .expect_err("invalid")
+            .to_string()
     };
     assert!(error(json!({ "urls": [] })).contains("`eureka.urls`"));
     let short = json!({ "urls": ["http://eureka.test/eureka"], "leaseDuration": "10s" });

@@ -43,19 +43,26 @@ pub struct RegistrationToken {
     pub instances_max: usize,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RegistrationError {
+    #[error("tokens would reach `{0}` in clear; set `tls`, or `allowPlaintext: true`")]
+    Plaintext(SocketAddr),
+    #[error("`tokens` needs 1 to {} items", limits::REGISTRATION_TOKENS_MAX)]
+    TokenCount,
+    #[error("`tokens[{0}].namespaces` is empty; list at least one")]
+    NoNamespace(usize),
+}
+
 impl RegistrationConfig {
-    pub(crate) fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), RegistrationError> {
         if !self.listen.ip().is_loopback() && self.tls.is_none() && !self.allow_plaintext {
-            return Err(format!(
-                "tokens would reach `{}` in clear; set `tls`, or `allowPlaintext: true`",
-                self.listen
-            ));
+            return Err(RegistrationError::Plaintext(self.listen));
         }
         if !(1..=limits::REGISTRATION_TOKENS_MAX).contains(&self.tokens.len()) {
-            return Err(format!("`tokens` needs 1 to {} items", limits::REGISTRATION_TOKENS_MAX));
+            return Err(RegistrationError::TokenCount);
         }
         match self.tokens.iter().position(|token| token.namespaces.is_empty()) {
-            Some(at) => Err(format!("`tokens[{at}].namespaces` is empty; list at least one")),
+            Some(at) => Err(RegistrationError::NoNamespace(at)),
             None => Ok(()),
         }
     }

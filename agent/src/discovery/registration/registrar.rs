@@ -152,10 +152,11 @@ impl Registrar {
         }
         if *is_unsaved {
             let all: Vec<Registration> = leases.registrations().cloned().collect();
-            self.file.save(all).await.map_err(|_| {
+            if !self.file.save(all).await {
                 let text = "the change is in effect, but the agent cannot store it";
-                Problem::new(Code::CommitTimeout, text).with_hint("check the agent's log and disk")
-            })?;
+                let problem = Problem::new(Code::CommitTimeout, text);
+                return Err(problem.with_hint("check the agent's log and disk"));
+            }
             *is_unsaved = false;
         }
         Ok(())

@@ -9,7 +9,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::discovery::adapter::{Instance, OWNER_KEY, PublishedService, Record};
+use crate::discovery::adapter::{
+    Instance, OWNER_KEY, PublishedService, Record, RenderError, SettingError,
+};
 use crate::discovery::dubbo::{self, ProviderUrl};
 use crate::discovery::spring_cloud::{self, read_port};
 
@@ -57,17 +59,17 @@ pub(super) enum Node {
 }
 
 impl Layout {
-    pub(super) fn new(services: &str, dubbo: &str, payload: Payload) -> Result<Self, String> {
+    pub(super) fn new(services: &str, dubbo: &str, payload: Payload) -> Result<Self, SettingError> {
         for (field, path) in [("servicesPath", services), ("dubboPath", dubbo)] {
             let is_segment = |it: &str| !["", ".", ".."].contains(&it);
             let is_path = path.strip_prefix('/').is_some_and(|it| it.split('/').all(is_segment));
             if !is_path || path.contains(char::is_control) {
-                return Err(format!("`zookeeper.{field}` is {path:?}; write a path like `/a/b`"));
+                return Err(SettingError::ZookeeperPath { field, path: path.into() });
             }
         }
         if below(dubbo, services).is_some() || below(services, dubbo).is_some() || services == dubbo
         {
-            return Err("`zookeeper.servicesPath` and `dubboPath` must not overlap".into());
+            return Err(SettingError::ZookeeperOverlap);
         }
         Ok(Self { services: services.into(), dubbo: dubbo.into(), payload })
     }
@@ -107,7 +109,7 @@ impl Layout {
         &self,
         owner: &str,
         service: &PublishedService,
-    ) -> Result<Vec<Record>, String> {
+    ) -> Result<Vec<Record>, RenderError> {
         if !dubbo::is_dubbo(service) {
             return Ok(vec![self.render_instance(owner, service)?]);
         }
@@ -119,7 +121,11 @@ impl Layout {
         Ok(dubbo::published_urls(owner, service)?.into_iter().map(record).collect())
     }
 
-    fn render_instance(&self, owner: &str, service: &PublishedService) -> Result<Record, String> {
+    fn render_instance(
+        &self,
+        owner: &str,
+        service: &PublishedService,
+    ) -> Result<Record, RenderError> {
         let name = spring_cloud::checked_name(service)?;
         let id = spring_cloud::instance_id(owner, service);
         let mut metadata = spring_cloud::metadata(owner, service);

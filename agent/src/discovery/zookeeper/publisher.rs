@@ -8,7 +8,7 @@ use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Error, Permission,
 
 use super::layout::{Directory, Layout};
 use super::session::{self, Ensemble, children, existing, failure, pipelined};
-use crate::discovery::adapter::{PublishedService, Record, RegistryPublisher};
+use crate::discovery::adapter::{PublishedService, Record, RegistryPublisher, RenderError};
 
 pub(super) struct ZookeeperPublisher {
     ensemble: Ensemble,
@@ -85,7 +85,7 @@ impl ZookeeperPublisher {
 
 #[async_trait]
 impl RegistryPublisher for ZookeeperPublisher {
-    fn render(&self, service: &PublishedService) -> Result<Vec<Record>, String> {
+    fn render(&self, service: &PublishedService) -> Result<Vec<Record>, RenderError> {
         self.layout.render(&self.owner, service)
     }
 

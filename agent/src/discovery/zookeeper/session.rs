@@ -10,6 +10,7 @@ use futures::{Stream, StreamExt, stream};
 use zookeeper_client::{Client, Error};
 
 use super::layout::{Directory, Layout};
+use crate::discovery::adapter::SettingError;
 use crate::discovery::dubbo;
 use crate::discovery::http::read_secret;
 use crate::limits;
@@ -22,9 +23,13 @@ pub(super) struct Ensemble {
 }
 
 impl Ensemble {
-    pub(super) fn new(servers: &[String], digest_file: Option<PathBuf>) -> Result<Self, String> {
+    pub(super) fn new(
+        servers: &[String],
+        digest_file: Option<PathBuf>,
+    ) -> Result<Self, SettingError> {
         if servers.is_empty() {
-            return Err("`zookeeper.servers` is empty; write `[HOST:2181]`".into());
+            let fix = "write `[HOST:2181]`";
+            return Err(SettingError::Empty { field: "zookeeper.servers", fix });
         }
         let is_server = |text: &str| {
             let authority = text.parse::<http::uri::Authority>().ok();
@@ -34,7 +39,7 @@ impl Ensemble {
             authority.is_some_and(is_complete) && !text.contains([',', '@'])
         };
         if let Some(index) = servers.iter().position(|server| !is_server(server)) {
-            return Err(format!("`zookeeper.servers[{index}]` must be one `HOST:PORT`"));
+            return Err(SettingError::ZookeeperServer(index));
         }
         Ok(Self { servers: servers.join(","), digest_file })
     }

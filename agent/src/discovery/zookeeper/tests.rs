@@ -182,6 +182,7 @@ fn a_configuration_error_names_the_field() {
             .expect("valid")
             .adapter("east")
             .expect_err("invalid")
+            .to_string()
     };
     for server in ["zk", "zk:0", "a:1,b:2", "zk:2181/app", "zookeeper://zk:2181", ":2181"] {
         assert!(error(json!({ "servers": [server] })).contains("servers[0]"), "{server}");

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rialto_types::edge::{EdgeRoute, Gateway, ObjectMeta, ObjectName, ReferenceGrant, RouteKind};
-use rialto_types::id::{Namespace, Timestamp};
+use rialto_types::id::{self, Namespace, Timestamp};
 use rialto_types::text;
+use rialto_types::validate::FieldError;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -24,6 +25,33 @@ pub(super) enum FileObject {
     Namespace(Namespace, BTreeMap<String, String>),
     /// With its data, for a Gateway's `parametersRef`.
     ConfigMap(ObjectName, BTreeMap<String, String>),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Error {
+    #[error("{0}")]
+    Syntax(String),
+    #[error("the file is empty; delete it to remove its objects")]
+    Empty,
+    #[error("{0}")]
+    Object(String, #[source] ObjectError),
+    #[error("{0} is defined twice; remove one")]
+    Duplicate(String),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ObjectError {
+    #[error(
+        "`kind`: expected Gateway, HTTPRoute, GRPCRoute, TLSRoute, TCPRoute, UDPRoute, \
+         ReferenceGrant, Namespace or ConfigMap"
+    )]
+    Kind,
+    #[error("{}", UNUSABLE_NAME)]
+    GatewayName,
+    #[error(transparent)]
+    NamespaceName(#[from] id::Error),
+    #[error(transparent)]
+    Spec(#[from] FieldError),
 }
 
 /// Other fields, such as the `status` of an object that kubectl printed, are ignored.
@@ -48,7 +76,7 @@ struct Metadata {
 }
 
 /// One invalid object rejects the whole file.
-pub(super) fn parse(text: &str) -> Result<FileObjects, String> {
+pub(super) fn parse(text: &str) -> Result<FileObjects, Error> {
     let options = serde_saphyr::options! {
         budget: serde_saphyr::budget! {
             max_depth: limits::EDGE_FILE_DEPTH_MAX,
@@ -66,11 +94,11 @@ pub(super) fn parse(text: &str) -> Result<FileObjects, String> {
         let at = error.location().map(|at| format!("line {}: ", at.line())).unwrap_or_default();
         let message = error.render_with_formatter(&serde_saphyr::UserMessageFormatter);
         let message = message.split(" at line ").next().unwrap_or_default().trim();
-        format!("{at}{}", text::humanize_error(message))
+        Error::Syntax(format!("{at}{}", text::humanize_error(message)))
     })?;
     // An editor that truncates the file before it writes must not withdraw its routes.
     if documents.is_empty() {
-        return Err("the file is empty; delete it to remove its objects".into());
+        return Err(Error::Empty);
     }
     let mut objects = FileObjects::new();
     for document in documents {
@@ -86,34 +114,31 @@ pub(super) fn parse(text: &str) -> Result<FileObjects, String> {
             "ConfigMap" => Ok(FileObject::ConfigMap(meta.name, data)),
             "Namespace" => match meta.name.name.parse::<Namespace>() {
                 Ok(name) => Ok(FileObject::Namespace(name, labels)),
-                Err(error) => Err(error.to_string()),
+                Err(error) => Err(error.into()),
             },
             kind => parse_spec(kind, meta, &spec),
         };
-        let object = object.map_err(|error| format!("{title}: {error}"))?;
+        let object = object.map_err(|error| Error::Object(title.clone(), error))?;
         if objects.insert(title.clone(), object).is_some() {
-            return Err(format!("{title} is defined twice; remove one"));
+            return Err(Error::Duplicate(title));
         }
     }
     Ok(objects)
 }
 
-fn parse_spec(kind: &str, meta: ObjectMeta, spec: &Value) -> Result<FileObject, String> {
+fn parse_spec(kind: &str, meta: ObjectMeta, spec: &Value) -> Result<FileObject, ObjectError> {
     if kind == "ReferenceGrant" {
         let grant = ReferenceGrant::parse(meta.name.namespace, spec);
-        return grant.map(FileObject::Grant).map_err(|error| error.to_string());
+        return Ok(FileObject::Grant(grant?));
     }
     if kind == "Gateway" {
-        gateway_name(&meta.name).ok_or(UNUSABLE_NAME)?;
+        gateway_name(&meta.name).ok_or(ObjectError::GatewayName)?;
         let gateway = Gateway::parse(meta, spec);
-        gateway.spec.as_ref().map_err(ToString::to_string)?;
+        gateway.spec.as_ref().map_err(Clone::clone)?;
         return Ok(FileObject::Gateway(Arc::new(gateway)));
     }
-    let kind = RouteKind::from_name(kind).ok_or(
-        "`kind`: expected Gateway, HTTPRoute, GRPCRoute, TLSRoute, TCPRoute, UDPRoute, \
-         ReferenceGrant, Namespace or ConfigMap",
-    )?;
+    let kind = RouteKind::from_name(kind).ok_or(ObjectError::Kind)?;
     let route = EdgeRoute::parse(kind, meta, spec);
-    route.rules.as_ref().map_err(ToString::to_string)?;
+    route.rules.as_ref().map_err(Clone::clone)?;
     Ok(FileObject::Route(Arc::new(route)))
 }

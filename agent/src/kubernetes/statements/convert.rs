@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rialto_types::edge::{EdgeRoute, ObjectMeta, ObjectName, RouteKind};
-use rialto_types::id::{Namespace, ResourceName, ServiceName};
+use rialto_types::id::{self, Namespace, ServiceName};
 use rialto_types::object::{self, Category, Document, Key, Kind, Metadata, Spec};
 use rialto_types::route::{HttpMatch, HttpRule};
 use rialto_types::statement::{InvalidSpec, Statement, StatementContent, StatementSource};
@@ -57,7 +57,7 @@ pub(crate) struct Observed {
     pub(super) generation: u64,
     pub(super) resource_version: String,
     /// The statement's key, or why the object's name cannot be one.
-    pub(super) key: Result<Key, String>,
+    pub(super) key: Result<Key, id::Error>,
     /// A route's ServiceImport parents, as written.
     pub(super) parents: Vec<Value>,
     pub(super) status: Value,
@@ -162,10 +162,8 @@ fn without_nulls(value: &Value) -> Value {
     }
 }
 
-pub(super) fn key_of(kind: Kind, namespace: &str, name: &str) -> Result<Key, String> {
-    let namespace = namespace.parse::<Namespace>().map_err(|error| error.to_string())?;
-    let name = name.parse::<ResourceName>().map_err(|error| error.to_string())?;
-    Ok(Key { kind, namespace: Some(namespace), name })
+pub(super) fn key_of(kind: Kind, namespace: &str, name: &str) -> Result<Key, id::Error> {
+    Ok(Key { kind, namespace: Some(namespace.parse::<Namespace>()?), name: name.parse()? })
 }
 
 /// The items of a list; none of anything else.
