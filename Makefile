@@ -47,7 +47,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
   test-soak simulate test-api test-sso test-sso-debug \
   test-throughput test-overload test-rust test-page bench bench-page bench-access \
   bench-kubernetes bench-routes bench-scale screenshots check build ui \
-  check-format check-rust check-page check-scripts page deb test-deb image-root \
+  check-format check-dependencies check-rust check-page check-scripts page deb test-deb image-root \
   optimized setup-demo setup-test setup-python setup-optimized
 
 help: ## list the targets
@@ -165,11 +165,16 @@ bench-scale: ## run three control plane nodes with 200 clusters, 1,000 gateways 
 screenshots: build ## take the screenshots in docs/ from a demo
 	RIALTO_BIN=$(CURDIR)/$(RIALTO) $(NPM) run screenshots
 
-check: check-format check-scripts check-page check-rust ## formatting and lints
+check: check-format check-dependencies check-scripts check-page check-rust ## formatting and lints
 
 check-format:
 	$(CARGO) fmt --all --check
 	$(CARGO) fmt $(BENCH_TOOLS) --check
+
+check-dependencies:
+	@command -v cargo-deny >/dev/null || \
+	  { echo "cargo-deny is missing: run \`cargo install --locked cargo-deny\`" >&2; exit 1; }
+	$(CARGO) deny --locked check bans licenses
 
 check-rust:
 	$(CARGO) clippy $(WORKSPACE) --all-targets -- -D warnings
