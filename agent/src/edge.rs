@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use rialto_core::edge::{EdgeCompilation, PortsByService};
+use rialto_core::edge::{EdgeCompilation, PortsByService, SecretError};
 use rialto_types::edge::{CertificateFiles, EdgeSettings, EdgeTable, ObjectName};
 use rialto_types::id::GatewayName;
 use rialto_types::report::ClusterReport;
@@ -80,11 +80,11 @@ pub(crate) fn local_services(report: &ClusterReport) -> PortsByService {
 pub(crate) fn certificate_files(
     directory: &Path,
     secret: &ObjectName,
-) -> Result<CertificateFiles, String> {
+) -> Result<CertificateFiles, SecretError> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-.".contains(&byte);
     let name = &secret.name;
     if name.is_empty() || name.starts_with('.') || !name.bytes().all(is_plain) {
-        return Err("its name may have only letters, digits, dashes and dots".into());
+        return Err(SecretError::Name);
     }
     let directory = directory.join(secret.namespace.as_str()).join(name);
     Ok(CertificateFiles { chain: directory.join("tls.crt"), key: directory.join("tls.key") })

@@ -23,7 +23,7 @@ pub use compile::{
     CompiledGateway, EdgeCompilation, EdgeCompiler, RouteStatuses, compile, permitted_secrets,
 };
 pub use explain::{ListenerFaults, explain};
-pub use inputs::{EdgeInputs, PortsByService};
+pub use inputs::{EdgeInputs, PortsByService, SecretError};
 pub use limiter::ClientLimiter;
 pub use proxy_protocol::{ProxyHeader, ProxyHeaderError, parse_proxy_header};
 pub use router::{

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The gateway owns one [`Runtime`] and derives the next from it for each new snapshot, so that
-//! counters survive unrelated changes. This is the only module of `core` with atomics and locks;
-//! the rules that use them are in other modules.
+//! counters survive unrelated changes. The rules that use the counters are in other modules. Only
+//! one counter is elsewhere: each worker's default retry budget, in `budget`.
 
 mod adaptive;
 mod concurrency;

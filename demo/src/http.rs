@@ -4,6 +4,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::str::FromStr;
 
+use anyhow::Context as _;
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -25,7 +26,7 @@ pub(crate) struct Url {
 }
 
 impl FromStr for Url {
-    type Err = String;
+    type Err = anyhow::Error;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let parsed = text.parse::<http::Uri>().ok().and_then(|uri| {
@@ -36,7 +37,7 @@ impl FromStr for Url {
                 path: uri.path_and_query()?.to_string(),
             })
         });
-        parsed.ok_or_else(|| format!("`{text}` is not like `http://HOST:PORT/PATH`"))
+        parsed.with_context(|| format!("`{text}` is not like `http://HOST:PORT/PATH`"))
     }
 }
 

@@ -20,6 +20,7 @@ use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::str::FromStr;
 
+use anyhow::Context as _;
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 
@@ -66,10 +67,10 @@ impl fmt::Display for DemoSite {
 }
 
 impl FromStr for DemoSite {
-    type Err = String;
+    type Err = anyhow::Error;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::ALL.into_iter().find(|site| site.name() == text).ok_or_else(|| {
+        Self::ALL.into_iter().find(|site| site.name() == text).with_context(|| {
             format!("`{text}` is not a site of the demo; use `east`, `west`, `vms` or `control`")
         })
     }

@@ -4,6 +4,7 @@
 mod cycles;
 mod direction;
 mod documents;
+mod errors;
 mod exceptions;
 mod shape;
 pub(crate) mod tree;

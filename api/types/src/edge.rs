@@ -26,7 +26,7 @@ pub use object::{
     ReferenceGrant,
 };
 pub use route::{EdgeBackendRef, EdgeRoute, EdgeRouteRule, GatewayParentRef, RouteKey, RouteKind};
-pub use settings::{ANNOTATION_PREFIX, EdgeSettings};
+pub use settings::{ANNOTATION_PREFIX, EdgeSettings, SettingError};
 pub use status::{
     Condition, ConditionKind, GatewayStatus, ListenerStatus, Reason, RouteParentStatus,
 };

@@ -5,8 +5,9 @@
 //! has one `for_reader` function, which converts it for an older reader and documents what happens
 //! to anything the older format cannot represent.
 //!
-//! To add a field or variant to a document, add a constant here, make it [`Format::CURRENT`], and
-//! handle it in that document's `format` and `for_reader`.
+//! To add a field or variant to a document, handle it in that document's `format` and `for_reader`.
+//! The format rises once per release: add a constant here and make it [`Format::CURRENT`] only if
+//! the current one has been released.
 
 use serde::{Deserialize, Serialize};
 

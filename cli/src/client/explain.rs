@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::{Context, anyhow, bail};
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::cluster::trust_domain;
 use rialto_types::edge::EdgeExplainRequest;
@@ -66,12 +67,11 @@ enum GatewayArgument {
     Edge(GatewayName),
 }
 
-fn gateway(text: &str) -> Result<GatewayArgument, String> {
-    let parsed = match text.contains('/') {
-        true => text.parse().map(GatewayArgument::Edge),
-        false => text.parse().map(GatewayArgument::Instance),
-    };
-    parsed.map_err(|error: rialto_types::id::Error| error.to_string())
+fn gateway(text: &str) -> anyhow::Result<GatewayArgument> {
+    Ok(match text.contains('/') {
+        true => GatewayArgument::Edge(text.parse()?),
+        false => GatewayArgument::Instance(text.parse()?),
+    })
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,8 +85,8 @@ struct EdgeUrl {
     path: String,
 }
 
-fn edge_url(text: &str) -> Result<EdgeUrl, String> {
-    let invalid = |what: &str| format!("`{text}` {what}; expected SCHEME://HOST[:PORT][/PATH]");
+fn edge_url(text: &str) -> anyhow::Result<EdgeUrl> {
+    let invalid = |what: &str| anyhow!("`{text}` {what}; expected SCHEME://HOST[:PORT][/PATH]");
     let (scheme, rest) = text.split_once("://").ok_or_else(|| invalid("has no scheme"))?;
     let default_port = match scheme {
         "http" => Some(80),
@@ -115,20 +115,19 @@ struct ExplainSource {
     identity: Option<SpiffeId>,
 }
 
-fn caller(text: &str) -> Result<ExplainSource, String> {
-    let text_of = |error: rialto_types::id::Error| error.to_string();
+fn caller(text: &str) -> anyhow::Result<ExplainSource> {
     let Some((workload, cluster)) = text.split_once('@') else {
         if text.contains('/') {
-            return Err(format!("`{text}` has no cluster; append `@CLUSTER`"));
+            bail!("`{text}` has no cluster; append `@CLUSTER`");
         }
-        return Ok(ExplainSource { cluster: text.parse().map_err(text_of)?, identity: None });
+        return Ok(ExplainSource { cluster: text.parse()?, identity: None });
     };
-    let cluster: ClusterName = cluster.parse().map_err(text_of)?;
+    let cluster: ClusterName = cluster.parse()?;
     let parts = workload
         .split_once('/')
         .and_then(|(namespace, account)| Some((namespace.parse().ok()?, account.parse().ok()?)));
-    let (namespace, account) =
-        parts.ok_or(format!("`{workload}` is not NAMESPACE/ACCOUNT, such as `shop/web`"))?;
+    let (namespace, account) = parts
+        .with_context(|| format!("`{workload}` is not NAMESPACE/ACCOUNT, such as `shop/web`"))?;
     let identity = SpiffeId::workload(&trust_domain(&cluster), &namespace, &account);
     Ok(ExplainSource { cluster, identity: Some(identity) })
 }
@@ -141,7 +140,7 @@ struct ExplainTarget {
     udp: bool,
 }
 
-fn callee(text: &str) -> Result<ExplainTarget, String> {
+fn callee(text: &str) -> anyhow::Result<ExplainTarget> {
     let (service, port) =
         text.split_once(':').map_or((text, None), |(name, port)| (name, Some(port)));
     let (port, protocol) = match port.and_then(|port| port.split_once('/')) {
@@ -150,21 +149,21 @@ fn callee(text: &str) -> Result<ExplainTarget, String> {
     };
     let udp = protocol.eq_ignore_ascii_case("udp");
     if !udp && !protocol.eq_ignore_ascii_case("tcp") {
-        return Err(format!("`{protocol}` is neither `tcp` nor `udp`"));
+        bail!("`{protocol}` is neither `tcp` nor `udp`");
     }
-    let service = service.parse().map_err(|error: rialto_types::id::Error| error.to_string())?;
+    let service = service.parse()?;
     let parse_port = |port: &str| match port.parse() {
-        Ok(0) | Err(_) => Err(format!("`{port}` is not a port, 1 to 65535")),
+        Ok(0) | Err(_) => Err(anyhow!("`{port}` is not a port, 1 to 65535")),
         Ok(port) => Ok(port),
     };
     let port = port.map(parse_port).transpose()?;
     Ok(ExplainTarget { service, port, udp })
 }
 
-pub(super) fn header(text: &str) -> Result<(String, String), String> {
+pub(super) fn header(text: &str) -> anyhow::Result<(String, String)> {
     let split = text.split_once(':').filter(|(name, _)| !name.trim().is_empty());
     let (name, value) =
-        split.ok_or_else(|| format!("`{text}` is not a header: expected `NAME: VALUE`"))?;
+        split.with_context(|| format!("`{text}` is not a header: expected `NAME: VALUE`"))?;
     Ok((name.trim().to_ascii_lowercase(), value.trim().to_string()))
 }
 

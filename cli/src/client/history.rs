@@ -55,9 +55,9 @@ enum Selection {
     Kind(Kind),
 }
 
-fn parse_selection(text: &str) -> Result<Selection, String> {
+fn parse_selection(text: &str) -> anyhow::Result<Selection> {
     if text.starts_with(|letter: char| letter.is_ascii_digit()) {
-        return text.parse::<Revision>().map(Selection::Revision).map_err(|it| it.to_string());
+        return Ok(Selection::Revision(text.parse()?));
     }
     target::parse_kind(text).map(Selection::Kind)
 }

@@ -76,14 +76,10 @@ pub(crate) struct UndrainArguments {
 /// A backend and its weight. The target of a rollout has no weight.
 type BackendWeight = (ResourceName, Option<u32>);
 
-fn share(text: &str) -> Result<BackendWeight, String> {
-    let name = |name: &str| name.parse::<ResourceName>().map_err(|error| error.to_string());
-    let Some((backend, weight)) = text.split_once('=') else { return Ok((name(text)?, None)) };
-    let backend = name(backend)?;
-    let weight = weight
-        .parse::<u32>()
-        .map_err(|_| format!("the weight `{weight}` is not a whole number"))?;
-    Ok((backend, Some(weight)))
+fn share(text: &str) -> anyhow::Result<BackendWeight> {
+    let Some((backend, weight)) = text.split_once('=') else { return Ok((text.parse()?, None)) };
+    let invalid = |_| anyhow::anyhow!("the weight `{weight}` is not a whole number");
+    Ok((backend.parse()?, Some(weight.parse::<u32>().map_err(invalid)?)))
 }
 
 pub(super) async fn shift(arguments: ShiftArguments) -> Result<Exit, CliError> {

@@ -1,5 +1,6 @@
 //! Parses the kinds and object names given on the command line.
 
+use anyhow::bail;
 use clap::builder::{PossibleValue, TypedValueParser};
 pub(crate) use rialto_core::check::text::object_name as name;
 use rialto_types::id::{Namespace, ResourceName};
@@ -29,7 +30,7 @@ impl TypedValueParser for KindParser {
 }
 
 /// Parses a kind, and suggests the closest one for a typo.
-pub(crate) fn parse_kind(text: &str) -> Result<Kind, String> {
+pub(crate) fn parse_kind(text: &str) -> anyhow::Result<Kind> {
     if let Ok(kind) = text.parse() {
         return Ok(kind);
     }
@@ -38,15 +39,15 @@ pub(crate) fn parse_kind(text: &str) -> Result<Kind, String> {
         "svc" => return Ok(Kind::Service),
         "svcex" => return Ok(Kind::ServiceExport),
         name if name.contains('/') => {
-            return Err(format!("a kind goes before the name: `service {name}`, for example"));
+            bail!("a kind goes before the name: `service {name}`, for example");
         }
         _ => {}
     }
     let spellings = || Kind::ALL.iter().flat_map(|kind| [kind.plural(), kind.as_str()]);
     let known: Vec<&str> = Kind::ALL.iter().map(|kind| kind.plural()).collect();
     match closest_spelling(text, spellings()) {
-        Some(near) => Err(format!("no such kind; did you mean `{near}`?")),
-        None => Err(format!("no such kind; there are {}", known.join(", "))),
+        Some(near) => bail!("no such kind; did you mean `{near}`?"),
+        None => bail!("no such kind; there are {}", known.join(", ")),
     }
 }
 

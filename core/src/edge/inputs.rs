@@ -28,11 +28,30 @@ pub struct EdgeInputs {
     pub imports: Option<PortsByService>,
     /// For each Secret of [`super::permitted_secrets`] that exists: where the edge finds its files,
     /// or why it is no certificate.
-    pub secrets: BTreeMap<ObjectName, Result<CertificateFiles, String>>,
+    pub secrets: BTreeMap<ObjectName, Result<CertificateFiles, SecretError>>,
     /// The data of the ConfigMaps that Gateways name in `infrastructure.parametersRef`.
     pub config_maps: BTreeMap<ObjectName, BTreeMap<String, String>>,
     /// The TCP port of the edges' health endpoints and metrics, where the agent knows it.
     pub admin_port: Option<u16>,
     /// The settings of the tables in use. They stand in for settings that have become invalid.
     pub served_settings: BTreeMap<ObjectName, EdgeSettings>,
+}
+
+/// Why a Secret is no certificate. It quotes nothing of the Secret, because it ends up in a status.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SecretError {
+    #[error("its name may have only letters, digits, dashes and dots")]
+    Name,
+    #[error(
+        "the agent may not copy the Secret `{secret}`; list the namespaces `{}` and `{}` in the \
+         chart's `edge.secretNamespaces`",
+        .secret.namespace, .gateway.namespace
+    )]
+    NotCopied { secret: ObjectName, gateway: ObjectName },
+    #[error("`tls.crt` is not a certificate in PEM")]
+    Certificate,
+    #[error("`tls.key` is not a private key in PEM")]
+    Key,
+    #[error("`tls.key` does not match `tls.crt`, or is of an unsupported type")]
+    Mismatch,
 }

@@ -342,7 +342,7 @@ fn choose_backend<'a, T: DecisionTrace>(
         let total: u64 = prepared.backends.iter().map(|it| u64::from(it.weight)).sum();
         let backend = match &chosen.target {
             Ok((service, port)) => format!("backend {service} port {port}"),
-            Err(reason) => format!("invalid backend ({reason})"),
+            Err(error) => error.to_string(),
         };
         trace.step(Stage::Route, format_args!("{backend}, weight {} of {total}", chosen.weight));
     }

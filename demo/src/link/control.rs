@@ -84,7 +84,7 @@ pub(crate) struct LinkRate {
 }
 
 impl FromStr for LinkRate {
-    type Err = String;
+    type Err = anyhow::Error;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if text == "none" {
@@ -93,7 +93,7 @@ impl FromStr for LinkRate {
         let units = [("gbit", 1e9), ("mbit", 1e6), ("kbit", 1e3)];
         let bits = parse_quantity(text, &units).filter(|bits| *bits >= 1.0);
         let bits =
-            bits.ok_or_else(|| format!("`{text}` is not a rate; write `100mbit` or `none`"))?;
+            bits.with_context(|| format!("`{text}` is not a rate; write `100mbit` or `none`"))?;
         Ok(Self { bits_per_second: Some(bits as u64) })
     }
 }
@@ -102,23 +102,25 @@ impl FromStr for LinkRate {
 pub(crate) struct LossPpm(pub(crate) u32);
 
 impl FromStr for LossPpm {
-    type Err = String;
+    type Err = anyhow::Error;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         parse_quantity(text, &[("%", 10_000.0)])
             .filter(|ppm| (0.0..=1e6).contains(ppm))
             .map(|ppm| Self(ppm.round() as u32))
-            .ok_or_else(|| format!("`{text}` is not a loss rate; write `0.5%`, at most `100%`"))
+            .with_context(|| format!("`{text}` is not a loss rate; write `0.5%`, at most `100%`"))
     }
 }
 
 /// `50ms`, `1.5s`, `200us`.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse_duration(text: &str) -> Result<Duration> {
     let units = [("ms", 1e-3), ("us", 1e-6), ("s", 1.0), ("m", 60.0)];
     parse_quantity(text, &units)
         .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
         .filter(|duration| *duration <= limits::DURATION_MAX)
-        .ok_or_else(|| format!("`{text}` is not a duration of up to an hour; write `50ms` or `2s`"))
+        .with_context(|| {
+            format!("`{text}` is not a duration of up to an hour; write `50ms` or `2s`")
+        })
 }
 
 /// Parses a number with one of the `units`, and multiplies it by that unit's factor.

@@ -40,13 +40,13 @@ pub(crate) struct HostUser {
 }
 
 impl std::str::FromStr for HostUser {
-    type Err = String;
+    type Err = anyhow::Error;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let parsed = text.split_once(':').and_then(|(user, group)| {
             Some(Self { user: user.parse().ok()?, group: group.parse().ok()? })
         });
-        parsed.ok_or_else(|| format!("`{text}` is not `UID:GID`"))
+        parsed.with_context(|| format!("`{text}` is not `UID:GID`"))
     }
 }
 

@@ -31,6 +31,6 @@ fn loopback_ranges_of_two_clusters_do_not_overlap() {
 fn locations_are_named_by_site_and_workload() {
     assert_eq!(NetworkLocation::node(DemoSite::East).to_string(), "east");
     assert_eq!(NetworkLocation::workload(DemoSite::Vms, "ratings-1").to_string(), "vms.ratings-1");
-    assert_eq!("east".parse(), Ok(DemoSite::East));
+    assert_eq!("east".parse().ok(), Some(DemoSite::East));
     assert!("north".parse::<DemoSite>().is_err());
 }

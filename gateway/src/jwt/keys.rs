@@ -77,6 +77,20 @@ struct KeyFetcher {
     last_version: AtomicU64,
 }
 
+#[derive(Debug, thiserror::Error)]
+enum KeysError {
+    #[error("the gateway's `jwks.allowedOrigins` does not allow it")]
+    NotAllowed,
+    #[error(transparent)]
+    Url(#[from] http::Error),
+    #[error(transparent)]
+    Fetch(#[from] web::FetchError),
+    #[error("it is not a JSON Web Key Set")]
+    Malformed,
+    #[error("it has no usable signing key")]
+    Empty,
+}
+
 impl KeyStore {
     /// Without a directory, keys are only kept in memory.
     pub(crate) fn new(
@@ -224,7 +238,7 @@ impl KeyFetcher {
                 Some(_) => ("failed", limits::JWKS_RETRY_INTERVAL),
             };
             self.metrics.jwks_fetches.get_or_create(&ReasonLabel { reason }).inc();
-            let problem = problem.map(|problem| format!("cannot fetch {url}: {problem}"));
+            let problem = problem.map(|it| format!("cannot fetch {url}: {}", Chain(&it)));
             source.state.send_modify(|state| {
                 if let (Some(problem), None) = (&problem, &state.problem) {
                     tracing::warn!(%problem, "JWT keys are not up to date");
@@ -245,7 +259,7 @@ impl KeyFetcher {
         matches!(read.await, Ok(Ok(document)) if self.install(source, &document).is_ok())
     }
 
-    async fn refresh(&self, url: &str, source: &KeySource) -> Result<(), String> {
+    async fn refresh(&self, url: &str, source: &KeySource) -> Result<(), KeysError> {
         let document = self.fetch(url).await?;
         let (before, _) = source.current();
         let installed = self.install(source, &document);
@@ -260,29 +274,28 @@ impl KeyFetcher {
                 tracing::warn!(error = %Chain(&error), "JWT keys are not stored on disk");
             }
         }
-        installed.map_err(str::to_owned)
+        installed
     }
 
     /// Follows no redirect. The error never quotes the response, which a team must not get to read.
-    async fn fetch(&self, url: &str) -> Result<Bytes, String> {
+    async fn fetch(&self, url: &str) -> Result<Bytes, KeysError> {
         if !self.config.allows(url) {
-            return Err("the gateway's `jwks.allowedOrigins` does not allow it".into());
+            return Err(KeysError::NotAllowed);
         }
         let request = http::Request::get(url).header("accept", "application/json");
-        let request = request.body(Bytes::new()).map_err(|error| error.to_string())?;
+        let request = request.body(Bytes::new())?;
         let response = web::fetch(request, self.config.ca_file.clone(), limits::JWKS_FETCH_TIMEOUT);
-        let response = response.await.map_err(|error| Chain(&error).to_string())?;
+        let response = response.await?;
         if !response.status().is_success() {
-            return Err(web::FetchError::Status(response.status()).to_string());
+            return Err(web::FetchError::Status(response.status()).into());
         }
         Ok(response.into_body())
     }
 
     /// An empty key set replaces the keys too, because the issuer has withdrawn them.
-    fn install(&self, source: &KeySource, document: &[u8]) -> Result<(), &'static str> {
-        let keys: KeySet =
-            serde_json::from_slice(document).map_err(|_| "it is not a JSON Web Key Set")?;
-        let result = if keys.is_empty() { Err("it has no usable signing key") } else { Ok(()) };
+    fn install(&self, source: &KeySource, document: &[u8]) -> Result<(), KeysError> {
+        let keys: KeySet = serde_json::from_slice(document).map_err(|_| KeysError::Malformed)?;
+        let result = if keys.is_empty() { Err(KeysError::Empty) } else { Ok(()) };
         let digest = sha256(document);
         if source.state.borrow().digest != digest {
             let version = self.last_version.fetch_add(1, Ordering::Relaxed) + 1;

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use rialto_core::edge::{self, EdgeInputs};
+use rialto_core::edge::{self, EdgeInputs, SecretError};
 use rialto_types::edge::{CertificateFiles, Gateway, ObjectMeta, ObjectName, ReferenceGrant};
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::text::plain_pem;
@@ -45,7 +45,7 @@ pub(super) fn collect(cache: &EdgeCache) -> EdgeInputs {
     let grants: Vec<ReferenceGrant> =
         cache.all(EdgeKind::ReferenceGrant).filter_map(grant).collect();
     let gateways: Vec<Gateway> = own_gateways(cache).filter_map(parse_gateway).collect();
-    let mut secrets: BTreeMap<ObjectName, Result<CertificateFiles, String>> = BTreeMap::new();
+    let mut secrets: BTreeMap<ObjectName, Result<CertificateFiles, SecretError>> = BTreeMap::new();
     for gateway in &gateways {
         for secret in edge::permitted_secrets(gateway, &grants) {
             // A Secret that one Gateway can mount stays usable, whoever else refers to it.
@@ -90,39 +90,31 @@ fn secret_files(
     cache: &EdgeCache,
     secret: &ObjectName,
     gateway: &ObjectName,
-) -> Option<Result<CertificateFiles, String>> {
+) -> Option<Result<CertificateFiles, SecretError>> {
     let checked = if cache.reads_secrets_of(&secret.namespace) {
         check_certificate(cache.get(EdgeKind::Secret, secret.namespace.as_str(), &secret.name)?)
     } else if secret.namespace == gateway.namespace {
         // The kubelet mounts it, and only the edge reads it.
         Ok(())
     } else {
-        Err(copy_hint(secret, gateway))
+        Err(not_copied(secret, gateway))
     };
     Some(checked.and_then(|()| certificate_files(Path::new(CERTIFICATES_PATH), secret)))
 }
 
-pub(super) fn copy_hint(secret: &ObjectName, gateway: &ObjectName) -> String {
-    format!(
-        "the agent may not copy the Secret `{secret}`; list the namespaces `{}` and `{}` in the \
-         chart's `edge.secretNamespaces`",
-        secret.namespace, gateway.namespace
-    )
+pub(super) fn not_copied(secret: &ObjectName, gateway: &ObjectName) -> SecretError {
+    SecretError::NotCopied { secret: secret.clone(), gateway: gateway.clone() }
 }
 
-/// The error quotes nothing of the Secret, because it ends up in a status.
-fn check_certificate(secret: &EdgeObject) -> Result<(), String> {
+fn check_certificate(secret: &EdgeObject) -> Result<(), SecretError> {
     let field = |name: &str| {
         let bytes = secret.data.get(name).and_then(|text| STANDARD.decode(text).ok());
         plain_pem(&bytes.unwrap_or_default())
     };
     let chain = field("tls.crt");
     let chain = CertificateDer::pem_slice_iter(&chain).collect::<Result<Vec<_>, _>>().ok();
-    let chain = chain.filter(|it| !it.is_empty()).ok_or("`tls.crt` is not a certificate in PEM")?;
-    let key = PrivateKeyDer::from_pem_slice(&field("tls.key"))
-        .map_err(|_| "`tls.key` is not a private key in PEM")?;
-    match CertifiedKey::from_der(chain, key, crypto::provider()) {
-        Ok(_) => Ok(()),
-        Err(_) => Err("`tls.key` does not match `tls.crt`, or is of an unsupported type".into()),
-    }
+    let chain = chain.filter(|it| !it.is_empty()).ok_or(SecretError::Certificate)?;
+    let key = PrivateKeyDer::from_pem_slice(&field("tls.key")).map_err(|_| SecretError::Key)?;
+    CertifiedKey::from_der(chain, key, crypto::provider()).map_err(|_| SecretError::Mismatch)?;
+    Ok(())
 }

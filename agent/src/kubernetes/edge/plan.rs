@@ -9,7 +9,7 @@ use rialto_types::id::{GatewayName, Timestamp};
 use serde_json::{Value, json};
 
 use super::cache::{EdgeCache, EdgeKind, EdgeObject};
-use super::inputs::{copy_hint, is_own_class, own_gateways};
+use super::inputs::{is_own_class, not_copied, own_gateways};
 use super::manifest::{Manifests, PodContext, mounted_secrets};
 use super::status::{Workload, class_status, gateway_status, is_programmed};
 use crate::edge::{UNUSABLE_NAME, gateway_name};
@@ -59,7 +59,7 @@ pub(super) fn build(
                 let manifests = Manifests { name: &name, uid: &object.metadata.uid, spec };
                 let secrets = used_secrets(gateway, table, inputs);
                 let (objects, uncopied) = objects(cache, &manifests, table, &secrets, context);
-                failure = uncopied.map(|secret| copy_hint(secret, &key)).or(failure);
+                failure = uncopied.map(|secret| not_copied(secret, &key).to_string()).or(failure);
                 plan.objects.insert(name.clone(), objects);
             }
             (Ok(_) | Err(_), _) => {

@@ -30,11 +30,34 @@ pub struct EdgeSettings {
     pub health_path: Option<String>,
 }
 
+/// What is wrong with a setting, or with several together.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SettingError {
+    #[error("`{value}` is not {expected}")]
+    Value { value: String, expected: String },
+    #[error("has {0} ranges, at most {max} are allowed", max = limits::EDGE_TRUSTED_PROXIES_MAX)]
+    TooManyRanges(usize),
+    #[error(
+        "is not a setting: expected `proxy-protocol`, `trusted-proxies`, `trusted-hops`, \
+         `max-connections-per-address`, `requests-per-second-per-address`, \
+         `request-burst-per-address` or `health-path`"
+    )]
+    Unknown,
+    #[error(
+        "`proxy-protocol` and `trusted-hops` need `trusted-proxies`, or any client could forge its \
+         address; list the addresses of your load balancers"
+    )]
+    NoTrustedProxies,
+    #[error("`{setting}` has no effect alone; also set {needs}")]
+    Alone { setting: &'static str, needs: &'static str },
+}
+
 impl EdgeSettings {
-    /// Sets one setting from its text. The error says what is expected.
-    pub fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
+    /// Sets one setting from its text.
+    pub fn set(&mut self, name: &str, value: &str) -> Result<(), SettingError> {
         let value = value.trim();
-        let expected = |what: &str| format!("`{value}` is not {what}");
+        let expected =
+            |what: &str| SettingError::Value { value: value.into(), expected: what.into() };
         let count = || value.parse().map(NonZeroU32::new).map_err(|_| expected("a whole number"));
         match name {
             "proxy-protocol" => {
@@ -58,34 +81,26 @@ impl EdgeSettings {
                 }
                 self.health_path = Some(value.into());
             }
-            _ => {
-                return Err("is not a setting: expected `proxy-protocol`, `trusted-proxies`, \
-                            `trusted-hops`, `max-connections-per-address`, \
-                            `requests-per-second-per-address`, `request-burst-per-address` or \
-                            `health-path`"
-                    .into());
-            }
+            _ => return Err(SettingError::Unknown),
         }
         Ok(())
     }
 
     /// Checks the settings that depend on each other.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), SettingError> {
         let has_proxy = self.proxy_protocol || self.trusted_hops > 0;
-        let reason = if has_proxy && self.trusted_proxies.is_empty() {
-            "`proxy-protocol` and `trusted-hops` need `trusted-proxies`, or any client could forge \
-             its address; list the addresses of your load balancers"
+        let alone = |setting, needs| Err(SettingError::Alone { setting, needs });
+        if has_proxy && self.trusted_proxies.is_empty() {
+            Err(SettingError::NoTrustedProxies)
         } else if !has_proxy && !self.trusted_proxies.is_empty() {
-            "`trusted-proxies` has no effect alone; also set `proxy-protocol` or `trusted-hops`"
+            alone("trusted-proxies", "`proxy-protocol` or `trusted-hops`")
         } else if self.request_burst_per_address.is_some()
             && self.requests_per_second_per_address.is_none()
         {
-            "`request-burst-per-address` has no effect alone; also set \
-             `requests-per-second-per-address`"
+            alone("request-burst-per-address", "`requests-per-second-per-address`")
         } else {
-            return Ok(());
-        };
-        Err(reason.into())
+            Ok(())
+        }
     }
 
     /// Whether `address` is one of the trusted proxies.
@@ -95,16 +110,16 @@ impl EdgeSettings {
     }
 }
 
-fn parse_ranges(text: &str) -> Result<Vec<IpNet>, String> {
+fn parse_ranges(text: &str) -> Result<Vec<IpNet>, SettingError> {
     let parse = |range: &str| {
         let parsed = range.parse::<IpNet>().or_else(|_| range.parse::<IpAddr>().map(IpNet::from));
-        parsed.map_err(|_| format!("`{range}` is not an address or a range such as `10.0.0.0/8`"))
+        let expected = "an address or a range such as `10.0.0.0/8`";
+        parsed.map_err(|_| SettingError::Value { value: range.into(), expected: expected.into() })
     };
     let ranges = text.split([',', ' ', '\n']).filter(|range| !range.is_empty());
     let ranges = ranges.map(parse).collect::<Result<Vec<_>, _>>()?;
-    let max = limits::EDGE_TRUSTED_PROXIES_MAX;
-    if ranges.len() > max {
-        return Err(format!("has {} ranges, at most {max} are allowed", ranges.len()));
+    if ranges.len() > limits::EDGE_TRUSTED_PROXIES_MAX {
+        return Err(SettingError::TooManyRanges(ranges.len()));
     }
     Ok(ranges)
 }

@@ -11,7 +11,7 @@ fn check_caller(text: &str, expect: Expect) {
             let identity = caller.identity.map(|identity| identity.to_string());
             format!("{} {}", caller.cluster, identity.unwrap_or_else(|| "anyone".into()))
         }
-        Err(reason) => reason,
+        Err(reason) => reason.to_string(),
     });
 }
 
@@ -29,14 +29,15 @@ fn the_port_argument_is_validated() {
         callee("books/reviews:9080").expect("a service's port");
     assert_eq!((service.to_string().as_str(), port, udp), ("books/reviews", Some(9080), false));
     assert!(callee("kube-system/dns:53/UDP").is_ok_and(|callee| callee.udp));
-    assert_eq!(callee("books/reviews:1/sctp"), Err("`sctp` is neither `tcp` nor `udp`".into()));
-    assert_eq!(callee("books/reviews:0"), Err("`0` is not a port, 1 to 65535".to_string()));
-    assert!(callee("reviews").is_err_and(|reason| reason.contains("NAMESPACE/NAME")));
+    let reason = |text| callee(text).expect_err(text).to_string();
+    assert_eq!(reason("books/reviews:1/sctp"), "`sctp` is neither `tcp` nor `udp`");
+    assert_eq!(reason("books/reviews:0"), "`0` is not a port, 1 to 65535");
+    assert!(reason("reviews").contains("NAMESPACE/NAME"));
 }
 
 #[test]
 fn a_header_argument_needs_a_name() {
-    assert_eq!(header("End-User: jason"), Ok(("end-user".into(), "jason".into())));
+    assert_eq!(header("End-User: jason").ok(), Some(("end-user".into(), "jason".into())));
     assert!(header("jason").is_err());
     assert!(header(": jason").is_err());
 }

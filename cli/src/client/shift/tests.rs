@@ -11,9 +11,9 @@ fn service(text: &str) -> ServiceName {
 #[test]
 fn a_weight_is_a_name_and_a_number() {
     let name = || "reviews-v3".parse().expect("a name");
-    assert_eq!(share("reviews-v3=10"), Ok((name(), Some(10))));
-    assert_eq!(share("reviews-v3"), Ok((name(), None)), "for `--steps`");
-    let reason = |text: &str| share(text).expect_err("no weight");
+    assert_eq!(share("reviews-v3=10").ok(), Some((name(), Some(10))));
+    assert_eq!(share("reviews-v3").ok(), Some((name(), None)), "for `--steps`");
+    let reason = |text: &str| share(text).expect_err("no weight").to_string();
     expect!["the weight `ten` is not a whole number"].assert_eq(&reason("a=ten"));
     expect!["the weight `-1` is not a whole number"].assert_eq(&reason("a=-1"));
 }

@@ -6,7 +6,7 @@ use super::{parse_key, parse_kind};
 fn check_kind(text: &str, expect: Expect) {
     expect.assert_eq(&match parse_kind(text) {
         Ok(kind) => format!("{kind}"),
-        Err(reason) => reason,
+        Err(reason) => reason.to_string(),
     });
 }
 

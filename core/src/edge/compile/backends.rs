@@ -122,24 +122,23 @@ impl Resolver<'_> {
             to_kind: kind,
             to: &name,
         });
-        permitted.map_err(|message| (Reason::RefNotPermitted, message))?;
-        let not_found = |what: &str| (Reason::BackendNotFound, format!("{kind} {name} {what}"));
-        let port =
-            reference.port.ok_or_else(|| not_found("is named without a port; set `port`"))?;
-        let label = name.name.parse().map_err(|_| not_found(MISSING))?;
+        permitted.map_err(|error| (Reason::RefNotPermitted, error.to_string()))?;
+        let not_found = |what: NotFound| (Reason::BackendNotFound, format!("{kind} {name} {what}"));
+        let port = reference.port.ok_or_else(|| not_found(NotFound::PortField))?;
+        let label = name.name.parse().map_err(|_| not_found(NotFound::Service))?;
         let service = ServiceName::new(name.namespace.clone(), label);
         if is_import {
             // The edge looks the service up in its own snapshot, which may be newer.
             if let Some(imports) = &inputs.imports
                 && let Err(what) = find_port(imports.get(&service), route.kind, port)
             {
-                let what = if what == MISSING { NOT_EXPORTED } else { &what };
+                let what = if what == NotFound::Service { NotFound::Export } else { what };
                 self.report(Reason::BackendNotFound, field, &not_found(what).1);
             }
             return Ok(BackendTarget::Import { service, port });
         }
         let found = find_port(inputs.services.get(&service), route.kind, port);
-        let found = found.map_err(|what| not_found(&what))?;
+        let found = found.map_err(not_found)?;
         let app_protocol = spoken_protocol(route.kind, found.app_protocol);
         self.local_ports.push((service.clone(), ServicePort { app_protocol, ..found.clone() }));
         Ok(BackendTarget::Local { service, port })
@@ -152,8 +151,18 @@ impl Resolver<'_> {
     }
 }
 
-const NOT_EXPORTED: &str = "does not exist; export the service, or correct the name";
-const MISSING: &str = "does not exist; create it, or correct the name";
+/// Completes a sentence about a service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+enum NotFound {
+    #[error("does not exist; create it, or correct the name")]
+    Service,
+    #[error("does not exist; export the service, or correct the name")]
+    Export,
+    #[error("is named without a port; set `port`")]
+    PortField,
+    #[error("has no {0} port {1}; set `port` to one of its ports")]
+    Port(&'static str, u16),
+}
 
 fn with_targets(
     rules: Vec<RouteRule>,
@@ -165,17 +174,16 @@ fn with_targets(
     rules.into_iter().map(edge_rule).collect()
 }
 
-/// The error completes a sentence about the service.
 fn find_port(
     ports: Option<&Vec<ServicePort>>,
     kind: RouteKind,
     port: u16,
-) -> Result<&ServicePort, String> {
+) -> Result<&ServicePort, NotFound> {
     let (transport, name) =
         if kind == RouteKind::Udp { (Transport::Udp, "UDP") } else { (Transport::Tcp, "TCP") };
-    let mut ports = ports.ok_or_else(|| MISSING.to_owned())?.iter();
+    let mut ports = ports.ok_or(NotFound::Service)?.iter();
     let found = ports.find(|it| it.port.get() == port && it.app_protocol.transport() == transport);
-    found.ok_or_else(|| format!("has no {name} port {port}; set `port` to one of its ports"))
+    found.ok_or(NotFound::Port(name, port))
 }
 
 /// The route's kind says what a local Service speaks; `appProtocol` only selects HTTP/2.

@@ -20,6 +20,19 @@ pub(super) struct CrossReference<'a> {
     pub(super) to: &'a ObjectName,
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "no ReferenceGrant lets {from_kind}s of namespace {from_namespace} refer to {to_kind} {to}; \
+     create one in namespace {}",
+    .to.namespace
+)]
+pub(super) struct NotPermitted<'a> {
+    from_kind: &'a str,
+    from_namespace: &'a Namespace,
+    to_kind: &'a str,
+    to: &'a ObjectName,
+}
+
 impl<'a> Grants<'a> {
     pub(super) fn new(grants: &'a [ReferenceGrant]) -> Self {
         let mut targets: BTreeMap<_, Vec<&GrantTo>> = BTreeMap::new();
@@ -33,7 +46,7 @@ impl<'a> Grants<'a> {
     }
 
     /// The error is the same whether or not the target exists.
-    pub(super) fn check(&self, reference: CrossReference<'_>) -> Result<(), String> {
+    pub(super) fn check<'r>(&self, reference: CrossReference<'r>) -> Result<(), NotPermitted<'r>> {
         let CrossReference { from_kind, from_namespace, to_group, to_kind, to } = reference;
         let key = (to.namespace.as_str(), from_namespace.as_str(), from_kind);
         let names_target = |granted: &&GrantTo| {
@@ -46,10 +59,6 @@ impl<'a> Grants<'a> {
         {
             return Ok(());
         }
-        Err(format!(
-            "no ReferenceGrant lets {from_kind}s of namespace {from_namespace} refer to {to_kind} \
-             {to}; create one in namespace {}",
-            to.namespace
-        ))
+        Err(NotPermitted { from_kind, from_namespace, to_kind, to })
     }
 }

@@ -280,7 +280,7 @@ pub(super) fn permitted_secret(
         to_kind: kind,
         to: &secret,
     });
-    permitted.map_err(|message| (Reason::RefNotPermitted, message))?;
+    permitted.map_err(|error| (Reason::RefNotPermitted, error.to_string()))?;
     if (group, kind) != ("", "Secret") {
         let message = format!("kind `{kind}` of group `{group}` is not supported; name a Secret");
         return Err((Reason::InvalidCertificateRef, message));

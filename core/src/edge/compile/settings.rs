@@ -18,9 +18,7 @@ pub(super) fn resolve(gateway: &Gateway, inputs: &EdgeInputs) -> Result<EdgeSett
     let invalid = |message: String| reject(Reason::InvalidParameters, message);
     let mut settings = EdgeSettings::default();
     if let Some(reference) = &spec.infrastructure.parameters_ref {
-        let found = parameters(reference, &gateway.meta.name.namespace, inputs);
-        let (name, data) = found
-            .map_err(|reason| invalid(format!("`spec.infrastructure.parametersRef`: {reason}")))?;
+        let (name, data) = parameters(reference, &gateway.meta.name.namespace, inputs)?;
         for (key, value) in data {
             let set = settings.set(key, value);
             set.map_err(|reason| invalid(format!("ConfigMap {name}, key `{key}`: {reason}")))?;
@@ -31,7 +29,7 @@ pub(super) fn resolve(gateway: &Gateway, inputs: &EdgeInputs) -> Result<EdgeSett
         let set = settings.set(name, value);
         set.map_err(|reason| invalid(format!("annotation `{key}`: {reason}")))?;
     }
-    settings.check().map_err(invalid)?;
+    settings.check().map_err(|error| invalid(error.to_string()))?;
     Ok(settings)
 }
 
@@ -59,15 +57,21 @@ fn parameters<'a>(
     reference: &ObjectRef,
     namespace: &Namespace,
     inputs: &'a EdgeInputs,
-) -> Result<(ObjectName, &'a BTreeMap<String, String>), String> {
+) -> Result<(ObjectName, &'a BTreeMap<String, String>), Condition> {
+    let invalid = |reason: &str| {
+        reject(Reason::InvalidParameters, format!("`spec.infrastructure.parametersRef`: {reason}"))
+    };
     let name = reference.target(namespace);
     let is_config_map =
         reference.group.is_empty() && reference.kind.as_deref() == Some("ConfigMap");
     if !is_config_map || name.namespace != *namespace {
-        return Err("must name a ConfigMap of the Gateway's namespace, with an empty group".into());
+        return Err(invalid(
+            "must name a ConfigMap of the Gateway's namespace, with an empty group",
+        ));
     }
     let data = inputs.config_maps.get(&name);
-    let data = data.ok_or_else(|| format!("ConfigMap {name} does not exist; create it"))?;
+    let data =
+        data.ok_or_else(|| invalid(&format!("ConfigMap {name} does not exist; create it")))?;
     Ok((name, data))
 }
 

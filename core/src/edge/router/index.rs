@@ -20,11 +20,15 @@ pub(super) struct PreparedRule {
 #[derive(Debug)]
 pub(super) struct PreparedBackend {
     /// The service and port, or why the reference is invalid.
-    pub(super) target: Result<(ServiceName, u16), String>,
+    pub(super) target: Result<(ServiceName, u16), InvalidBackend>,
     pub(super) weight: u32,
     /// The rule with the backend's filters merged in, if it has any.
     pub(super) filtered: Option<Box<RouteRule>>,
 }
+
+#[derive(Debug, thiserror::Error)]
+#[error("invalid backend ({0})")]
+pub(super) struct InvalidBackend(String);
 
 impl Borrow<RouteRule> for PreparedRule {
     fn borrow(&self) -> &RouteRule {
@@ -55,11 +59,11 @@ impl PreparedRule {
     }
 }
 
-fn target_in_view(target: &BackendTarget) -> Result<(ServiceName, u16), String> {
+fn target_in_view(target: &BackendTarget) -> Result<(ServiceName, u16), InvalidBackend> {
     match target {
         BackendTarget::Import { service, port } => Ok((service.clone(), *port)),
         BackendTarget::Local { service, port } => Ok((service.to_local(), *port)),
-        BackendTarget::Invalid { reason } => Err(reason.clone()),
+        BackendTarget::Invalid { reason } => Err(InvalidBackend(reason.clone())),
     }
 }
 

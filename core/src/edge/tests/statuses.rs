@@ -68,7 +68,10 @@ fn a_listener_reports_its_kinds_and_references() {
         let mut spec = listener("one", protocol, None);
         spec[field] = value;
         let mut cluster = Cluster::new(json!([spec]));
-        cluster.inputs.secrets.insert(object("infra/malformed"), Err("not PEM".into()));
+        cluster
+            .inputs
+            .secrets
+            .insert(object("infra/malformed"), Err(crate::edge::SecretError::Certificate));
         let expected = (conditions.to_owned(), supported.to_owned(), 0);
         assert_eq!(listeners(&cluster), [expected], "{spec}");
     }
