@@ -2,19 +2,19 @@
 # One Kubernetes cluster with 2,000 exported Services and as many HTTPRoutes, each for a
 # ServiceImport and a Gateway: how soon a change is served, and how soon a restarted agent is ready.
 #
-#   KUBEBOX=PATH bench/routes.sh [OPTION…]     the options are those of routes.py
+#   bench/routes.sh [OPTION…]     the options are those of routes.py
 #
-# Needs root, Go, `helm` and a binary (RIALTO, default target/release/rialto). The cluster is
+# Needs root, Go, micromamba and a binary (RIALTO, default target/release/rialto). The cluster is
 # `east 1` unless KUBEBOX_EAST says another; it is removed again unless KEEP=1.
 # shellcheck disable=SC2034  # federation.sh reads these variables
 set -euo pipefail
 cd "$(dirname "$0")/.."
-: "${KUBEBOX:?set KUBEBOX to the program that makes the cluster}"
 RIALTO=$(realpath "${RIALTO:-target/release/rialto}") IMAGE=${IMAGE:-rialto:test}
-KUBEBOX_EAST=${KUBEBOX_EAST:-east 1} KUBEBOX_WEST='' EAST='' WEST=''
+EAST='' WEST=''
 work=$(mktemp -d)
 began=$EPOCHREALTIME
 . tests/kubernetes/federation.sh
+KUBEBOX_WEST=''
 trap end EXIT
 # The usual report lists every Service.
 report() { k "$EAST" --namespace rialto logs deployment/rialto-agent --tail 20; }

@@ -18,7 +18,7 @@ exempt+=(tests/conformance/{,mcs/}conformance_test.go)
 
 files() { git ls-files --cached --others --exclude-standard "$@" "${exempt[@]/#/:!}"; }
 
-mapfile -t scripts < <(files '*.sh' .ci/run)
+mapfile -t scripts < <(files '*.sh' .ci/run tests/kubebox/kubebox)
 shellcheck --external-sources --severity warning "${scripts[@]}"
 
 mapfile -t python < <(files '*.py')

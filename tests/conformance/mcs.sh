@@ -1,20 +1,17 @@
 #!/usr/bin/env bash
-# Runs the conformance suite of the Multi-Cluster Services API on two clusters of its own.
+# Runs the conformance suite of the Multi-Cluster Services API, by default in two clusters of kubebox.
 #
-#   KUBEBOX=PATH tests/conformance/mcs.sh [FLAG…]
+#   [EAST=KUBECONFIG WEST=KUBECONFIG BRIDGE=HOST:PORT] tests/conformance/mcs.sh [FLAG…]
 #
-# FLAGs go to the suite: `--ginkgo.label-filter Required`, for example. Needs Go, `helm`, socat,
+# FLAGs go to the suite: `--ginkgo.label-filter Required`, for example. Needs Go, socat,
 # OpenBSD's netcat, nslookup and a binary (RIALTO, default target/release/rialto). Writes the report
 # to REPORT (default target/conformance-mcs.yaml). With KEEP=1 the clusters stay. Exits with 75 if
-# KUBEBOX cannot make them.
+# kubebox cannot make them.
 # shellcheck disable=SC2034  # federation.sh reads these variables
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-: "${KUBEBOX:?set KUBEBOX to the program that makes the clusters}"
 RIALTO=$(realpath "${RIALTO:-target/release/rialto}") IMAGE=${IMAGE:-rialto:test}
 REPORT=$(realpath -m "${REPORT:-target/conformance-mcs.yaml}")
-KUBEBOX_EAST=${KUBEBOX_EAST:-east 1} KUBEBOX_WEST=${KUBEBOX_WEST:-west 2} EAST='' WEST=''
-east=${KUBEBOX_EAST% *} west=${KUBEBOX_WEST% *}
 export CGO_ENABLED=0
 work=$(mktemp -d)
 began=$EPOCHREALTIME
@@ -30,7 +27,7 @@ add_program() {
   done
 }
 
-# The clusters reach no registry, so one image with the suite's programs has all its images' names.
+# kubebox's clusters reach no registry, so one image with the suite's programs gets all the names.
 load_tools() {
   local suite applet image cluster
   suite=$(go -C tests/conformance list -m -f '{{.Dir}}' sigs.k8s.io/mcs-api/conformance)
@@ -43,27 +40,39 @@ load_tools() {
   add_program "$(command -v nc.openbsd)" nc
   add_program "$(command -v nslookup)" nslookup
   while read -r image; do
-    for cluster in "$east" "$west"; do
+    for cluster in "${KUBEBOX_EAST% *}" "${KUBEBOX_WEST% *}"; do
       "$KUBEBOX" image "$cluster" "docker.io/$image" "$work/tools" /bin/env
     done
   done < <(sed -n 's/.*Image: *"\([^"]*\)".*/\1/p' "$suite/k8s_objects.go" | sort -u)
 }
 
+# rename_context NAME KUBECONFIG: the suite merges the kubeconfigs, whose entries may have equal names.
+rename_context() {
+  k "$2" config view --minify --flatten -o json | python3 -c '
+import json, sys
+name, config = sys.argv[1], json.load(sys.stdin)
+config["current-context"] = config["clusters"][0]["name"] = config["users"][0]["name"] = name
+config["contexts"] = [{"name": name, "context": {"cluster": name, "user": name}}]
+json.dump(config, sys.stdout)' "$1"
+}
+
 go -C tests/conformance test -vet=off -c -o "$work/suite" ./mcs
 make_clusters
-load_tools
+[ -z "$KUBEBOX" ] || load_tools
 start_bridge
-prepare "$east" "$EAST"
-prepare "$west" "$WEST"
-join "$east" "$EAST"
-join "$west" "$WEST"
+prepare east "$EAST"
+prepare west "$WEST"
+join east "$EAST"
+join west "$WEST"
 install_dns "$EAST"
 install_dns "$WEST"
 
+rename_context east "$EAST" >"$work/east.json"
+rename_context west "$WEST" >"$work/west.json"
 # The suite writes its reports into the working directory.
 status=0
-(cd "$work" && KUBECONFIG=$EAST:$WEST ./suite -test.timeout 60m --ginkgo.no-color --ginkgo.v \
-  --contexts "$east,$west" --organization rialto --project rialto \
+(cd "$work" && KUBECONFIG=$work/east.json:$work/west.json ./suite -test.timeout 60m --ginkgo.no-color --ginkgo.v \
+  --contexts east,west --organization rialto --project rialto \
   --version "$(git -C "$OLDPWD" describe --always --dirty)" "$@") || status=$?
 install -D -m 0644 "$work/report.yaml" "$REPORT"
 echo "the report is $REPORT"

@@ -1,22 +1,21 @@
 #!/usr/bin/env bash
-# Runs Gateway API's conformance suite against the edge gateway, on one cluster of its own.
+# Runs Gateway API's conformance suite against the edge gateway, by default in a cluster of kubebox.
 #
-#   KUBEBOX=PATH tests/conformance/run.sh [FLAG…]
+#   [EAST=KUBECONFIG BRIDGE=HOST:PORT] tests/conformance/run.sh [FLAG…]
 #
-# FLAGs go to the suite: `--run-test HTTPRouteMatching`, for example. Needs Go, `helm` and a binary
+# FLAGs go to the suite: `--run-test HTTPRouteMatching`, for example. Needs Go and a binary
 # (RIALTO, default target/release/rialto). Writes the report to REPORT (default
-# target/conformance.yaml). With KEEP=1 the cluster stays. Exits with 75 if KUBEBOX cannot make it.
+# target/conformance.yaml). With KEEP=1 the cluster stays. Exits with 75 if kubebox cannot make it.
 # shellcheck disable=SC2034  # federation.sh reads these variables
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-: "${KUBEBOX:?set KUBEBOX to the program that makes the cluster}"
 RIALTO=$(realpath "${RIALTO:-target/release/rialto}") IMAGE=${IMAGE:-rialto:test}
 REPORT=$(realpath -m "${REPORT:-target/conformance.yaml}")
-KUBEBOX_EAST=${KUBEBOX_EAST:-east 1} KUBEBOX_WEST='' EAST='' WEST=''
 export CGO_ENABLED=0
 work=$(mktemp -d)
 began=$EPOCHREALTIME
 . tests/kubernetes/federation.sh
+KUBEBOX_WEST=''
 trap end EXIT
 
 module_directory() {
@@ -24,7 +23,7 @@ module_directory() {
     python3 -c 'import json, sys; print(json.load(sys.stdin)["Dir"])'
 }
 
-# The cluster reaches no registry, so each image of the suite's manifests is built here.
+# kubebox's cluster reaches no registry, so each image of the suite's manifests is built here.
 load_backends() {
   local suite cluster=${KUBEBOX_EAST% *} image
   suite=$(module_directory sigs.k8s.io/gateway-api/conformance)
@@ -42,7 +41,7 @@ load_backends() {
 }
 
 make_clusters
-load_backends
+[ -z "$KUBEBOX" ] || load_backends
 # The standard channel lacks `retry`.
 crds=$(module_directory sigs.k8s.io/gateway-api)/config/crd/experimental
 for crd in "$crds"/gateway.networking.k8s.io_*.yaml; do

@@ -69,13 +69,20 @@ from_outside() {
   curl --silent --show-error --noproxy '*' --max-time 5 --cacert "$work/plain/tls.crt" \
     --resolve "$site:443:$1" "${@:3}" "https://$site$2"
 }
+# The bookstore's responses name nodes; this lists each with its cluster.
+list_nodes() {
+  for config in "$EAST" "$WEST"; do
+    k "$config" get nodes -o name | sed "s|^node/||; s|\$| $(name_of "$config")|"
+  done >"$work/nodes"
+}
 # page ADDRESS: where each part of the product page came from.
 page() {
   from_outside "$1" / | python3 -c '
 import json, sys
 page = json.load(sys.stdin)
+clusters = dict(line.split() for line in open(sys.argv[1]))
 parts = [page, page["details"], page["reviews"]]
-print(*("%s:%s@%s" % (it["service"], it["version"], it["cluster"].removesuffix("-node")) for it in parts))'
+print(*("%s:%s@%s" % (it["service"], it["version"], clusters[it["cluster"]]) for it in parts))' "$work/nodes"
 }
 
 wait_for_pods() {

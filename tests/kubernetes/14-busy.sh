@@ -1,5 +1,5 @@
 # A limit for busy pods holds once metrics-server says that they are; without one, `check` tells so.
-# METRICS_SERVER names the program, linked statically, for a cluster of KUBEBOX.
+# METRICS_SERVER names the program, linked statically, for a cluster of kubebox.
 # shellcheck shell=bash
 
 # The API server of such a cluster checks who asks, and passes the question on without saying who.

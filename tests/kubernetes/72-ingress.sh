@@ -1,10 +1,10 @@
 # An ingress controller in one cluster reaches a service of the other, and is a caller like any pod.
-# Needs KUBEBOX, and a statically linked Traefik 3 as TRAEFIK or on the PATH.
+# Needs kubebox's clusters, and a statically linked Traefik 3 as TRAEFIK or on the PATH.
 # shellcheck shell=bash disable=SC2154
 
 traefik=${TRAEFIK:-$(command -v traefik || true)}
 if [ -z "${KUBEBOX:-}" ] || [ -z "$traefik" ]; then
-  step "SKIPPED: the ingress check needs KUBEBOX and TRAEFIK"
+  step "SKIPPED: the ingress check needs kubebox's clusters and TRAEFIK"
   return 0
 fi
 

@@ -2,7 +2,9 @@
 # node, rotations and a restore at a new address fail no call and lose no write.
 # shellcheck shell=bash
 
-if [ -n "${KUBEBOX:-}" ]; then
+if [ -z "$KUBEBOX" ]; then
+  step "skipped: the upgrades under load need kubebox's clusters"
+else
   . tests/kubernetes/production.sh
   begin_production
   export_services

@@ -3,7 +3,7 @@
 # shellcheck shell=bash
 
 if [ -z "${KUBEBOX:-}" ] || [ -z "${RIALTO_RELEASED:-}" ]; then
-  step "skipped: the upgrade from 508d764 needs KUBEBOX and RIALTO_RELEASED"
+  step "skipped: the upgrade from 508d764 needs kubebox's clusters and RIALTO_RELEASED"
 else
   . tests/kubernetes/production.sh
   begin_production

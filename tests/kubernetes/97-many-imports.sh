@@ -2,7 +2,9 @@
 # A fleet exports the services and west is uninstalled, so that only one API server is kept busy.
 # shellcheck shell=bash
 
-if [ -n "${KUBEBOX:-}" ]; then
+if [ -z "$KUBEBOX" ]; then
+  step "skipped: the restart with many imports needs kubebox's clusters"
+else
   . tests/kubernetes/production.sh
   IMPORTS=${MANY_IMPORTS:-2000} host=${BRIDGE%:*} fleet_dir=$work/many app_port=$((port + 20))
   h "$WEST" uninstall rialto --namespace rialto --wait --ignore-not-found

@@ -3,6 +3,11 @@
 
 mine=() bridge= started=()
 
+# The clusters are the kubeconfigs EAST and WEST if those are given, and KUBEBOX is then empty.
+EAST=${EAST:-} WEST=${WEST:-}
+if [ -n "$EAST$WEST" ]; then KUBEBOX=''; else KUBEBOX=${KUBEBOX:-$PWD/tests/kubebox/kubebox}; fi
+KUBEBOX_EAST=${KUBEBOX_EAST:-east 1} KUBEBOX_WEST=${KUBEBOX_WEST:-west 2}
+
 # Ends what was started; on a failure says what there was.
 end() {
   local status=$?
@@ -70,25 +75,41 @@ is_wanted() {
 # Ends with a status of its own: nothing was checked.
 cannot_make() { echo "no Kubernetes clusters: $1" >&2; exit 75; }
 
-# In a cluster of KUBEBOX, N is the second word of its name; this machine is 172.30.N.1 there.
+# make_clusters: sets EAST, WEST and BRIDGE. A suite that needs one cluster empties KUBEBOX_WEST.
 make_clusters() {
-  mkdir "$work/bin"
-  printf '#!/bin/sh\nexec kube-all kubectl "$@"\n' >"$work/bin/kubectl"
-  chmod +x "$work/bin/kubectl"
-  export PATH=$work/bin:${KUBEBOX_DIR:-/var/tmp/kubebox}/bin:$PATH
-  local cluster
+  if [ -z "$KUBEBOX" ]; then check_given_clusters; return; fi
+  local cluster config
+  "$KUBEBOX" install || cannot_make "kubebox cannot install its programs"
+  PATH=$("$KUBEBOX" path):$PATH
   WITHOUT_PAGE=1 deploy/image-root.sh "$RIALTO" "$work/image"
   for cluster in "$KUBEBOX_EAST" ${KUBEBOX_WEST:+"$KUBEBOX_WEST"}; do
     [ ! -e "${KUBEBOX_DIR:-/var/tmp/kubebox}/${cluster% *}" ] ||
       cannot_make "${cluster% *} is there already: '$KUBEBOX down $cluster' ends it"
     mine+=("$cluster")
-    "$KUBEBOX" up $cluster >"$work/kubeconfig" &&
-      "$KUBEBOX" kubectl "${cluster% *}" wait node --all --for condition=Ready >/dev/null ||
-      cannot_make "$cluster does not come up"
-    [ -n "$EAST" ] && WEST=$(<"$work/kubeconfig") || EAST=$(<"$work/kubeconfig")
+    config=$("$KUBEBOX" up $cluster) || cannot_make "$cluster does not come up"
+    [ -n "$EAST" ] && WEST=$config || EAST=$config
   done
   load_image
+  # In kubebox's cluster N, this machine is 172.30.N.1.
   BRIDGE=${BRIDGE:-172.30.${KUBEBOX_EAST#* }.1:7640}
+}
+
+check_given_clusters() {
+  : "${EAST:?set it to the kubeconfig of the first cluster}"
+  : "${BRIDGE:?set it to a HOST:PORT of this machine that the pods of the clusters can reach}"
+  EAST=$(realpath -e "$EAST")
+  if [ -z "$KUBEBOX_WEST" ]; then WEST=''; return; fi
+  : "${WEST:?set it to the kubeconfig of the second cluster}"
+  WEST=$(realpath -e "$WEST")
+}
+
+# Aliases need CoreDNS 1.10, and the packaged one is older.
+use_current_coredns() {
+  local directory
+  directory=$(realpath -m "${CARGO_TARGET_DIR:-target}")/tests/coredns
+  command -v go >/dev/null || cannot_make "building CoreDNS needs Go; or set KUBEBOX_COREDNS"
+  CGO_ENABLED=0 GOBIN=$directory go install github.com/coredns/coredns@v1.14.7
+  export KUBEBOX_COREDNS=$directory/coredns
 }
 
 load_image() {
