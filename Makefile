@@ -41,7 +41,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
   $(shell find ui/src ui/build -type f ! -name api.gen.ts)
 
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-kubernetes test-gitops conformance conformance-mcs \
+.PHONY: help demo test test-all test-kubernetes test-gitops conformance conformance-mcs \
   test-upgrade test-programs test-telemetry \
   test-clients test-clients-fast test-networks test-registries test-stateful \
   test-soak simulate test-api test-sso test-sso-debug \
@@ -69,20 +69,24 @@ test-rust:
 test-clients-fast: setup-python
 	RIALTO=$(DEBUG_RIALTO) $(RUN_SUITE) fast $(ARGS)
 
+# Every `test-*` target with a help text is one of its suites.
+test-all: $(BUILD_UNLESS_GIVEN) ## run every suite outside the gate, or resume; print a table of results
+	@PYTHONPATH=tests python3 -B -m runner --binary $(RIALTO) --results $(TARGET)/tests/results $(ARGS)
+
 test-throughput: setup-test ## test large downloads, a lossy link and UDP at 20 Mbit/s; needs idle cores
 	$(CARGO) test $(WORKSPACE) --test it -- --ignored ::throughput_
 
-# EAST and WEST are kubeconfigs, BRIDGE is HOST:PORT; or KUBEBOX creates two clusters.
-test-kubernetes: $(BUILD_UNLESS_GIVEN) ## test on real clusters: KUBEBOX=PATH, or EAST=, WEST= and BRIDGE=
+# EAST and WEST are kubeconfigs, BRIDGE is HOST:PORT; without them, tests/kubebox makes the clusters.
+test-kubernetes: $(BUILD_UNLESS_GIVEN) ## test on real clusters that kubebox makes, or on EAST=, WEST= and BRIDGE=
 	RIALTO=$(RIALTO) tests/kubernetes/run.sh $(CHECKS)
 
-test-gitops: $(BUILD_UNLESS_GIVEN) ## apply, change and delete the bookstore's directory in two clusters: KUBEBOX=PATH
+test-gitops: $(BUILD_UNLESS_GIVEN) ## apply, change and delete the bookstore's directory in two clusters
 	RIALTO=$(RIALTO) tests/gitops/run.sh $(CHECKS)
 
-conformance: $(BUILD_UNLESS_GIVEN) ## run Gateway API's conformance suite against the edge gateway: KUBEBOX=PATH
+conformance: $(BUILD_UNLESS_GIVEN) ## run Gateway API's conformance suite against the edge gateway
 	RIALTO=$(RIALTO) tests/conformance/run.sh $(ARGS)
 
-conformance-mcs: $(BUILD_UNLESS_GIVEN) ## run the conformance suite of the Multi-Cluster Services API: KUBEBOX=PATH
+conformance-mcs: $(BUILD_UNLESS_GIVEN) ## run the conformance suite of the Multi-Cluster Services API
 	@$(call install,socat netcat-openbsd bind9-dnsutils)
 	RIALTO=$(RIALTO) tests/conformance/mcs.sh $(ARGS)
 
@@ -128,12 +132,12 @@ test-upgrade: setup-test ## test upgrade and downgrade under load, from an earli
 test-programs: setup-test $(BUILD_UNLESS_GIVEN) ## run grpc-go, WebSockets and h2load across clusters; needs Go
 	RIALTO=$(RIALTO) tests/interop/run.sh
 
-test-telemetry: setup-test build ## test export to Jaeger, an OpenTelemetry collector, rsyslog and Prometheus; needs Go
+test-telemetry: setup-test $(BUILD_UNLESS_GIVEN) ## test export to Jaeger, an OpenTelemetry collector, rsyslog and Prometheus; needs Go
 	@$(call install,rsyslog prometheus)
 	RIALTO=$(RIALTO) tests/telemetry/metrics.sh
 	RIALTO=$(RIALTO) tests/telemetry/run.sh
 
-test-overload: setup-test build ## measure load shedding, rate limits and cluster capacity under overload
+test-overload: setup-test $(BUILD_UNLESS_GIVEN) ## measure load shedding, rate limits and cluster capacity under overload
 	@$(call install,python3-yaml)
 	RIALTO=$(RIALTO) tests/overload.py
 
@@ -150,10 +154,10 @@ bench-page: ui ## benchmark the web UI with 50 simulated clusters and 2,000 serv
 bench-access: $(BUILD_UNLESS_GIVEN) ## time who-can-call, history and who-can with 50 clusters and 2,000 services
 	bench/access_queries.py $(RIALTO) $(ARGS)
 
-bench-kubernetes: ## benchmark an agent against a large cluster: KUBEBOX=PATH
+bench-kubernetes: ## benchmark an agent against a large cluster
 	CARGO=$(CARGO) bench/kubernetes.sh $(ARGS)
 
-bench-routes: $(BUILD_UNLESS_GIVEN) ## time route changes and an agent's restart with 2,000 services and routes: KUBEBOX=PATH
+bench-routes: $(BUILD_UNLESS_GIVEN) ## time route changes and an agent's restart with 2,000 services and routes
 	RIALTO=$(RIALTO) bench/routes.sh $(ARGS)
 
 # In a network namespace of its own, every port is free and nothing outside can be reached.

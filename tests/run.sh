@@ -5,7 +5,7 @@
 #   run.sh clients [PYTEST ARGUMENT...]   the differential suite
 #   run.sh networks [PYTEST ARGUMENT...]  sites behind NAT and a proxy
 #   run.sh stateful [PYTEST ARGUMENT...]  Kafka and Redis Cluster in such a site
-#   run.sh fast [PYTEST ARGUMENT...]      the gate's part of both, and the manual's tests
+#   run.sh fast [PYTEST ARGUMENT...]      the gate's part of both, and the tests in manual/ and runner/
 #   run.sh soak [ARGUMENT...]             see soak.py
 set -euo pipefail
 suite=$1
@@ -39,7 +39,7 @@ if [ "$suite" = soak ]; then
 fi
 
 if [ "$suite" = fast ]; then
-  set -- -m 'not slow' -o 'testpaths=clients manual networks' "$@"
+  set -- -m 'not slow' -o 'testpaths=clients manual networks runner' "$@"
 elif [ "$suite" = networks ]; then
   set -- -o testpaths=networks -rP "$@"
 elif [ "$suite" = stateful ]; then

@@ -29,6 +29,8 @@ done < <(cat "$corpus" 2>/dev/null)
 export RIALTO_FUZZ="$target"
 run=("$CARGO_TARGET_DIR/$host/release/parsers" "-artifact_prefix=$folder/broken/" -max_len=2048)
 "${run[@]}" -max_total_time="$seconds" -print_final_stats=1 "$folder/found"
+# For `make test-all`, whose results are valid only while the tree stays as it is.
+[ -z "${KEEP_CORPUS:-}" ] || exit 0
 rm -f "$folder"/least/*
 "${run[@]}" -merge=1 "$folder/least" "$folder/found"
 for input in "$folder"/least/*; do base64 -w0 "$input" && echo; done | sort >"$corpus"

@@ -1,0 +1,1 @@
+"""`make test-all`: runs the suites outside the gate, and keeps their results."""

@@ -1,0 +1,43 @@
+"""The suites, read from the Makefile and the fuzz targets so that a new one cannot be left out."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+# The gate's parts have no help text.
+TARGET = re.compile(r"^(test-[a-z0-9-]+|simulate|conformance[a-z-]*):.*## ", re.MULTILINE)
+FUZZ_TARGET = re.compile(r'\(\s*"([\w-]+)",\s*[\w:]+,?\s*\)')
+FUZZ_SECONDS = "60"
+# The variable that sets a suite's length. It is part of the command, and so of the result.
+LENGTHS = {"test-soak": "DURATION", "simulate": "SEEDS"}
+
+
+@dataclass(frozen=True)
+class Suite:
+    name: str
+    command: tuple[str, ...]
+
+
+def discover(root: Path, binary: Path, environment: Mapping[str, str]) -> list[Suite]:
+    suites = []
+    for target in TARGET.findall((root / "Makefile").read_text()):
+        command = ["make", "--no-print-directory", target, f"RIALTO={binary}"]
+        if (length := LENGTHS.get(target)) and environment.get(length):
+            command.append(f"{length}={environment[length]}")
+        if target != "test-all":
+            suites.append(Suite(target, tuple(command)))
+    seconds = environment.get("FUZZ_SECONDS") or FUZZ_SECONDS
+    for target in fuzz_targets(root / "tests/fuzz/targets.rs"):
+        # A rewritten corpus would change the tree.
+        fuzz = ("env", "KEEP_CORPUS=1", "tests/fuzz/run.sh", target, seconds)
+        suites.append(Suite(f"fuzz-{target}", fuzz))
+    return suites
+
+
+def fuzz_targets(source: Path) -> list[str]:
+    table = source.read_text().partition("const TARGETS")[2].partition("\n];")[0]
+    targets = FUZZ_TARGET.findall(table)
+    if not targets:
+        raise SystemExit(f"{source}: no (name, function) pair in `TARGETS`; update {__file__}")
+    return targets
