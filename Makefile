@@ -44,6 +44,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
 .PHONY: help demo test test-all test-kubernetes test-gitops conformance conformance-mcs \
   test-upgrade test-programs test-telemetry \
   test-clients test-clients-fast test-networks test-registries test-stateful \
+  test-without-binary test-with-binary build-tests test-page-alone test-page-demo \
   test-soak simulate test-api test-sso test-sso-debug \
   test-throughput test-overload test-rust test-page bench bench-page bench-access \
   bench-kubernetes bench-routes bench-scale screenshots check build ui \
@@ -57,10 +58,20 @@ demo: setup-demo page ## install prerequisites, then run a federation on this ma
 	$(CARGO) build $(WORKSPACE) --profile demo
 	$(or $(CARGO_TARGET_DIR),target)/demo/rialto demo $(ARGS)
 
-test: setup-test setup-python page ## install prerequisites, then run the gate's tests; the web UI's need npm
-	@page=; if $(has_node); then page="test-page test-sso-debug"; \
+test: ## install prerequisites, then run the gate's tests; the web UI's need npm
+	@$(MAKE) --no-print-directory --keep-going test-without-binary test-with-binary
+
+# The gate runs these while it compiles.
+test-without-binary: setup-test setup-python page
+	@if $(has_node); then $(MAKE) --no-print-directory test-page-alone; fi
+
+test-with-binary: setup-test setup-python page
+	@page=; if $(has_node); then page="test-page-demo test-sso-debug"; \
 	else echo "skipped: the tests of the web UI and single sign-on: $(node_missing)" >&2; fi; \
 	$(MAKE) --no-print-directory --keep-going test-rust test-clients-fast $$page
+
+build-tests:
+	$(CARGO) $(TEST_RUNNER) $(WORKSPACE) --no-run
 
 test-rust:
 	$(CARGO) $(TEST_RUNNER) $(WORKSPACE) --no-fail-fast $(TEST_OPTIONS)
@@ -141,9 +152,13 @@ test-overload: setup-test $(BUILD_UNLESS_GIVEN) ## measure load shedding, rate l
 	@$(call install,python3-yaml)
 	RIALTO=$(RIALTO) tests/overload.py
 
-test-page:
+test-page: test-page-alone test-page-demo
+
+test-page-alone:
 	$(NPM) test
 	$(NPM) run e2e:alone
+
+test-page-demo:
 	RIALTO_BIN=$(DEBUG_RIALTO) $(NPM) run e2e:federation
 	RIALTO_BIN=$(DEBUG_RIALTO) $(NPM) run e2e:service-owner
 
