@@ -11,7 +11,7 @@ resources:
 - workloads.yaml
 # The bookstore is part of Rialto's image. Name the one that your clusters run.
 images:
-- {name: rialto, newName: rialto, newTag: 0.0.0}
+- {name: rialto, newName: rialto, newTag: 0.1.0}
 # Put a certificate for books.example.com and its key beside this file. Git ignores them.
 secretGenerator:
 - name: books-example-com

@@ -30,7 +30,7 @@ fn cluster(name: &str, gateway: &str, examined: Value) -> Document {
 }
 
 fn examined(ahead_ms: i64, findings: Value) -> Value {
-    json!({"version": env!("CARGO_PKG_VERSION"), "clockAheadMs": ahead_ms, "ageMs": 5, "findings": findings})
+    json!({"version": "0.1.0", "clockAheadMs": ahead_ms, "ageMs": 5, "findings": findings})
 }
 
 #[test]
@@ -57,12 +57,12 @@ fn agent_findings_are_reported_with_their_fix() {
               fix: synchronise the clocks: certificates are not renewed if they differ by more than 5 minutes
           ✕ vms  clock: the agent's is 6 min behind the control plane's  RIA4001
               fix: synchronise the clocks: certificates are not renewed if they differ by more than 5 minutes
-          ! release 0.0.9: gateway of east, gateway of vms, gateway of west; this one is 0.0.0
+          ! release 0.0.9: gateway of east, gateway of vms, gateway of west; this one is 0.1.0
               fix: upgrade the older components: control plane nodes first, one at a time, and agents last
 
         2 failed, 2 warnings, 1 skipped, 1 good
     "#]]
-    .assert_eq(&render(&check_each(&documents, "0.0.0")));
+    .assert_eq(&render(&check_each(&documents, "0.1.0")));
 }
 
 fn link(from: &str, from_gateway: &str, to: &str, connections: u32) -> Value {
