@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Builds the binary with profile-guided optimisation: compiles it with counters, runs
-# bench/train.py on it, and compiles it again with the counts. reorder.sh then rearranges its code.
-# See docs/install.md.
+# bench/train.py on it, and compiles it again with the counts. `make dist` packages the result.
 #
 #   optimize.sh OUTPUT
 set -euo pipefail
@@ -10,12 +9,12 @@ cd "$(dirname "$0")/.."
 
 host="$(rustc --print host-tuple)"
 work="$(realpath -m "${CARGO_TARGET_DIR:-target}")/pgo"
-built="$work/$host/release/rialto"
+built="$work/$host/dist/rialto"
 tools="$(rustc --print sysroot)/lib/rustlib/$host/bin"
 profdata="${LLVM_PROFDATA:-$tools/llvm-profdata}"
-export PATH="$PATH:/usr/sbin:/usr/lib/llvm-22/bin"
-# BOLT discards debug information, so do not generate it.
-export CARGO_PROFILE_RELEASE_DEBUG=false
+export PATH="$PATH:/usr/sbin"
+# Packaging strips debug information, so do not generate it.
+export CARGO_PROFILE_DIST_DEBUG=false
 
 fail() { echo "$*" >&2; exit 1; }
 
@@ -27,8 +26,8 @@ check_prerequisites() {
   [ "$("$profdata" merge --version 2>/dev/null | llvm_major)" = "$llvm" ] ||
     fail "llvm-profdata $llvm is missing: run \`rustup component add llvm-tools\`," \
       "or set LLVM_PROFDATA"
-  for program in python3 nginx h2load dig dnsperf openssl llvm-bolt merge-fdata readelf; do
-    command -v "$program" >/dev/null || fail "$program is missing: run \`make setup-optimized\`"
+  for program in python3 nginx h2load dig dnsperf openssl; do
+    command -v "$program" >/dev/null || fail "$program is missing: on Debian, \`make dist\` installs it"
   done
 }
 
@@ -38,12 +37,12 @@ build() {
   local flags IFS=$'\x1f'
   IFS=' ' read -ra flags <<<"${RUSTFLAGS:-}"
   flags+=("$1")
-  CARGO_ENCODED_RUSTFLAGS="${flags[*]}" "${CARGO:-cargo}" rustc --locked --release \
+  CARGO_ENCODED_RUSTFLAGS="${flags[*]}" "${CARGO:-cargo}" rustc --locked --profile dist \
     --package rialto --bin rialto --target "$host" --target-dir "$work" -- "${@:2}"
 }
 
-# Packed relocations make the file smaller and take less memory. They need glibc 2.36, and the
-# layout that reorder.sh checks. Only lld has an option for it, and Rust uses lld only on x86-64.
+# Packed relocations make the file smaller and take less memory. They need glibc 2.36, and are
+# used only with Rust's own linker, lld, which is the default on x86-64.
 can_pack_relocations() {
   [ "$host" = x86_64-unknown-linux-gnu ] && [ -d "$tools/gcc-ld" ] &&
     printf '%s\n' 'glibc 2.36' "$(getconf GNU_LIBC_VERSION)" | sort -VC
@@ -60,9 +59,8 @@ python3 -B bench/train.py "$built" "$profiles"
 # Without --sparse, functions that did not run, such as those for Kubernetes, would count as cold.
 "$profdata" merge --sparse --output "$profiles/all.profdata" "$profiles"/*.profraw
 
-link=--emit-relocs
-! can_pack_relocations || link+=,-z,pack-relative-relocs,-z,separate-loadable-segments
+link=()
+! can_pack_relocations || link=('-Clink-arg=-Wl,-z,pack-relative-relocs')
 # The command line's own code was not optimised in the first build, so its counts do not match.
-build "-Cprofile-use=$profiles/all.profdata" -Cllvm-args=-no-pgo-warn-mismatch \
-  -Cstrip=none "-Clink-arg=-Wl,$link"
-deploy/reorder.sh "$built" "$output"
+build "-Cprofile-use=$profiles/all.profdata" -Cllvm-args=-no-pgo-warn-mismatch "${link[@]}"
+install -D "$built" "$output"

@@ -83,7 +83,7 @@ class ProfiledServers(Servers):
     def stop(self, process: processes.Process) -> None:
         if process not in self.running:
             return
-        role, config = self.running.pop(process)
+        _, config = self.running.pop(process)
         process.terminate()
         try:
             process.wait(STOP_SECONDS)
@@ -92,9 +92,6 @@ class ProfiledServers(Servers):
         if process.wait() != 0:
             log = config.with_suffix(".log").read_text()[-LOG_TAIL_CHARACTERS:]
             raise SystemExit(f"{log}{process.args!s} ended with status {process.returncode}")
-        # BOLT names a profile only by its process.
-        for profile in self.profiles.glob(f"process.{process.pid}.fdata"):
-            profile.rename(self.profiles / f"{role}-{process.pid}.fdata")
 
 
 def start(servers: Servers) -> Client:
