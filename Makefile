@@ -8,6 +8,7 @@ TARGET := $(abspath $(or $(CARGO_TARGET_DIR),target))
 DEBUG_RIALTO := $(TARGET)/debug/rialto
 # The Python packages of tests/ and the linters.
 VENV := $(TARGET)/tests/venv
+ACTIONLINT := $(TARGET)/tests/actionlint
 # The benchmark tools are a workspace of their own.
 BENCH_TOOLS := --manifest-path bench/tools/Cargo.toml
 
@@ -48,8 +49,8 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
   test-soak simulate test-api test-sso test-sso-debug \
   test-throughput test-overload test-rust test-page bench bench-page bench-access \
   bench-kubernetes bench-routes bench-scale screenshots check build ui \
-  check-format check-dependencies check-rust check-page check-scripts page deb test-deb image-root \
-  optimized setup-demo setup-test setup-python setup-optimized
+  check-format check-dependencies check-rust check-page check-scripts page dist test-release test-deb \
+  setup-demo setup-test setup-python setup-dist
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -68,7 +69,7 @@ test-without-binary: setup-test setup-python page
 test-with-binary: setup-test setup-python page
 	@page=; if $(has_node); then page="test-page-demo test-sso-debug"; \
 	else echo "skipped: the tests of the web UI and single sign-on: $(node_missing)" >&2; fi; \
-	$(MAKE) --no-print-directory --keep-going test-rust test-clients-fast $$page
+	$(MAKE) --no-print-directory --keep-going test-rust test-clients-fast test-release $$page
 
 build-tests:
 	$(CARGO) $(TEST_RUNNER) $(WORKSPACE) --no-run
@@ -205,7 +206,9 @@ check-page:
 
 check-scripts: setup-python
 	@$(call install,shellcheck)
-	PATH="$(VENV)/bin:$$PATH" tests/lint.sh
+	-@[ -x $(ACTIONLINT)/bin/actionlint ] || ! command -v micromamba >/dev/null || \
+	  micromamba create -y -q -p $(ACTIONLINT) -c conda-forge actionlint=1.7.12
+	PATH="$(VENV)/bin:$$PATH:$(ACTIONLINT)/bin" tests/lint.sh
 
 bench: $(BUILD_UNLESS_GIVEN) ## beside other proxies, DNS servers and etcd, as root: see bench/README.md
 	CONTROL_BENCH="$$($(CARGO) bench $(WORKSPACE) --no-run --bench control --message-format json \
@@ -215,17 +218,23 @@ bench: $(BUILD_UNLESS_GIVEN) ## beside other proxies, DNS servers and etcd, as r
 build: page ## build target/release/rialto, with the web UI if npm is installed
 	$(CARGO) build $(WORKSPACE) --release
 
-optimized: setup-optimized page ## build target/optimized/rialto with profile-guided optimisation
-	CARGO=$(CARGO) deploy/optimize.sh target/optimized/rialto
+dist: setup-dist page ## write the archive, package, image and charts to dist/; RIALTO=PATH skips the build
+ifeq ($(BUILD_UNLESS_GIVEN),)
+	deploy/release/dist.sh $(RIALTO) dist
+else
+	@$(has_node) || { echo "a release needs the web UI: $(node_missing)" >&2; exit 1; }
+	@$(call install,nginx-light nghttp2-client bind9-dnsutils dnsperf openssl)
+	CARGO=$(CARGO) deploy/optimize.sh $(TARGET)/optimized/rialto
+	deploy/release/dist.sh $(TARGET)/optimized/rialto dist
+endif
 
-deb: $(BUILD_UNLESS_GIVEN) ## build the Debian package, target/rialto.deb
-	deploy/deb.sh $(RIALTO) target/rialto.deb
+test-release: setup-dist setup-python ## test the packaging with a stand-in program, and the version's copies
+	@$(call install,skopeo)
+	cd tests && $(VENV)/bin/python -B -m pytest release $(ARGS)
 
-test-deb: deb ## test the Debian package in a minimal container; needs root
-	tests/deb.sh target/rialto.deb target/test-deb
-
-image-root: $(BUILD_UNLESS_GIVEN) ## build the container image's content in target/image-root
-	deploy/image-root.sh $(RIALTO) target/image-root
+test-deb: setup-dist $(BUILD_UNLESS_GIVEN) ## test the Debian package in a minimal container; needs root
+	deploy/release/dist.sh $(RIALTO) $(TARGET)/test-deb/dist
+	tests/deb.sh $(TARGET)/test-deb/dist/*.deb $(TARGET)/test-deb
 
 ui: ui/dist/index.html ## build the web UI in ui/dist
 
@@ -245,8 +254,8 @@ setup-demo:
 setup-test:
 	@$(call install,$(TEST_PACKAGES))
 
-setup-optimized:
-	@$(call install,python3 nginx-light nghttp2-client bind9-dnsutils dnsperf openssl bolt-22)
+setup-dist:
+	@$(call install,python3 binutils curl ca-certificates)
 
 # Compares by content: a build directory can be newer than the checkout and still out of date.
 setup-python:

@@ -1,6 +1,6 @@
-# The container image for all components. Build it from the repository root:
+# The container image without profile-guided optimisation, for a machine that has Docker but cannot
+# run `make dist`. Build it from the repository root:
 # `docker build --file deploy/Dockerfile --tag registry.example.net/rialto:v1 .`
-# Without a container engine, `make image-root` writes the same files to a directory.
 FROM node:22-bookworm AS page
 WORKDIR /src
 COPY api/openapi.json api/
@@ -11,12 +11,10 @@ FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY . .
 COPY --from=page /src/ui/dist ui/dist
-ARG OPTIMIZED=false
-RUN if [ "$OPTIMIZED" = true ]; then \
-      rustup component add llvm-tools && make setup-optimized && \
-      deploy/optimize.sh target/release/rialto; \
-    else cargo build --workspace --locked --release; fi && \
-    deploy/image-root.sh target/release/rialto /image
+RUN cargo build --workspace --locked --release && \
+    deploy/image-root.sh target/release/rialto /image && \
+    deploy/release/inventory.py --target "$(rustc --print host-tuple)" --web-ui ui/dist \
+      /image/usr/share/doc/rialto
 
 FROM scratch
 COPY --from=build /image/ /

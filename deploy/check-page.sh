@@ -4,6 +4,8 @@
 #   check-page.sh BINARY
 set -euo pipefail
 binary=$1 dist=$(dirname "$0")/../ui/dist
+# shellcheck source=deploy/release/platform.sh
+. "$(dirname "$0")/release/platform.sh" "$binary"
 if ! [ -f "$dist/index.html" ]; then
   echo "ui/dist has no page: run \`make build\` where Node.js is, then package the binary" >&2
   exit 1
@@ -16,7 +18,7 @@ rest: 127.0.0.1:0
 admin: 127.0.0.1:0
 data: $folder/data
 SETTINGS
-exec 3< <(exec "$binary" bridge --log warn --config "$folder/bridge.yaml")
+exec 3< <(exec "${emulator[@]}" "$binary" bridge --log warn --config "$folder/bridge.yaml")
 bridge=$! address=
 while read -r -t 60 -u 3 word value; do
   case $word in rest) address=$value ;; ready) break ;; esac

@@ -3,38 +3,42 @@
 # examples and docs. No service starts automatically: `rialto join machine` makes the machine a
 # node, and a control plane node must be configured first.
 #
-#   deb.sh BINARY FILE.deb
+#   deb.sh BINARY VERSION DOCUMENTS FILE.deb    DOCUMENTS is a directory; see release/dist.sh
 set -euo pipefail
-binary="$(realpath "$1")" package="$(realpath -m "$2")"
+binary="$(realpath "$1")" version=$2 documents="$(realpath "$3")" package="$(realpath -m "$4")"
 cd "$(dirname "$0")/.."
+. deploy/release/platform.sh "$binary"
 [ -n "${WITHOUT_PAGE:-}" ] || deploy/check-page.sh "$binary"
 
 root="$(mktemp -d)"
 trap 'rm -rf "$root"' EXIT
 chmod 0755 "$root"
-deploy/install-binary.sh "$binary" "$root/usr/bin/rialto"
+install_binary "$binary" "$root/usr/bin/rialto"
 install -D -m 0644 -t "$root/usr/lib/systemd/system" deploy/systemd/*.service
 install -D -m 0644 -t "$root/usr/lib/sysusers.d" deploy/systemd/rialto.conf
 install -D -m 0644 -t "$root/usr/share/doc/rialto" docs/*.md docs/*.png
-install -D -m 0644 LICENSE "$root/usr/share/doc/rialto/copyright"
-cp -r --no-preserve=mode docs/reference docs/tasks deploy/argocd deploy/examples deploy/logs \
-  deploy/prometheus "$root/usr/share/doc/rialto"
+cp -r --no-preserve=mode docs/reference docs/tasks "$documents"/* "$root/usr/share/doc/rialto"
+# Minimal systems leave out all documentation but this file, so it has the notices too.
+cat "$root"/usr/share/doc/rialto/{LICENSE,THIRD-PARTY-NOTICES.txt} >"$root/usr/share/doc/rialto/copyright"
+rm "$root"/usr/share/doc/rialto/{LICENSE,THIRD-PARTY-NOTICES.txt}
 install -d -m 0755 "$root/etc/rialto" "$root/usr/share/rialto"
 cp -r --no-preserve=mode deploy/helm "$root/usr/share/rialto"
 
-# The version sorts by commit date.
-version="$("$binary" --version | cut -d ' ' -f 2)~$(git log -1 --date=format:%Y%m%d%H%M --format=%cd.%h)"
-libc="$(dpkg-query -W -f '${Version}' libc6)"
+# The newest glibc that the binary names. Packed relocations came with 2.36.
+libc="$(readelf --version-info "$binary" | sed 's/GLIBC_ABI_DT_RELR/GLIBC_2.36/' |
+  grep -oP 'GLIBC_\K[0-9.]+' | sort -V | tail -n 1)"
+kibibytes="$(find "$root" -type f -printf '%s\n' | awk '{ sum += int($1 / 1024) + 1 } END { print sum }')"
 install -d "$root/DEBIAN"
+(cd "$root" && find usr -type f -exec md5sum {} + | LC_ALL=C sort -k 2 >DEBIAN/md5sums)
 cat >"$root/DEBIAN/control" <<CONTROL
 Package: rialto
-Version: $version
-Architecture: $(dpkg --print-architecture)
+Version: ${version/-/\~}
+Architecture: $architecture
 Maintainer: The Rialto authors <rialto@localhost>
 Section: net
 Priority: optional
-Installed-Size: $(du -sk --exclude DEBIAN "$root" | cut -f 1)
-Depends: libc6 (>= ${libc%%-*}), libgcc-s1, iproute2, systemd | systemd-standalone-sysusers
+Installed-Size: $kibibytes
+Depends: libc6 (>= $libc), libgcc-s1, iproute2, systemd | systemd-standalone-sysusers
 Description: Call any service in any cluster by its name
  Connects the services of Kubernetes clusters and virtual machines: the control
  plane, agents, gateways, DNS proxies and the command line in one program.
@@ -62,4 +66,4 @@ if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
 POSTRM
 chmod 0755 "$root"/DEBIAN/{postinst,prerm,postrm}
 mkdir -p "$(dirname "$package")"
-dpkg-deb --root-owner-group --build "$root" "$package"
+dpkg-deb -Zxz --root-owner-group --build "$root" "$package"

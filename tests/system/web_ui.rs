@@ -41,8 +41,7 @@ fn the_binary_embeds_the_built_web_ui() {
     assert!(count > 0, "the page has a script");
 }
 
-/// Runs the release packaging with this build's binary; `make image-root` and the image build run
-/// it with their own.
+/// Runs the release packaging with this build's binary; `make dist` runs it with its own.
 #[test]
 fn the_packaged_binary_includes_the_web_ui() {
     let dir = tempfile::tempdir().expect("a folder");
