@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lints the shell, Python and Go files of the repository; `make check` installs the linters.
+# Lints the shell, Python and Go files and the workflows; `make check` installs the linters.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -20,6 +20,12 @@ files() { git ls-files --cached --others --exclude-standard "$@" "${exempt[@]/#/
 
 mapfile -t scripts < <(files '*.sh' .ci/run tests/kubebox/kubebox)
 shellcheck --external-sources --severity warning "${scripts[@]}"
+
+if command -v actionlint >/dev/null; then
+  actionlint .github/workflows/*.yml
+else
+  echo "actionlint is not installed, so the workflows are not checked" >&2
+fi
 
 mapfile -t python < <(files '*.py')
 if [ "${#python[@]}" -gt 0 ]; then

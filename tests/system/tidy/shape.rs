@@ -61,7 +61,7 @@ fn file_names_are_descriptive() {
     const EMPTY_NAMES: &[&str] = &["mod", "util", "utils", "common", "helpers", "misc", "manager"];
     const ROOT: &[&str] = &[
         "agent", "api", "bridge", "cli", "core", "deploy", "dns", "docs", "gateway", "ui", ".ci",
-        ".cargo", ".config", "tests", "bench", "demo",
+        ".cargo", ".config", ".github", "tests", "bench", "demo",
     ];
     let files = files();
     let mut findings = Vec::new();
