@@ -1,4 +1,8 @@
 # A service that is exported to the other clusters.
+apiVersion: v1
+kind: Namespace
+metadata: {name: shop}
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: hello, namespace: shop}
