@@ -228,7 +228,8 @@ else
 	deploy/release/dist.sh $(TARGET)/optimized/rialto dist
 endif
 
-test-release: setup-dist setup-python ## test the packaging with a stand-in program, and the version's copies
+# The packaging with a stand-in program, and the copies of the version.
+test-release: setup-dist setup-python
 	@$(call install,skopeo)
 	cd tests && $(VENV)/bin/python -B -m pytest release $(ARGS)
 
