@@ -12,7 +12,7 @@ import { PermissionsProvider } from './api/permissions';
 import { ApiError } from './api/request';
 import { SessionProvider, useSession } from './api/session';
 import { LiveProvider } from './live/live';
-import { SIGN_IN_METHODS, SignIn } from './pages/sign-in';
+import { SIGN_IN_METHODS, SignIn } from './pages/access/sign-in';
 import { router } from './router';
 import { theme, variables } from './style/theme';
 

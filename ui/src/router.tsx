@@ -11,10 +11,10 @@ import { RANGES, type Range, type Span, parseSpan } from './api/paths';
 import { apiBase } from './api/request';
 import type { Level } from './api/views';
 import type { ChangesSearch } from './components/changes';
-import { AccountPage } from './pages/account';
+import { AccountPage } from './pages/access/account';
 import { ErrorPage } from './pages/error-page';
 import { NotFound } from './pages/not-found';
-import { OverviewPage } from './pages/overview';
+import { OverviewPage } from './pages/overview/overview';
 import { Root } from './pages/root';
 import { lazyChunk } from './components/lazy-chunk';
 
@@ -84,7 +84,7 @@ const services = createRoute({
     over: oneOf(search.over, RANGES),
   }),
   component: lazyRouteComponent(
-    lazyChunk(() => import('./pages/services')),
+    lazyChunk(() => import('./pages/services/services')),
     'ServicesPage',
   ),
 });
@@ -97,7 +97,7 @@ const service = createRoute({
     over: parseSpan(search.over),
   }),
   component: lazyRouteComponent(
-    lazyChunk(() => import('./pages/service')),
+    lazyChunk(() => import('./pages/services/service')),
     'ServicePageView',
   ),
 });
@@ -110,7 +110,7 @@ const clusters = createRoute({
     over: oneOf(search.over, RANGES),
   }),
   component: lazyRouteComponent(
-    lazyChunk(() => import('./pages/clusters')),
+    lazyChunk(() => import('./pages/clusters/clusters')),
     'ClustersPage',
   ),
 });
@@ -120,7 +120,7 @@ const cluster = createRoute({
   path: '/clusters/$name',
   validateSearch: (search: Search): RangeSearch => ({ over: oneOf(search.over, RANGES) }),
   component: lazyRouteComponent(
-    lazyChunk(() => import('./pages/cluster')),
+    lazyChunk(() => import('./pages/clusters/cluster')),
     'ClusterPageView',
   ),
 });
@@ -139,7 +139,7 @@ const topology = createRoute({
     over: oneOf(search.over, RANGES),
   }),
   component: lazyRouteComponent(
-    lazyChunk(() => import('./pages/topology')),
+    lazyChunk(() => import('./pages/topology/topology')),
     'TopologyPage',
   ),
 });
@@ -153,7 +153,7 @@ const access = createRoute({
     offset: /^[1-9]\d{0,8}$/.test(String(search.offset)) ? Number(search.offset) : undefined,
   }),
   component: lazyRouteComponent(
-    lazyChunk(() => import('./pages/access-matrix')),
+    lazyChunk(() => import('./pages/access/access-matrix')),
     'AccessMatrixPage',
   ),
 });
@@ -162,7 +162,7 @@ const teams = createRoute({
   getParentRoute: () => root,
   path: '/teams',
   component: lazyRouteComponent(
-    lazyChunk(() => import('./pages/teams')),
+    lazyChunk(() => import('./pages/access/teams')),
     'TeamsPage',
   ),
 });
@@ -171,7 +171,7 @@ const tokens = createRoute({
   getParentRoute: () => root,
   path: '/tokens',
   component: lazyRouteComponent(
-    lazyChunk(() => import('./pages/tokens')),
+    lazyChunk(() => import('./pages/access/tokens')),
     'TokensPage',
   ),
 });
@@ -180,7 +180,7 @@ const controlPlane = createRoute({
   getParentRoute: () => root,
   path: '/control-plane',
   component: lazyRouteComponent(
-    lazyChunk(() => import('./pages/control-plane')),
+    lazyChunk(() => import('./pages/control-plane/control-plane')),
     'ControlPlanePage',
   ),
 });
@@ -201,7 +201,7 @@ const changes = createRoute({
     open: text(search.open),
   }),
   component: lazyRouteComponent(
-    lazyChunk(() => import('./pages/changes')),
+    lazyChunk(() => import('./pages/changes/changes')),
     'ChangesPage',
   ),
 });

@@ -4,7 +4,7 @@ import { Outlet, useRouterState } from '@tanstack/react-router';
 import { usePermissions } from '../api/permissions';
 import { pageAt } from '../components/pages';
 import { Shell } from '../components/shell';
-import { NoRole, NotAllowed } from './account';
+import { NoRole, NotAllowed } from './access/account';
 
 function Page() {
   const { can, user } = usePermissions();

@@ -5,7 +5,7 @@ import { usePermissions } from '../api/permissions';
 import { Loading, Panel, ProblemNote } from '../components/panel';
 import { PageHeader } from '../components/shell';
 import { count } from '../format';
-import { RolloutList } from '../pages/rollout';
+import { RolloutList } from '../pages/traffic/rollout';
 import { GROUPS, type ResourceKind, groupOf, useKinds } from './kinds';
 import { useCount } from './objects';
 import { TASKS } from './tasks';

@@ -7,12 +7,12 @@ import { usePermissions } from '../api/permissions';
 import type { ServicePage } from '../api/views';
 import { lazyChunk } from '../components/lazy-chunk';
 import { useView } from '../live/live';
-import { isActive, useRollout } from '../pages/rollout';
+import { isActive, useRollout } from '../pages/traffic/rollout';
 import { SERVICE_TASKS } from './tasks';
 
 const ExportDialog = lazy(lazyChunk(() => import('./export-dialog')));
 const ConfigureDialog = lazy(lazyChunk(() => import('./configure-dialog')));
-const StartRolloutDialog = lazy(lazyChunk(() => import('../pages/rollout-start')));
+const StartRolloutDialog = lazy(lazyChunk(() => import('../pages/traffic/rollout-start')));
 
 export function ServiceActions({ namespace, name }: { namespace: string; name: string }) {
   const { can } = usePermissions();
