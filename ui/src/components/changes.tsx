@@ -2,7 +2,7 @@
 import { Link } from '@tanstack/react-router';
 import type { ChangeLine } from '../api/views';
 import { clock } from '../format';
-import { Age } from './metrics';
+import { Age } from './metrics/metrics';
 import { Empty } from './panel';
 
 /** The query string of the Changes page. */

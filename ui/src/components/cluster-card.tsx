@@ -2,7 +2,7 @@
 import type { ClusterCard, ComponentSummary } from '../api/views';
 import { perSecond, share } from '../format';
 import { proportionsText } from '../health';
-import { ContactText, ErrorShare, LatencyText, Metric, RateText } from './metrics';
+import { ContactText, ErrorShare, LatencyText, Metric, RateText } from './metrics/metrics';
 import { HealthBadge, HealthBar, HealthIcon } from './health-indicators';
 import { ClusterLink } from './links';
 

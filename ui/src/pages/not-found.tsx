@@ -1,6 +1,6 @@
 // The page shown for an unknown URL.
 import { Link } from '@tanstack/react-router';
-import { PageHeader } from '../components/shell';
+import { PageHeader } from '../components/shell/shell';
 
 export function NotFound() {
   return (

@@ -2,8 +2,8 @@
 
 import { Outlet, useRouterState } from '@tanstack/react-router';
 import { usePermissions } from '../api/permissions';
-import { pageAt } from '../components/pages';
-import { Shell } from '../components/shell';
+import { pageAt } from '../components/shell/pages';
+import { Shell } from '../components/shell/shell';
 import { NoRole, NotAllowed } from './access/account';
 
 function Page() {

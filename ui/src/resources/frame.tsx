@@ -5,7 +5,7 @@ import type { ReactNode } from 'react';
 import { HealthBadge } from '../components/health-indicators';
 import { ServiceLink } from '../components/links';
 import { Empty, Loading, ProblemNote } from '../components/panel';
-import { PageHeader } from '../components/shell';
+import { PageHeader } from '../components/shell/shell';
 import { type Document, problemsOf, targetsOf } from './document';
 import { type ResourceKind, useKinds } from './kinds';
 import '../pages/pages.css';

@@ -1,6 +1,6 @@
 // Shows a plan: which callers would be denied, which calls would fail, and where traffic moves.
 
-import { type Column, DataTable } from '../components/data-table';
+import { type Column, DataTable } from '../components/tables/data-table';
 import { MissingReports, Note } from '../components/panel';
 import { Prose } from '../components/prose';
 import { age, callerName, perSecond } from '../format';

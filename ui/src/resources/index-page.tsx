@@ -3,7 +3,7 @@
 import { Link } from '@tanstack/react-router';
 import { usePermissions } from '../api/permissions';
 import { Loading, Panel, ProblemNote } from '../components/panel';
-import { PageHeader } from '../components/shell';
+import { PageHeader } from '../components/shell/shell';
 import { count } from '../format';
 import { RolloutList } from '../pages/traffic/rollout';
 import { GROUPS, type ResourceKind, groupOf, useKinds } from './kinds';

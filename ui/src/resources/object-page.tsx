@@ -10,7 +10,7 @@ import { CopyButton } from '../components/command';
 import { ClusterLink, ServiceLink, historySubject } from '../components/links';
 import { Loading, Note, Panel, ProblemNote } from '../components/panel';
 import { Prose } from '../components/prose';
-import { PageHeader } from '../components/shell';
+import { PageHeader } from '../components/shell/shell';
 import { clock } from '../format';
 import { ChangeDialog } from './change-dialog';
 import { type Document, definingCluster, desiredState, locationOf } from './document';

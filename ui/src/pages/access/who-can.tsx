@@ -8,7 +8,7 @@ import { roles, whoCan } from '../../api/access';
 import { problemFromError } from '../../api/request';
 import type { PermissionHolder, Verb } from '../../api/views';
 import { Command } from '../../components/command';
-import { type Column, DataTable } from '../../components/data-table';
+import { type Column, DataTable } from '../../components/tables/data-table';
 import { RefLink } from '../../components/links';
 import { Panel, ProblemNote } from '../../components/panel';
 import { Prose } from '../../components/prose';

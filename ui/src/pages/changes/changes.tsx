@@ -9,11 +9,11 @@ import { clock } from '../../format';
 import { useView } from '../../live/live';
 import { Diff } from '../../components/changes';
 import { Command } from '../../components/command';
-import { Age } from '../../components/metrics';
+import { Age } from '../../components/metrics/metrics';
 import { RefLink } from '../../components/links';
 import { lazyChunk } from '../../components/lazy-chunk';
 import { Empty, Loading, Panel, ProblemNote } from '../../components/panel';
-import { PageHeader } from '../../components/shell';
+import { PageHeader } from '../../components/shell/shell';
 import { Prose } from '../../components/prose';
 import '../pages.css';
 

@@ -5,7 +5,7 @@ import type { ChangeLine, Changes, Reverted } from '../../api/views';
 import { useView } from '../../live/live';
 import { ActionDialog } from '../../components/action';
 import { Diff } from '../../components/changes';
-import { Age } from '../../components/metrics';
+import { Age } from '../../components/metrics/metrics';
 
 /** The API's maximum page size. */
 const PAGE_SIZE = 200;

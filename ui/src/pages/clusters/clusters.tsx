@@ -9,10 +9,10 @@ import { age } from '../../format';
 import { useView } from '../../live/live';
 import { ClusterDetails } from '../../components/cluster-card';
 import { lazyChunk } from '../../components/lazy-chunk';
-import { LinkTable } from '../../components/link-table';
+import { LinkTable } from '../../components/tables/link-table';
 import { Empty, MissingReports, Loading, Panel, ProblemNote } from '../../components/panel';
-import { RangePicker } from '../../components/time-range';
-import { PageHeader } from '../../components/shell';
+import { RangePicker } from '../../components/metrics/time-range';
+import { PageHeader } from '../../components/shell/shell';
 import '../pages.css';
 
 const JoinDialog = lazy(lazyChunk(() => import('./join')));

@@ -10,7 +10,7 @@ import type { ClusterPage, Clusters, JoinTokenIssued, Problem } from '../../api/
 import { age } from '../../format';
 import { useNow, useView } from '../../live/live';
 import { Command } from '../../components/command';
-import { ContactText } from '../../components/metrics';
+import { ContactText } from '../../components/metrics/metrics';
 import { HealthIcon } from '../../components/health-indicators';
 import { ClusterLink } from '../../components/links';
 import { ProblemNote } from '../../components/panel';

@@ -8,7 +8,7 @@ import { perSecond } from '../../format';
 import { LEVEL_LABELS } from '../../health';
 import { changeSearch } from '../../components/changes';
 import { Command } from '../../components/command';
-import { Age } from '../../components/metrics';
+import { Age } from '../../components/metrics/metrics';
 import { HealthIcon } from '../../components/health-indicators';
 import { RefLink } from '../../components/links';
 import { Panel } from '../../components/panel';

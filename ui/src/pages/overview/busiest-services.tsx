@@ -2,7 +2,7 @@
 
 import { Link } from '@tanstack/react-router';
 import type { ServiceRow, Services } from '../../api/views';
-import { type Column, DataTable, rateColumns } from '../../components/data-table';
+import { type Column, DataTable, rateColumns } from '../../components/tables/data-table';
 import { HealthBadge } from '../../components/health-indicators';
 import { ServiceLink } from '../../components/links';
 import { Panel } from '../../components/panel';

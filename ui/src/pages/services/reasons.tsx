@@ -1,7 +1,7 @@
 // Explains why a service is unhealthy: since when, in which clusters, and the health check results.
 
 import type { ServicePage } from '../../api/views';
-import { Age } from '../../components/metrics';
+import { Age } from '../../components/metrics/metrics';
 import { ClusterLink } from '../../components/links';
 import { Note } from '../../components/panel';
 import { Prose } from '../../components/prose';

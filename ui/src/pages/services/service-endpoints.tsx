@@ -3,10 +3,10 @@
 import { Fragment } from 'react';
 import type { ServicePage } from '../../api/views';
 import { Command, Copyable } from '../../components/command';
-import { type Column, DataTable } from '../../components/data-table';
+import { type Column, DataTable } from '../../components/tables/data-table';
 import { HealthBadge } from '../../components/health-indicators';
 import { ClusterLink } from '../../components/links';
-import { Age, NoValue } from '../../components/metrics';
+import { Age, NoValue } from '../../components/metrics/metrics';
 import { Empty, Panel } from '../../components/panel';
 import { count } from '../../format';
 

@@ -4,7 +4,7 @@ import type { Backend, ServicePage } from '../../api/views';
 import { age } from '../../format';
 import { HealthIcon } from '../../components/health-indicators';
 import { RefLink, ServiceLink } from '../../components/links';
-import { RateText, ShareBar } from '../../components/metrics';
+import { RateText, ShareBar } from '../../components/metrics/metrics';
 import { Panel } from '../../components/panel';
 
 type Rule = ServicePage['routes'][number];

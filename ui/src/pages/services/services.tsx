@@ -5,11 +5,11 @@ import { RANGES, views } from '../../api/paths';
 import type { Services } from '../../api/views';
 import { age, count } from '../../format';
 import { useView } from '../../live/live';
-import { Filters } from '../../components/filters';
+import { Filters } from '../../components/tables/filters';
 import { Empty, MissingReports, Loading, Panel, ProblemNote } from '../../components/panel';
-import { RangePicker } from '../../components/time-range';
-import { ServiceTable } from '../../components/service-table';
-import { PageHeader } from '../../components/shell';
+import { RangePicker } from '../../components/metrics/time-range';
+import { ServiceTable } from '../../components/tables/service-table';
+import { PageHeader } from '../../components/shell/shell';
 import '../pages.css';
 
 const route = getRouteApi('/services');

@@ -2,9 +2,9 @@
 
 import type { TopoCluster, TopoEdge, TopoNode, Topology } from '../../api/views';
 import { age } from '../../format';
-import { type Column, DataTable, rateColumns } from '../../components/data-table';
+import { type Column, DataTable, rateColumns } from '../../components/tables/data-table';
 import { HealthBadge, HealthBar } from '../../components/health-indicators';
-import { LinkTable } from '../../components/link-table';
+import { LinkTable } from '../../components/tables/link-table';
 import { ClusterLink, ServiceLink } from '../../components/links';
 import { Panel } from '../../components/panel';
 

@@ -3,7 +3,7 @@
 import { Button } from '@mantine/core';
 import { Allowed } from '../../api/permissions';
 import type { FaultLine } from '../../api/views';
-import { Until } from '../../components/metrics';
+import { Until } from '../../components/metrics/metrics';
 import { RefLink } from '../../components/links';
 import { Note, Panel } from '../../components/panel';
 

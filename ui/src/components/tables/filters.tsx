@@ -2,10 +2,10 @@
 
 import { Button, NativeSelect, TextInput } from '@mantine/core';
 import { type ReactNode, useEffect, useRef, useState } from 'react';
-import type { Level, Services } from '../api/views';
-import { count } from '../format';
-import { LEVELS_WORST_FIRST, LEVEL_LABELS } from '../health';
-import { useShortcuts } from '../shortcuts';
+import type { Level, Services } from '../../api/views';
+import { count } from '../../format';
+import { LEVELS_WORST_FIRST, LEVEL_LABELS } from '../../health';
+import { useShortcuts } from '../../shortcuts';
 
 /** The API's workspace name for services that belong to no workspace. */
 export const NO_WORKSPACE = '-';

@@ -1,11 +1,11 @@
 // Traffic and latency charts. Missing samples are drawn as gaps, not interpolated.
 
 import { Suspense, lazy } from 'react';
-import type { Series } from '../api/views';
-import { age, milliseconds, perSecond } from '../format';
+import type { Series } from '../../api/views';
+import { age, milliseconds, perSecond } from '../../format';
 import { CHART_HEIGHT, type Line } from './chart-line';
-import { lazyChunk } from './lazy-chunk';
-import { usePainted } from './use-painted';
+import { lazyChunk } from '../lazy-chunk';
+import { usePainted } from '../use-painted';
 
 const Plot = lazy(lazyChunk(() => import('./plot')));
 const UNREPORTED = 'No gateway reported in this time range.';

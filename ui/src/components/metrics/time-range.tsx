@@ -2,7 +2,7 @@
 
 import { SegmentedControl, TextInput } from '@mantine/core';
 import { useState } from 'react';
-import { SPANS, type Span, parseSpan } from '../api/paths';
+import { SPANS, type Span, parseSpan } from '../../api/paths';
 
 /**
  * By default the API returns rates over 30 s and charts over 5 min, so no single range names it.

@@ -2,12 +2,12 @@
 // come from the Prometheus server configured in the control plane.
 
 import { useQuery } from '@tanstack/react-query';
-import { type Span, recentSpan } from '../api/paths';
-import { api, problemFromError, unwrap } from '../api/request';
-import type { Series } from '../api/views';
+import { type Span, recentSpan } from '../../api/paths';
+import { api, problemFromError, unwrap } from '../../api/request';
+import type { Series } from '../../api/views';
 import { LatencyChart, TrafficChart } from './chart';
-import { Note } from './panel';
-import { Prose } from './prose';
+import { Note } from '../panel';
+import { Prose } from '../prose';
 
 const REFRESH_MS = 60_000;
 

@@ -11,21 +11,21 @@ import {
   useMemo,
   useState,
 } from 'react';
-import { views } from '../api/paths';
-import { usePermissions } from '../api/permissions';
-import { useSession } from '../api/session';
-import type { Overview } from '../api/views';
-import { LEVEL_SYMBOLS } from '../health';
-import { areShortcutsOn, setShortcutsOn, useShortcuts } from '../shortcuts';
-import { useConnectionStatus, useStream, useView } from '../live/live';
-import mark from '../style/mark.svg';
-import { KeysIcon, SignOutIcon, SearchIcon } from './icons';
+import { views } from '../../api/paths';
+import { usePermissions } from '../../api/permissions';
+import { useSession } from '../../api/session';
+import type { Overview } from '../../api/views';
+import { LEVEL_SYMBOLS } from '../../health';
+import { areShortcutsOn, setShortcutsOn, useShortcuts } from '../../shortcuts';
+import { useConnectionStatus, useStream, useView } from '../../live/live';
+import mark from '../../style/mark.svg';
+import { KeysIcon, SignOutIcon, SearchIcon } from '../icons';
 import { Navigation, useOfferedPages } from './navigation';
 import { PAGES } from './pages';
-import { AsOf } from './metrics';
-import { prefetchChunks, lazyChunk } from './lazy-chunk';
-import { HealthBadge } from './health-indicators';
-import { usePainted } from './use-painted';
+import { AsOf } from '../metrics/metrics';
+import { prefetchChunks, lazyChunk } from '../lazy-chunk';
+import { HealthBadge } from '../health-indicators';
+import { usePainted } from '../use-painted';
 import './shell.css';
 
 const Jump = lazy(lazyChunk(() => import('./jump')));

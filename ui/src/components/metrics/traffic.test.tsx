@@ -2,12 +2,12 @@ import { MantineProvider } from '@mantine/core';
 import { QueryClient, QueryClientProvider } from '@tanstack/react-query';
 import { cleanup, render, screen } from '@testing-library/react';
 import { afterEach, expect, test, vi } from 'vitest';
-import type { Span } from '../api/paths';
-import { ApiError, unreachable } from '../api/request';
+import type { Span } from '../../api/paths';
+import { ApiError, unreachable } from '../../api/request';
 import { TrafficCharts } from './traffic';
 
 const asked = vi.hoisted(() => vi.fn());
-vi.mock('../api/request', async (original) => ({
+vi.mock('../../api/request', async (original) => ({
   ...(await original<object>()),
   api: { GET: asked },
   unwrap: (answer: Promise<unknown>) => answer,

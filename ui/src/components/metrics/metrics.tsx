@@ -1,7 +1,7 @@
 // Displays metrics and times with their units, and a placeholder where a value is missing.
 
 import type { ReactNode } from 'react';
-import type { Contact, Maybe, Rates } from '../api/views';
+import type { Contact, Maybe, Rates } from '../../api/views';
 import {
   age,
   bytesPerSecond,
@@ -11,8 +11,8 @@ import {
   perSecond,
   share,
   timeOfDay,
-} from '../format';
-import { useNow } from '../live/live';
+} from '../../format';
+import { useNow } from '../../live/live';
 
 export function NoValue({ why = 'unknown' }: { why?: string }) {
   return (

@@ -1,11 +1,11 @@
 // The table of links between clusters, with round-trip time, packet loss and request rate.
-import type { Link as ClusterLinkView } from '../api/views';
-import { milliseconds, share } from '../format';
+import type { Link as ClusterLinkView } from '../../api/views';
+import { milliseconds, share } from '../../format';
 import { type Column, DataTable } from './data-table';
-import { NoValue, Age, RateText } from './metrics';
-import { HealthBadge } from './health-indicators';
-import { ClusterLink } from './links';
-import { Empty } from './panel';
+import { NoValue, Age, RateText } from '../metrics/metrics';
+import { HealthBadge } from '../health-indicators';
+import { ClusterLink } from '../links';
+import { Empty } from '../panel';
 
 /** How long ago the newest of the gateways' measurements was made. */
 function ageMs(link: ClusterLinkView): number | undefined {

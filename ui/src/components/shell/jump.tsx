@@ -5,11 +5,11 @@ import { Modal, TextInput } from '@mantine/core';
 import { useNavigate } from '@tanstack/react-router';
 import { useDebouncedValue } from '@mantine/hooks';
 import { useId, useState } from 'react';
-import { views } from '../api/paths';
-import type { Clusters, Level, Services } from '../api/views';
-import { useView } from '../live/live';
-import { NO_WORKSPACE } from './filters';
-import { HealthIcon } from './health-indicators';
+import { views } from '../../api/paths';
+import type { Clusters, Level, Services } from '../../api/views';
+import { useView } from '../../live/live';
+import { NO_WORKSPACE } from '../tables/filters';
+import { HealthIcon } from '../health-indicators';
 import { useOfferedPages } from './navigation';
 
 interface Target {

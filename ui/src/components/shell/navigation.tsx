@@ -2,8 +2,8 @@
 
 import { Link } from '@tanstack/react-router';
 import { useState } from 'react';
-import { usePermissions } from '../api/permissions';
-import { MoreIcon } from './icons';
+import { usePermissions } from '../../api/permissions';
+import { MoreIcon } from '../icons';
 import { GROUPS, PAGES, type Page } from './pages';
 
 /** The pages that the user may open. */

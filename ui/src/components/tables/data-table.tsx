@@ -2,9 +2,9 @@
 // column as its heading.
 
 import type { ReactNode } from 'react';
-import type { Maybe, Rates } from '../api/views';
-import { ErrorShare, LatencyText, RateText } from './metrics';
-import { ScrollableTable } from './panel';
+import type { Maybe, Rates } from '../../api/views';
+import { ErrorShare, LatencyText, RateText } from '../metrics/metrics';
+import { ScrollableTable } from '../panel';
 
 export interface Column<T> {
   name: string;

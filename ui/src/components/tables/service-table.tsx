@@ -1,12 +1,12 @@
 // The table of services, with health, endpoints per cluster and traffic metrics.
 import { memo } from 'react';
-import type { ServiceRow } from '../api/views';
-import { age, share } from '../format';
-import { NoValue, ErrorShare, LatencyText, RateText } from './metrics';
-import { HealthIcon, HealthBadge } from './health-indicators';
-import { ServiceLink } from './links';
-import { usePainted } from './use-painted';
-import { ScrollableTable } from './panel';
+import type { ServiceRow } from '../../api/views';
+import { age, share } from '../../format';
+import { NoValue, ErrorShare, LatencyText, RateText } from '../metrics/metrics';
+import { HealthIcon, HealthBadge } from '../health-indicators';
+import { ServiceLink } from '../links';
+import { usePainted } from '../use-painted';
+import { ScrollableTable } from '../panel';
 
 /** The minimum height of a row, in CSS pixels. */
 const ROW_HEIGHT = 34;

@@ -1,10 +1,10 @@
 import { MantineProvider } from '@mantine/core';
 import { cleanup, render, screen } from '@testing-library/react';
 import { afterEach, expect, test, vi } from 'vitest';
-import type { ServiceRow } from '../api/views';
+import type { ServiceRow } from '../../api/views';
 import { ServiceTable } from './service-table';
 
-vi.mock('./links', () => ({ ServiceLink: ({ name }: { name: string }) => <span>{name}</span> }));
+vi.mock('../links', () => ({ ServiceLink: ({ name }: { name: string }) => <span>{name}</span> }));
 afterEach(() => {
   cleanup();
   vi.unstubAllGlobals();

@@ -12,7 +12,7 @@ import {
   TeamsIcon,
   TokenIcon,
   TopologyIcon,
-} from './icons';
+} from '../icons';
 
 export interface Page {
   to: string;
