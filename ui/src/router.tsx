@@ -210,7 +210,7 @@ const resources = createRoute({
   getParentRoute: () => root,
   path: '/resources',
   component: lazyRouteComponent(
-    lazyChunk(() => import('./resources/index-page')),
+    lazyChunk(() => import('./resources/pages/index-page')),
     'ResourcesPage',
   ),
 });
@@ -224,7 +224,7 @@ const resourceKind = createRoute({
     act: oneOf(search.act, ['create'] as const),
   }),
   component: lazyRouteComponent(
-    lazyChunk(() => import('./resources/list-page')),
+    lazyChunk(() => import('./resources/pages/list-page')),
     'KindPage',
   ),
 });
@@ -237,7 +237,7 @@ const resource = createRoute({
     act: oneOf(search.act, ['edit'] as const),
   }),
   component: lazyRouteComponent(
-    lazyChunk(() => import('./resources/object-page')),
+    lazyChunk(() => import('./resources/pages/object-page')),
     'ObjectPage',
   ),
 });

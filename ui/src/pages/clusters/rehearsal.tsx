@@ -6,7 +6,7 @@ import { rehearse } from '../../api/actions';
 import { problemFromError } from '../../api/request';
 import { Command } from '../../components/command';
 import { Loading, ProblemNote } from '../../components/panel';
-import { ImpactView } from '../../resources/impact';
+import { ImpactView } from '../../resources/dialogs/impact';
 
 export default function RehearsalDialog({ name, onClose }: { name: string; onClose: () => void }) {
   const { data, error } = useQuery({

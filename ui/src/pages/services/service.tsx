@@ -18,7 +18,7 @@ import { Empty, MissingReports, Loading, Note, Panel, ProblemNote } from '../../
 import { SpanPicker } from '../../components/metrics/time-range';
 import { PageHeader } from '../../components/shell/shell';
 import { TrafficCharts } from '../../components/metrics/traffic';
-import { ServiceActions } from '../../resources/service-actions';
+import { ServiceActions } from '../../resources/dialogs/service-actions';
 import { Explain } from './explain';
 import { Faults } from '../traffic/faults';
 import { HealthReasons } from './reasons';

@@ -8,7 +8,7 @@ import { beginRollout } from '../../api/actions';
 import { ApiError } from '../../api/request';
 import type { ServicePage } from '../../api/views';
 import { ActionDialog } from '../../components/action';
-import { ChangePreview, type Reviewed } from '../../resources/change-dialog';
+import { ChangePreview, type Reviewed } from '../../resources/dialogs/change-dialog';
 import { type RolloutRequest, rolloutCommand } from '../../resources/commands';
 import { TYPING_PAUSE_MS } from '../../resources/limits';
 import { usePredict } from '../../resources/plan';

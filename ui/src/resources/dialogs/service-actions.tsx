@@ -2,17 +2,17 @@
 
 import { Button } from '@mantine/core';
 import { Suspense, lazy, useState } from 'react';
-import { views } from '../api/paths';
-import { usePermissions } from '../api/permissions';
-import type { ServicePage } from '../api/views';
-import { lazyChunk } from '../components/lazy-chunk';
-import { useView } from '../live/live';
-import { isActive, useRollout } from '../pages/traffic/rollout';
-import { SERVICE_TASKS } from './tasks';
+import { views } from '../../api/paths';
+import { usePermissions } from '../../api/permissions';
+import type { ServicePage } from '../../api/views';
+import { lazyChunk } from '../../components/lazy-chunk';
+import { useView } from '../../live/live';
+import { isActive, useRollout } from '../../pages/traffic/rollout';
+import { SERVICE_TASKS } from '../tasks';
 
 const ExportDialog = lazy(lazyChunk(() => import('./export-dialog')));
 const ConfigureDialog = lazy(lazyChunk(() => import('./configure-dialog')));
-const StartRolloutDialog = lazy(lazyChunk(() => import('../pages/traffic/rollout-start')));
+const StartRolloutDialog = lazy(lazyChunk(() => import('../../pages/traffic/rollout-start')));
 
 export function ServiceActions({ namespace, name }: { namespace: string; name: string }) {
   const { can } = usePermissions();

@@ -1,13 +1,13 @@
 // The state of an edit: the YAML text, which the form and the editor both change, and its issues.
 
 import { useMemo, useState } from 'react';
-import { problemFromError } from '../api/request';
-import type { Problem } from '../api/views';
-import { type Document, desiredState } from './document';
-import type { ResourceKind } from './kinds';
-import { writeObject } from './objects';
-import type { FieldIssue } from './schema';
-import { type Path, isRecord, parsePath, setIn, textAt } from './value';
+import { problemFromError } from '../../api/request';
+import type { Problem } from '../../api/views';
+import { type Document, desiredState } from '../document';
+import type { ResourceKind } from '../kinds';
+import { writeObject } from '../objects';
+import type { FieldIssue } from '../schema';
+import { type Path, isRecord, parsePath, setIn, textAt } from '../value';
 import { parseYaml, toYaml } from './yaml-text';
 
 /** What keeps a value from being sent at all: the fields that make up its address. */

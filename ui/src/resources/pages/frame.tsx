@@ -2,14 +2,14 @@
 
 import { Link } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
-import { HealthBadge } from '../components/health-indicators';
-import { ServiceLink } from '../components/links';
-import { Empty, Loading, ProblemNote } from '../components/panel';
-import { PageHeader } from '../components/shell/shell';
-import { type Document, problemsOf, targetsOf } from './document';
-import { type ResourceKind, useKinds } from './kinds';
-import '../pages/pages.css';
-import './resources.css';
+import { HealthBadge } from '../../components/health-indicators';
+import { ServiceLink } from '../../components/links';
+import { Empty, Loading, ProblemNote } from '../../components/panel';
+import { PageHeader } from '../../components/shell/shell';
+import { type Document, problemsOf, targetsOf } from '../document';
+import { type ResourceKind, useKinds } from '../kinds';
+import '../../pages/pages.css';
+import '../resources.css';
 
 export function WithKind(props: { name: string; children: (kind: ResourceKind) => ReactNode }) {
   const { kinds, problem } = useKinds();

@@ -1,10 +1,10 @@
 // Exports a service from every cluster that has it.
 
 import { Modal } from '@mantine/core';
-import { ProblemNote } from '../components/panel';
+import { ProblemNote } from '../../components/panel';
 import { ChangeDialog } from './change-dialog';
-import { template } from './document';
-import { useKinds } from './kinds';
+import { template } from '../document';
+import { useKinds } from '../kinds';
 
 export default function ExportDialog(props: {
   namespace: string;

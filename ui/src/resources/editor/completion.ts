@@ -1,8 +1,8 @@
 // Completes field names and values in YAML from the schema. It reads indentation rather than a
 // syntax tree, because the text is rarely valid while somebody types.
 
-import type { ObjectSchema } from './schema';
-import type { Path } from './value';
+import type { ObjectSchema } from '../schema';
+import type { Path } from '../value';
 
 export interface Suggestion {
   label: string;

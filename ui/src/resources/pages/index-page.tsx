@@ -1,15 +1,15 @@
 // The front page of the Resources area: common tasks, and every kind that the user may read.
 
 import { Link } from '@tanstack/react-router';
-import { usePermissions } from '../api/permissions';
-import { Loading, Panel, ProblemNote } from '../components/panel';
-import { PageHeader } from '../components/shell/shell';
-import { count } from '../format';
-import { RolloutList } from '../pages/traffic/rollout';
-import { GROUPS, type ResourceKind, groupOf, useKinds } from './kinds';
-import { useCount } from './objects';
-import { TASKS } from './tasks';
-import './resources.css';
+import { usePermissions } from '../../api/permissions';
+import { Loading, Panel, ProblemNote } from '../../components/panel';
+import { PageHeader } from '../../components/shell/shell';
+import { count } from '../../format';
+import { RolloutList } from '../../pages/traffic/rollout';
+import { GROUPS, type ResourceKind, groupOf, useKinds } from '../kinds';
+import { useCount } from '../objects';
+import { TASKS } from '../tasks';
+import '../resources.css';
 
 export function ResourcesPage() {
   const { kinds, problem } = useKinds();

@@ -3,10 +3,10 @@
 import { Button, Modal } from '@mantine/core';
 import { useBlocker, useNavigate } from '@tanstack/react-router';
 import { useCallback, useRef, useState } from 'react';
-import { useSession } from '../api/session';
-import { objectLink } from '../components/links';
-import type { Document } from './document';
-import { Editor, type EditorProps, type UnsavedEdit } from './editor';
+import { useSession } from '../../api/session';
+import { objectLink } from '../../components/links';
+import type { Document } from '../document';
+import { Editor, type EditorProps, type UnsavedEdit } from '../editor/editor';
 
 /** Unsaved edits by user and object. They outlive the page, which the sign-in form replaces. */
 const unsavedEdits = new Map<string, UnsavedEdit>();

@@ -4,31 +4,31 @@ import { Button } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
 import { Link, getRouteApi } from '@tanstack/react-router';
 import { useState } from 'react';
-import { Allowed } from '../api/permissions';
-import { problemFromError } from '../api/request';
-import { CopyButton } from '../components/command';
-import { ClusterLink, ServiceLink, historySubject } from '../components/links';
-import { Loading, Note, Panel, ProblemNote } from '../components/panel';
-import { Prose } from '../components/prose';
-import { PageHeader } from '../components/shell/shell';
-import { clock } from '../format';
-import { ChangeDialog } from './change-dialog';
-import { type Document, definingCluster, desiredState, locationOf } from './document';
+import { Allowed } from '../../api/permissions';
+import { problemFromError } from '../../api/request';
+import { CopyButton } from '../../components/command';
+import { ClusterLink, ServiceLink, historySubject } from '../../components/links';
+import { Loading, Note, Panel, ProblemNote } from '../../components/panel';
+import { Prose } from '../../components/prose';
+import { PageHeader } from '../../components/shell/shell';
+import { clock } from '../../format';
+import { ChangeDialog } from '../dialogs/change-dialog';
+import { type Document, definingCluster, desiredState, locationOf } from '../document';
 import {
   DELETION_PROTECTION,
   isProtected,
   problemsOf,
   readOnlyReason,
   targetsOf,
-} from './document';
+} from '../document';
 import { EditPage } from './edit-page';
-import { YamlText } from './editor';
+import { YamlText } from '../editor/editor';
 import { Breadcrumbs, ObjectState, TargetLinks, WithKind } from './frame';
-import type { ResourceKind } from './kinds';
-import { POLL_MS } from './limits';
-import { getObject } from './objects';
-import { getIn } from './value';
-import { toYaml } from './yaml-text';
+import type { ResourceKind } from '../kinds';
+import { POLL_MS } from '../limits';
+import { getObject } from '../objects';
+import { getIn } from '../value';
+import { toYaml } from '../editor/yaml-text';
 
 const route = getRouteApi('/resources/$kind/$name');
 

@@ -3,9 +3,9 @@
 import { structuredPatch } from 'diff';
 import { type Document as Yaml, isMap, isNode, isScalar, isSeq } from 'yaml';
 import { parseDocument, stringify } from 'yaml';
-import { type Document, desiredState } from './document';
-import type { FieldIssue } from './schema';
-import type { Path } from './value';
+import { type Document, desiredState } from '../document';
+import type { FieldIssue } from '../schema';
+import type { Path } from '../value';
 
 export interface TextIssue {
   from: number;

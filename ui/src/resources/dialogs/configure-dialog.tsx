@@ -2,14 +2,14 @@
 
 import { Modal } from '@mantine/core';
 import { Link } from '@tanstack/react-router';
-import { usePermissions } from '../api/permissions';
-import { objectLink } from '../components/links';
-import { Loading, ProblemNote } from '../components/panel';
-import { definingCluster, targetsOf } from './document';
-import { type ResourceKind, useKinds } from './kinds';
-import { useObjects } from './objects';
-import { SERVICE_TASKS } from './tasks';
-import './resources.css';
+import { usePermissions } from '../../api/permissions';
+import { objectLink } from '../../components/links';
+import { Loading, ProblemNote } from '../../components/panel';
+import { definingCluster, targetsOf } from '../document';
+import { type ResourceKind, useKinds } from '../kinds';
+import { useObjects } from '../objects';
+import { SERVICE_TASKS } from '../tasks';
+import '../resources.css';
 
 interface Service {
   namespace: string;

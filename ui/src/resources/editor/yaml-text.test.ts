@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { kindNamed } from '../../test/kinds';
-import { applyCommand } from './commands';
+import { kindNamed } from '../../../test/kinds';
+import { applyCommand } from '../commands';
 import { complete } from './completion';
-import { parsePath } from './value';
+import { parsePath } from '../value';
 import { diffOf, locate, parseYaml, toYaml } from './yaml-text';
 
 const TEXT = `spec:

@@ -3,11 +3,11 @@ import { QueryClient, QueryClientProvider } from '@tanstack/react-query';
 import { cleanup, render, screen, waitFor, within } from '@testing-library/react';
 import userEvent from '@testing-library/user-event';
 import { afterEach, expect, test, vi } from 'vitest';
-import { kindNamed } from '../../test/kinds';
-import { type Document, SERVICE_REF, template } from './document';
+import { kindNamed } from '../../../test/kinds';
+import { type Document, SERVICE_REF, template } from '../document';
 import { Editor, type UnsavedEdit } from './editor';
 
-vi.mock('../live/live', () => ({ useNow: () => 0, useView: () => ({}) }));
+vi.mock('../../live/live', () => ({ useNow: () => 0, useView: () => ({}) }));
 afterEach(cleanup);
 
 const route = (weight: number, resourceVersion?: string): Document => ({

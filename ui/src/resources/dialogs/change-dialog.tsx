@@ -2,18 +2,18 @@
 
 import { useQueryClient } from '@tanstack/react-query';
 import { useRef } from 'react';
-import { problemFromError } from '../api/request';
-import type { Problem, Written } from '../api/views';
-import { ActionDialog } from '../components/action';
-import { Diff } from '../components/changes';
-import { applyCommand, deleteCommand } from './commands';
-import { desiredState, fullName } from './document';
+import { problemFromError } from '../../api/request';
+import type { Problem, Written } from '../../api/views';
+import { ActionDialog } from '../../components/action';
+import { Diff } from '../../components/changes';
+import { applyCommand, deleteCommand } from '../commands';
+import { desiredState, fullName } from '../document';
 import { PredictedImpact } from './impact';
-import type { ResourceKind } from './kinds';
-import { type ObjectChange, subjectOf, writeObject } from './objects';
-import { type Prediction, usePredict } from './plan';
-import { diffOf, toYaml } from './yaml-text';
-import './resources.css';
+import type { ResourceKind } from '../kinds';
+import { type ObjectChange, subjectOf, writeObject } from '../objects';
+import { type Prediction, usePredict } from '../plan';
+import { diffOf, toYaml } from '../editor/yaml-text';
+import '../resources.css';
 
 export type Reviewed = Written & { command: string; prediction: Prediction };
 

@@ -9,7 +9,7 @@ import { EditorView, keymap, lineNumbers } from '@codemirror/view';
 import { tags } from '@lezer/highlight';
 import { type Ref, useEffect, useEffectEvent, useImperativeHandle, useRef } from 'react';
 import { complete } from './completion';
-import type { ObjectSchema } from './schema';
+import type { ObjectSchema } from '../schema';
 import type { TextIssue } from './yaml-text';
 
 export interface YamlEditorHandle {

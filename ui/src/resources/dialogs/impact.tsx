@@ -1,12 +1,12 @@
 // Shows a plan: which callers would be denied, which calls would fail, and where traffic moves.
 
-import { type Column, DataTable } from '../components/tables/data-table';
-import { MissingReports, Note } from '../components/panel';
-import { Prose } from '../components/prose';
-import { age, callerName, perSecond } from '../format';
-import { PLAN_ROWS_MAX } from './limits';
-import type { Impact, Prediction } from './plan';
-import './resources.css';
+import { type Column, DataTable } from '../../components/tables/data-table';
+import { MissingReports, Note } from '../../components/panel';
+import { Prose } from '../../components/prose';
+import { age, callerName, perSecond } from '../../format';
+import { PLAN_ROWS_MAX } from '../limits';
+import type { Impact, Prediction } from '../plan';
+import '../resources.css';
 
 type RateChange = { before: number; after: number };
 
