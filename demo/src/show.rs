@@ -9,6 +9,7 @@ use anyhow::{Context as _, Result};
 use rialto_types::session::SignInCode;
 use tokio::time::Instant;
 
+use super::config_files::GRPC_SERVICE;
 use super::federation::{DemoFederation, url};
 use super::forward::forward;
 use super::namespaces::Namespaces;
@@ -72,8 +73,7 @@ pub(crate) async fn run(
                 print_note(&web_ui_link(outside, &federation).await?)?;
                 print_note(&bookstore_address.map(edge::instructions).unwrap_or_default())?;
                 print_note(&what_to_try(&dir, plan, outside, &federation)?)?;
-                let page_url = url("productpage", "/");
-                federation.begin_load(DemoSite::East, "client", &page_url, BACKGROUND_LOAD)?;
+                start_background_traffic(&mut federation)?;
                 serve_commands(&dir, &mut federation).await
             }
             Program::Script | Program::ShortScript => scenario::run(&mut federation, program).await,
@@ -107,8 +107,15 @@ async fn start_servers(federation: &mut DemoFederation) -> Result<()> {
     edge::start(federation).await
 }
 
-/// Enough load to show in the web UI without draining a battery.
-const BACKGROUND_LOAD: &[&str] = &["--rate", "5", "--parallel", "2"];
+/// Starts enough load to show in the web UI without draining a battery. The calls for the page stay
+/// in `east`; those for the stock cross clusters, because `vms` does not run that service.
+fn start_background_traffic(federation: &mut DemoFederation) -> Result<()> {
+    let page = url("productpage", "/");
+    federation.begin_load(DemoSite::East, "client", &page, &["--rate", "5", "--parallel", "2"])?;
+    let stock = url(GRPC_SERVICE, "/books.Stock/Count");
+    federation.begin_load(DemoSite::Vms, "client", &stock, &["--rate", "5", "--grpc"])?;
+    Ok(())
+}
 
 async fn serve_commands(dir: &Path, federation: &mut DemoFederation) -> Result<ExitCode> {
     command::serve(command::listen(dir)?, &mut federation.supervisor).await?;

@@ -3,7 +3,9 @@
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, ensure};
+use serde_json::Value;
 
+use crate::demo::wait_until;
 use crate::running_demo::RunningDemo;
 
 /// A substring of a command, and a substring of its output.
@@ -19,6 +21,7 @@ const SHOWN: [(&str, &str); 6] = [
 #[test]
 fn every_command_that_the_demo_prints_works() -> anyhow::Result<()> {
     let running = RunningDemo::start(&[])?;
+    wait_for_cross_cluster_traffic(&running)?;
     let printed = running.stderr()?;
     let lines = printed.lines().skip_while(|line| !line.starts_with("alias"));
     let lines = lines.take_while(|line| !line.starts_with("Ctrl-C"));
@@ -39,4 +42,19 @@ fn every_command_that_the_demo_prints_works() -> anyhow::Result<()> {
         ensure!(told.contains(shown), "{part}: {told}");
     }
     Ok(())
+}
+
+/// The demo's background traffic crosses clusters before the user has run any command.
+fn wait_for_cross_cluster_traffic(running: &RunningDemo) -> anyhow::Result<()> {
+    // The demo's own readiness checks stop at the first success of each service.
+    let is_steady_and_remote = |flow: &Value| {
+        let count = |name: &str| flow["rates"][name].as_u64().unwrap_or_default();
+        flow["from"] != flow["to"] && count("requests") >= count("errors") + 10
+    };
+    let mut top = Value::Null;
+    let waited = wait_until("background calls cross clusters", || {
+        top = serde_json::from_str(&running.rialto(&["top", "--over", "5m", "-o", "json"])?)?;
+        Ok(top["flows"].as_array().is_some_and(|flows| flows.iter().any(is_steady_and_remote)))
+    });
+    waited.with_context(|| top.to_string())
 }
