@@ -82,7 +82,7 @@ impl NodeQuotas {
                 let state = node.store.read();
                 if checked != Some(state.revision()) {
                     checked = Some(state.revision());
-                    is_used = rialto_core::quota::has_rate_limits(&state);
+                    is_used = state.has_rate_limits();
                     let all = state.clusters().map(|cluster| cluster.gateways.len()).sum::<usize>();
                     gateways = u32::try_from(all).unwrap_or(u32::MAX);
                 }

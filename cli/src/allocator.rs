@@ -7,6 +7,7 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicU8, Ordering};
 
+use anyhow::Context as _;
 use mimalloc::MiMalloc;
 use nix::fcntl::{OFlag, open};
 use nix::sys::stat::Mode;
@@ -49,14 +50,17 @@ impl AllocatorByRole {
 
 /// Starts a thread that returns free memory to the operating system. By itself, mimalloc does that
 /// only during later allocations, so an idle node would keep the memory of its last burst.
-pub(crate) fn release_periodically() -> std::io::Result<()> {
+pub(crate) fn release_periodically() -> anyhow::Result<()> {
     if ALLOCATOR.uses_mimalloc() {
-        std::thread::Builder::new().name("release-memory".into()).spawn(|| {
-            loop {
-                std::thread::sleep(limits::MEMORY_RELEASE_INTERVAL);
-                mimalloc::collect(true);
-            }
-        })?;
+        std::thread::Builder::new()
+            .name("release-memory".into())
+            .spawn(|| {
+                loop {
+                    std::thread::sleep(limits::MEMORY_RELEASE_INTERVAL);
+                    mimalloc::collect(true);
+                }
+            })
+            .context("cannot start the thread that releases memory")?;
     }
     Ok(())
 }

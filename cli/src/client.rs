@@ -45,6 +45,7 @@ use connect::ConnectionOptions;
 pub(crate) use connect::reorder_common_options;
 use rialto_wire::client::RestClient;
 
+use crate::binary::Binary;
 use crate::failure::{CliError, Exit};
 use crate::machine;
 use crate::print::{self, OutputFormat, Printer};
@@ -134,8 +135,9 @@ impl ApiOptions {
     }
 }
 
-pub(crate) fn run(subcommand: ClientCommand) -> ExitCode {
-    block_on(dispatch(subcommand)).map_or_else(|error| print::finish(Err(error)), ExitCode::from)
+pub(crate) fn run(subcommand: ClientCommand, binary: &Binary) -> ExitCode {
+    block_on(dispatch(subcommand, binary))
+        .map_or_else(|error| print::finish(Err(error)), ExitCode::from)
 }
 
 pub(crate) fn block_on<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
@@ -143,7 +145,7 @@ pub(crate) fn block_on<T>(work: impl Future<Output = Result<T, CliError>>) -> Re
     runtime.context("cannot start the runtime")?.block_on(work)
 }
 
-async fn dispatch(subcommand: ClientCommand) -> Result<Exit, CliError> {
+async fn dispatch(subcommand: ClientCommand, binary: &Binary) -> Result<Exit, CliError> {
     match subcommand {
         ClientCommand::Get(arguments) => get::run(arguments).await,
         ClientCommand::Describe(arguments) => describe::run(arguments).await,
@@ -156,7 +158,7 @@ async fn dispatch(subcommand: ClientCommand) -> Result<Exit, CliError> {
         ClientCommand::Upgrade(arguments) => upgrade::run(arguments).await,
         ClientCommand::Top(arguments) => top::run(arguments).await,
         ClientCommand::Check(arguments) => check::run(arguments).await,
-        ClientCommand::Support(arguments) => support::run(arguments).await,
+        ClientCommand::Support(arguments) => support::run(arguments, binary.release).await,
         ClientCommand::Auth(command) => auth::run(command).await,
         ClientCommand::WhoCanCall(arguments) => who_can_call::run(arguments).await,
         ClientCommand::Explain(arguments) => explain::run(arguments).await,

@@ -1,18 +1,14 @@
-//! Commands that need no control plane: `generate`, `explain-code`, `completion`, `version`,
-//! `probe-names` and `replay`.
+//! Commands that need no control plane: `generate`, `explain-code`, `completion` and `version`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use clap::CommandFactory as _;
-
-use crate::{codes, limits};
-use rialto_agent::kubernetes::diagnose::names;
 use rialto_types::error::Code;
 
-use crate::client::{OutputOptions, block_on};
+use crate::binary::Binary;
+use crate::client::OutputOptions;
+use crate::codes;
 use crate::failure::{CliError, Exit};
 use crate::print::{self, OutputFormat, Printer, TextTable};
-use crate::replay;
 
 mod bench;
 pub(crate) mod charts;
@@ -42,12 +38,6 @@ pub(crate) enum Tool {
     /// Generate the OpenAPI document, the Helm charts or the CRDs
     #[command(subcommand)]
     Generate(GenerateCommand),
-    /// Check that this machine resolves federated names; `install dns` runs this in a pod
-    #[command(hide = true)]
-    ProbeNames,
-    /// Print a control plane node's Raft log, with the effect of each command
-    #[command(hide = true)]
-    Replay(replay::Arguments),
     /// Print the version, and the commit that it was built from
     Version {
         #[command(flatten)]
@@ -74,10 +64,10 @@ pub(crate) enum GenerateCommand {
     BenchNames(bench::names::Arguments),
 }
 
-pub(crate) fn run(tool: &Tool) -> Result<(), CliError> {
+pub(crate) fn run(tool: &Tool, binary: &Binary) -> Result<(), CliError> {
     match tool {
         Tool::ExplainCode { code, output } => explain_code(code.as_deref(), &output.printer()),
-        Tool::Completion { shell } => completion(*shell),
+        Tool::Completion { shell } => completion(*shell, (binary.commands)()),
         Tool::Generate(GenerateCommand::Charts { directory }) => charts::write(directory),
         Tool::Generate(GenerateCommand::Crds) => print::text(&crds()?),
         Tool::Generate(GenerateCommand::Openapi) => {
@@ -85,9 +75,7 @@ pub(crate) fn run(tool: &Tool) -> Result<(), CliError> {
         }
         Tool::Generate(GenerateCommand::BenchState(arguments)) => Ok(bench::run(arguments)?),
         Tool::Generate(GenerateCommand::BenchNames(arguments)) => Ok(bench::names::run(arguments)?),
-        Tool::ProbeNames => block_on(probe_names()),
-        Tool::Replay(arguments) => replay::run(arguments),
-        Tool::Version { output } => version(&output.printer()),
+        Tool::Version { output } => version(binary, &output.printer()),
     }
 }
 
@@ -100,34 +88,18 @@ fn crds() -> Result<String, CliError> {
     Ok(text)
 }
 
-fn version(printer: &Printer) -> Result<(), CliError> {
+fn version(binary: &Binary, printer: &Printer) -> Result<(), CliError> {
     let mut value = serde_json::json!({ "version": env!("CARGO_PKG_VERSION") });
-    let commit = env!("RIALTO_COMMIT");
-    if !commit.is_empty() {
-        value["commit"] = commit.into();
+    if !binary.commit.is_empty() {
+        value["commit"] = binary.commit.into();
     }
-    printer.print(&value, |_| format!("rialto {}\n", env!("RIALTO_RELEASE")))
+    printer.print(&value, |_| format!("rialto {}\n", binary.release))
 }
 
-fn completion(shell: clap_complete::Shell) -> Result<(), CliError> {
+fn completion(shell: clap_complete::Shell, mut command: clap::Command) -> Result<(), CliError> {
     let mut script = Vec::new();
-    let mut command = crate::Arguments::command();
     clap_complete::generate(shell, &mut command, "rialto", &mut script);
     print::text(&String::from_utf8_lossy(&script))
-}
-
-/// Queries several times, each from a new port, so as to reach all of the cluster's DNS servers.
-async fn probe_names() -> Result<(), CliError> {
-    for _ in 0..limits::DNS_PROBE_COUNT {
-        let status = names::query(Path::new(names::RESOLVER_FILE)).await;
-        let what = match status.map_err(|error| CliError::failed(error.to_string()))? {
-            names::ForwardingStatus::Forwarded => continue,
-            names::ForwardingStatus::NxDomain => "does not know clusterset.local".to_owned(),
-            names::ForwardingStatus::Refused(code) => format!("answered with code {code}"),
-        };
-        return Err(CliError::failed(format!("this machine's resolver {what}")));
-    }
-    Ok(())
 }
 
 fn explain_code(text: Option<&str>, printer: &Printer) -> Result<(), CliError> {

@@ -1,20 +1,27 @@
-//! The `rialto` binary: all servers and the client.
+//! The `rialto` binary: the client commands and, on Linux, all servers.
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory as _, Parser};
 
+use crate::binary::Binary;
+use crate::{client, generate, print};
+
+#[cfg(target_os = "linux")]
 mod allocator;
+mod binary;
 mod client;
 mod codes;
-mod command;
 mod confirm;
 mod demo;
 mod failure;
 mod generate;
+#[cfg(target_os = "linux")]
 mod limits;
 mod machine;
+mod machine_command;
 mod print;
+mod probe;
 mod register;
 mod replay;
 mod restore;
@@ -31,12 +38,36 @@ mod serve;
 )]
 struct Arguments {
     #[command(subcommand)]
-    command: command::RootCommand,
+    command: RootCommand,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum RootCommand {
+    #[command(flatten)]
+    Client(client::ClientCommand),
+    #[cfg(target_os = "linux")]
+    #[command(flatten)]
+    Machine(crate::machine_command::MachineCommand),
+    #[command(flatten)]
+    Tool(generate::Tool),
 }
 
 /// Starts no runtime itself: the demo must leave the host's namespaces while it has one thread.
 fn main() -> ExitCode {
-    Arguments::parse_from(client::reorder_common_options(std::env::args_os())).command.run()
+    let binary = Binary {
+        release: env!("RIALTO_RELEASE"),
+        commit: env!("RIALTO_COMMIT"),
+        commands: Arguments::command,
+    };
+    match Arguments::parse_from(client::reorder_common_options(std::env::args_os())).command {
+        RootCommand::Client(command) => client::run(command, &binary),
+        #[cfg(target_os = "linux")]
+        RootCommand::Machine(command) => match allocator::release_periodically() {
+            Ok(()) => command.run(),
+            Err(error) => print::finish(Err(error.into())),
+        },
+        RootCommand::Tool(tool) => print::finish(generate::run(&tool, &binary)),
+    }
 }
 
 #[cfg(test)]

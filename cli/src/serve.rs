@@ -14,7 +14,7 @@ use tracing::level_filters::{LevelFilter, STATIC_MAX_LEVEL};
 use tracing_subscriber::EnvFilter;
 
 use crate::failure::{CliError, Exit};
-use crate::{allocator, print};
+use crate::print;
 
 mod bootstrap;
 pub(crate) mod config;
@@ -179,7 +179,6 @@ fn serve<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
     }
     start_logs(filter);
     open_files::raise_limit();
-    allocator::release_periodically().context("cannot start the thread that releases memory")?;
     // This fails only if a provider is already installed, which is fine.
     let _ = crypto::provider().as_ref().clone().install_default();
     let runtime = tokio::runtime::Builder::new_multi_thread()

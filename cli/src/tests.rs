@@ -1,5 +1,3 @@
-use clap::CommandFactory as _;
-
 use super::*;
 
 /// Every visible command, option and argument, as `rialto COMMAND: NAME`.
@@ -49,5 +47,16 @@ fn every_help_example_parses() {
         if let Err(error) = Arguments::try_parse_from(arguments) {
             panic!("{example}: {error}");
         }
+    }
+}
+
+#[test]
+fn context_stays_the_kubeconfigs_in_commands_that_reach_kubernetes() {
+    for command in ["join", "uninstall"] {
+        let line = format!("rialto --context prod {command} kubernetes east --context kind");
+        let arguments = client::reorder_common_options(line.split(' ').map(Into::into));
+        let parsed = format!("{:?}", Arguments::try_parse_from(arguments).expect("valid"));
+        assert!(parsed.contains("rialto_context: Some(\"prod\")"), "{parsed}");
+        assert!(parsed.contains(" context: Some(\"kind\")"), "{parsed}");
     }
 }

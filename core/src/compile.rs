@@ -16,6 +16,7 @@ use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::object::{Kind, Resource, Spec};
 use rialto_types::snapshot::{ClusterEntry, FailoverEntry, SnapshotEntry};
 
+use crate::rules::default_failover;
 use crate::state::merge::Definition;
 use crate::state::{ClusterView, Reference, State};
 
@@ -101,11 +102,6 @@ fn compile_failover(
         }
     }
     chosen.map_or_else(default_failover, |(entry, _)| entry)
-}
-
-pub(crate) fn default_failover() -> FailoverEntry {
-    let overprovisioning_percent = limits::OVERPROVISIONING_PERCENT_DEFAULT;
-    FailoverEntry { policy: None, order: Vec::new(), overprovisioning_percent }
 }
 
 /// Collects the problems that can be found in each object on its own.

@@ -19,11 +19,8 @@ use crate::jwt::BearerToken;
 use crate::limits;
 
 mod headless;
-mod origins;
 mod policies;
 mod retries;
-
-pub use origins::add_origins;
 
 /// The state that a gateway has besides the snapshot. The control plane does not have it.
 #[derive(Debug, Clone, Copy)]

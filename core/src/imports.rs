@@ -1,10 +1,10 @@
 //! Decisions for clusters that import services on demand: which services belong together, which a
-//! cluster may call, which tunnels it needs, and when an import is renewed or expires.
+//! cluster may call, and which tunnels it needs.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::collections::BTreeSet;
+use std::time::Duration;
 
-use rialto_types::cluster::{ContactState, GatewayAddress, trust_domain};
+use rialto_types::cluster::{GatewayAddress, trust_domain};
 use rialto_types::id::{ClusterName, Namespace, NamespacePattern, ServiceName};
 use rialto_types::policy::{AccessAction, AccessOperation};
 use rialto_types::snapshot::{
@@ -12,7 +12,6 @@ use rialto_types::snapshot::{
 };
 
 use crate::limits;
-use crate::liveness::LivenessReport;
 
 /// The services to which gateways pass or copy a service's calls.
 pub(crate) fn call_targets<'a>(
@@ -104,34 +103,3 @@ pub fn serving_clusters<'a>(
 pub fn tunnel_idle_timeout(import_timeout: Duration) -> Duration {
     import_timeout.min(limits::TUNNEL_IDLE_TIMEOUT)
 }
-
-/// Tells the leader whose imports may expire. A cluster that could not report its use of them keeps
-/// them, until all its components have been back for one lease.
-#[derive(Debug, Default)]
-pub struct ExpiryGuard {
-    connected_since: BTreeMap<ClusterName, Instant>,
-}
-
-impl ExpiryGuard {
-    /// Returns those of the `overdue` clusters whose imports may expire now.
-    pub fn observe(
-        &mut self,
-        overdue: &[ClusterName],
-        liveness: &LivenessReport,
-        now: Instant,
-    ) -> Vec<ClusterName> {
-        let is_connected = |cluster: &&ClusterName| {
-            let mut contacts = liveness.subscribers_of(cluster).map(|it| it.contact.state);
-            liveness.agent_contact(cluster).state == ContactState::Connected
-                && contacts.all(|state| state == ContactState::Connected)
-        };
-        let since = |cluster| self.connected_since.get(cluster).copied().unwrap_or(now);
-        let connected = overdue.iter().filter(is_connected).map(|it| (it.clone(), since(it)));
-        self.connected_since = connected.collect();
-        let settled = self.connected_since.iter().filter(|(_, it)| **it + limits::LEASE <= now);
-        settled.map(|(cluster, _)| cluster.clone()).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests;

@@ -25,22 +25,18 @@ mod pool;
 
 use std::collections::BTreeSet;
 
-use rialto_types::id::{ClusterName, ServiceName};
-use rialto_types::object::{Kind, Spec};
+use rialto_types::id::{ClusterName, InstanceId, ServiceName};
 use rialto_types::quota::WHOLE;
 use rialto_types::snapshot::{FallbackEntry, LimitEntry, LimitKey, Snapshot};
-
-use crate::state::State;
 
 pub use allocator::{DemandReport, QuotaAllocator};
 pub use client::QuotaClient;
 
-/// Whether any policy or Guardrail has a rate limit. If not, no quota messages are needed.
-pub fn has_rate_limits(state: &State) -> bool {
-    state.resources(Kind::TrafficPolicy).chain(state.resources(Kind::Guardrail)).any(|resource| {
-        matches!(&resource.spec, Spec::TrafficPolicy(spec) if !spec.limits.is_empty())
-            || matches!(&resource.spec, Spec::Guardrail(spec) if !spec.limits.is_empty())
-    })
+/// Identifies a gateway within the federation.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct GatewayKey {
+    pub cluster: ClusterName,
+    pub id: InstanceId,
 }
 
 /// Whether a limit has one bucket for the whole federation. All others are pooled.

@@ -10,18 +10,20 @@ use rialto_types::api::{ObjectStatus, StatedBy};
 use rialto_types::id::ClusterName;
 use rialto_types::object::{Document, Key};
 use rialto_types::statement::{StatementStatus, StatementVerdict};
+use serde::Deserialize as _;
 
-use crate::check::text::parse_status;
 use crate::compile::problems;
 use crate::state::State;
 
 mod batch;
+mod own_status;
 mod silence;
 mod statuses;
 
 pub use batch::{
     BatchBudget, KindListing, StatementBatch, differences, halves, read_batch, within_size_limit,
 };
+pub use own_status::{CONTROLLER, is_own, status_without_agent};
 pub use silence::{AgentObservation, SilenceTracker};
 pub use statuses::{StatusBatch, StatusTracker, keep_served, stored_statuses};
 
@@ -35,7 +37,8 @@ pub fn document(state: &State, key: &Key) -> Option<Document> {
     let stated_by: Vec<_> =
         state.stating_clusters(key).into_iter().filter_map(of_cluster).collect();
     if !stated_by.is_empty() {
-        let problems = parse_status::<ObjectStatus>(&document).map(|status| status.problems);
+        let status = document.status.as_ref().and_then(|it| ObjectStatus::deserialize(it).ok());
+        let problems = status.map(|status| status.problems);
         let status = ObjectStatus { problems: problems.unwrap_or_default(), stated_by };
         document.status = Some(serde_json::to_value(status).expect("text keys only"));
     }

@@ -21,18 +21,12 @@ mod window;
 
 use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId};
 
+pub use crate::quota::GatewayKey;
 pub use polling::poll_interval;
 pub use prometheus::{Point, RangeQueries};
 pub use ring::{ForwardedReport, MetricsStore, ReportPage, ReportRejected};
 pub(crate) use tally::{FlowCounts, RateGroups, to_thousandths};
 pub use window::{MetricsWindow, UnreachableNode, WindowCursor, WindowSources};
-
-/// Identifies a gateway within the federation.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct GatewayKey {
-    pub cluster: ClusterName,
-    pub id: InstanceId,
-}
 
 /// The labels by which a query selects and groups traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

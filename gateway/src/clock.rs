@@ -37,7 +37,7 @@ pub(crate) fn coarse() -> Instant {
 
 /// Converts the current time for Tokio's timers, whose clock tests can pause.
 pub(crate) fn for_timer(now: Instant) -> tokio::time::Instant {
-    if cfg!(test) { tokio::time::Instant::now() } else { now.into() }
+    if cfg!(any(test, feature = "testing")) { tokio::time::Instant::now() } else { now.into() }
 }
 
 #[cfg(test)]

@@ -61,4 +61,4 @@ pub use control::{Gateway, run, run_edge};
 pub use edge::{EdgeConfig, EdgeTunnelConfig};
 
 #[cfg(test)]
-mod tests;
+mod testing;

@@ -33,8 +33,8 @@ use cache::{ObservedObjects, StatementCache};
 use convert::LiveObject;
 pub(crate) use convert::items;
 use gateway_routes::{GatewayRouteCache, GatewayRoutes};
-pub use status::status_without_agent;
-pub(crate) use status::{CONTROLLER, conditions_of, replace_entries};
+pub(crate) use rialto_core::statement_sync::CONTROLLER;
+pub(crate) use status::{conditions_of, replace_entries};
 pub(crate) use writer::StatusWriter;
 
 #[derive(Debug)]

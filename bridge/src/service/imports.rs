@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use futures::future::join_all;
-use rialto_core::imports::ExpiryGuard;
+use rialto_core::import_expiry::ExpiryGuard;
 use rialto_core::state::command::Action;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, Revision, ServiceName};

@@ -51,15 +51,14 @@ pub(crate) struct Arguments {
 const DEFAULT_ADMIN_PORTS: [u16; 5] = [7602, 9902, 9903, 9904, 9906];
 const ADMIN_PAGES: [&str; 3] = ["readyz", "metrics", "debug/snapshot"];
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
+pub(super) async fn run(arguments: Arguments, release: &str) -> Result<Exit, CliError> {
     let printer = arguments.output.printer();
     let taken_at = now();
     let stamp: String =
         taken_at.to_string().chars().take(19).filter(char::is_ascii_alphanumeric).collect();
     let name = format!("rialto-support-{stamp}");
     let mut bundle = Bundle::new(arguments.connection.read_token().unwrap_or_default());
-    let own = env!("RIALTO_RELEASE");
-    bundle.add("about.txt", &format!("taken at {taken_at} by `rialto` {own}\n"));
+    bundle.add("about.txt", &format!("taken at {taken_at} by `rialto` {release}\n"));
     machine::collect(&mut bundle);
     let defaults = DEFAULT_ADMIN_PORTS.map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
     let parts = if arguments.parts.is_empty() { &defaults[..] } else { &arguments.parts };

@@ -1,11 +1,12 @@
-use std::io::Write as _;
-
 use std::cell::RefCell;
+use std::io::Write as _;
+use std::net::{IpAddr, SocketAddr};
 
 use futures::FutureExt as _;
 use tokio_util::sync::CancellationToken;
 
-use super::{ComponentFn, LevelFilter, limit_levels, read, run_and_stop_in_order};
+use super::{ComponentFn, LevelFilter, NodeConfig, limit_levels, read, run_and_stop_in_order};
+use crate::machine::node_config::{NodeAddresses, NodePaths, render};
 
 #[tokio::test]
 async fn the_components_of_a_node_shut_down_in_order() {
@@ -96,3 +97,25 @@ fn log_levels_that_the_build_lacks_are_lowered() {
         assert_eq!(limit_levels(filter, LevelFilter::DEBUG), expected);
     }
 }
+
+#[test]
+fn the_generated_configuration_is_valid() {
+    for address in ["203.0.113.20", "2001:db8::20"] {
+        let address: IpAddr = address.parse().expect("an address");
+        let reached = NodeAddresses {
+            name: "vm-1".parse().expect("a name"),
+            address,
+            dns_port: 5353,
+            outbound_only: false,
+        };
+        let text = render(&reached, &PLACES);
+        let node: NodeConfig = serde_saphyr::from_str(&text).expect("settings");
+        assert_eq!(node.gateway.tunnel.advertise, Some(SocketAddr::new(address, 9443)));
+        node.gateway.check().expect("a gateway's settings");
+        node.dns.check().expect("a DNS proxy's settings");
+        node.agent.check().expect("an agent's settings");
+    }
+}
+
+const PLACES: NodePaths =
+    NodePaths { registry: "fleet.yaml", data: "node", run: "node", token: Some("join.token") };

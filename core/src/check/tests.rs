@@ -1,3 +1,5 @@
+mod of_state;
+
 use expect_test::expect;
 use rialto_types::api::{FederationStatus, ObjectStatus};
 use rialto_types::error::{Code, Problem};

@@ -12,7 +12,7 @@ use rialto_types::local::LocalTable;
 use rialto_types::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{Access, AccessEntry, ServiceEntry, Snapshot, UdpServicePort};
 
-use crate::compile::default_failover;
+use crate::rules::default_failover;
 
 /// The snapshot with the edge's local Services added. If a Service is also exported, its access
 /// policies apply under both names: naming the Service in a route must not bypass them.

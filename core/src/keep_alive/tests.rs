@@ -1,7 +1,6 @@
 use std::net::Ipv4Addr;
 
 use super::*;
-use crate::testing::world::World;
 
 pub(super) const PEER: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 
@@ -23,7 +22,7 @@ fn only_a_long_path_or_a_long_queue_extends_the_idle_timeout() {
 
 #[test]
 fn idle_time_counts_only_the_ticks_that_this_process_observed() {
-    let start = World::new().now;
+    let start = start_time();
     let at = |ms| start + Duration::from_millis(ms);
     let mut watch = IdleTracker::new(start);
     assert_eq!(watch.update(5, at(100)), Duration::ZERO);
@@ -37,7 +36,7 @@ fn idle_time_counts_only_the_ticks_that_this_process_observed() {
 #[test]
 fn congestion_is_remembered_for_one_address_and_a_limited_time() {
     let address = |text: &str| text.parse().expect("an address");
-    let (now, idle_time) = (World::new().now, Duration::from_secs(2));
+    let (now, idle_time) = (start_time(), Duration::from_secs(2));
     let mut congested = CongestedPaths::default();
     congested.record(address("::ffff:192.0.2.1"), now);
     assert!(congested.extends_timeout(PEER, idle_time, now));
@@ -47,4 +46,9 @@ fn congestion_is_remembered_for_one_address_and_a_limited_time() {
     assert!(!congested.extends_timeout(PEER, idle_time, later));
     congested.record(address("192.0.2.2"), later);
     assert_eq!(congested.until.len(), 1);
+}
+
+#[expect(clippy::disallowed_methods, reason = "a test needs some instant to start from")]
+pub(super) fn start_time() -> std::time::Instant {
+    std::time::Instant::now()
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
 use crate::limits;
-use crate::traffic::GatewayKey;
+use crate::quota::GatewayKey;
 use rialto_types::quota::{Demand, Demands, Quota, QuotaRound, QuotaShare, QuotaShares, WHOLE};
 
 use super::equal_share;

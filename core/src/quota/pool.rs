@@ -16,8 +16,8 @@ use rialto_types::snapshot::LimitEntry;
 
 use super::equal_share;
 use crate::limits;
+use crate::quota::GatewayKey;
 use crate::runtime::RateLimiter;
-use crate::traffic::GatewayKey;
 
 #[derive(Debug)]
 pub(super) struct PooledLimit {

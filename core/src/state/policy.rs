@@ -11,6 +11,14 @@ use super::{ApplyError, State};
 use crate::limits;
 
 impl State {
+    /// Whether any policy or Guardrail has a rate limit. If not, no quota messages are needed.
+    pub fn has_rate_limits(&self) -> bool {
+        self.resources(Kind::TrafficPolicy).chain(self.resources(Kind::Guardrail)).any(|resource| {
+            matches!(&resource.spec, Spec::TrafficPolicy(spec) if !spec.limits.is_empty())
+                || matches!(&resource.spec, Spec::Guardrail(spec) if !spec.limits.is_empty())
+        })
+    }
+
     /// Formats `field_warnings` as text.
     pub(super) fn warnings(&self, resource: &Resource) -> Vec<String> {
         self.field_warnings(resource).iter().map(FieldError::to_string).collect()

@@ -104,7 +104,6 @@ impl StateFixture {
             "imports" => self.imports(words[0]),
             "call" => self.call(&words),
             "owner" => self.owners(&words),
-            "exports" => self.check_group("export grants"),
             "stateful" => self.run_on_stateful(&words),
             "problems" => self.problems(words[0]),
             "told" => {

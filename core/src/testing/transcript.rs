@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 
 const SEPARATOR: &str = "----------------------------------------------------------------";
 
-/// Runs every transcript in `testdata/DIR`. `start` is called once per file and returns the
-/// function that runs one command.
+/// Runs every transcript in the package's `testdata/DIR`. `start` is called once per file and
+/// returns the function that runs one command.
 #[expect(clippy::disallowed_methods, reason = "tests read their data and may rewrite it")]
 pub(crate) fn check<F: FnMut(&str) -> String>(dir: &str, start: impl Fn() -> F) {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(dir);
+    let dir = Path::new("testdata").join(dir);
     let entries = std::fs::read_dir(&dir).expect("the transcript directory exists");
     let paths = entries.map(|entry| entry.expect("a readable directory").path());
     let mut paths: Vec<PathBuf> =

@@ -1,5 +1,5 @@
 use super::*;
-use crate::tests::until;
+use crate::testing::until;
 
 #[test]
 fn the_coarse_time_lies_between_the_last_precise_one_and_now() {

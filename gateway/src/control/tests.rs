@@ -30,7 +30,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::*;
 use crate::config::{AccessLogTarget, CaptureMode, TunnelConfig};
 use crate::edge::tests::{edge_table, import};
-use crate::tests::until_async;
+use crate::testing::until_async;
 
 const PORT: u16 = 9080;
 

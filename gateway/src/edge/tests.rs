@@ -23,7 +23,7 @@ use super::*;
 use crate::memory::MemoryBudget;
 use crate::metrics::{Side, SideReason};
 use crate::socket::tls::ClientTls;
-use crate::tests::{until, until_async};
+use crate::testing::{until, until_async};
 use crate::worker::tests::revocation::echoes;
 use crate::worker::tests::{
     Gateway, Origin, PORT, World, connect_pair, fallback_service, instance, local, name, read_all,

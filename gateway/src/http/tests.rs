@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::exchange::RequestLimits;
 use super::may_be_request;
 use crate::metrics::{ReasonLabel, Side, SideLabel, SideReason};
-use crate::tests::{until, until_async};
+use crate::testing::{until, until_async};
 use crate::worker::tests::{Origin, Power, World, local, read_all, service};
 
 mod balancing;

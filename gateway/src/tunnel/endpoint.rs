@@ -238,5 +238,5 @@ impl TunnelIncoming {
     }
 }
 
-#[cfg(test)]
-mod tests;
+#[cfg(any(test, feature = "testing"))]
+mod testing;

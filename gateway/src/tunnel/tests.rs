@@ -13,7 +13,7 @@ use super::header::{
 };
 use super::quic::{DialError, TunnelTls};
 use super::*;
-use crate::tests::{until, until_async};
+use crate::testing::{until, until_async};
 
 mod memory;
 mod one_way;

@@ -62,7 +62,7 @@ struct TlsShared {
     close_reason: Mutex<String>,
     idle_us: AtomicU64,
     tcp_stats: Mutex<TcpStats>,
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     frozen: Arc<std::sync::atomic::AtomicBool>,
 }
 
@@ -83,7 +83,7 @@ impl TlsConnection {
             close_reason: Mutex::default(),
             idle_us: AtomicU64::new(0),
             tcp_stats: Mutex::new(stats),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "testing"))]
             frozen: Arc::clone(&context.frozen),
         });
         let (peer, congested_paths) = (remote_address.ip(), Arc::clone(&context.congested_paths));
@@ -235,7 +235,7 @@ impl TlsShared {
         *stats
     }
 
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     fn is_frozen(&self) -> bool {
         self.frozen.load(Ordering::Relaxed)
     }

@@ -27,7 +27,7 @@ use crate::access_log::AccessLog;
 use crate::ingress::Downstream;
 use crate::jwt::{JwksConfig, KeyStore};
 use crate::metrics::{Metrics, ReasonLabel};
-use crate::tests::{until, until_async};
+use crate::testing::{until, until_async};
 use crate::trace::Tracer;
 use crate::tunnel::header::OpenHeader;
 use crate::tunnel::{TransportMode, TunnelOptions, bind_worker_sockets};

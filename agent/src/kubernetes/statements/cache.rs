@@ -9,10 +9,10 @@ use rialto_types::statement::ClusterStatements;
 use serde_json::Value;
 
 use super::convert::{LiveObject, Observed, key_of};
-use super::status::status_without_agent;
 use crate::kubernetes::object::ObjectKey;
 use crate::kubernetes::reflector::{Delta, WatchUpdate};
 use crate::limits;
+use rialto_core::statement_sync::status_without_agent;
 
 pub(crate) type ObjectId = (Kind, ObjectKey);
 pub(crate) type ObservedObjects = Map<ObjectId, Observed>;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use rialto_core::statement_sync::is_own;
 use rialto_types::edge::{EdgeRoute, RouteKind, RouteParentStatus};
 use rialto_types::id::Timestamp;
 use rialto_types::map::Map;
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::cache::ObjectId;
 use super::convert::{LiveObject, Observed, is_gateway, items};
-use super::status::{StatusChange, conditions_of, is_own, parent_entry, replace_entries};
+use super::status::{StatusChange, conditions_of, parent_entry, replace_entries};
 use crate::kubernetes::condition::{ConditionSpec, merge_conditions};
 use crate::kubernetes::object::ObjectKey;
 use crate::kubernetes::reflector::{Delta, WatchUpdate};

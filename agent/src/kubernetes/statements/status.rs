@@ -4,6 +4,7 @@
 //! `Stalled` and `observedGeneration`. `Reconciling`, `Stalled` and `Overridden` are present only
 //! while they are true.
 
+use rialto_core::statement_sync::{CONTROLLER, is_own};
 use rialto_types::id::Timestamp;
 use rialto_types::object::{Category, Kind};
 use rialto_types::statement::{StatementStatus, StatementVerdict};
@@ -13,9 +14,6 @@ use serde_json::{Value, json};
 use super::convert::{Observed, is_gateway, items};
 use crate::kubernetes::condition::{ConditionSpec, merge_conditions};
 use crate::kubernetes::object::Condition;
-
-/// The name of the agent's entries in a route's `status.parents`, and of its GatewayClasses.
-pub(crate) const CONTROLLER: &str = "rialto.dev/agent";
 
 /// A status that differs from the object's.
 #[derive(Debug, PartialEq)]
@@ -66,22 +64,6 @@ pub(super) fn status_change(
     };
     let is_written = status.as_object()?.iter().all(|(name, value)| object.status[name] == *value);
     (!is_written).then(|| StatusChange { status, events: events(&current, &conditions) })
-}
-
-/// The merge patch that removes the agent's part from the `status` of a route or policy; `None` if
-/// it has none.
-pub fn status_without_agent(kind: Kind, status: &Value) -> Option<Value> {
-    if kind.category() != Category::Route {
-        let has_conditions = !items(&status["conditions"]).is_empty();
-        return has_conditions.then(|| json!({"observedGeneration": -1, "conditions": null}));
-    }
-    let entries = items(&status["parents"]);
-    let others: Vec<&Value> = entries.iter().filter(|entry| !is_own(entry)).collect();
-    (others.len() < entries.len()).then(|| json!({"parents": others}))
-}
-
-pub(super) fn is_own(entry: &Value) -> bool {
-    entry["controllerName"] == CONTROLLER
 }
 
 fn is_own_import(entry: &Value) -> bool {

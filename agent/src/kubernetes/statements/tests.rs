@@ -8,6 +8,7 @@ use super::convert::{Observed, items};
 use super::status::{StatusChange, status_change};
 use super::*;
 use crate::kubernetes::reflector::Delta;
+use rialto_core::statement_sync::status_without_agent;
 
 #[test]
 fn a_route_keeps_only_import_parents_and_loses_the_default_match() {

@@ -141,14 +141,3 @@ fn the_contexts_file_is_private_and_a_new_server_drops_the_credentials() -> std:
     assert!(Contexts::read(&path).expect_err("public").text.contains("chmod 600"));
     Ok(())
 }
-
-#[test]
-fn context_stays_the_kubeconfigs_in_commands_that_reach_kubernetes() {
-    for command in ["join", "uninstall"] {
-        let line = format!("rialto --context prod {command} kubernetes east --context kind");
-        let arguments = reorder_common_options(line.split(' ').map(Into::into));
-        let parsed = format!("{:?}", crate::Arguments::try_parse_from(arguments).expect("valid"));
-        assert!(parsed.contains("rialto_context: Some(\"prod\")"), "{parsed}");
-        assert!(parsed.contains(" context: Some(\"kind\")"), "{parsed}");
-    }
-}

@@ -2,7 +2,7 @@
 
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
-use rialto_agent::kubernetes::statements::status_without_agent;
+use rialto_core::statement_sync::status_without_agent;
 use rialto_types::statement::STATED_KINDS;
 use serde_json::json;
 

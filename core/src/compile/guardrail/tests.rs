@@ -175,7 +175,7 @@ fn admit_from(guardrail: &str, namespaces: &[&str], reader: Format) -> String {
     let mut session = federation();
     session.run(r#"put Workspace shop {"namespaces": ["shop-*"]}"#);
     session.run(&format!(r#"put Guardrail base {{"scope": "federation", {guardrail}}}"#));
-    assert_eq!(crate::quota::has_rate_limits(&session.state), guardrail.contains("limits"));
+    assert_eq!(session.state.has_rate_limits(), guardrail.contains("limits"));
     let mut world = World::from_script("own east");
     session.snapshot_for(reader).entries().into_iter().for_each(|entry| world.insert(entry));
     let service = parse("bank/a");

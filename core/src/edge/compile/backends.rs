@@ -12,8 +12,8 @@ use rialto_types::service::{AppProtocol, ServicePort, Transport};
 use rialto_types::snapshot::RouteRule;
 
 use super::grants::{CrossReference, Grants};
-use crate::compile::routes::rule_per_match;
 use crate::edge::inputs::EdgeInputs;
+use crate::rules::rule_per_match;
 
 /// A route as it is for every Gateway that it attaches to.
 #[derive(Debug)]

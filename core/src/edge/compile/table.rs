@@ -10,7 +10,7 @@ use rialto_types::service::ServicePort;
 use super::attach::{Attachments, served_hostnames};
 use super::backends::ResolvedRoute;
 use super::listeners::CheckedListener;
-use crate::compile::routes::precedence;
+use crate::rules::precedence;
 
 /// `routes` are in order of age.
 pub(super) fn build(

@@ -1,11 +1,11 @@
 use super::*;
 use crate::keep_alive::tests::PEER;
-use crate::testing::world::World;
+use crate::keep_alive::tests::start_time;
 
 /// The milliseconds until an idle connection closes. Beside it runs another to the same peer,
 /// whose statistics `step` changes before each tick.
 fn time_until_closed_beside(step: impl Fn(&mut QuicSample)) -> Option<u128> {
-    let start = World::new().now;
+    let start = start_time();
     let mut congested = CongestedPaths::default();
     let (mut idle, mut sibling) = (QuicKeepAlive::new(start), QuicKeepAlive::new(start));
     let mut sample = QuicSample::default();

@@ -1,14 +1,14 @@
 use super::KeepAliveAction::{Close, Ping};
 use super::*;
 use crate::keep_alive::tests::PEER;
-use crate::testing::world::World;
+use crate::keep_alive::tests::start_time;
 
 /// The milliseconds until `action`, if that is within a minute. `step` runs before each tick.
 fn time_until(
     action: KeepAliveAction,
     mut step: impl FnMut(&mut TcpKeepAlive, &mut TcpSample),
 ) -> Option<u128> {
-    let start = World::new().now;
+    let start = start_time();
     let mut keep_alive = TcpKeepAlive::new(PEER, start);
     let mut congested = CongestedPaths::default();
     let mut sample = TcpSample { rto: Duration::from_millis(200), ..TcpSample::default() };

@@ -14,11 +14,11 @@ use serde_json::{Value, json};
 use crate::authorize::{Call, CallerInfo, Operation};
 use crate::choose::HttpRequest;
 use crate::limits;
+use crate::quota::GatewayKey;
 use crate::quota::{DemandReport, QuotaAllocator, QuotaClient};
 use crate::rate;
 use crate::runtime::{GatewayView, Runtime};
 use crate::testing::world::{World, parse};
-use crate::traffic::GatewayKey;
 
 const STEP: Duration = Duration::from_millis(50);
 /// The message delay, in steps.

@@ -4,7 +4,6 @@ use proptest::prelude::*;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::object::Key;
-use rialto_types::rbac::UserInfo;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::statement::StatementVerdict;
 use serde_json::{Value, json};
@@ -15,7 +14,6 @@ use crate::compile::Compilation;
 use crate::limits;
 use crate::state::{State, codec};
 use crate::testing::session::StateFixture;
-use crate::visibility::Visibility;
 
 const CLUSTERS: [&str; 3] = ["east", "west", "north"];
 const POLICY: &str = "AccessPolicy books/callers";
@@ -242,28 +240,4 @@ fn statements_beyond_a_clusters_limit_are_ignored() {
     let result = fixture.run(&format!("state {}", statements.join(" and ")));
     assert!(result.contains(&format!("TCPRoute books/r{max} is ignored")), "{result}");
     assert_eq!(fixture.state.statements_of(&name("east")).count(), max);
-    assert!(fixture.run("statements").contains("and more are ignored"));
-}
-
-#[test]
-fn a_team_sees_only_its_own_statements_and_not_the_grant_behind_them() {
-    let mut fixture = federation();
-    let team = json!({"role": "viewer", "scope": "workspace:shop", "subjects": ["user:ann"]});
-    fixture.run(&format!("put RoleBinding team {team}"));
-    for namespace in ["books", "shop"] {
-        fixture
-            .run(&format!(r#"state home FailoverPolicy {namespace}/order {{"targetRefs": [@a]}}"#));
-    }
-    fixture.run(&grant("home"));
-    let user = UserInfo { actor: "user:ann".into(), ..UserInfo::default() };
-    let visibility = Visibility::of(fixture.state.clone(), &user);
-    let visible = visibility.state();
-    let keys: Vec<String> =
-        visible.statement_verdicts().iter().map(|it| it.0.to_string()).collect();
-    assert_eq!(keys, ["FailoverPolicy shop/order"]);
-    let newest = &visibility.history(1).items[0];
-    assert_eq!(
-        (newest.summary.as_str(), newest.changes.len()),
-        ("changed what clusters may state", 1)
-    );
 }

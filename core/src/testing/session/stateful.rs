@@ -18,12 +18,9 @@ use crate::explain::{LocalView, explain};
 use crate::testing::world::World;
 
 impl StateFixture {
-    /// `stateful check`, `stateful dns CLUSTER[@FORMAT] NAME A|AAAA|SRV|PTR [ipv4-only]`, or
+    /// `stateful dns CLUSTER[@FORMAT] NAME A|AAAA|SRV|PTR [ipv4-only]`, or
     /// `stateful explain CLUSTER[@FORMAT] SERVICE [HOST.CLUSTER]`. The cluster has no endpoints.
     pub(super) fn run_on_stateful(&self, words: &[&str]) -> String {
-        if words[0] == "check" {
-            return self.check_group("stateful services");
-        }
         let (cluster, format) = match words[1].split_once('@') {
             Some((cluster, format)) => (cluster, format.parse::<u32>().expect("a format").into()),
             None => (words[1], Format::CURRENT),

@@ -56,7 +56,6 @@ impl StateFixture {
             "revert-summary" => {
                 return Some(self.state.revert_summary(words[0].parse().expect("a revision")));
             }
-            "statements" => return Some(self.check_group("statements")),
             _ => return None,
         };
         Some(self.apply(action).to_string())

@@ -6,10 +6,8 @@ use rialto_types::snapshot::Snapshot;
 use serde_json::json;
 
 use super::StateFixture;
-use crate::check::{CheckInput, StoredObjects, text};
 use crate::compile::compile;
 use crate::explain::explain;
-use crate::liveness::LivenessReport;
 use crate::testing::world::World;
 
 impl StateFixture {
@@ -41,15 +39,5 @@ impl StateFixture {
             format!("{name}: {}\n", owner.map_or("nobody", |owner| owner.as_str()))
         };
         namespaces.iter().map(line).collect()
-    }
-
-    /// What `rialto check` reports in one group.
-    pub(super) fn check_group(&self, group: &str) -> String {
-        let liveness = LivenessReport::default();
-        let status = crate::status::federation(&self.state, &liveness, vec![], &[]);
-        let stored = Some(StoredObjects::from_state(&self.state, &liveness));
-        let mut checks = CheckInput { stored, ..CheckInput::new(status) }.check("0.0.0", self.now);
-        checks.retain(|check| check.group == group);
-        text::render(&checks, |_, text| text.to_owned())
     }
 }

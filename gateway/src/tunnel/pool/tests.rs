@@ -4,7 +4,7 @@ use tokio::task::LocalSet;
 
 use super::preference::PathSample;
 use super::*;
-use crate::tests::{until, until_async};
+use crate::testing::{until, until_async};
 use crate::tunnel::header::{self, FirstHeader, OpenHeader, OpenResponse, StreamMode};
 use crate::tunnel::tests::{Authority, endpoint};
 use crate::tunnel::{ByTransport, TransportMode, TunnelEndpoint, TunnelOptions, TunnelVersion};

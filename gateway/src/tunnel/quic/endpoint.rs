@@ -328,5 +328,5 @@ fn transport_config(options: &QuicOptions) -> TransportConfig {
     transport
 }
 
-#[cfg(test)]
-mod tests;
+#[cfg(any(test, feature = "testing"))]
+mod testing;

@@ -81,5 +81,7 @@ impl QuicEndpoint {
     }
 }
 
+#[cfg(any(test, feature = "testing"))]
+mod testing;
 #[cfg(test)]
 mod tests;

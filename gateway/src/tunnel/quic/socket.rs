@@ -2,7 +2,7 @@
 
 use std::io::{self, IoSliceMut};
 use std::net::{SocketAddr, UdpSocket};
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Once};
 
@@ -26,7 +26,7 @@ pub(super) struct QuicSocket {
     pub(super) io: Arc<UdpSocket>,
     state: UdpSocketState,
     /// For tests: simulates a host that has lost power.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub(super) is_frozen: AtomicBool,
 }
 
@@ -56,7 +56,7 @@ impl QuicSocket {
         Ok(Self {
             state: UdpSocketState::new(UdpSockRef::from(&socket))?,
             io: Arc::new(socket),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "testing"))]
             is_frozen: AtomicBool::new(false),
         })
     }
@@ -83,7 +83,7 @@ impl QuicSocket {
     /// Sends one or more datagrams. A network error counts as sent and lost: QUIC retransmits the
     /// data and adjusts the path MTU.
     pub(super) fn send(&self, transmit: &Transmit, contents: &[u8]) -> SendStatus {
-        #[cfg(test)]
+        #[cfg(any(test, feature = "testing"))]
         if self.is_frozen.load(Ordering::Relaxed) {
             return SendStatus::Sent;
         }
@@ -103,7 +103,7 @@ impl QuicSocket {
     /// Reads as many messages as the buffers hold. Returns their number, and whether the socket is
     /// now empty.
     pub(super) fn receive(&self, buffers: &mut ReceiveBuffers) -> (usize, bool) {
-        #[cfg(test)]
+        #[cfg(any(test, feature = "testing"))]
         if self.is_frozen.load(Ordering::Relaxed) {
             return (0, true);
         }

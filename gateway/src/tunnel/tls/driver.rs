@@ -113,7 +113,7 @@ impl TlsDriver {
     }
 
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<ConnectionLost> {
-        #[cfg(test)]
+        #[cfg(any(test, feature = "testing"))]
         if self.shared.is_frozen() {
             while self.ticks.poll_tick(context).is_ready() {}
             return Poll::Pending;

@@ -41,7 +41,7 @@ pub(in crate::tunnel) struct TlsContext {
     pub(super) congested_paths: Arc<Mutex<CongestedPaths>>,
     pub(super) drivers: TaskTracker,
     connections: Arc<Mutex<Vec<Weak<TlsConnection>>>>,
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub(super) frozen: Arc<std::sync::atomic::AtomicBool>,
 }
 
@@ -116,7 +116,7 @@ impl TlsEndpoint {
     }
 
     /// While frozen, nothing is sent or received, as if the host had lost power.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) fn freeze(&self, is_frozen: bool) {
         self.common.frozen.store(is_frozen, std::sync::atomic::Ordering::Relaxed);
     }
@@ -158,7 +158,7 @@ impl TlsContext {
             congested_paths: Arc::clone(&options.congested_paths),
             drivers: TaskTracker::new(),
             connections: Arc::default(),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "testing"))]
             frozen: Arc::default(),
         }
     }

@@ -5,7 +5,7 @@ use http::{Request, Response};
 use rustls::pki_types::PrivatePkcs8KeyDer;
 
 use super::*;
-use crate::tunnel::tests::provider;
+use rialto_wire::identity::crypto::provider;
 
 const NAME: &str = "reviews.example.com";
 const PAGE_BYTES: usize = 300_000;
@@ -53,7 +53,7 @@ async fn http3_passes_through_as_udp_datagrams() {
     local(async {
         let made = rcgen::generate_simple_self_signed([NAME.to_owned()]).expect("a certificate");
         let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
-        let mut tls = rustls::ServerConfig::builder_with_provider(provider())
+        let mut tls = rustls::ServerConfig::builder_with_provider(provider().clone())
             .with_safe_default_protocol_versions()
             .expect("versions")
             .with_no_client_auth()
@@ -73,7 +73,7 @@ async fn http3_passes_through_as_udp_datagrams() {
 
         let mut roots = rustls::RootCertStore::empty();
         roots.add(made.cert.der().clone()).expect("a root");
-        let mut tls = rustls::ClientConfig::builder_with_provider(provider())
+        let mut tls = rustls::ClientConfig::builder_with_provider(provider().clone())
             .with_safe_default_protocol_versions()
             .expect("versions")
             .with_root_certificates(roots)

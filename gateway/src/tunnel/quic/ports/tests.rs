@@ -9,22 +9,6 @@ use super::*;
 use crate::tunnel::quic::bind_worker_sockets;
 use crate::tunnel::tests::Authority;
 
-impl QuicEndpoint {
-    /// From here on nothing is sent or received.
-    pub(crate) fn freeze(&self) {
-        self.each(endpoint::SocketEndpoint::freeze);
-    }
-
-    /// Resumes sending and receiving, as if the host had only been slow.
-    pub(crate) fn thaw(&self) {
-        self.each(endpoint::SocketEndpoint::thaw);
-    }
-
-    fn each(&self, act: impl Fn(&endpoint::SocketEndpoint)) {
-        [Some(&self.listener), self.dialer.as_ref()].into_iter().flatten().for_each(act);
-    }
-}
-
 #[tokio::test]
 async fn a_connection_stays_with_its_worker_when_the_clients_address_changes() {
     let authority = Authority::new();

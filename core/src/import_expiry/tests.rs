@@ -1,7 +1,11 @@
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use rialto_types::snapshot::Snapshot;
 
 use super::*;
 use crate::compile::compile;
+use crate::imports::{serving_clusters, standing_clusters};
 use crate::liveness::{LivenessTracker, SubscriberKey};
 use crate::testing::session::StateFixture;
 
