@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::limits;
-use rialto_core::health::{ActiveHealthCheck, check};
+use rialto_routing::health::{ActiveHealthCheck, check};
 use rialto_types::duration;
 use rialto_types::local::EndpointHealth;
 use rialto_types::usage::EndpointUsage;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 
+use crate::limits;
 use crate::aggregate::CheckTarget;
 use crate::events::sleep_until;
 use crate::provider::HealthCheckSpec;

@@ -10,18 +10,17 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::limits;
 use anyhow::Context;
 use futures::future::BoxFuture;
 use prometheus_client::registry::Registry;
-use rialto_types::cluster::trust_domain;
+use rialto_types::resource::cluster::trust_domain;
 use rialto_types::error::Problem;
 use rialto_types::finding::Finding;
 use rialto_types::id::ClusterName;
 use rialto_types::local::LocalTable;
 use rialto_types::map::Map;
 use rialto_types::object::Key;
-use rialto_types::statement::{ClusterStatements, StatementStatus};
+use rialto_types::resource::statement::{ClusterStatements, StatementStatus};
 use rialto_wire::admin::{self, Admin, StartupAdmin};
 use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::{self, IdentityDir, PeerAddresses};
@@ -36,6 +35,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::transport::Channel;
 
+use crate::limits;
 use crate::aggregate::Aggregator;
 use crate::check;
 use crate::config::{Config, RegistrySource};

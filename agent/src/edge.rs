@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use rialto_core::edge::{EdgeCompilation, PortsByService, SecretError};
+use rialto_routing::edge::{EdgeCompilation, PortsByService, SecretError};
 use rialto_types::edge::{CertificateFiles, EdgeSettings, EdgeTable, ObjectName};
 use rialto_types::id::GatewayName;
 use rialto_types::report::ClusterReport;

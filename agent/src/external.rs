@@ -14,7 +14,7 @@ use std::time::Instant;
 
 use futures::StreamExt;
 use rialto_types::id::ServiceName;
-use rialto_types::naming::ExternalServiceSpec;
+use rialto_types::resource::naming::ExternalServiceSpec;
 use tokio::sync::watch;
 
 use crate::events::{send_if_changed, sleep_until};

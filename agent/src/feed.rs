@@ -12,8 +12,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::limits;
-use rialto_types::cluster::GatewayAddress;
+use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
 use rialto_types::format::Format;
@@ -37,9 +36,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::task::TaskTracker;
 use tonic::service::Routes;
 use tonic::transport::Channel;
-
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::limits;
 use crate::edge::{ConnectedEdges, EdgeTables};
 use crate::gateways::Advertised;
 use crate::kubernetes::review::TokenReviewer;

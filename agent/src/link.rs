@@ -15,14 +15,13 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use crate::limits;
 use rialto_types::error::Problem;
 use rialto_types::finding::{DiagnosticsReport, Finding, FindingLevel};
 use rialto_types::format::Format;
 use rialto_types::map::Map;
 use rialto_types::object::Key;
 use rialto_types::report::HealthSummary;
-use rialto_types::statement::{ClusterStatements, StatementStatus};
+use rialto_types::resource::statement::{ClusterStatements, StatementStatus};
 use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::IdentityDir;
 use rialto_wire::grpc::agent_message::Message as ToBridge;
@@ -36,6 +35,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 
+use crate::limits;
 use crate::aggregate::VersionedReport;
 use crate::external::ExternalSpecs;
 use crate::feed::ComponentFindings;

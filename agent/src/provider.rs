@@ -6,13 +6,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::limits;
 use rialto_types::id::{InstanceId, Namespace, ResourceName, ServiceName};
 use rialto_types::local::LocalCaller;
 use rialto_types::report::{ReportedExport, VirtualIps};
-use rialto_types::service::{AppProtocol, ServiceOrigin, ServicePort};
-use rialto_types::stateful::ExportOptions;
+use rialto_types::resource::service::{AppProtocol, ServiceOrigin, ServicePort};
+use rialto_types::resource::stateful::ExportOptions;
 use rialto_wire::grpc::Routing;
+
+use crate::limits;
 
 pub mod address;
 pub mod kubernetes;

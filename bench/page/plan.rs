@@ -98,7 +98,7 @@ impl Plan {
 impl Cluster {
     pub(crate) fn report(&self) -> ReportChange {
         let port = serde_json::from_value(serde_json::json!({ "port": 80, "appProtocol": "http" }));
-        let port: rialto_types::service::ServicePort = port.expect("a port");
+        let port: rialto_types::resource::service::ServicePort = port.expect("a port");
         let service = |(name, _): &(ServiceName, u32)| {
             let reported = ReportedService {
                 origin: None,

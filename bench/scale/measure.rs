@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use rialto_types::cluster::ContactState;
+use rialto_types::resource::cluster::ContactState;
 use serde_json::json;
 use tokio::time::{interval, sleep};
 

@@ -12,7 +12,7 @@ use std::time::Instant;
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
 use rand::seq::SliceRandom as _;
-use rialto_types::cluster::bridge_trust_domain;
+use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_types::format::Format;
 use rialto_types::id::Role;
 use rialto_types::limits;

@@ -1,6 +1,6 @@
 //! Packs many files into one: `LENGTH PATH` lines, an empty line, then the concatenated contents.
 //!
-//! `rialto_wire::rest::WebUi` reads this format.
+//! `rialto_rest::server::WebUi` reads this format.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use rialto_types::check::CheckOutcome;
-use rialto_types::cluster::bridge_trust_domain;
-use rialto_types::rollout::RolloutPhase;
+use rialto_types::api::check::CheckOutcome;
+use rialto_types::resource::cluster::bridge_trust_domain;
+use rialto_types::resource::rollout::RolloutPhase;
 use rialto_wire::admin::Admin;
 use rialto_wire::identity::Identity;
 use rialto_wire::identity::proof::AnchorProof;

@@ -1,7 +1,7 @@
 //! Updates this node's address in the replicated state when it has changed.
 
-use rialto_core::state::command::{Action, Command};
-use rialto_core::state::trust::Member;
+use rialto_control::state::command::{Action, Command};
+use rialto_control::state::trust::Member;
 use rialto_wire::identity::now;
 
 use crate::config::Config;

@@ -5,7 +5,7 @@
 //!   state ──(new entries)──> sign ──> `audit-chain` in the data directory ──> file or collector
 //! ```
 //!
-//! Each node with `auditLog` set writes its own chain of lines (`rialto_wire::audit`), and
+//! Each node with `auditLog` set writes its own chain of lines (`rialto_rest::audit`), and
 //! continues it after a restart.
 
 mod otlp;

@@ -7,20 +7,19 @@
 
 mod key_ring;
 pub mod seal;
-mod secret;
 
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use rialto_core::state::trust;
+use rialto_control::state::trust;
 use rialto_types::error::Code;
 use rialto_types::id::{SpiffeId, Timestamp, TrustDomain};
 use rialto_wire::identity::{Issuer, KeyRequest, Svid, issuer, key, svid};
 
 pub use key_ring::KeyRing;
 pub use seal::SealKey;
-pub use secret::TokenSecret;
+pub use rialto_rest::secret::TokenSecret;
 
 /// A failed certificate authority operation.
 #[derive(Debug, thiserror::Error)]

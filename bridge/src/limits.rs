@@ -251,9 +251,6 @@ pub(crate) const GROUP_JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const GROUP_JOIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// After this long without a quorum, a node lets the orchestrator start the next node.
 pub(crate) const QUORUM_WAIT: Duration = Duration::from_secs(15);
-/// The minimum length of a user-supplied admin token. Its hash keys a proof that anyone can fetch,
-/// so it must not be guessable.
-pub(crate) const ADMIN_TOKEN_CHARS_MIN: usize = 32;
 /// After a restore, gateways keep their configuration until all agents have reported, or at most
 /// this long.
 pub(crate) const RESTORE_HOLD_MAX: Duration = Duration::from_secs(60);

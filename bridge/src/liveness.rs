@@ -1,10 +1,10 @@
 //! Liveness of the components connected to this node. This is soft state, shared by all streams;
-//! the rules are in `rialto_core`.
+//! the rules are in `rialto_control`.
 
 use std::sync::{Mutex, MutexGuard};
 use std::time::Instant;
 
-use rialto_core::liveness::LivenessTracker;
+use rialto_control::liveness::LivenessTracker;
 
 use crate::mutex::lock;
 

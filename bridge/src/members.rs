@@ -4,17 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use crate::limits;
 use futures::future::join_all;
-use rialto_core::liveness::{self, LivenessReport, MemberReport};
-use rialto_core::members::{MemberMonitor, awaited_repair, no_response_warning};
-use rialto_core::state::trust::Member;
+use rialto_control::liveness::{self, LivenessReport, MemberReport};
+use rialto_control::members::{MemberMonitor, awaited_repair, no_response_warning};
+use rialto_control::state::trust::Member;
 use rialto_types::api::MemberStatus;
-use rialto_types::cluster::bridge_trust_domain;
+use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_types::error::Problem;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Role, SpiffeId};
-use rialto_types::upgrade::MemberFormat;
+use rialto_types::api::upgrade::MemberFormat;
 use rialto_wire::grpc::members_client::MembersClient;
 use rialto_wire::grpc::{
     AddSealKeyRequest, DismissRequest, ExplainAnswer, ExplainRelay, ObservedReply, ObservedRequest,
@@ -24,6 +23,7 @@ use rialto_wire::identity::{ExpectedPeer, Identity};
 use rialto_wire::transport;
 use tonic::transport::Channel;
 
+use crate::limits;
 use crate::authority::SealKey;
 use crate::blocking::run_blocking;
 use crate::mutex::lock;

@@ -4,21 +4,21 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use rialto_core::liveness::{LivenessReport, MemberReport, NodeDiagnostics};
-use rialto_core::members::read_timeout_problem;
-use rialto_core::rbac::Permissions;
-use rialto_core::state::command::{Action, Command, Precondition};
-use rialto_core::upgrade;
-use rialto_core::visibility::Visibility;
+use rialto_control::liveness::{LivenessReport, MemberReport, NodeDiagnostics};
+use rialto_control::members::read_timeout_problem;
+use rialto_control::rbac::Permissions;
+use rialto_control::state::command::{Action, Command, Precondition};
+use rialto_control::upgrade;
+use rialto_insight::visibility::Visibility;
 use rialto_types::api::MemberRole;
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
 use rialto_types::id::InstanceId;
 use rialto_types::object::{Key, Resource};
 use rialto_types::rbac::UserInfo;
-use rialto_types::upgrade::Upgrade;
+use rialto_types::api::upgrade::Upgrade;
 use rialto_wire::identity::now;
-use rialto_wire::rest::ApiResult;
+use rialto_rest::server::ApiResult;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

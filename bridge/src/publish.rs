@@ -13,8 +13,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rialto_core::compile::{Compilation, EntrySource};
-use rialto_core::state::State;
+use rialto_control::compile::{Compilation, EntrySource};
+use rialto_control::state::State;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Revision};
 use rialto_types::map::Map;

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use rialto_core::state::command::CommandDecodeError;
-use rialto_core::state::{ApplyResult, Command, State, codec};
+use rialto_control::state::command::CommandDecodeError;
+use rialto_control::state::{ApplyResult, Command, State, codec};
 
 use crate::raft::offline::{self, LogContents, LogEnd, LogExtent, ReadLogError};
 

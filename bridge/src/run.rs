@@ -8,15 +8,16 @@ use std::time::Instant;
 
 use anyhow::Context as _;
 use futures::future::LocalBoxFuture;
-use rialto_core::state::command::{Action, Command};
-use rialto_core::state::trust::Member;
-use rialto_types::cluster::bridge_trust_domain;
+use rialto_control::state::command::{Action, Command};
+use rialto_control::state::trust::Member;
+use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_types::error::Chain;
 use rialto_types::id::{Role, SpiffeId};
 use rialto_wire::admin::{self, StartupAdmin};
 use rialto_wire::enroll::{PeerAddresses, keep_renewed};
 use rialto_wire::identity::{ClientAuth, ExpectedPeer, Identity, file, now};
-use rialto_wire::{rest, transport};
+use rialto_rest::server as rest;
+use rialto_wire::transport;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -331,7 +332,7 @@ async fn become_voter(config: &Config, prepared: &PreparedNode, node: &Node) -> 
 async fn bootstrap(
     config: &Config,
     node: &Node,
-    issuer: rialto_core::state::trust::SealedCa,
+    issuer: rialto_control::state::trust::SealedCa,
 ) -> anyhow::Result<()> {
     let (command, admin) = start::bootstrap_command(config, issuer, now())?;
     if let Some(path) = &config.admin_token_file {

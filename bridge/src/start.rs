@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail, ensure};
-use rialto_core::state::command::{Action, Bootstrap, Command};
-use rialto_core::state::trust::{self, Member};
-use rialto_types::cluster::{JoinRole, bridge_trust_domain};
+use rialto_control::state::command::{Action, Bootstrap, Command};
+use rialto_control::state::trust::{self, Member};
+use rialto_types::resource::cluster::{JoinRole, bridge_trust_domain};
 use rialto_types::format::Format;
 use rialto_types::id::{Revision, Timestamp};
 use rialto_wire::digest::hex;
@@ -15,8 +15,9 @@ use rialto_wire::enroll::{self, Enrolled};
 use rialto_wire::grpc::MemberSecrets;
 use rialto_wire::identity::{Identity, now, token};
 use rustix::io::Errno;
+use rialto_rest::secret::TokenSecret;
 
-use crate::authority::{CertAuthority, KeyRing, SealKey, TokenSecret, random_bytes};
+use crate::authority::{CertAuthority, KeyRing, SealKey, random_bytes};
 use crate::config::Config;
 use crate::group::{self, Redeemed};
 use crate::member_file::{

@@ -6,8 +6,8 @@
 use std::collections::VecDeque;
 use std::sync::Mutex;
 
-use rialto_core::liveness::StateHash;
-use rialto_core::state::{State, codec};
+use rialto_control::liveness::StateHash;
+use rialto_control::state::{State, codec};
 use rialto_types::format::Format;
 use rialto_wire::digest;
 use tokio::sync::watch;

@@ -4,12 +4,12 @@
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use bytes::Bytes;
-use rialto_core::members::is_hash_point;
-use rialto_core::state::auth::AuthState;
-use rialto_core::state::command::CommandDecodeError;
-use rialto_core::state::{Action, ApplyResult, Command, State, Success, codec};
+use rialto_control::members::is_hash_point;
+use rialto_control::state::access::auth::AuthState;
+use rialto_control::state::command::CommandDecodeError;
+use rialto_control::state::{Action, ApplyResult, Command, State, Success, codec};
 use rialto_types::api::{ObjectChange, WriteResponse};
-use rialto_types::cluster::JoinTokenSpec;
+use rialto_types::resource::cluster::JoinTokenSpec;
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::Revision;

@@ -11,20 +11,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use crate::limits;
 use bytes::Bytes;
 use futures::future::join_all;
-use rialto_core::state::trust::Member;
-use rialto_core::traffic::{
-    GatewayKey, MetricsStore, MetricsWindow, ReportPage, ReportRejected, UnreachableNode,
-    WindowSources, poll_interval,
-};
+use rialto_control::state::trust::Member;
+use rialto_control::traffic::{GatewayKey, MetricsStore, MetricsWindow, ReportPage, ReportRejected, UnreachableNode, WindowSources, poll_interval};
 use rialto_types::id::{InstanceId, SpiffeId};
 use rialto_types::traffic::{self, TrafficReport};
 use rialto_wire::grpc::{TrafficInterval, TrafficReply, TrafficRequest};
 use rialto_wire::identity::now;
 use tokio::sync::watch;
 
+use crate::limits;
 use crate::blocking::run_blocking;
 use crate::members::Members;
 use crate::mutex::lock;

@@ -1,8 +1,8 @@
 //! Keeps a node's trusted CAs and sealing key in sync with the replicated state.
 
-use rialto_core::state::State;
-use rialto_core::state::trust::SealedCa;
-use rialto_types::cluster::{bridge_trust_domain, trust_domain};
+use rialto_control::state::State;
+use rialto_control::state::trust::SealedCa;
+use rialto_types::resource::cluster::{bridge_trust_domain, trust_domain};
 use rialto_types::error::Chain;
 use rialto_types::id::{ClusterName, TrustDomain};
 use rialto_wire::identity::{Fingerprint, TrustBundle, trust_digest};

@@ -1,7 +1,7 @@
 //! The web UI embedded in this binary. It is empty if `ui/` was not built first.
 
 use anyhow::Context as _;
-use rialto_wire::rest::WebUi;
+use rialto_rest::server::WebUi;
 
 static PACK: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/page.pack"));
 

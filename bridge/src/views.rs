@@ -16,22 +16,20 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use rialto_core::check::check_workloads;
-use rialto_core::state::State;
-use rialto_core::traffic::MetricsWindow;
-use rialto_core::view::{
-    Catalog, ClusterPageQuery, FederationView, LevelHistory, ViewLiveness, ViewMetrics, changes,
-};
-use rialto_core::visibility::Visibility;
-use rialto_types::check::{CheckOutcome, CheckReport};
-use rialto_types::cluster::ContactState;
+use rialto_insight::check::check_workloads;
+use rialto_control::state::State;
+use rialto_control::traffic::MetricsWindow;
+use rialto_insight::view::{Catalog, ClusterPageQuery, FederationView, LevelHistory, ViewLiveness, ViewMetrics, changes};
+use rialto_insight::visibility::Visibility;
+use rialto_types::api::check::{CheckOutcome, CheckReport};
+use rialto_types::resource::cluster::ContactState;
 use rialto_types::object::{Kind, RoleKind};
 use rialto_types::rbac::UserInfo;
 use rialto_types::traffic::ReportingGap;
 use rialto_types::view::{ViewQuery, ViewResponse};
-use rialto_wire::diff;
+use rialto_rest::diff;
 use rialto_wire::identity::now;
-use rialto_wire::rest::{ApiResult, LiveEvent, RenderedView, Topic, ViewApi};
+use rialto_rest::server::{ApiResult, LiveEvent, RenderedView, Topic, ViewApi};
 use tokio::sync::watch;
 
 use crate::blocking::{Priority, run_blocking};

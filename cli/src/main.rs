@@ -3,29 +3,13 @@
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser};
-
-use crate::binary::Binary;
-use crate::{client, generate, print};
+use rialto_client::binary::Binary;
+use rialto_client::{commands, generate, print};
 
 #[cfg(target_os = "linux")]
 mod allocator;
-mod binary;
-mod client;
-mod codes;
-mod confirm;
-mod demo;
-mod failure;
-mod generate;
 #[cfg(target_os = "linux")]
 mod limits;
-mod machine;
-mod machine_command;
-mod print;
-mod probe;
-mod register;
-mod replay;
-mod restore;
-mod serve;
 
 /// Multi-cluster service federation: call any service in any cluster by its name.
 #[derive(Debug, Parser)]
@@ -44,10 +28,10 @@ struct Arguments {
 #[derive(Debug, clap::Subcommand)]
 enum RootCommand {
     #[command(flatten)]
-    Client(client::ClientCommand),
+    Client(commands::ClientCommand),
     #[cfg(target_os = "linux")]
     #[command(flatten)]
-    Machine(crate::machine_command::MachineCommand),
+    Machine(rialto_server::commands::MachineCommand),
     #[command(flatten)]
     Tool(generate::Tool),
 }
@@ -59,8 +43,8 @@ fn main() -> ExitCode {
         commit: env!("RIALTO_COMMIT"),
         commands: Arguments::command,
     };
-    match Arguments::parse_from(client::reorder_common_options(std::env::args_os())).command {
-        RootCommand::Client(command) => client::run(command, &binary),
+    match Arguments::parse_from(commands::reorder_common_options(std::env::args_os())).command {
+        RootCommand::Client(command) => commands::run(command, &binary),
         #[cfg(target_os = "linux")]
         RootCommand::Machine(command) => match allocator::release_periodically() {
             Ok(()) => command.run(),

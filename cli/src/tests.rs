@@ -43,7 +43,7 @@ fn every_help_example_parses() {
             0 => part.split_whitespace().map(str::to_owned).collect(),
             _ => vec![part.to_owned()],
         });
-        let arguments = client::reorder_common_options(words.map(Into::into));
+        let arguments = commands::reorder_common_options(words.map(Into::into));
         if let Err(error) = Arguments::try_parse_from(arguments) {
             panic!("{example}: {error}");
         }
@@ -54,7 +54,7 @@ fn every_help_example_parses() {
 fn context_stays_the_kubeconfigs_in_commands_that_reach_kubernetes() {
     for command in ["join", "uninstall"] {
         let line = format!("rialto --context prod {command} kubernetes east --context kind");
-        let arguments = client::reorder_common_options(line.split(' ').map(Into::into));
+        let arguments = commands::reorder_common_options(line.split(' ').map(Into::into));
         let parsed = format!("{:?}", Arguments::try_parse_from(arguments).expect("valid"));
         assert!(parsed.contains("rialto_context: Some(\"prod\")"), "{parsed}");
         assert!(parsed.contains(" context: Some(\"kind\")"), "{parsed}");

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
-use rialto_types::session::SignInCode;
+use rialto_types::api::session::SignInCode;
 use tokio::time::Instant;
 
 use super::config_files::GRPC_SERVICE;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use futures::future::try_join_all;
-use rialto_types::session::SignInCode;
+use rialto_types::api::session::SignInCode;
 use serde_json::{Value, json};
 
 use super::cli_runner::CliRunner;

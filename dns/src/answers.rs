@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use rialto_core::answer::{self, DnsAnswer, DnsQueryType, DnsQuestion};
+use rialto_routing::answer::{self, DnsAnswer, DnsQueryType, DnsQuestion};
 use rialto_types::id::ServiceName;
 
 use crate::convert::DnsQuery;

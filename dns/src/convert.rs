@@ -1,9 +1,9 @@
 //! Parses and validates DNS queries, and builds responses and upstream queries.
 
-use crate::limits;
 use hickory_server::proto::op::Message;
-use rialto_core::answer::DnsQueryType;
+use rialto_routing::answer::DnsQueryType;
 
+use crate::limits;
 use crate::packet::{self, CLASS_IN, DnsHeader, Edns, HEADER_LEN, QTYPE_QCLASS_LEN, code};
 
 /// A valid query: one question of class IN, for a data type.

@@ -4,7 +4,7 @@
 //! all equal queries. Encoded records are therefore position independent, and each response copies
 //! a rotating subset of them.
 
-use rialto_core::answer::{self, DnsAnswer, DnsRecord, RecordData, RecordGroup, Soa};
+use rialto_routing::answer::{self, DnsAnswer, DnsRecord, RecordData, RecordGroup, Soa};
 
 use crate::convert::{DnsQuery, DnsResponseBuilder, Section};
 use crate::packet::{self, CLASS_IN, code};

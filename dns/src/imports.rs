@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
-use rialto_core::answer;
+use rialto_routing::answer;
 use rialto_types::error::Problem;
 use rialto_types::id::ServiceName;
 use rialto_types::snapshot::Snapshot;

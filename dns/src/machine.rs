@@ -11,15 +11,15 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::limits;
 use ipnet::{Ipv4Net, Ipv6Net};
-use rialto_core::answer::RoutedFamilies;
+use rialto_routing::answer::RoutedFamilies;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::InstanceId;
 use rialto_types::snapshot::Snapshot;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
+use crate::limits;
 use crate::config::Upstream;
 use crate::resolvers::{self, ResolverDiscovery};
 use crate::server::DnsServer;

@@ -68,10 +68,10 @@ pub(crate) fn snapshot() -> Snapshot {
     let service = |name: &str, ports: u16, virtual_ips: &[&str], endpoints: u8| ServiceEntry {
         name: format!("books/{name}").parse().expect("a service name"),
         ports: (1..=ports)
-            .map(|number| rialto_types::service::ServicePort {
+            .map(|number| rialto_types::resource::service::ServicePort {
                 name: Some(format!("port-{number}").parse().expect("a port name")),
                 port: (9_000 + number).try_into().expect("not 0"),
-                app_protocol: rialto_types::service::AppProtocol::Tcp,
+                app_protocol: rialto_types::resource::service::AppProtocol::Tcp,
             })
             .collect(),
         clusters: [(east.clone(), (9_001..=9_000 + ports).collect())].into(),

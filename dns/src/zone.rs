@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use rialto_core::answer::{ReverseIndex, RoutedFamilies, ZoneData};
+use rialto_routing::answer::{ReverseIndex, RoutedFamilies, ZoneData};
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
 use tokio::sync::Notify;

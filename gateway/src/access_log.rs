@@ -14,12 +14,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::thread;
 
-use crate::limits;
-use crate::metrics::Side;
-use rialto_core::admission::AuditDenial;
+use rialto_routing::admission::AuditDenial;
 use rialto_types::error::{Chain, Code};
 use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId, Timestamp};
-use rialto_types::service::Transport;
+use rialto_types::resource::service::Transport;
+
+use crate::limits;
+use crate::metrics::Side;
 
 mod line;
 pub(crate) mod otlp_sink;

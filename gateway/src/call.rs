@@ -17,18 +17,18 @@
 
 use std::net::SocketAddr;
 
-use rialto_core::admission::Permit;
-use rialto_core::authorize::{Call, Headers, Operation};
-use rialto_core::choose::HttpRequest;
-use rialto_core::jwt::BearerToken;
-use rialto_core::refusal::Rejection;
-use rialto_core::retry::AttemptFailure;
+use rialto_routing::admission::Permit;
+use rialto_routing::authorize::{Call, Headers, Operation};
+use rialto_routing::choose::HttpRequest;
+use rialto_routing::jwt::BearerToken;
+use rialto_routing::failure::refusal::Rejection;
+use rialto_routing::failure::retry::AttemptFailure;
 use rialto_types::error::Code;
+use rialto_gateway_tunnel::header::StreamRefusal;
 
 use crate::jwt::RequestToken;
 use crate::observe::FlowInfo;
 use crate::shared::Tables;
-use crate::tunnel::header::StreamRefusal;
 
 pub(crate) mod inbound;
 pub(crate) mod outbound;

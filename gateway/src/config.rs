@@ -5,10 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::limits;
-use rialto_core::memory::MEMORY_BUDGET_BYTES_MIN;
-use rialto_core::trace::SampleRate;
-use rialto_types::cluster::GatewayAddress;
+use rialto_transport::memory::MEMORY_BUDGET_BYTES_MIN;
+use rialto_routing::trace::SampleRate;
+use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::duration;
 use rialto_types::id::InstanceId;
 use rialto_wire::enroll::{AgentService, BootstrapSource, NoAgent};
@@ -16,15 +15,16 @@ use rialto_wire::otlp::OtlpCollector;
 use rialto_wire::proxy::HttpProxy;
 use serde::{Deserialize, Serialize};
 
+use crate::limits;
+
 pub use crate::jwt::JwksConfig;
-use crate::memory::MemoryBudget;
+use rialto_gateway_io::memory::MemoryBudget;
 use crate::metrics::Metrics;
-use crate::tunnel::{TransportMode, TunnelOptions, quic};
+use rialto_gateway_tunnel::{TransportMode, TunnelOptions, quic};
 pub use crate::udp_flows::UdpLimits;
 
-mod http;
 
-pub use http::{Http1Config, Http2Config, HttpConfig, InvalidLimit};
+pub use rialto_gateway_http::config::{Http1Config, Http2Config, HttpConfig, InvalidLimit};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

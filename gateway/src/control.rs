@@ -20,9 +20,9 @@ use base64::Engine;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use prometheus_client::registry::Registry;
-use rialto_core::runtime::Runtime;
+use rialto_routing::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
-use rialto_types::cluster::{bridge_trust_domain, trust_domain};
+use rialto_types::resource::cluster::{bridge_trust_domain, trust_domain};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::finding::Finding;
@@ -42,6 +42,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 use tokio_util::sync::CancellationToken;
+use rialto_gateway_tunnel::quic;
 
 use crate::config::Config;
 use crate::edge::{self, EdgeConfig, EdgeControl, EdgeUpdate};
@@ -50,7 +51,6 @@ use crate::metrics::Metrics;
 use crate::outbox::Outbox;
 use crate::quota::LocalQuotas;
 use crate::shared::Tables;
-use crate::tunnel::quic;
 use crate::worker::{self, Worker, WorkerGroup, WorkerOptions};
 use crate::workers::{Stopping, WorkerThreads, Workers};
 use crate::{handover, limits, traffic};
@@ -390,7 +390,7 @@ impl GatewayControl {
         let control = || Arc::clone(self);
         tasks.spawn(control().watch_identity().map(|()| "the identity watcher"));
         tasks.spawn(control().report_traffic().map(|()| "the traffic reporter"));
-        tasks.spawn(crate::memory::trim_periodically().map(|()| "the memory trimmer"));
+        tasks.spawn(rialto_gateway_io::memory::trim_periodically().map(|()| "the memory trimmer"));
         if let Some(EdgeControl { state, .. }) = &self.edge {
             let reloading = edge::reload_certificates(Arc::clone(state));
             tasks.spawn(reloading.map(|()| "the certificate reloader"));

@@ -20,18 +20,15 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
-use rialto_core::choose::CallError;
-use rialto_core::edge::{
-    ClientLimiter, Destination, EdgeConnection, EdgeRouter, ListenerFaults, RouteLoss,
-    missing_imports,
-};
-use rialto_core::refusal::Rejection;
-use rialto_types::cluster::trust_domain;
+use rialto_routing::choose::CallError;
+use rialto_routing::edge::{ClientLimiter, Destination, EdgeConnection, EdgeRouter, ListenerFaults, RouteLoss, missing_imports};
+use rialto_routing::failure::refusal::Rejection;
+use rialto_types::resource::cluster::trust_domain;
 use rialto_types::edge::{EdgeSettings, EdgeTable, ListenerProtocol};
 use rialto_types::error::Code;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::{ClusterName, GatewayName, ServiceName, SpiffeId};
-use rialto_types::service::Transport;
+use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::Snapshot;
 
 use crate::access_log::EdgeRecord;

@@ -21,25 +21,18 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::shared::WorkerState;
-use crate::task_pool::TaskPool;
-use crate::{config, limits};
-use rialto_core::budget;
+use rialto_gateway_io::task_pool::TaskPool;
+use rialto_routing::failure::budget;
 use tokio::sync::Semaphore;
 
+use crate::shared::WorkerState;
+use crate::{config, limits};
+
 mod alarm;
-mod body;
-mod chunks;
 mod client;
 mod client_sink;
 mod endpoint;
-mod error;
 mod exchange;
-mod frames;
-pub(crate) mod fuzz;
-mod head;
-mod head_reader;
-mod hop;
 pub(crate) mod http2;
 pub(crate) mod inbound;
 mod local_response;
@@ -50,12 +43,11 @@ mod propagation;
 mod replay;
 mod session;
 mod stream_pool;
-mod target;
 mod transport;
 mod upstream;
 
-pub(crate) use error::CodecError;
-pub(crate) use head::{HttpVersion, RequestHead};
+pub(crate) use rialto_gateway_http::error::CodecError;
+pub(crate) use rialto_gateway_http::head::{HttpVersion, RequestHead};
 pub(crate) use local_response::LocalResponse;
 pub(crate) use policy::http_request;
 

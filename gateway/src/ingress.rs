@@ -10,22 +10,23 @@ use std::time::Instant;
 use std::{fmt, io};
 
 use nix::errno::Errno;
-use rialto_core::choose;
+use rialto_routing::choose;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::{EndpointName, ServiceName, VipKey};
 use rialto_types::local::LocalTable;
-use rialto_types::service::Transport;
+use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::listener::stop_accepting;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::AbortHandle;
+use rialto_gateway_io::socket::set_options;
+use rialto_gateway_io::socket::tls::ClientTls;
+use rialto_gateway_io::datagrams;
 
 use crate::config::CaptureMode;
 use crate::shared::{FrontendTable, Tables, WorkerState};
-use crate::socket::set_options;
-use crate::socket::tls::ClientTls;
-use crate::{datagrams, limits};
+use crate::limits;
 
 /// A connection from a local workload, and the service port that it dialled. With a frontend, they
 /// are its name and the listener's port until it selects a service.

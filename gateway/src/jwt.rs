@@ -11,10 +11,10 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use rialto_core::jwt::{TokenError, VerifiedClaims, check_claims};
-use rialto_core::oidc::Claims;
+use rialto_routing::jwt::{TokenError, VerifiedClaims, check_claims};
+use rialto_routing::oidc::Claims;
 use rialto_types::id::Timestamp;
-use rialto_types::policy::JwtProvider;
+use rialto_types::resource::policy::JwtProvider;
 use rialto_wire::digest::sha256;
 use rialto_wire::jwt::{VerifyError, unverified_issuer};
 use tokio::time::timeout;

@@ -13,52 +13,38 @@
 //! `http`; `call`, `throttle` and `observe`; `shared`; `jwt` and `tunnel`.
 
 pub mod access_log;
-mod arena;
 mod call;
-mod clock;
 pub mod config;
 mod control;
-mod datagrams;
 mod edge;
-mod grpc;
 mod handover;
 mod http;
 mod ingress;
 mod jwt;
 mod limits;
-pub mod memory;
 pub mod metrics;
-mod notify;
 mod observe;
 mod outbox;
-mod prefetch;
 mod quota;
-mod scratch;
 mod shared;
-mod socket;
-mod task_pool;
 mod tcp;
 mod throttle;
 pub mod trace;
 mod traffic;
-pub mod tunnel;
 mod udp;
 mod udp_flows;
-mod waker;
 mod worker;
 mod workers;
 
 /// Fuzzing entry points for the parsers of untrusted input.
 #[doc(hidden)]
 pub mod fuzz {
-    pub use crate::http::fuzz::messages;
-    pub use crate::http::http2::fuzz::http2;
-    pub use crate::tunnel::fuzz::frames;
+    pub use rialto_gateway_http::fuzz::messages;
+    pub use rialto_gateway_http::http2::fuzz::http2;
+    pub use rialto_gateway_tunnel::fuzz::frames;
 }
 
 pub use config::Config;
 pub use control::{Gateway, run, run_edge};
 pub use edge::{EdgeConfig, EdgeTunnelConfig};
 
-#[cfg(test)]
-mod testing;

@@ -3,23 +3,23 @@
 mod local_counter;
 mod worker_stats;
 
+use std::sync::Arc;
+
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use rialto_core::admission::AuditDenial;
+use rialto_routing::admission::AuditDenial;
 use rialto_types::finding::Finding;
 use rialto_wire::admin::IdentityMetrics;
 use rialto_wire::identity::Identity;
 use rialto_wire::otlp::ExportMetrics;
-use std::sync::Arc;
 use tokio::sync::watch;
+use rialto_gateway_io::memory::MemoryBudget;
+use rialto_gateway_tunnel::quic::StrayDatagrams;
 
-use crate::memory::MemoryBudget;
 use crate::traffic::Totals;
-use crate::tunnel::quic::StrayDatagrams;
-
 use local_counter::LocalCounter;
 pub use worker_stats::{PeerStats, WorkerStats, WorkerStatsMap};
 

@@ -4,8 +4,7 @@ use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-
-use crate::notify::wait_for;
+use rialto_gateway_io::notify::wait_for;
 
 /// A bounded queue. When it is full, the oldest report is dropped.
 #[derive(Debug)]

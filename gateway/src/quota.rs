@@ -3,8 +3,8 @@
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use rialto_core::quota::QuotaClient;
-use rialto_core::runtime::Runtime;
+use rialto_routing::admission::quota::QuotaClient;
+use rialto_routing::runtime::Runtime;
 use rialto_types::id::ClusterName;
 use rialto_types::quota::{Demands, QuotaShares};
 use rialto_types::snapshot::Snapshot;

@@ -4,15 +4,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use rialto_types::id::ServiceName;
+use rialto_gateway_io::datagrams::UdpBatcher;
+use rialto_gateway_io::scratch::ScratchBuffer;
+use rialto_gateway_tunnel::pool::{PeerId, TunnelPool};
 
 use crate::access_log::AccessLog;
-use crate::datagrams::UdpBatcher;
 use crate::jwt::TokenVerifier;
 use crate::metrics::{Metrics, SideCounters};
-use crate::scratch::ScratchBuffer;
 use crate::trace::Tracer;
 use crate::traffic::TrafficCounters;
-use crate::tunnel::pool::{PeerId, TunnelPool};
 use crate::udp_flows::UdpFlows;
 
 mod demand;

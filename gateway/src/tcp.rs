@@ -7,20 +7,20 @@
 
 use std::net::SocketAddr;
 
-use crate::limits;
-use rialto_core::health::EndpointOutcome;
-use rialto_core::retry::AttemptFailure;
+use rialto_routing::health::EndpointOutcome;
+use rialto_routing::failure::retry::AttemptFailure;
 use rialto_types::error::{Chain, Code};
-use rialto_types::service::Transport;
+use rialto_types::resource::service::Transport;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use rialto_gateway_io::socket::configure;
 
+use crate::limits;
 use self::copy::TcpRelayError;
 use crate::call::AttemptError;
 use crate::call::outbound::revoked_by_peer;
 use crate::observe::FlowInfo;
 use crate::shared::WorkerState;
-use crate::socket::configure;
 
 mod copy;
 pub(crate) mod detection;

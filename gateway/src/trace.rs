@@ -10,7 +10,7 @@
 use std::cell::RefCell;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use rialto_core::trace::{SampleRate, TraceContext};
+use rialto_routing::trace::{SampleRate, TraceContext};
 use rialto_wire::otlp::{Attributes, OtlpSender, OtlpSpan, OtlpSpanKind, Records};
 use tokio::time::Instant;
 

@@ -18,17 +18,17 @@ use std::hash::{BuildHasher, RandomState};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use crate::limits;
-use rialto_core::outcome::Outcome;
+use rialto_routing::failure::outcome::Outcome;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
 use rialto_types::traffic::{
     BUCKETS, Histogram, LinkReport, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport,
 };
 use rialto_wire::identity;
+use rialto_gateway_tunnel::ConnectionId;
+use rialto_gateway_tunnel::pool::{ConnectionReport, PeerId};
 
-use crate::tunnel::ConnectionId;
-use crate::tunnel::pool::{ConnectionReport, PeerId};
+use crate::limits;
 
 pub(crate) use merge::merge;
 pub(crate) use pending::PendingRequestGuard;

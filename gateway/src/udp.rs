@@ -8,10 +8,10 @@
 //!                          stream from a peer ───────┘            └─> stream to a peer
 //! ```
 
-use rialto_core::choose;
-use rialto_core::retry::AttemptFailure;
+use rialto_routing::choose;
+use rialto_routing::failure::retry::AttemptFailure;
 use rialto_types::error::Chain;
-use rialto_types::service::Transport;
+use rialto_types::resource::service::Transport;
 
 use crate::call::{AttemptError, EndpointAttempt};
 use crate::shared::WorkerState;

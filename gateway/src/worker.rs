@@ -14,31 +14,31 @@ use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-use crate::limits;
-use rialto_core::health::{HealthEvent, HealthNotice, PathStats, PeerRef};
+use rialto_routing::health::{HealthEvent, HealthNotice, PathStats, PeerRef};
 use rialto_types::error::Chain;
 use rialto_types::id::{InstanceId, Role, SpiffeId};
 use rialto_wire::identity::{self, ExpectedPeer, Identity};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::Notify;
 use tokio::time::Instant;
+use rialto_gateway_io::datagrams::UdpBatcher;
+use rialto_gateway_io::scratch::ScratchBuffer;
+use rialto_gateway_io::task_pool::TaskPool;
+use rialto_gateway_tunnel::pool::{Authenticate, IdentityError, PeerId, PoolEvent, TunnelPool};
+use rialto_gateway_tunnel::quic::{BindError, TunnelTls};
+use rialto_gateway_tunnel::{ConnectionId, ConnectionLost, ConnectionStats, TunnelEndpoint};
 
+use crate::limits;
 use crate::config::CaptureMode;
-use crate::datagrams::UdpBatcher;
 use crate::http::HttpContext;
 use crate::ingress::{Downstream, IngressListeners};
 use crate::jwt::TokenVerifier;
 use crate::metrics::{PeerEvent, Side, SideCounters};
-use crate::scratch::ScratchBuffer;
 use crate::shared::{
     DemandTracker, FlowGuard, FlowTelemetry, FlowTracker, HealthTracker, TableStore, Tables,
     WorkerState,
 };
-use crate::task_pool::TaskPool;
 use crate::traffic::TrafficCounters;
-use crate::tunnel::pool::{Authenticate, IdentityError, PeerId, PoolEvent, TunnelPool};
-use crate::tunnel::quic::{BindError, TunnelTls};
-use crate::tunnel::{ConnectionId, ConnectionLost, ConnectionStats, TunnelEndpoint};
 use crate::udp_flows::UdpFlows;
 
 mod command;

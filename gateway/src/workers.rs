@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::{mpsc, oneshot};
+use rialto_gateway_tunnel::bind_worker_sockets;
+use rialto_gateway_tunnel::quic::{BindError, WorkerSocket};
 
 use crate::limits;
 use crate::shared::Tables;
-use crate::tunnel::bind_worker_sockets;
-use crate::tunnel::quic::{BindError, WorkerSocket};
 use crate::worker::{
     self, Worker, WorkerCommand, WorkerDump, WorkerGroup, WorkerOptions, WorkerStartError,
 };

@@ -76,13 +76,13 @@ fn counters_and_locks_in_documents_are_rejected() {
     let files = files();
     let documents = files.iter().filter(|file| file.path.starts_with("api/types/src/"));
     let findings = search(documents, |line| line.contains("disallowed_types").then_some("allowed"));
-    report(&findings, "keep the counter in core/src/runtime");
+    report(&findings, "keep the counter in core/routing/src/runtime");
 }
 
 #[test]
 fn third_party_types_stay_in_their_adapter_modules() {
     const KUBERNETES: &[&str] =
-        &["agent/src/kubernetes/api", "cli/src/client/install", "cli/src/client/uninstall"];
+        &["agent/src/kubernetes/api", "cli/client/src/commands/install", "cli/client/src/commands/uninstall"];
     /// A word that indicates a third-party type, and the files that may use it.
     const HOMES: &[(&str, &[&str])] = &[
         ("raft::prelude", &["bridge/src/raft"]),
@@ -90,13 +90,13 @@ fn third_party_types_stay_in_their_adapter_modules() {
         ("RawNode", &["bridge/src/raft"]),
         ("zookeeper_client", &["agent/src/discovery/zookeeper"]),
         ("protobuf::", &["bridge/src/raft"]),
-        ("quinn_udp::", &["gateway/src/tunnel/quic", "gateway/src/datagrams.rs"]),
-        ("quinn_proto::", &["gateway/src/tunnel/quic"]),
+        ("quinn_udp::", &["gateway/tunnel/src/quic", "gateway/io/src/datagrams.rs"]),
+        ("quinn_proto::", &["gateway/tunnel/src/quic"]),
         ("hickory_server::", &["dns/src/convert", "dns/src/forward", "dns/src/server"]),
         ("hickory_resolver::", &["agent/src/resolver"]),
-        ("axum::", &["api/wire/src/rest", "api/wire/src/admin", "api/wire/src/openapi"]),
+        ("axum::", &["api/rest/src/server", "api/wire/src/admin", "api/rest/src/openapi"]),
         ("tonic::", exceptions::GRPC),
-        ("httparse::", &["gateway/src/http/head", "api/wire/src/proxy"]),
+        ("httparse::", &["gateway/http/src/head", "api/wire/src/proxy"]),
         ("rcgen::", &["api/wire/src/identity"]),
         ("x509_parser::", &["api/wire/src/identity"]),
         ("serde_saphyr::", exceptions::YAML),

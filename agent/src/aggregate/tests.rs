@@ -180,7 +180,7 @@ fn service() -> impl Strategy<Value = RegistryService> {
             ports: BTreeMap::from([(80, 8_080)]),
             udp_ports: BTreeMap::new(),
         };
-        let protocol = rialto_types::service::AppProtocol::Tcp;
+        let protocol = rialto_types::resource::service::AppProtocol::Tcp;
         RegistryService {
             origin: None,
             ports: vec![RegistryPort { name: None, number: 80, target: 80, protocol }],

@@ -11,7 +11,7 @@ use rialto_types::map::Map;
 use rialto_types::object::Key;
 use rialto_types::report::VirtualIps;
 use rialto_types::snapshot::Snapshot;
-use rialto_types::statement::{ClusterStatements, StatementStatus};
+use rialto_types::resource::statement::{ClusterStatements, StatementStatus};
 use rialto_types::usage::EndpointUsage;
 use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::{Enrolled, IdentityDir};

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use rialto_types::api::{ExplainRequest, Explanation};
-use rialto_types::cluster::JoinRole;
+use rialto_types::resource::cluster::JoinRole;
 use rialto_types::edge::EdgeTable;
 use rialto_types::error::Code;
 use rialto_types::format::Format;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use rialto_types::id::ServiceName;
-use rialto_types::service::AppProtocol;
+use rialto_types::resource::service::AppProtocol;
 use serde::{Deserialize, Serialize};
 
 use crate::limits;

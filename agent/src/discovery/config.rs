@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rialto_types::duration;
 use rialto_types::id::{Namespace, ResourceName, ServiceName};
-use rialto_types::service::AppProtocol;
+use rialto_types::resource::service::AppProtocol;
 use serde::{Deserialize, Serialize};
 
 use crate::discovery::adapter::{Adapter, SettingError};

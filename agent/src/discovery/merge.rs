@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::ServiceName;
-use rialto_types::service::Transport;
+use rialto_types::resource::service::Transport;
 
 use crate::discovery::state::{NameRecords, Names, SourceService, summarize};
 use crate::discovery::translate::quote;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use rialto_types::duration;
 use rialto_types::finding::{Finding, FindingLevel};
-use rialto_types::service::ServiceOrigin;
+use rialto_types::resource::service::ServiceOrigin;
 use rialto_wire::subscribe::Backoff;
 use tokio::sync::watch;
 

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use rialto_types::resource::service::AppProtocol;
+
 use crate::discovery::adapter::{Instance, OWNER_KEY, PublishedService, RenderError};
-use rialto_types::service::AppProtocol;
 
 /// With the value `true`, clients must speak TLS. Spring Cloud Consul reads the same key.
 const SECURE_KEY: &str = "secure";

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rialto_types::finding::Finding;
 use rialto_types::id::ServiceName;
-use rialto_types::service::{AppProtocol, ServiceOrigin};
+use rialto_types::resource::service::{AppProtocol, ServiceOrigin};
 use serde::{Deserialize, Serialize};
 
 use crate::limits;

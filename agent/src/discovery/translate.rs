@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 
 use rialto_types::id::{Namespace, ResourceName, ServiceName};
-use rialto_types::service::{AppProtocol, ServiceOrigin};
+use rialto_types::resource::service::{AppProtocol, ServiceOrigin};
 use serde::Deserialize;
 use serde::de::value::{Error, StrDeserializer};
 

@@ -9,7 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rialto_core::edge::{self, EdgeCompilation, EdgeInputs};
+use rialto_routing::edge::{self, EdgeCompilation, EdgeInputs};
 use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::report::ClusterReport;

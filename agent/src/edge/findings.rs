@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use rialto_core::edge::EdgeCompilation;
+use rialto_routing::edge::EdgeCompilation;
 use rialto_types::edge::{Condition, ConditionKind};
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::GatewayName;

@@ -7,8 +7,8 @@ use std::time::Instant;
 
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::ServiceName;
-use rialto_types::naming::{EXTERNAL_HOST_LABEL, ExternalCheck, ExternalServiceSpec};
-use rialto_types::service::Transport;
+use rialto_types::resource::naming::{EXTERNAL_HOST_LABEL, ExternalCheck, ExternalServiceSpec};
+use rialto_types::resource::service::Transport;
 use serde::{Deserialize, Serialize};
 
 use crate::limits;

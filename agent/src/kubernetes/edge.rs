@@ -13,12 +13,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rialto_core::edge::{EdgeCompilation, EdgeCompiler, PortsByService, RouteStatuses};
+use rialto_routing::edge::{EdgeCompilation, EdgeCompiler, PortsByService, RouteStatuses};
 use rialto_types::edge::ObjectName;
 use rialto_types::finding::Finding;
 use rialto_types::id::ClusterName;
 use rialto_types::report::ClusterReport;
-use rialto_types::service::{AppProtocol, ServicePort};
+use rialto_types::resource::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::identity::{self, Fingerprint, Identity};
 use tokio::sync::{mpsc, watch};

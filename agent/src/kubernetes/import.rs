@@ -15,14 +15,12 @@ use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use crate::events::services_changed;
-use crate::limits;
 use futures::StreamExt;
 use http::Method;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::id::{PortName, VipKey};
-use rialto_types::import::PortProtocol;
+use rialto_types::resource::import::PortProtocol;
 use rialto_types::local::LocalTable;
 use rialto_types::report::VirtualIps;
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
@@ -32,6 +30,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
+use crate::events::services_changed;
+use crate::limits;
 use super::api::{BodyKind, Error, KubeClient, allow_missing, concurrently};
 use super::mcs::MANAGER;
 use super::object::ObjectList;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use rialto_types::id::Timestamp;
-use rialto_types::import::IpFamily;
-use rialto_types::stateful::ExportOptions;
+use rialto_types::resource::import::IpFamily;
+use rialto_types::resource::stateful::ExportOptions;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};

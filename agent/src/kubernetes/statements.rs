@@ -12,7 +12,7 @@
 use rialto_types::error::Chain;
 use rialto_types::finding::Finding;
 use rialto_types::object::Kind;
-use rialto_types::statement::{ClusterStatements, STATED_KINDS};
+use rialto_types::resource::statement::{ClusterStatements, STATED_KINDS};
 use serde_json::Value;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -33,7 +33,7 @@ use cache::{ObservedObjects, StatementCache};
 use convert::LiveObject;
 pub(crate) use convert::items;
 use gateway_routes::{GatewayRouteCache, GatewayRoutes};
-pub(crate) use rialto_core::statement_sync::CONTROLLER;
+pub(crate) use rialto_control::statement_sync::CONTROLLER;
 pub(crate) use status::{conditions_of, replace_entries};
 pub(crate) use writer::StatusWriter;
 

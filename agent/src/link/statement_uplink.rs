@@ -7,13 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use rialto_core::statement_sync::{
-    BatchBudget, KindListing, StatementBatch, StatusBatch, keep_served, within_size_limit,
-};
+use rialto_control::statement_sync::{BatchBudget, KindListing, StatementBatch, StatusBatch, keep_served, within_size_limit};
 use rialto_types::format::Format;
 use rialto_types::map::Map;
 use rialto_types::object::{Key, Kind};
-use rialto_types::statement::{ClusterStatements, Statement, StatementStatus, StatementVerdict};
+use rialto_types::resource::statement::{ClusterStatements, Statement, StatementStatus, StatementVerdict};
 
 use crate::limits;
 

@@ -1,11 +1,22 @@
 //! REST API types other than resources: history, status, convergence and explanations.
 
+pub mod upgrade;
+pub mod suggest;
+pub mod session;
+pub mod rotation;
+pub mod plan;
+pub mod fault;
+pub mod command;
+pub mod check;
+pub mod backup;
+pub mod access_review;
+
 use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::{ContactState, SubscriberStatus};
+use crate::resource::cluster::{ContactState, SubscriberStatus};
 use crate::error::Problem;
 use crate::id::{ClusterName, InstanceId, Revision, Timestamp};
 use crate::object::{Document, Key};
@@ -289,7 +300,7 @@ pub enum MemberRole {
 pub struct ClusterSummary {
     pub name: ClusterName,
     pub drained: bool,
-    pub agent: crate::cluster::ComponentContact,
+    pub agent: crate::resource::cluster::ComponentContact,
     /// Gateways that the agent knows, plus those that died in the last few minutes.
     pub gateways: u32,
     pub gateways_live: u32,
@@ -418,7 +429,7 @@ pub struct ShiftRequest {
     pub weights: std::collections::BTreeMap<crate::id::ResourceName, u32>,
     /// Shifts only calls with this header; other calls are unaffected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub header: Option<crate::route::HeaderMatch>,
+    pub header: Option<crate::resource::route::HeaderMatch>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// Allows backends that no cluster exports. Their share of calls fails until one does.

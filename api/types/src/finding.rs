@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::Timestamp;
 use crate::limits;
-use crate::service::ServiceOrigin;
+use crate::resource::service::ServiceOrigin;
 
 /// The result of one diagnostic check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

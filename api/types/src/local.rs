@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::Format;
 use crate::id::{AccountName, ClusterName, Namespace, ResourceName, ServiceName};
-use crate::service::Transport;
+use crate::resource::service::Transport;
 use crate::usage::EndpointUsage;
 
 /// The local cluster's endpoints and callers. Unchanged entries are shared with the previous table.

@@ -15,11 +15,11 @@ use serde_json::Value;
 use crate::format::Format;
 use crate::id::{ClusterName, Namespace, ResourceName, Revision, ServiceName, Timestamp};
 use crate::limits;
-use crate::owner::Owner;
-use crate::route::{HttpRouteSpec, ParentRef};
-use crate::spec::{Reference, References, ResourceSpec};
+use crate::resource::owner::Owner;
+use crate::resource::route::{HttpRouteSpec, ParentRef};
+use crate::resource::spec::{Reference, References, ResourceSpec};
 use crate::text;
-use crate::validate::{FieldError, invalid};
+use crate::resource::validate::{FieldError, invalid};
 
 mod kind;
 mod protection;

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::id::ServiceName;
-use crate::policy::LimitScope;
+use crate::resource::policy::LimitScope;
 
 /// The share that stands for the whole limit.
 pub const WHOLE: u32 = 1_000_000;

@@ -1,6 +1,6 @@
 //! The vocabulary of role-based access control: who asks, to do what, and where.
 //!
-//! This concerns users of the API. [`crate::policy::AccessPolicySpec`] concerns calls between
+//! This concerns users of the API. [`crate::resource::policy::AccessPolicySpec`] concerns calls between
 //! workloads.
 
 use std::fmt;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::JoinRole;
+use crate::resource::cluster::JoinRole;
 use crate::id::{ClusterName, ResourceName};
 
 /// What a join token carries. Its text is `rialto1.` and the JSON of this in base64url.

@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rand::Rng;
 use rand::seq::SliceRandom as _;
-use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::error::Chain;
 use rialto_types::id::Role;
+use rialto_types::resource::cluster::bridge_trust_domain;
 use tokio::time::timeout;
 use tonic::transport::Channel;
 

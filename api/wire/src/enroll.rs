@@ -12,13 +12,12 @@ use std::future::Future;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::limits;
-use rialto_types::cluster::{bridge_trust_domain, trust_domain};
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::{
     ClusterName, GatewayName, InstanceId, Role, SpiffeId, Timestamp, TrustDomain,
 };
+use rialto_types::resource::cluster::{bridge_trust_domain, trust_domain};
 use rialto_types::token::JoinToken;
 use rialto_types::validity::Validity;
 use serde::{Deserialize, Serialize};
@@ -35,6 +34,7 @@ use crate::grpc::{
 use crate::identity::{
     self, ExpectedPeer, Fingerprint, KeyRequest, Svid, TrustBundle, bundle, file, key, svid,
 };
+use crate::limits;
 use crate::subscribe::Backoff;
 use crate::transport;
 

@@ -25,16 +25,16 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'
 
 /// A server's address and TLS configuration.
 #[derive(Clone)]
-pub(crate) struct Origin {
+pub struct Origin {
     /// A name or an IP address, without brackets.
-    pub(crate) host: String,
-    pub(crate) port: u16,
-    pub(crate) tls: Option<Arc<ClientConfig>>,
+    pub host: String,
+    pub port: u16,
+    pub tls: Option<Arc<ClientConfig>>,
 }
 
 /// The step at which a request failed. Callers choose the words.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     #[error(transparent)]
     Connect(io::Error),
     #[error(transparent)]
@@ -49,7 +49,7 @@ type Connection = TokioIo<Either<TcpStream, TlsStream<TcpStream>>>;
 
 impl Origin {
     /// Sends one HTTP/1.1 request, and returns when the response headers have arrived.
-    pub(crate) async fn send(&self, request: Request<Bytes>) -> Result<Response<Incoming>, Error> {
+    pub async fn send(&self, request: Request<Bytes>) -> Result<Response<Incoming>, Error> {
         let connection = self.connect(|_| Ok(())).await?;
         let handshake = hyper::client::conn::http1::handshake(connection);
         let (mut sender, connection) = handshake.await.map_err(Error::Exchange)?;
@@ -63,7 +63,7 @@ impl Origin {
     }
 
     /// Opens a connection. `configure` sets socket options before the TLS handshake.
-    pub(crate) async fn connect(
+    pub async fn connect(
         &self,
         configure: fn(&TcpStream) -> io::Result<()>,
     ) -> Result<Connection, Error> {
@@ -77,7 +77,7 @@ impl Origin {
     }
 }
 
-pub(crate) fn with_query(path: &str, query: &[(&str, String)]) -> String {
+pub fn with_query(path: &str, query: &[(&str, String)]) -> String {
     let mut whole = path.to_string();
     for (at, (name, value)) in query.iter().enumerate() {
         let separator = if at == 0 { '?' } else { '&' };

@@ -49,9 +49,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 #[cfg(doc)]
 use crate::limits;
 use arc_swap::ArcSwap;
-use rialto_types::cluster::bridge_trust_domain;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::{Role, SpiffeId, Timestamp, TrustDomain};
+use rialto_types::resource::cluster::bridge_trust_domain;
 use rustls::pki_types::CertificateDer;
 use tokio::sync::watch;
 

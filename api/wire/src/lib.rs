@@ -11,34 +11,22 @@
 //! - [`enroll`]: obtaining, persisting and renewing an identity
 //! - [`listener`]: listener shutdown
 //! - [`transport`]: gRPC connections over mutual TLS and Unix sockets
-//! - [`rest`]: the REST API over one trait per group of routes; `openapi`: its description
 //! - `http_client`: the one HTTP client; [`web`]: requests to servers outside the federation
-//! - [`crd`]: the Kubernetes CRDs of the policy kinds
-//! - [`client`]: the typed client of the REST API
-//! - [`audit`]: the signed lines of the audit log, and their verification
-//! - [`diff`]: unified diffs of objects
 
 pub mod admin;
-pub mod audit;
-pub mod client;
 pub mod control_plane;
-pub mod crd;
-pub mod diff;
 pub mod digest;
 pub mod enroll;
 pub mod grpc;
 pub mod heartbeat;
-mod http_client;
+pub mod http_client;
 pub mod identity;
 pub mod jwt;
-mod limits;
+pub mod limits;
 pub mod listener;
 pub mod log_file;
-mod openapi;
 pub mod otlp;
 pub mod proxy;
-mod requirement;
-pub mod rest;
 pub mod subscribe;
 pub mod text_file;
 pub mod transport;

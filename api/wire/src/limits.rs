@@ -26,46 +26,6 @@ pub(crate) const BUNDLE_FILE_BYTES_MAX: u64 = 8 * 1024 * 1024;
 /// The minimum bytes of journalled deltas before a snapshot is rewritten in full.
 pub(crate) const SNAPSHOT_JOURNAL_BYTES_MIN: usize = 64 * 1024;
 
-// REST
-
-/// The deadline for a whole request body. The largest body needs 0.6 Mbit/s, and an idle client
-/// holds a connection no longer than one with slow headers.
-pub(crate) const REST_BODY_TIMEOUT: Duration = Duration::from_secs(15);
-/// The size of the buffer that peeks at a connection's first bytes. Later reads bypass it.
-pub(crate) const REST_PEEK_BYTES: usize = 512;
-/// Bytes that an HTTP/2 connection collects for one write: one TLS record.
-pub(crate) const REST_BATCH_BYTES: usize = 16 * 1024;
-/// The initial buffer for the response to a write, which has the object before and after it.
-pub(crate) const REST_WRITE_RESPONSE_BYTES: usize = 1024;
-/// Concurrent requests and watches on one HTTP/2 connection.
-pub(crate) const REST_STREAMS_MAX: u32 = 200;
-/// How long a closing listener waits for TCP handshakes in progress: one round trip within a site.
-/// A client that arrives in this window is refused a second later than usual.
-pub(crate) const REST_HANDSHAKE_GRACE: Duration = Duration::from_millis(5);
-/// How long a connection without a request may still send one after shutdown begins.
-pub(crate) const REST_REQUEST_GRACE: Duration = Duration::from_millis(500);
-/// Attempts to write a Cluster that keeps changing while its drain state is read.
-pub(crate) const REST_WRITE_ATTEMPTS_MAX: u32 = 4;
-/// Entries of the history, by default.
-pub(crate) const REST_HISTORY_DEFAULT: usize = 50;
-/// Bytes of one watch event, which is more than any API object.
-pub(crate) const REST_EVENT_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// The idle time after which a watch sends a comment, so that proxies keep it open.
-pub(crate) const REST_WATCH_KEEPALIVE: Duration = Duration::from_secs(15);
-
-// web UI
-
-/// The idle time after which a live stream sends a comment. The web UI uses it to detect lost
-/// connections.
-pub(crate) const LIVE_HEARTBEAT: Duration = Duration::from_secs(5);
-/// Views of one live stream: a page shows a few at once.
-pub(crate) const LIVE_VIEWS_MAX: usize = 8;
-
-// browser sessions
-
-/// Bytes of a cookie. A session has 250, plus up to 700 for a long user name.
-pub(crate) const SESSION_COOKIE_BYTES_MAX: usize = 1024;
-
 // control streams
 
 /// The timeout of the shutdown notice. The supervisor is waiting, and an unreachable control plane
@@ -78,7 +38,7 @@ pub(crate) const STREAM_MISSED_MIN: u32 = 3;
 pub(crate) const HANDSHAKES_MAX: usize = 256;
 /// gRPC connections per control plane node, sized for its share of the largest federation. More
 /// wait in the kernel's queue.
-pub(crate) const GRPC_CONNECTIONS_MAX: usize = 4 * 1024;
+pub const GRPC_CONNECTIONS_MAX: usize = 4 * 1024;
 /// Concurrent streams per gRPC connection; components need only a few.
 pub(crate) const GRPC_STREAMS_MAX: u32 = 256;
 /// How often a component checks whether its certificate is due for renewal.
@@ -139,11 +99,3 @@ pub(crate) const WEB_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const WEB_RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 /// Keys with which one token is tried. Only a token without `kid` needs more than one.
 pub(crate) const JWT_KEYS_TRIED_MAX: usize = 16;
-/// Characters of a refused request's path in the audit log: more than any valid path has.
-pub(crate) const AUDITED_PATH_CHARS_MAX: usize = 256;
-/// Characters of a refusal's message in the audit log. It may quote the request's body.
-pub(crate) const AUDITED_DETAIL_CHARS_MAX: usize = 512;
-/// Findings of each level that the verification of an audit log lists: more than anybody reads.
-pub(crate) const AUDIT_FINDINGS_MAX: usize = 50;
-/// Consecutive partial lines that a verification keeps. Each retry on a full disk can leave one.
-pub(crate) const AUDIT_PARTIAL_LINES_MAX: usize = 1_000;

@@ -197,7 +197,7 @@ impl ExternalServer {
     }
 
     /// Returns the response, whatever its status. The caller sets the timeout.
-    pub(crate) async fn send(
+    pub async fn send(
         &self,
         method: Method,
         path: String,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use rialto_types::cluster::trust_domain;
+use rialto_types::resource::cluster::trust_domain;
 use rialto_types::id::{InstanceId, SpiffeId};
 use rialto_types::limits;
 use rialto_types::report::{HealthSummary, ReportChange};

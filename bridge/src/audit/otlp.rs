@@ -1,6 +1,6 @@
 //! Converts a line of the audit log to an OpenTelemetry log record.
 
-use rialto_wire::audit::SignedLine;
+use rialto_rest::audit::SignedLine;
 use rialto_wire::otlp::{Attributes, OtlpLog, Severity, Value};
 
 pub(super) fn to_otlp_log(line: &str) -> Option<OtlpLog> {

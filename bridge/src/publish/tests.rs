@@ -1,4 +1,4 @@
-use rialto_types::cluster::GatewayAddress;
+use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::snapshot::ClusterEntry;
 use rialto_wire::grpc::Delta;
 use rialto_wire::subscribe::Assembler;

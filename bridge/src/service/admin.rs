@@ -5,26 +5,25 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use async_trait::async_trait;
-use rialto_core::members;
-use rialto_core::state::command::Action;
-use rialto_core::upgrade::{self, Repair};
+use rialto_control::members;
+use rialto_control::state::command::Action;
+use rialto_control::upgrade::{self, Repair};
 use rialto_types::api::{MemberRemoved, TokenReplaced, TokenReplacement};
-use rialto_types::backup::Backup;
-use rialto_types::cluster::{
-    JoinTokenIssued, JoinTokenRequest, JoinTokenSpec, bridge_trust_domain,
-};
+use rialto_types::api::backup::Backup;
+use rialto_types::resource::cluster::{JoinTokenIssued, JoinTokenRequest, JoinTokenSpec, bridge_trust_domain};
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, ResourceName, Revision};
 use rialto_types::object::{Metadata, Resource, Spec};
 use rialto_types::token::JoinToken;
-use rialto_types::upgrade::Upgrade;
+use rialto_types::api::upgrade::Upgrade;
 use rialto_wire::digest::hex;
 use rialto_wire::identity::{Fingerprint, now, token};
-use rialto_wire::rest::{AdminApi, ApiResult, WriteContext};
+use rialto_rest::server::{AdminApi, ApiResult, WriteContext};
+use rialto_rest::secret::TokenSecret;
 
 use super::install::JoinCommand;
-use crate::authority::{self, TokenSecret, random_bytes};
+use crate::authority::{self, random_bytes};
 use crate::blocking::run_blocking;
 use crate::node::Node;
 use crate::problem::not_bootstrapped;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use futures::Stream;
-use rialto_core::liveness::SubscriberKey;
+use rialto_control::liveness::SubscriberKey;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Role};
 use rialto_wire::grpc::control_server::Control;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use rialto_core::join::{self, Vacancy};
-use rialto_core::members;
-use rialto_core::state::command::{Action, RedeemToken};
-use rialto_core::state::trust::Member;
-use rialto_types::cluster::{JoinRole, JoinTokenSpec};
+use rialto_control::join::{self, Vacancy};
+use rialto_control::members;
+use rialto_control::state::command::{Action, RedeemToken};
+use rialto_control::state::trust::Member;
+use rialto_types::resource::cluster::{JoinRole, JoinTokenSpec};
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, ResourceName, SpiffeId};
@@ -16,11 +16,11 @@ use rialto_wire::grpc::{
     Credentials, MemberAddress, MemberSecrets, RedeemRequest, problem_to_status,
 };
 use rialto_wire::identity::now;
-use rialto_wire::rest::ApiResult;
+use rialto_rest::server::ApiResult;
 use tonic::{Request, Response, Status};
+use rialto_rest::secret::TokenSecret;
 
 use super::certificates::{issue_credentials, malformed_token};
-use crate::authority::TokenSecret;
 use crate::limits;
 use crate::node::Node;
 use crate::problem::unexpected_outcome;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use rialto_types::cluster::bridge_trust_domain;
+use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::{InstanceId, Role};

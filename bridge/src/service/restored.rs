@@ -1,7 +1,7 @@
 //! Handles a subscriber whose snapshot predates a restore, and so has data that the state lost.
 
-use rialto_core::state::command::{Action, Command};
-use rialto_types::cluster::ContactState;
+use rialto_control::state::command::{Action, Command};
+use rialto_types::resource::cluster::ContactState;
 use rialto_types::id::{ClusterName, Revision, Role};
 use rialto_wire::identity::now;
 use tokio::time::{sleep, timeout};

@@ -5,18 +5,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use async_trait::async_trait;
-use rialto_core::rollout::{self, CanaryMetrics, NextAction, RolloutMonitor};
-use rialto_core::state::command::Action;
-use rialto_core::state::rollout::{ACTOR, RolloutRecord, RolloutTransition};
-use rialto_core::traffic::MetricsWindow;
-use rialto_core::visibility::Visibility;
+use rialto_control::rollout::{self, CanaryMetrics, NextAction, RolloutMonitor};
+use rialto_control::state::command::Action;
+use rialto_control::state::traffic::rollout::{ACTOR, RolloutRecord, RolloutTransition};
+use rialto_control::traffic::MetricsWindow;
+use rialto_insight::visibility::Visibility;
 use rialto_types::api::WriteResponse;
 use rialto_types::id::{Revision, ServiceName, Timestamp};
 use rialto_types::rbac::UserInfo;
-use rialto_types::rollout::{RolloutControl, RolloutRequest, Rollouts};
-use rialto_types::route::BackendRef;
+use rialto_types::resource::rollout::{RolloutControl, RolloutRequest, Rollouts};
+use rialto_types::resource::route::BackendRef;
 use rialto_wire::identity::now;
-use rialto_wire::rest::{ApiResult, RolloutApi, WriteContext};
+use rialto_rest::server::{ApiResult, RolloutApi, WriteContext};
 use tokio::time::MissedTickBehavior;
 
 use super::write::{write, write_proposal};

@@ -7,19 +7,17 @@ use std::time::Duration;
 use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use rialto_core::rotation::RotationProgress;
-use rialto_core::state::command::Action;
-use rialto_core::state::rotation::{DomainCas, Reseal, RotationAction};
-use rialto_core::state::{State, trust};
-use rialto_core::upgrade;
+use rialto_control::rotation::RotationProgress;
+use rialto_control::state::command::Action;
+use rialto_control::state::rotation::{DomainCas, Reseal, RotationAction};
+use rialto_control::state::{State, trust};
+use rialto_control::upgrade;
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::id::{ClusterName, Role, SpiffeId, TrustDomain};
-use rialto_types::rotation::{
-    RotationPhase, RotationRequest, RotationStatus, RotationStep, SealKeyReplaced,
-};
+use rialto_types::api::rotation::{RotationPhase, RotationRequest, RotationStatus, RotationStep, SealKeyReplaced};
 use rialto_wire::identity::bundle::TrustAnchor;
 use rialto_wire::identity::{ExpectedPeer, Issuer, KeyRequest, TrustBundle, now, peer};
-use rialto_wire::rest::{ApiResult, RotationApi, WriteContext};
+use rialto_rest::server::{ApiResult, RotationApi, WriteContext};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 

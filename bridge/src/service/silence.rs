@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
-use rialto_core::state::command::Action;
-use rialto_core::statement_sync::{AgentObservation, SilenceTracker};
-use rialto_types::cluster::ContactState;
+use rialto_control::state::command::Action;
+use rialto_control::statement_sync::{AgentObservation, SilenceTracker};
+use rialto_types::resource::cluster::ContactState;
 use rialto_types::id::ClusterName;
 
 use crate::limits;

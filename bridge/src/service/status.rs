@@ -1,9 +1,9 @@
 //! Adds liveness data (soft state) to the status of documents.
 
-use rialto_core::liveness::LivenessReport;
-use rialto_core::state::State;
-use rialto_core::status;
-use rialto_types::cluster::ClusterStatus;
+use rialto_control::liveness::LivenessReport;
+use rialto_control::state::State;
+use rialto_control::status;
+use rialto_types::resource::cluster::ClusterStatus;
 use rialto_types::id::{ClusterName, ResourceName};
 use rialto_types::object::{Category, Document, Kind};
 use rialto_types::rbac::UserInfo;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use rialto_core::suggest;
+use rialto_insight::suggest;
 use rialto_types::id::ServiceName;
-use rialto_types::suggest::{PolicySuggestion, SuggestionQuery};
-use rialto_wire::rest::{ApiResult, SuggestApi};
+use rialto_types::api::suggest::{PolicySuggestion, SuggestionQuery};
+use rialto_rest::server::{ApiResult, SuggestApi};
 
 use crate::blocking::run_blocking;
 use crate::store::Store;

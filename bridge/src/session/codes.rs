@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::time::Instant;
 
 use rialto_types::rbac::UserInfo;
-use rialto_types::session::BrowserSession;
+use rialto_types::api::session::BrowserSession;
+use rialto_rest::secret::TokenSecret;
 
-use crate::authority::TokenSecret;
 use crate::limits;
 
 /// A user, and their session unless they have a token.

@@ -18,7 +18,7 @@ use oauth2::{
     StandardDeviceAuthorizationResponse, StandardRevocableToken, StandardTokenResponse,
     TokenResponse as _, TokenUrl,
 };
-use rialto_core::oidc::{self, ClaimError, ClaimMapping, Claims, Expected};
+use rialto_routing::oidc::{self, ClaimError, ClaimMapping, Claims, Expected};
 use rialto_types::finding::Finding;
 use rialto_types::rbac::UserInfo;
 use rialto_wire::identity::now;

@@ -1,7 +1,7 @@
 use std::net::Ipv4Addr;
 
-use rialto_core::state::oidc::{OidcSession, OidcSessionChange};
-use rialto_core::state::{Command, State};
+use rialto_control::state::access::oidc::{OidcSession, OidcSessionChange};
+use rialto_control::state::{Command, State};
 use rialto_types::id::Timestamp;
 use serde_json::json;
 

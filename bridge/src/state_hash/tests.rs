@@ -1,4 +1,4 @@
-use rialto_core::state::{Action, Command};
+use rialto_control::state::{Action, Command};
 use rialto_types::id::Timestamp;
 
 use super::*;

@@ -1,8 +1,8 @@
 use std::path::{Path, PathBuf};
 
-use rialto_core::state::Precondition;
-use rialto_core::state::command::Put;
-use rialto_core::state::trust::{Member, SealedCa};
+use rialto_control::state::Precondition;
+use rialto_control::state::command::Put;
+use rialto_control::state::trust::{Member, SealedCa};
 use rialto_types::id::Timestamp;
 
 use super::*;

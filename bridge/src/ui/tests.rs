@@ -1,6 +1,6 @@
 use std::fs;
 
-use rialto_wire::rest::WebUi;
+use rialto_rest::server::WebUi;
 
 #[path = "../../build/pack.rs"]
 mod pack;

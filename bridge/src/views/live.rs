@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::stream::{BoxStream, StreamExt};
 use rialto_types::error::Problem;
 use rialto_types::rbac::UserInfo;
-use rialto_wire::rest::{LiveEvent, Topic};
+use rialto_rest::server::{LiveEvent, Topic};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Instant;
 
-use rialto_core::state::State;
-use rialto_core::view::Catalog;
-use rialto_core::visibility::{Visibility, VisibilityKey};
+use rialto_control::state::State;
+use rialto_insight::view::Catalog;
+use rialto_insight::visibility::{Visibility, VisibilityKey};
 use rialto_types::object::Kind;
 
 use super::ViewFrame;

@@ -1,4 +1,4 @@
-use rialto_core::answer::RoutedFamilies;
+use rialto_routing::answer::RoutedFamilies;
 use rialto_types::id::{ClusterName, Revision};
 use rialto_types::snapshot::Snapshot;
 

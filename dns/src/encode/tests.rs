@@ -1,5 +1,5 @@
 use hickory_server::proto::op::Message;
-use rialto_core::answer::{DnsAnswer, DnsRecord, RecordData, RecordGroup, Soa};
+use rialto_routing::answer::{DnsAnswer, DnsRecord, RecordData, RecordGroup, Soa};
 
 use super::*;
 use crate::convert;

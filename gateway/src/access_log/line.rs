@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::io::Write;
 
 use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId, Timestamp};
-use rialto_types::service::Transport;
+use rialto_types::resource::service::Transport;
 
 use super::{AccessRecord, HttpRecord};
 

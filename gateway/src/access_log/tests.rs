@@ -64,7 +64,7 @@ proptest! {
 #[test]
 fn a_line_names_the_policy_in_audit_mode_that_would_deny_the_call() {
     let (caller, cluster, service) = names();
-    let reason = rialto_core::authorize::AuthzReason::Denied;
+    let reason = rialto_routing::authorize::AuthzReason::Denied;
     let denial = AuditDenial { service: service.clone(), policy: "trial".parse().ok(), reason };
     let record = AccessRecord { would_deny: Some(&denial), ..record(&caller, &cluster, &service) };
     let mut out = Vec::new();

@@ -6,18 +6,19 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use rialto_core::admission::{self, RateLimitCharge};
-use rialto_core::authorize::Call;
-use rialto_core::choose::affinity::AffinityKey;
-use rialto_core::fault::{self, FaultAction, InjectedFault};
-use rialto_core::refusal::{RefusalCode, Rejection};
-use rialto_core::retry::{
-    AttemptFailure, FailedAttempt, GiveUpReason, Retries, RetryDecision, RetryKind, TriedTarget,
-};
+use rialto_routing::admission::{self, RateLimitCharge};
+use rialto_routing::authorize::Call;
+use rialto_routing::choose::affinity::AffinityKey;
+use rialto_routing::failure::fault::{self, FaultAction, InjectedFault};
+use rialto_routing::failure::refusal::{RefusalCode, Rejection};
+use rialto_routing::failure::retry::{AttemptFailure, FailedAttempt, GiveUpReason, Retries, RetryDecision, RetryKind, TriedTarget};
 use rialto_types::error::{Chain, Code};
-use rialto_types::service::Transport;
+use rialto_types::resource::service::Transport;
 use rialto_wire::identity;
 use tokio::time::{Instant, sleep};
+use rialto_gateway_tunnel::header::{self, Backend, OpenHeader, OpenResponse, StreamMode};
+use rialto_gateway_tunnel::pool::{OpenedStream, PeerId};
+use rialto_gateway_tunnel::{RecvStream, TunnelConnection};
 
 use super::permit::{AdmissionRequest, CheckedPermit, Grant, ServedBy, hold, until_revoked};
 use super::select::{CallTarget, SelectedTarget, TargetQuery, TargetSelector};
@@ -28,9 +29,6 @@ use super::{
 use crate::limits;
 use crate::observe::FlowInfo;
 use crate::shared::{Tables, WorkerState};
-use crate::tunnel::header::{self, Backend, OpenHeader, OpenResponse, StreamMode};
-use crate::tunnel::pool::{OpenedStream, PeerId};
-use crate::tunnel::{RecvStream, TunnelConnection};
 
 /// The additional step that the outbound loop needs from a [`CallProtocol`].
 pub(crate) trait PeerProtocol: CallProtocol {
@@ -307,7 +305,7 @@ impl Outbound<'_> {
 
     /// Counts an HTTP request as pending, and adds the routing decision to a sampled trace.
     fn observe_attempt(&self, tables: &Tables) {
-        if matches!(self.query.flow, rialto_core::choose::FlowKind::Http(_)) {
+        if matches!(self.query.flow, rialto_routing::choose::FlowKind::Http(_)) {
             self.flow.mark_pending(&self.shared.telemetry.traffic);
         }
         self.flow.with_trace(|trace| {

@@ -1,15 +1,15 @@
 //! Admission of a stream from a peer gateway. The gateway must have capacity and not be draining,
 //! and the peer must be allowed to vouch for the caller.
 
-use rialto_core::authorize::{self, CallerInfo};
-use rialto_core::refusal::Rejection;
+use rialto_routing::authorize::{self, CallerInfo};
+use rialto_routing::failure::refusal::Rejection;
+use rialto_gateway_tunnel::header::{OpenHeader, OpenResponse, RefusalCode, StreamRefusal};
+use rialto_gateway_tunnel::pool::PeerId;
+use rialto_gateway_tunnel::{RecvStream, ResetCode, SendStream};
 
 use crate::metrics::Side;
 use crate::observe::FlowInfo;
 use crate::shared::{FlowGuard, Tables, WorkerState};
-use crate::tunnel::header::{OpenHeader, OpenResponse, RefusalCode, StreamRefusal};
-use crate::tunnel::pool::PeerId;
-use crate::tunnel::{RecvStream, ResetCode, SendStream};
 
 /// A stream whose header was read and whose caller is verified.
 pub(crate) struct AdmittedStream {

@@ -1,4 +1,4 @@
-use rialto_core::authorize::*;
+use rialto_routing::authorize::*;
 
 use self::probe::*;
 

@@ -4,13 +4,12 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::pin::Pin;
 
-use crate::limits;
 use futures::Stream;
-use rialto_types::cluster::GatewayAddress;
+use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::edge::ListenerProtocol;
 use rialto_types::id::{Revision, ServiceName, SpiffeId};
 use rialto_types::local::{EndpointHealth, LocalEndpoint};
-use rialto_types::service::{AppProtocol, ServicePort};
+use rialto_types::resource::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{ClusterEntry, FailoverEntry, ServiceEntry, SnapshotEntry};
 use rialto_wire::grpc::control_server::{Control as ControlService, ControlServer};
 use rialto_wire::grpc::local_join_server::{LocalJoin, LocalJoinServer};
@@ -26,11 +25,12 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
+use rialto_gateway_io::testing::until_async;
 
+use crate::limits;
 use super::*;
 use crate::config::{AccessLogTarget, CaptureMode, TunnelConfig};
 use crate::edge::tests::{edge_table, import};
-use crate::testing::until_async;
 
 const PORT: u16 = 9080;
 
@@ -143,14 +143,14 @@ async fn start(dir: &Path) -> (Running, CancellationToken) {
             outbound_only: false,
             listen: (Ipv4Addr::LOCALHOST, 0).into(),
             advertise: None,
-            carriers: crate::tunnel::TransportMode::Auto,
+            carriers: rialto_gateway_tunnel::TransportMode::Auto,
             advertise_tcp: None,
             mtu_max: limits::TUNNEL_MTU_MAX,
             send_window_bytes: limits::TUNNEL_SEND_WINDOW_BYTES,
         },
         workers: Some(2),
         capture: CaptureMode::Bind,
-        http: crate::config::HttpConfig::default(),
+        http: rialto_gateway_http::config::HttpConfig::default(),
         jwks: crate::config::JwksConfig::default(),
         admin: (Ipv4Addr::LOCALHOST, 0).into(),
         access_log: AccessLogTarget::File(dir.join("access.log")),

@@ -4,22 +4,22 @@
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-use rialto_core::edge;
+use rialto_routing::edge;
 use rialto_types::edge::{EdgeSettings, ListenerProtocol};
 use rialto_types::finding::Finding;
-use rialto_types::service::Transport;
+use rialto_types::resource::service::Transport;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use rialto_gateway_io::memory::MemoryBudget;
+use rialto_gateway_io::socket::tls::ClientTls;
+use rialto_gateway_io::socket::{peek_until, reset_on_drop};
 
 use super::{EdgeClient, EdgeView};
 use crate::http::HttpContext;
 use crate::ingress::{Downstream, FailedListeners};
-use crate::memory::MemoryBudget;
 use crate::metrics::Side;
 use crate::shared::{FlowGuard, Tables, WorkerState};
-use crate::socket::tls::ClientTls;
-use crate::socket::{peek_until, reset_on_drop};
 use crate::udp::UdpClient;
 use crate::worker::Frontend;
 use crate::{http, limits, tcp, udp};

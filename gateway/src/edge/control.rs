@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
-use rialto_core::edge;
-use rialto_core::explain::LocalView;
-use rialto_core::runtime::Runtime;
+use rialto_routing::edge;
+use rialto_routing::explain::LocalView;
+use rialto_routing::runtime::Runtime;
 use rialto_types::edge::{BackendTarget, EdgeExplainRequest, EdgeExplanation, EdgeTable};
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local::LocalTable;

@@ -4,11 +4,11 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use rialto_core::choose::{self, CallError, RouteFilters};
-use rialto_core::edge::{self, Destination, EdgeAction, RequestDecision};
-use rialto_core::refusal::Rejection;
+use rialto_routing::choose::{self, CallError, RouteFilters};
+use rialto_routing::edge::{self, Destination, EdgeAction, RequestDecision};
+use rialto_routing::failure::refusal::Rejection;
 use rialto_types::error::Code;
-use rialto_types::route::{HeaderField, Scheme};
+use rialto_types::resource::route::{HeaderField, Scheme};
 
 use super::{EdgeClient, EdgeView, forwarded, refusal_reason, revocation};
 use crate::access_log::EdgeRecord;

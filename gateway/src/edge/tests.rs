@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::Path;
 
-use rialto_core::edge::{local_view, snapshot_view};
+use rialto_routing::edge::{local_view, snapshot_view};
 use rialto_types::edge::{
     BackendTarget, CertificateFiles, EdgeBackend, EdgeListener, EdgeRule, ObjectName,
 };
-use rialto_types::service::AppProtocol;
+use rialto_types::resource::service::AppProtocol;
 use rialto_types::snapshot::{ClusterEntry, RouteRule};
 use rialto_wire::enroll::LocalComponent;
 use rialto_wire::identity;
@@ -18,12 +18,12 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
+use rialto_gateway_io::memory::MemoryBudget;
+use rialto_gateway_io::socket::tls::ClientTls;
+use rialto_gateway_io::testing::{until, until_async};
 
 use super::*;
-use crate::memory::MemoryBudget;
 use crate::metrics::{Side, SideReason};
-use crate::socket::tls::ClientTls;
-use crate::testing::{until, until_async};
 use crate::worker::tests::revocation::echoes;
 use crate::worker::tests::{
     Gateway, Origin, PORT, World, connect_pair, fallback_service, instance, local, name, read_all,

@@ -5,15 +5,16 @@ use std::cell::OnceCell;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use rialto_core::authorize::CallerInfo;
+use rialto_routing::authorize::CallerInfo;
 use rialto_types::error::Code;
 use tokio::time::timeout;
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::head::RequestHead;
+use rialto_gateway_http::hop::ClientConnection;
+use rialto_gateway_http::grpc;
 
 use super::alarm::LazyAlarm;
-use super::chunks::Chunks;
 use super::exchange::{ProxyRequest, RequestLimits, Truncation};
-use super::head::RequestHead;
-use super::hop::ClientConnection;
 use super::local_response::LocalResponse;
 use super::pipeline::{self, ClientInfo, Outcome, Request, RequestAbort, RequestIo, Stage};
 use super::stream_pool::StreamPool;
@@ -22,7 +23,7 @@ use super::{HttpContext, ResponseStatus};
 use crate::access_log::HttpRecord;
 use crate::observe::FlowInfo;
 use crate::shared::Tables;
-use crate::{grpc, limits};
+use crate::limits;
 
 /// How to close a client's connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -14,11 +14,11 @@ use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::WriteHalf;
 use tokio::time::timeout;
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_io::socket::tls::ClientTls;
+use rialto_gateway_io::socket::try_send_with_fin;
 
-use super::chunks::Chunks;
 use super::transport::{ChunkSink, send_all};
-use crate::socket::tls::ClientTls;
-use crate::socket::try_send_with_fin;
 
 /// Ready when the peer has sent a FIN or a reset, whether or not data is unread. Sockets are not
 /// registered for priority data, so only the closed state wakes this interest.

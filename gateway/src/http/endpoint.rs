@@ -3,19 +3,19 @@
 
 use std::time::{Duration, Instant};
 
-use rialto_core::detect::{self, UpstreamProtocol};
-use rialto_core::health::HealthEvent;
-use rialto_core::outcome::{Cause, Outcome};
+use rialto_routing::detect::{self, UpstreamProtocol};
+use rialto_routing::health::HealthEvent;
+use rialto_routing::failure::outcome::{Cause, Outcome};
 use rialto_types::error::Chain;
+use rialto_gateway_http::head::RequestHead;
+use rialto_gateway_io::clock;
 
 use super::alarm::LazyAlarm;
 use super::exchange::{ExchangeError, ExchangeOptions, ProxyRequest, Response};
-use super::head::RequestHead;
 use super::transport::{ChunkSink, ChunkSource};
 use super::upstream::{self, UpstreamConnection};
 use super::{HttpContext, policy};
 use crate::call::{self, EndpointAttempt};
-use crate::clock;
 use crate::limits;
 use crate::observe::Observer;
 use crate::throttle::Throttle;

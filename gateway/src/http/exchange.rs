@@ -14,26 +14,26 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use crate::{config, limits};
 use bytes::Buf;
 use futures::FutureExt;
-use rialto_core::outcome::http_status_of_grpc;
-use rialto_types::route::HeaderModifier;
+use rialto_routing::failure::outcome::http_status_of_grpc;
+use rialto_types::resource::route::HeaderModifier;
 use tokio::time::{Instant, timeout};
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::error::CodecError;
+use rialto_gateway_http::head::{Framing, HeaderLimits, HttpVersion, RequestHead, ResponseHead, WEBSOCKET};
+use rialto_gateway_http::head_reader::HeadReader;
+use rialto_gateway_http::hop::ClientConnection;
+use rialto_gateway_tunnel::header::StreamRefusal;
 
+use crate::{config, limits};
 use super::alarm::LazyAlarm;
-use super::chunks::Chunks;
-use super::error::CodecError;
-use super::head::{Framing, HeaderLimits, HttpVersion, RequestHead, ResponseHead, WEBSOCKET};
-use super::head_reader::HeadReader;
-use super::hop::ClientConnection;
 use super::replay::ReplayBuffer;
 use super::session::SessionHeaders;
 use super::transport::{AcceptError, ChunkSink, ChunkSource};
 use crate::observe::Observer;
 use crate::shared::FlowTracker;
 use crate::throttle::Throttle;
-use crate::tunnel::header::StreamRefusal;
 
 mod convert;
 mod progress;

@@ -11,18 +11,10 @@
 //!   frame, hpack         the wire format
 //! ```
 
-mod decode;
-mod encode;
-mod error;
-mod frame;
-pub(crate) mod fuzz;
-mod hpack;
 mod keep_alive;
 mod response;
 mod send_body;
 pub(crate) mod server;
-mod session;
 mod socket;
 mod stream;
 pub(crate) mod upstream;
-mod window;

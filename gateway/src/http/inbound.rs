@@ -6,26 +6,30 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::limits;
-use crate::prefetch::prefetch;
-use rialto_core::authorize::CallerInfo;
-use rialto_core::choose::{self, affinity::EndpointId};
-use rialto_core::refusal::Rejection;
-use rialto_core::retry;
+use rialto_gateway_io::prefetch::prefetch;
+use rialto_routing::authorize::CallerInfo;
+use rialto_routing::choose;
+use rialto_routing::choose::affinity::EndpointId;
+use rialto_routing::failure::refusal::Rejection;
+use rialto_routing::failure::retry;
 use rialto_types::error::{Chain, Code};
 use rialto_types::format::Format;
 use tokio::time::Instant;
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::head::{Framing, RequestHead};
+use rialto_gateway_http::hop::ClientConnection;
+use rialto_gateway_tunnel::header::{self, NextRequestHeader, OpenHeader, OpenResponse, RefusalCode, StreamMode, StreamRefusal};
+use rialto_gateway_tunnel::pool::PeerId;
+use rialto_gateway_tunnel::{RecvStream, ResetCode, SendStream};
 
+use crate::limits;
 use super::alarm::LazyAlarm;
-use super::chunks::Chunks;
 use super::client::http_record;
 use super::endpoint::EndpointCall;
 use super::exchange::{
     self, ExchangeError, ExchangeOptions, ProxyRequest, RequestLimits, RequestOptions, Response,
     Truncation,
 };
-use super::head::{Framing, RequestHead};
-use super::hop::ClientConnection;
 use super::local_response::LocalResponse;
 use super::pipeline::default_host;
 use super::session::SessionHeaders;
@@ -38,11 +42,6 @@ use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldRe
 use crate::jwt::RequestToken;
 use crate::observe::FlowInfo;
 use crate::shared::{FlowGuard, Tables};
-use crate::tunnel::header::{
-    self, NextRequestHeader, OpenHeader, OpenResponse, RefusalCode, StreamMode, StreamRefusal,
-};
-use crate::tunnel::pool::PeerId;
-use crate::tunnel::{RecvStream, ResetCode, SendStream};
 
 /// Serves the requests on a stream. The first one is already admitted. The stream is boxed, or
 /// the future would keep room for a second copy of it, and prefetch that for every request.

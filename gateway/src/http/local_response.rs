@@ -2,17 +2,18 @@
 //! do.
 
 use bytes::Bytes;
-use rialto_core::authorize::CallerInfo;
-use rialto_core::refusal::{RefusalCode, Rejection};
+use rialto_routing::authorize::CallerInfo;
+use rialto_routing::failure::refusal::{RefusalCode, Rejection};
 use rialto_types::error::Code;
 use rialto_types::id::SpiffeId;
-use rialto_types::policy::FixedResponse;
-use rialto_types::route::HeaderField;
+use rialto_types::resource::policy::FixedResponse;
+use rialto_types::resource::route::HeaderField;
+use rialto_gateway_http::error::CodecError;
+use rialto_gateway_http::head::{RequestHead, reason_phrase};
+use rialto_gateway_http::hop::ClientConnection;
+use rialto_gateway_http::grpc;
 
-use super::error::CodecError;
-use super::head::{RequestHead, reason_phrase};
-use super::hop::ClientConnection;
-use crate::{grpc, limits};
+use crate::limits;
 
 /// A response that the gateway sends instead of the service's (a "local reply" in Envoy).
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -17,16 +17,16 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rialto_core::choose::{self, HttpRequest, RouteFilters};
-use rialto_core::retry::{Retries, RetryKind};
+use rialto_routing::choose::{self, HttpRequest, RouteFilters};
+use rialto_routing::failure::retry::{Retries, RetryKind};
 use rialto_types::id::{EndpointName, ServiceName};
-use rialto_types::route::{HeaderModifier, HttpRetry, Scheme};
+use rialto_types::resource::route::{HeaderModifier, HttpRetry, Scheme};
 use rialto_types::snapshot::MirrorEntry;
 use rialto_wire::identity;
+use rialto_gateway_http::error::CodecError;
+use rialto_gateway_http::head::RequestHead;
 
-use super::error::CodecError;
 use super::exchange::{RequestOptions, Response};
-use super::head::RequestHead;
 use super::policy::{self, http_request};
 use super::transport::{ChunkSink, ChunkSource};
 use super::{HttpContext, propagation};

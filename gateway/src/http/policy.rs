@@ -1,23 +1,15 @@
 //! Presents a request's head to routes and policies.
 
-use rialto_core::authorize::Headers;
-use rialto_core::choose::HttpRequest;
-use rialto_core::jwt::{self, BearerToken, TokenError};
+use rialto_routing::choose::HttpRequest;
+use rialto_routing::jwt::{self, BearerToken, TokenError};
+use rialto_gateway_http::head::RequestHead;
 
-use super::head::RequestHead;
 use crate::call::RequestView;
 use crate::jwt::AuthorizationHeader;
 
 /// The request as admission evaluates it.
 pub(super) fn request_view(head: &RequestHead) -> RequestView<'_> {
     RequestView { http: http_request(head, &[]), headers: head, token: None }
-}
-
-impl Headers for RequestHead {
-    fn value(&self, wanted: &str) -> Option<&[u8]> {
-        let mut headers = self.headers().end_to_end();
-        headers.find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value)
-    }
 }
 
 impl AuthorizationHeader for RequestHead {

@@ -1,8 +1,9 @@
 //! Trace context propagation: gives each hop its parent span. A no-op if tracing is disabled.
 
+use rialto_gateway_http::head::RequestHead;
+
 use super::exchange::ExchangeError::{Interrupted, RetriableStatus};
 use super::exchange::{ExchangeError, Response};
-use super::head::RequestHead;
 use crate::observe::FlowInfo;
 use crate::shared::WorkerState;
 use crate::trace::RequestTrace;

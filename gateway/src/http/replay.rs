@@ -1,12 +1,12 @@
 //! The replay buffer, which stores a request body for retries.
 
-use crate::arena;
-use crate::limits;
+use rialto_gateway_io::arena;
 use bytes::Bytes;
 use smallvec::SmallVec;
+use rialto_gateway_http::head::RequestHead;
+use rialto_gateway_io::memory::{MemoryBudget, Reservation};
 
-use super::head::RequestHead;
-use crate::memory::{MemoryBudget, Reservation};
+use crate::limits;
 
 /// The request body read so far, up to a size limit.
 #[derive(Debug, Default)]

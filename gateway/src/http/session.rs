@@ -6,11 +6,11 @@
 
 use std::borrow::Cow;
 
-use rialto_core::choose::affinity::EndpointId;
-use rialto_core::choose::{ServedBy, StickySession};
-use rialto_types::route::{HeaderField, HeaderModifier};
+use rialto_routing::choose::affinity::EndpointId;
+use rialto_routing::choose::{ServedBy, StickySession};
+use rialto_types::resource::route::{HeaderField, HeaderModifier};
+use rialto_gateway_http::head::ResponseHead;
 
-use super::head::ResponseHead;
 use crate::call::EndpointAttempt;
 use crate::call::outbound::PeerAttempt;
 

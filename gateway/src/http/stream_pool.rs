@@ -7,12 +7,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use crate::clock;
-use crate::limits;
+use rialto_gateway_io::clock;
 use rialto_types::id::{EndpointName, ServiceName, SpiffeId};
 use tokio::time::Instant;
+use rialto_gateway_tunnel::pool::{OpenedStream, PeerId};
 
-use crate::tunnel::pool::{OpenedStream, PeerId};
+use crate::limits;
 
 /// The stream header fields that all requests on a stream share.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -4,18 +4,18 @@ use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use rialto_types::policy::AccessOperation;
-use rialto_types::route::{HttpMatch, PathMatch, PathMatchKind};
-use rialto_types::service::AppProtocol;
+use rialto_types::resource::policy::AccessOperation;
+use rialto_types::resource::route::{HttpMatch, PathMatch, PathMatchKind};
+use rialto_types::resource::service::AppProtocol;
 use rialto_types::snapshot::{RouteRule, WeightedBackend};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
+use rialto_gateway_io::testing::{until, until_async};
 
 use super::exchange::RequestLimits;
 use super::may_be_request;
 use crate::metrics::{ReasonLabel, Side, SideLabel, SideReason};
-use crate::testing::{until, until_async};
 use crate::worker::tests::{Origin, Power, World, local, read_all, service};
 
 mod balancing;

@@ -5,19 +5,19 @@ use std::future::poll_fn;
 use std::io;
 use std::task::{Context, Poll, ready};
 
-use crate::limits;
 use bytes::{Buf as _, Bytes, BytesMut};
 use futures::FutureExt;
 use tokio::net::TcpStream;
 use tokio::net::tcp::ReadHalf;
+use rialto_gateway_http::chunks::{Chunks, INLINE_CHUNKS};
+use rialto_gateway_http::head::ResponseHead;
+use rialto_gateway_io::scratch::ScratchBuffer;
+use rialto_gateway_io::socket::tls::{ClientTls, PlainReader};
+use rialto_gateway_io::socket::{TcpStats, poll_send};
+use rialto_gateway_tunnel::header::{self, HeaderReadError, OpenResponse, StreamRefusal};
+use rialto_gateway_tunnel::{CHUNKS_PER_READ, RecvStream, SendStream, StreamError};
 
-use super::chunks::{Chunks, INLINE_CHUNKS};
-use super::head::ResponseHead;
-use crate::scratch::ScratchBuffer;
-use crate::socket::tls::{ClientTls, PlainReader};
-use crate::socket::{TcpStats, poll_send};
-use crate::tunnel::header::{self, HeaderReadError, OpenResponse, StreamRefusal};
-use crate::tunnel::{CHUNKS_PER_READ, RecvStream, SendStream, StreamError};
+use crate::limits;
 
 /// The read half of one side of an exchange.
 pub(crate) trait ChunkSource {

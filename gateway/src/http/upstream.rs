@@ -9,25 +9,25 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use rialto_core::detect::DownstreamProtocol;
-use rialto_types::service::AppProtocol;
+use rialto_routing::detect::DownstreamProtocol;
+use rialto_types::resource::service::AppProtocol;
 use rustc_hash::FxHashMap;
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
+use rialto_gateway_http::head::RequestHead;
+use rialto_gateway_io::clock;
+use rialto_gateway_io::memory::MemoryBudget;
+use rialto_gateway_io::scratch::ScratchBuffer;
+use rialto_gateway_io::socket::configure;
 
 use super::alarm::LazyAlarm;
 use super::exchange::{self, ExchangeError, ExchangeOptions, ProxyRequest, Response};
-use super::head::RequestHead;
 use super::http2::upstream as http2;
 use super::replay;
 use super::transport::{ChunkSink, ChunkSource, TcpSource};
-use crate::clock;
 use crate::config;
 use crate::limits::{self, ENDPOINT_ACK_TIME_MAX};
-use crate::memory::MemoryBudget;
-use crate::scratch::ScratchBuffer;
-use crate::socket::configure;
 
 mod sink;
 

@@ -1,4 +1,4 @@
-use rialto_types::service::ServicePort;
+use rialto_types::resource::service::ServicePort;
 use rialto_types::snapshot::{FailoverEntry, ServiceEntry};
 use socket2::SockRef;
 

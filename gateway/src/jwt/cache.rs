@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use rialto_core::oidc::Claims;
+use rialto_routing::oidc::Claims;
 
 use crate::limits;
 

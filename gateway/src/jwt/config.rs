@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use rialto_types::policy::url_origin;
+use rialto_types::resource::policy::url_origin;
 use serde::{Deserialize, Serialize};
 
 /// Stands for every domain name on port 443.

@@ -13,7 +13,7 @@ use parking_lot::RwLock;
 use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::{ClusterName, ServiceName};
-use rialto_types::policy::JwtProvider;
+use rialto_types::resource::policy::JwtProvider;
 use rialto_types::snapshot::{Access, Snapshot};
 use rialto_wire::digest::{hex, sha256};
 use rialto_wire::identity::file;

@@ -10,10 +10,10 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
+use rialto_gateway_io::notify::wait_until;
 
 use crate::limits;
 use crate::metrics::{Metrics, Side, SideLabel};
-use crate::notify::wait_until;
 
 #[derive(Default)]
 pub(crate) struct FlowTracker {

@@ -4,10 +4,10 @@ use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use rialto_core::health::{EndpointOutcome, Health, HealthEvent, HealthNotice};
-use rialto_types::service::Transport;
+use rialto_routing::health::{EndpointOutcome, Health, HealthEvent, HealthNotice};
+use rialto_types::resource::service::Transport;
+use rialto_gateway_io::clock;
 
-use crate::clock;
 use crate::limits;
 
 /// Feeds events and the time to `core`'s state machine, and delivers its notices.

@@ -9,19 +9,19 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
-use rialto_core::authorize::{self, CallerInfo};
-use rialto_core::runtime::{GatewayView, Runtime};
+use rialto_routing::authorize::{self, CallerInfo};
+use rialto_routing::runtime::{GatewayView, Runtime};
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
 use rialto_types::local::LocalTable;
-use rialto_types::service::Transport;
+use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::Snapshot;
 use tokio::sync::Notify;
 use tokio::time::timeout;
+use rialto_gateway_io::notify::wait_until;
 
 use super::snapshot_watch::SnapshotCounter;
 use super::unknown_sources::UnknownSources;
 use crate::limits;
-use crate::notify::wait_until;
 
 /// A consistent view of the snapshot, the local table and the runtime counters.
 #[derive(Debug, Clone)]

@@ -13,13 +13,13 @@ use bytes::{Buf, Bytes};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::time::sleep;
+use rialto_gateway_io::scratch::ScratchBuffer;
+use rialto_gateway_io::socket::tls::ClientTls;
+use rialto_gateway_io::socket::{ResetGuard, poll_send};
+use rialto_gateway_tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
 
-use crate::scratch::ScratchBuffer;
-use crate::socket::tls::ClientTls;
-use crate::socket::{ResetGuard, poll_send};
 use crate::throttle::Throttle;
 use crate::traffic::TrafficCounter;
-use crate::tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
 
 mod resets;
 

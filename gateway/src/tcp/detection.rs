@@ -6,14 +6,14 @@
 
 use std::cell::Cell;
 
-use rialto_core::detect;
+use rialto_routing::detect;
 use rialto_types::id::ServiceName;
 use tokio::net::TcpStream;
+use rialto_gateway_io::socket::peek_until;
+use rialto_gateway_tunnel::RecvStream;
 
 use crate::limits;
 use crate::shared::WorkerState;
-use crate::socket::peek_until;
-use crate::tunnel::RecvStream;
 
 /// What a worker has learned about one port.
 #[derive(Debug)]

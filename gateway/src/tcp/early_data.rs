@@ -1,24 +1,24 @@
 //! Sends a client's first bytes before the destination gateway has accepted its connection.
 //!
-//! `rialto_core::early_data` decides which bytes those are. They are only peeked, and stay in the
+//! `rialto_transport::early_data` decides which bytes those are. They are only peeked, and stay in the
 //! client's socket until the acceptance, so the next attempt finds them there.
 
 use std::cell::Cell;
 use std::io;
 
 use bytes::Bytes;
-use rialto_core::early_data::EarlyDataPolicy;
-use rialto_core::refusal::Rejection;
-use rialto_core::retry::AttemptFailure;
+use rialto_transport::early_data::EarlyDataPolicy;
+use rialto_routing::failure::refusal::Rejection;
+use rialto_routing::failure::retry::AttemptFailure;
 use rialto_types::error::Code;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
+use rialto_gateway_io::socket::peek_until;
+use rialto_gateway_tunnel::pool::OpenedStream;
 
 use crate::call::AttemptError;
 use crate::call::outbound::PeerAttempt;
 use crate::limits;
-use crate::socket::peek_until;
-use crate::tunnel::pool::OpenedStream;
 
 /// Waits for the acceptance, and returns how many of the client's bytes were sent meanwhile.
 pub(super) async fn send_until_accepted(

@@ -1,6 +1,9 @@
 //! Serves a TCP connection at the destination gateway.
 
 use tokio::net::TcpStream;
+use rialto_gateway_io::socket::reset_on_drop;
+use rialto_gateway_tunnel::header::OpenResponse;
+use rialto_gateway_tunnel::{RecvStream, ResetCode, SendStream, StreamError};
 
 use super::copy::{self, RelayBytes, RelayMeter, TcpRelayError};
 use super::{RelayResult, connect};
@@ -9,10 +12,7 @@ use crate::call::peer::{self, AdmittedStream};
 use crate::call::{AttemptError, CallProtocol, EndpointAttempt};
 use crate::observe::{ByteCounts, FlowInfo};
 use crate::shared::WorkerState;
-use crate::socket::reset_on_drop;
 use crate::throttle::Throttle;
-use crate::tunnel::header::OpenResponse;
-use crate::tunnel::{RecvStream, ResetCode, SendStream, StreamError};
 
 /// Serves a peer's stream until it ends.
 pub(crate) async fn serve(

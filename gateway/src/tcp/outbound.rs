@@ -1,9 +1,14 @@
 //! Serves a TCP connection at the source gateway.
 
-use rialto_core::choose;
-use rialto_core::early_data::EarlyDataPolicy;
+use rialto_routing::choose;
+use rialto_transport::early_data::EarlyDataPolicy;
 use rialto_types::error::Code;
 use tokio::net::TcpStream;
+use rialto_gateway_io::socket::reset_on_drop;
+use rialto_gateway_io::socket::tls::ClientTls;
+use rialto_gateway_tunnel::TunnelConnection;
+use rialto_gateway_tunnel::header::StreamMode;
+use rialto_gateway_tunnel::pool::OpenedStream;
 
 use super::copy::{self, Direction, RelayBytes, RelayMeter, TcpRelayError};
 use super::detection::{Detection, ServerStream};
@@ -17,12 +22,7 @@ use crate::ingress::Downstream;
 use crate::limits;
 use crate::observe::{ByteCounts, FlowInfo};
 use crate::shared::WorkerState;
-use crate::socket::reset_on_drop;
-use crate::socket::tls::ClientTls;
 use crate::throttle::Throttle;
-use crate::tunnel::TunnelConnection;
-use crate::tunnel::header::StreamMode;
-use crate::tunnel::pool::OpenedStream;
 
 /// Serves a local workload's connection until it ends. With `detection`, the client has sent
 /// nothing so far, and the connection is returned unread if it may still carry HTTP.

@@ -4,15 +4,15 @@
 use std::io;
 
 use bytes::{Buf, Bytes};
-use rialto_core::early_data::POSTGRES_SSL_REQUEST;
+use rialto_transport::early_data::POSTGRES_SSL_REQUEST;
 use rustls::server::Acceptor;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use rialto_gateway_io::socket::peek_until;
+use rialto_gateway_tunnel::{RecvStream, SendStream};
 
 use crate::limits;
-use crate::socket::peek_until;
-use crate::tunnel::{RecvStream, SendStream};
 
 /// The reply of a PostgreSQL server that agrees to an SSLRequest.
 const POSTGRES_AGREED: u8 = b'S';

@@ -4,13 +4,13 @@
 use std::net::SocketAddr;
 
 use rialto_types::id::{ClusterName, SpiffeId};
-use rialto_types::service::Transport;
+use rialto_types::resource::service::Transport;
 use rialto_wire::otlp::{self, Attributes, Value};
+use rialto_gateway_http::grpc;
+use rialto_gateway_tunnel::pool::PeerId;
 
 use crate::access_log::{AccessRecord, HttpRecord};
-use crate::grpc;
 use crate::metrics::Side;
-use crate::tunnel::pool::PeerId;
 
 /// The methods that OpenTelemetry knows. Any other is reported as `_OTHER`.
 const METHODS: [&str; 10] =
@@ -52,7 +52,7 @@ pub(super) fn span_error(record: &AccessRecord<'_>) -> Option<String> {
     }
     let http = record.http.as_ref()?;
     let status = http.status.filter(|status| *status >= 500).map(|status| status.to_string());
-    let rpc = http.grpc_status.filter(|status| rialto_core::outcome::is_grpc_failure(*status));
+    let rpc = http.grpc_status.filter(|status| rialto_routing::failure::outcome::is_grpc_failure(*status));
     status.or_else(|| rpc.map(|status| grpc::status_name(status).to_owned()))
 }
 

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId, Timestamp};
-use rialto_types::service::Transport;
+use rialto_types::resource::service::Transport;
 use rialto_wire::otlp::Value;
 
 use super::*;

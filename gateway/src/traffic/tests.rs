@@ -1,13 +1,13 @@
-use crate::limits;
-use rialto_core::outcome::Cause;
+use rialto_routing::failure::outcome::Cause;
 use rialto_types::id::InstanceId;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::{TransportChoice, TransportReason, TunnelTransport};
 use tokio_util::task::AbortOnDropHandle;
+use rialto_gateway_tunnel::{ConnectionStats, TransportKind};
 
+use crate::limits;
 use super::*;
 use crate::outbox::Outbox;
-use crate::tunnel::{ConnectionStats, TransportKind};
 
 fn service(name: &str) -> ServiceName {
     format!("books/{name}").parse().expect("valid")

@@ -5,18 +5,18 @@ use std::fmt;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use crate::limits;
 use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::exemplar::CounterWithExemplar;
 use prometheus_client::registry::Unit;
-use rialto_core::authorize;
+use rialto_routing::authorize;
 use rialto_types::id::{ClusterName, NamespaceOwners};
 use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::{Histogram, LinkReport, TrafficCounts, TrafficKey};
 
+use crate::limits;
 use super::{CounterDelta, OUTCOME_KINDS, TraceExemplar};
 
 /// Totals by service, backend, destination and the caller's workspace. The caller is not a label,

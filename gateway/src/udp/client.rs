@@ -10,9 +10,9 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 use rialto_types::id::ServiceName;
 use tokio::time::Instant;
+use rialto_gateway_io::datagrams::UdpPeer;
 
 use super::relay::{DatagramIo, UdpRelayError};
-use crate::datagrams::UdpPeer;
 use crate::ingress::UdpListener;
 use crate::limits;
 use crate::metrics::Side;

@@ -6,15 +6,15 @@ use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use rialto_core::health::EndpointOutcome;
-use rialto_core::retry::AttemptFailure;
-use rialto_types::service::Transport;
+use rialto_routing::health::EndpointOutcome;
+use rialto_routing::failure::retry::AttemptFailure;
+use rialto_types::resource::service::Transport;
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
+use rialto_gateway_io::datagrams::{self, UdpPeer};
 
 use super::relay::{DatagramIo, UdpRelayError};
 use crate::call::AttemptError;
-use crate::datagrams::{self, UdpPeer};
 use crate::shared::WorkerState;
 
 pub(super) struct UdpEndpoint<'a> {

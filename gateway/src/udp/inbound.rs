@@ -1,6 +1,9 @@
 //! Serves a UDP flow at the destination gateway.
 
 use tokio::time::sleep;
+use rialto_gateway_tunnel::datagrams::DatagramSender;
+use rialto_gateway_tunnel::header::OpenResponse;
+use rialto_gateway_tunnel::{RecvStream, SendStream};
 
 use super::endpoint::UdpEndpoint;
 use super::filter::{DatagramFilter, RelayPosition};
@@ -13,9 +16,6 @@ use crate::call::{AttemptError, CallProtocol, EndpointAttempt};
 use crate::limits;
 use crate::observe::FlowInfo;
 use crate::shared::WorkerState;
-use crate::tunnel::datagrams::DatagramSender;
-use crate::tunnel::header::OpenResponse;
-use crate::tunnel::{RecvStream, SendStream};
 
 /// Serves a peer's stream until it ends.
 pub(crate) async fn serve(

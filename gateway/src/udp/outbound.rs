@@ -4,10 +4,13 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::task::{Context, Waker};
 
-use rialto_core::choose::FlowKind;
-use rialto_core::retry::AttemptFailure;
+use rialto_routing::choose::FlowKind;
+use rialto_routing::failure::retry::AttemptFailure;
 use rialto_types::format::Format;
 use tokio::time::timeout;
+use rialto_gateway_tunnel::datagrams::DatagramSender;
+use rialto_gateway_tunnel::header::{RefusalCode, StreamMode};
+use rialto_gateway_tunnel::pool::OpenedStream;
 
 use super::client::UdpClient;
 use super::endpoint::UdpEndpoint;
@@ -22,9 +25,6 @@ use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt};
 use crate::limits;
 use crate::observe::FlowInfo;
 use crate::shared::WorkerState;
-use crate::tunnel::datagrams::DatagramSender;
-use crate::tunnel::header::{RefusalCode, StreamMode};
-use crate::tunnel::pool::OpenedStream;
 
 /// Serves a client's flow until it ends.
 pub(crate) async fn serve(shared: &WorkerState, mut client: UdpClient, grant: Option<&dyn Grant>) {

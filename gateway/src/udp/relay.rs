@@ -7,11 +7,11 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use tokio::time::{Instant, sleep_until};
+use rialto_gateway_tunnel::StreamError;
 
 use super::filter::DatagramFilter;
 use super::state::UdpFlowState;
 use crate::limits;
-use crate::tunnel::StreamError;
 use crate::udp_flows::FlowSlot;
 
 /// One end of a flow.

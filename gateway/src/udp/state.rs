@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rialto_core::rate::bytes::DatagramLimiter;
+use rialto_routing::admission::rate::bytes::DatagramLimiter;
 use tokio::time::Instant;
 
 use crate::traffic::TrafficCounter;

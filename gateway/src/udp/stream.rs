@@ -3,11 +3,11 @@
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use rialto_gateway_tunnel::RecvStream;
+use rialto_gateway_tunnel::datagrams::{DatagramReceiver, DatagramSender};
 
 use super::relay::{DatagramIo, UdpRelayError};
 use crate::shared::WorkerState;
-use crate::tunnel::RecvStream;
-use crate::tunnel::datagrams::{DatagramReceiver, DatagramSender};
 use crate::udp_flows::FlowSlot;
 
 #[derive(Debug)]

@@ -9,6 +9,9 @@ use rialto_types::id::{ClusterName, InstanceId};
 use rialto_wire::identity::Identity;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
+use rialto_gateway_tunnel::TunnelOptions;
+use rialto_gateway_tunnel::pool::SharedConnections;
+use rialto_gateway_tunnel::quic::{BindError, WorkerSocket};
 
 use super::{Frontend, Worker};
 use crate::access_log::AccessLog;
@@ -16,9 +19,6 @@ use crate::config::CaptureMode;
 use crate::jwt::KeyStore;
 use crate::metrics::Metrics;
 use crate::trace::Tracer;
-use crate::tunnel::TunnelOptions;
-use crate::tunnel::pool::SharedConnections;
-use crate::tunnel::quic::{BindError, WorkerSocket};
 
 /// A command to a worker.
 pub(crate) enum WorkerCommand {
@@ -70,7 +70,7 @@ pub(crate) struct WorkerOptions {
     pub(crate) sends_early_data: bool,
     pub(crate) capture: CaptureMode,
     pub(crate) frontend: Option<&'static dyn Frontend>,
-    pub(crate) http: crate::config::HttpConfig,
+    pub(crate) http: rialto_gateway_http::config::HttpConfig,
     pub(crate) cluster: ClusterName,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) access_log: AccessLog,

@@ -5,10 +5,10 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use rialto_core::{choose, detect};
+use rialto_routing::{choose, detect};
 use rialto_types::format::Format;
 use rialto_types::id::ServiceName;
-use rialto_types::service::AppProtocol;
+use rialto_types::resource::service::AppProtocol;
 use tokio::time::{Instant, timeout};
 
 use crate::ingress::Downstream;

@@ -7,6 +7,11 @@ use std::rc::Rc;
 use rialto_types::finding::Finding;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
+use rialto_gateway_io::prefetch::prefetched;
+use rialto_gateway_io::socket::reset_on_drop;
+use rialto_gateway_tunnel::header::{self, FirstHeader, RefusalCode, RelayHeader, StreamMode, StreamRefusal};
+use rialto_gateway_tunnel::pool::PeerId;
+use rialto_gateway_tunnel::{RecvStream, SendStream};
 
 use super::Worker;
 use super::detect::DetectedProtocol;
@@ -15,14 +20,7 @@ use crate::config::CaptureMode;
 use crate::http::HttpContext;
 use crate::ingress::{Downstream, FailedListeners, UdpListener};
 use crate::metrics::Side;
-use crate::prefetch::prefetched;
 use crate::shared::{FlowGuard, Tables, WorkerState};
-use crate::socket::reset_on_drop;
-use crate::tunnel::header::{
-    self, FirstHeader, RefusalCode, RelayHeader, StreamMode, StreamRefusal,
-};
-use crate::tunnel::pool::PeerId;
-use crate::tunnel::{RecvStream, SendStream};
 use crate::{http, limits, tcp, udp};
 
 /// Serves clients outside the federation, in place of local workloads. A worker that has one only

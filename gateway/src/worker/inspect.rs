@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
+use rialto_gateway_tunnel::pool::ConnectionReport;
 
 use super::Worker;
 use crate::metrics::Side;
 use crate::shared::Tables;
-use crate::tunnel::pool::ConnectionReport;
 
 /// One worker's state.
 #[derive(Debug)]

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use rialto_core::health::EndpointOutcome;
-use rialto_types::cluster::{GatewayAddress, trust_domain};
+use rialto_routing::health::EndpointOutcome;
+use rialto_types::resource::cluster::{GatewayAddress, trust_domain};
 use rialto_types::id::{ClusterName, Revision, ServiceName, SpiffeId};
 use rialto_types::local::{EndpointHealth, LocalCaller, LocalEndpoint, LocalTable};
-use rialto_types::policy::{AccessAction, AccessOperation};
-use rialto_types::service::{AppProtocol, ServicePort, Transport};
+use rialto_types::resource::policy::{AccessAction, AccessOperation};
+use rialto_types::resource::service::{AppProtocol, ServicePort, Transport};
 use rialto_types::snapshot::{
     Access, AccessEntry, ClusterEntry, CompiledPolicy, CompiledRule, CompiledSource, FailoverEntry,
     RouteEntry, RouteRule, ServiceEntry, Snapshot, SnapshotEntry, UdpServicePort,
@@ -21,16 +21,16 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::timeout;
+use rialto_gateway_io::testing::{until, until_async};
+use rialto_gateway_tunnel::header::OpenHeader;
+use rialto_gateway_tunnel::{TransportMode, TunnelOptions, bind_worker_sockets};
 
 use super::*;
 use crate::access_log::AccessLog;
 use crate::ingress::Downstream;
 use crate::jwt::{JwksConfig, KeyStore};
 use crate::metrics::{Metrics, ReasonLabel};
-use crate::testing::{until, until_async};
 use crate::trace::Tracer;
-use crate::tunnel::header::OpenHeader;
-use crate::tunnel::{TransportMode, TunnelOptions, bind_worker_sockets};
 
 mod breaker;
 mod datagrams;
@@ -314,7 +314,7 @@ async fn a_peer_cannot_assert_a_caller_identity_of_another_cluster() {
         world.start().await;
         let forged: SpiffeId = "spiffe://west.rialto/ns/books/sa/admin".parse().expect("valid");
         let header = OpenHeader {
-            mode: crate::tunnel::header::StreamMode::Tcp,
+            mode: rialto_gateway_tunnel::header::StreamMode::Tcp,
             service: service(),
             port: PORT,
             backend: None,
@@ -328,11 +328,11 @@ async fn a_peer_cannot_assert_a_caller_identity_of_another_cluster() {
         let east = &world.gateways["east"].worker;
         let peer = PeerId::new(name("west"), "g1".parse().expect("valid"));
         let mut opened = east.shared.pool.open_flow(&peer, &header).await.expect("opens");
-        let answer = crate::tunnel::header::read_response(&mut opened.recv).await;
-        let Ok(crate::tunnel::header::OpenResponse::Refused(refusal)) = answer else {
+        let answer = rialto_gateway_tunnel::header::read_response(&mut opened.recv).await;
+        let Ok(rialto_gateway_tunnel::header::OpenResponse::Refused(refusal)) = answer else {
             panic!("{answer:?}");
         };
-        assert_eq!(refusal.code, crate::tunnel::header::RefusalCode::BadCaller);
+        assert_eq!(refusal.code, rialto_gateway_tunnel::header::RefusalCode::BadCaller);
     })
     .await;
 }
@@ -506,7 +506,7 @@ impl Origin {
         Self::start(async |mut stream| {
             let mut byte = [0];
             stream.read_exact(&mut byte).await.expect("reads");
-            crate::socket::reset_on_drop(&stream);
+            rialto_gateway_io::socket::reset_on_drop(&stream);
         })
         .await
     }
@@ -540,7 +540,7 @@ pub(crate) struct World {
     sends_early_data: bool,
     /// Set if the gateways are far apart.
     long_path: Option<long_path::BlockedDirection>,
-    pub(crate) http: crate::config::HttpConfig,
+    pub(crate) http: rialto_gateway_http::config::HttpConfig,
     pub(crate) jwks: JwksConfig,
 }
 
@@ -625,7 +625,7 @@ impl World {
             transports: TransportMode::default(),
             sends_early_data: false,
             long_path: None,
-            http: crate::config::HttpConfig::default(),
+            http: rialto_gateway_http::config::HttpConfig::default(),
             jwks: JwksConfig { allowed_origins: Vec::new(), ca_file: None },
         }
     }
@@ -710,7 +710,7 @@ impl World {
             (0..count).map(|_| mpsc::channel(limits::WORKER_COMMANDS_MAX)).unzip();
         let mut workers = Vec::new();
         let mut tasks = JoinSet::new();
-        let connections = crate::tunnel::pool::SharedConnections::default();
+        let connections = rialto_gateway_tunnel::pool::SharedConnections::default();
         let sockets = bind_worker_sockets(&TunnelOptions::new(any), count).expect("binds");
         for (number, (socket, received)) in sockets.into_iter().zip(received).enumerate() {
             let others = (0..count).filter(|other| *other != number);

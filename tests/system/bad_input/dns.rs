@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use nix::sys::socket::{setsockopt, sockopt};
 use rialto_types::id::Role;
-use rialto_types::service::AppProtocol;
+use rialto_types::resource::service::AppProtocol;
 use serde_json::json;
 
 use super::fixture::{ClusterFixture, LocalService};
-use crate::process::Process;
+use crate::support::process::Process;
 
 const OURS: &str = "details.books.svc.clusterset.local";
 const A: u16 = 1;

@@ -4,18 +4,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rialto_gateway::tunnel::header::{self, OpenResponse};
-use rialto_gateway::tunnel::message::{self, ControlReader, PeerMessage};
-use rialto_gateway::tunnel::quic::{QuicEndpoint, QuicOptions, TunnelTls};
-use rialto_gateway::tunnel::{ConnectionLost, RecvStream, SendStream, TunnelConnection};
+use rialto_gateway_tunnel::header::{self, OpenResponse};
+use rialto_gateway_tunnel::message::{self, ControlReader, PeerMessage};
+use rialto_gateway_tunnel::quic::{QuicEndpoint, QuicOptions, TunnelTls};
+use rialto_gateway_tunnel::{ConnectionLost, RecvStream, SendStream, TunnelConnection};
 use rialto_types::id::Role;
-use rialto_types::service::AppProtocol;
+use rialto_types::resource::service::AppProtocol;
 use rialto_wire::identity::{ClientAuth, ExpectedPeer, Identity, now};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use serde_json::json;
 
 use super::fixture::{ClusterFixture, LocalService, echo};
-use crate::process::Process;
+use crate::support::process::Process;
 
 /// The service of `east`; its endpoint is an echo server.
 pub(super) const SERVICE: &str = "shop/echo";

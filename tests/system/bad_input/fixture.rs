@@ -14,11 +14,11 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
-use rialto_types::cluster::trust_domain;
+use rialto_types::resource::cluster::trust_domain;
 use rialto_types::id::{ClusterName, Revision, Role, ServiceName, SpiffeId, Timestamp};
 use rialto_types::limits;
 use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
-use rialto_types::service::{AppProtocol, ServicePort};
+use rialto_types::resource::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{
     ClusterEntry, FailoverEntry, NamesEntry, ServiceEntry, SnapshotEntry,
 };
@@ -28,7 +28,7 @@ use rialto_wire::identity::{Issuer, KeyRequest, Svid, TrustBundle, now};
 use rialto_wire::subscribe::DiskCache;
 use serde_json::Value;
 
-use crate::process::Process;
+use crate::support::process::Process;
 
 /// Nothing listens there: a component with cached state needs no other component.
 const NOBODY: &str = "127.0.0.1:1";

@@ -4,11 +4,11 @@ use std::fs;
 use std::path::Path;
 
 use rialto_types::id::Role;
-use rialto_types::service::AppProtocol;
+use rialto_types::resource::service::AppProtocol;
 use serde_json::json;
 
 use super::fixture::{ClusterFixture, LocalService, call, echo};
-use crate::process::Process;
+use crate::support::process::Process;
 
 const NOT_APPLIED: &str = "the registry is invalid and is not applied";
 

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::drip;
-use crate::rest::{Answer, Bridge, SHOP, workspace};
+use crate::control_plane::rest::{Answer, Bridge, SHOP, workspace};
 
 /// Checks the status and error code of each expected problem response, and reports all mismatches
 /// together.

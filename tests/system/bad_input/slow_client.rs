@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 
 use rialto_types::id::Role;
-use rialto_types::service::AppProtocol;
+use rialto_types::resource::service::AppProtocol;
 use serde_json::json;
 
 use super::drip;

@@ -6,7 +6,7 @@ use std::net::UdpSocket;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rialto_gateway::tunnel::header::{self, OpenResponse};
+use rialto_gateway_tunnel::header::{self, OpenResponse};
 use rialto_types::id::Role;
 use rialto_wire::identity::now;
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
-use rialto_core::join::{self, Vacancy};
-use rialto_core::state::{Action, codec};
+use rialto_control::join::{self, Vacancy};
+use rialto_control::state::{Action, codec};
 use rialto_types::format::Format;
 use serde_json::json;
 

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use rialto_core::admission::check_access;
-use rialto_core::authorize::{Call, CallerInfo, Operation};
-use rialto_core::check::StoredObjects;
-use rialto_core::liveness::LivenessReport;
-use rialto_core::status;
-use rialto_types::check::CheckLevel;
+use rialto_routing::admission::check_access;
+use rialto_routing::authorize::{Call, CallerInfo, Operation};
+use rialto_insight::check::StoredObjects;
+use rialto_control::liveness::LivenessReport;
+use rialto_control::status;
+use rialto_types::api::check::CheckLevel;
 use rialto_types::id::{Revision, ServiceName};
 
 use super::World;

@@ -5,7 +5,7 @@ pub(super) const LONG_FILES: &[(&str, &str)] = &[];
 
 /// Functions over 70 lines.
 pub(super) const LONG_FUNCTIONS: &[(&str, &str)] =
-    &[("cli/src/codes.rs: hint_for", "a table with one row for each error code")];
+    &[("cli/client/src/codes.rs: hint_for", "a table with one row for each error code")];
 
 /// Test and benchmark files that may sleep.
 pub(super) const WAITS: &[(&str, &str)] = &[
@@ -20,12 +20,12 @@ pub(super) const WAITS: &[(&str, &str)] = &[
 /// Files that define a limit next to its use.
 pub(super) const BOUNDS: &[(&str, &str)] = &[
     ("demo/src/link.rs", "the size of an Ethernet frame"),
-    ("core/src/traffic/ring.rs", "computed from two bounds"),
+    ("core/control/src/traffic/ring.rs", "computed from two bounds"),
     ("dns/src/server.rs", "the size of a message by TCP, which has two bytes for its length"),
-    ("gateway/src/http/body.rs", "digits of a chunk's size that fit a number"),
-    ("gateway/src/http/head/headers.rs", "digits of a length that fit a number"),
-    ("gateway/src/http/hop.rs", "room for the headers that are added"),
-    ("gateway/src/tunnel/quic.rs", "quinn's own settings, which mean nothing outside of it"),
+    ("gateway/http/src/body.rs", "digits of a chunk's size that fit a number"),
+    ("gateway/http/src/head/headers.rs", "digits of a length that fit a number"),
+    ("gateway/http/src/hop.rs", "room for the headers that are added"),
+    ("gateway/tunnel/src/quic.rs", "quinn's own settings, which mean nothing outside of it"),
 ];
 
 /// Files that may use gRPC types: the client and server of a service, and the loop that opens a
@@ -47,7 +47,7 @@ pub(super) const YAML: &[&str] = &[
     "agent/src/edge/files/document",
     "agent/src/provider/static_file",
     "agent/src/config",
-    "api/wire/src/diff",
+    "api/rest/src/diff",
     "cli/src/",
     "demo/src/",
 ];

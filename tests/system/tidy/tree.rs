@@ -90,7 +90,7 @@ fn read(root: &Path, path: &Path) -> File {
 }
 
 /// Modules that `lib.rs` declares with `#[cfg(test)]` and that are not called `tests`.
-const TEST_MODULES: &[&str] = &["core/src/testing", "dns/src/testing"];
+const TEST_MODULES: &[&str] = &["core/routing/src/testing", "dns/src/testing"];
 
 fn is_for_tests(path: &str) -> bool {
     path.starts_with("tests/")

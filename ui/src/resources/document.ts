@@ -19,7 +19,7 @@ export function fullName({ metadata: { namespace, name } }: Document): string {
   return namespace ? `${namespace}/${name}` : name;
 }
 
-/** Where permissions on the object are checked, as `location_of` in `core/src/rbac.rs` has it. */
+/** Where permissions on the object are checked, as `location_of` in `core/control/src/rbac.rs` has it. */
 export function locationOf(document: Document): string {
   const { kind, metadata } = document;
   if (metadata.namespace) return `namespace:${metadata.namespace}`;

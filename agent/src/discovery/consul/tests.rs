@@ -1,4 +1,4 @@
-use rialto_types::service::AppProtocol;
+use rialto_types::resource::service::AppProtocol;
 
 use super::*;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rialto_types::service::AppProtocol;
+use rialto_types::resource::service::AppProtocol;
 use serde_json::{Value, json};
 
 use super::EurekaConfig;

@@ -1,5 +1,5 @@
 use expect_test::expect;
-use rialto_types::service::{AppProtocol, ServiceOrigin};
+use rialto_types::resource::service::{AppProtocol, ServiceOrigin};
 
 use super::*;
 use crate::discovery::state::SourceEndpoint;

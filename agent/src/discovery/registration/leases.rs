@@ -7,7 +7,7 @@ use std::time::Instant;
 use rialto_types::duration;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ResourceName, ServiceName};
-use rialto_types::service::{AppProtocol, ServiceOrigin};
+use rialto_types::resource::service::{AppProtocol, ServiceOrigin};
 
 use crate::discovery::registration::config::RegistrationToken;
 use crate::discovery::registration::request::{InstancePath, Registration, RegistrationOptions};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rialto_types::duration;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::ServiceName;
-use rialto_types::service::AppProtocol;
+use rialto_types::resource::service::AppProtocol;
 use serde::{Deserialize, Serialize};
 
 const PATH_PREFIX: &str = "/v1/registrations/";

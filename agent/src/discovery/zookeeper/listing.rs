@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rialto_types::service::AppProtocol;
+use rialto_types::resource::service::AppProtocol;
 
 use super::layout::Node;
 use crate::discovery::adapter::{Instance, Listing};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use rialto_types::id::ServiceName;
-use rialto_types::import::IpFamily;
-use rialto_types::service::{PortProtocol, ServicePort as ExportedPort};
+use rialto_types::resource::import::IpFamily;
+use rialto_types::resource::service::{PortProtocol, ServicePort as ExportedPort};
 use rialto_types::snapshot::ServiceEntry;
 use serde_json::{Value, json};
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use rialto_core::edge::{self, EdgeInputs, SecretError};
+use rialto_routing::edge::{self, EdgeInputs, SecretError};
 use rialto_types::edge::{CertificateFiles, Gateway, ObjectMeta, ObjectName, ReferenceGrant};
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::text::plain_pem;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rialto_types::duration;
 use rialto_types::edge::{EdgeTable, GATEWAY_GROUP, GatewaySpec, ObjectName};
 use rialto_types::id::{ClusterName, GatewayName, Namespace};
-use rialto_types::service::Transport;
+use rialto_types::resource::service::Transport;
 use rialto_wire::digest::{hex, sha256};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};

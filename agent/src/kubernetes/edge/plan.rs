@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rialto_core::edge::{self, EdgeCompilation, EdgeInputs};
+use rialto_routing::edge::{self, EdgeCompilation, EdgeInputs};
 use rialto_types::edge::{CertificateFiles, ObjectName, Reason};
 use rialto_types::edge::{Condition, ConditionKind, EdgeTable, Gateway, GatewayStatus};
 use rialto_types::id::{GatewayName, Timestamp};

@@ -236,7 +236,7 @@ fn planned_with(cache: &EdgeCache, config: &EdgePodsConfig, unix_ms: u64) -> Pla
     plan::build(
         cache,
         &inputs,
-        &rialto_core::edge::compile(&inputs),
+        &rialto_routing::edge::compile(&inputs),
         &context,
         &Failures::new(),
         now,

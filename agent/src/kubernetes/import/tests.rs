@@ -1,7 +1,7 @@
 use std::num::NonZeroU16;
 
 use rialto_types::id::ServiceName;
-use rialto_types::service::{AppProtocol, ServicePort};
+use rialto_types::resource::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{FailoverEntry, SnapshotEntry, UdpServicePort};
 
 use super::*;

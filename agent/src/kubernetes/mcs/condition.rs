@@ -1,7 +1,7 @@
 //! Computes the status conditions of ServiceExports and ServiceImports. Pure.
 
 use rialto_types::id::ClusterName;
-use rialto_types::import::{ConflictReason, ImportPort};
+use rialto_types::resource::import::{ConflictReason, ImportPort};
 use rialto_types::snapshot::ImportEntry;
 
 use super::{ExportState, ExportValidity};

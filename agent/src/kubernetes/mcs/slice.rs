@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use crate::limits;
 use rialto_types::id::{ClusterName, ServiceName};
-use rialto_types::import::{ImportPort, IpFamily, PortProtocol};
+use rialto_types::resource::import::{ImportPort, IpFamily, PortProtocol};
 use rialto_types::snapshot::{HeadlessEndpoint, ImportEntry, ServiceEntry};
 use rialto_wire::digest::{hex, sha256};
 use serde_json::{Value, json};
 
+use crate::limits;
 use super::super::owner::OwnerRef;
 use super::MANAGER;
 use super::live::{MANAGED_BY, with_digest};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rialto_core::statement_sync::is_own;
+use rialto_control::statement_sync::is_own;
 use rialto_types::edge::{EdgeRoute, RouteKind, RouteParentStatus};
 use rialto_types::id::Timestamp;
 use rialto_types::map::Map;

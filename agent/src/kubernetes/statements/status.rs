@@ -4,10 +4,10 @@
 //! `Stalled` and `observedGeneration`. `Reconciling`, `Stalled` and `Overridden` are present only
 //! while they are true.
 
-use rialto_core::statement_sync::{CONTROLLER, is_own};
+use rialto_control::statement_sync::{CONTROLLER, is_own};
 use rialto_types::id::Timestamp;
 use rialto_types::object::{Category, Kind};
-use rialto_types::statement::{StatementStatus, StatementVerdict};
+use rialto_types::resource::statement::{StatementStatus, StatementVerdict};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -1,14 +1,12 @@
 use rialto_types::id::Timestamp;
-use rialto_types::statement::{
-    InvalidSpec, Statement, StatementContent, StatementStatus, StatementVerdict,
-};
+use rialto_types::resource::statement::{InvalidSpec, Statement, StatementContent, StatementStatus, StatementVerdict};
 use serde_json::{Value, json};
+use rialto_control::statement_sync::status_without_agent;
 
 use super::convert::{Observed, items};
 use super::status::{StatusChange, status_change};
 use super::*;
 use crate::kubernetes::reflector::Delta;
-use rialto_core::statement_sync::status_without_agent;
 
 #[test]
 fn a_route_keeps_only_import_parents_and_loses_the_default_match() {

@@ -7,7 +7,7 @@ use http::Method;
 use rialto_types::error::Chain;
 use rialto_types::map::Map;
 use rialto_types::object::Key;
-use rialto_types::statement::StatementStatus;
+use rialto_types::resource::statement::StatementStatus;
 use rialto_wire::identity;
 use rialto_wire::subscribe::Backoff;
 use serde::de::IgnoredAny;

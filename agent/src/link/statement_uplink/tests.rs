@@ -1,6 +1,6 @@
-use rialto_core::statement_sync::{differences, read_batch};
+use rialto_control::statement_sync::{differences, read_batch};
 use rialto_types::id::Timestamp;
-use rialto_types::statement::{InvalidSpec, StatementContent, StatementSource};
+use rialto_types::resource::statement::{InvalidSpec, StatementContent, StatementSource};
 
 use super::*;
 

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use rialto_types::cluster::GatewayAddress;
+use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::report::ClusterReport;
 
 use super::*;

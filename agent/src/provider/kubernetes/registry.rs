@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use crate::limits;
 use rialto_types::id::{InstanceId, ServiceName};
-use rialto_types::import;
+use rialto_types::resource::import;
 use rialto_types::local::LocalCaller;
 use rialto_types::report::{ReportedExport, VirtualIps};
-use rialto_types::service::AppProtocol;
+use rialto_types::resource::service::AppProtocol;
 
+use crate::limits;
 use crate::config::AgentMode;
 use crate::kubernetes::cluster_local::is_placeholder;
 use crate::kubernetes::import::IMPORT_LABEL;

@@ -35,16 +35,16 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::limits;
 use rialto_types::duration;
 use rialto_types::id::{AccountName, Namespace, PortName, ResourceName, ServiceName};
 use rialto_types::local::LocalCaller;
-use rialto_types::service::{AppProtocol, Transport};
-use rialto_types::stateful::ExportOptions;
+use rialto_types::resource::service::{AppProtocol, Transport};
+use rialto_types::resource::stateful::ExportOptions;
 use rialto_types::text;
 use serde::Deserialize;
 use serde_saphyr::Spanned;
 
+use crate::limits;
 use crate::provider::address::{self, Loopback};
 use crate::provider::{
     HealthCheckSpec, Lookup, NamedEndpoint, ProbeKind, Registry, RegistryEndpoint, RegistryError,

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::object::{GATEWAY_GROUP, ObjectMeta, ObjectRef, parse_field};
 use crate::limits;
-use crate::validate::{FieldError, check_count, invalid};
+use crate::resource::validate::{FieldError, check_count, invalid};
 
 /// A Gateway whose class belongs to Rialto.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::id::{Namespace, Timestamp};
 use crate::text;
-use crate::validate::FieldError;
+use crate::resource::validate::FieldError;
 
 /// The API group of Gateways and routes.
 pub const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";

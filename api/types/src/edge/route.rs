@@ -12,11 +12,9 @@ use super::object::parse_field;
 use super::object::{GATEWAY_GROUP, MULTICLUSTER_GROUP, ObjectMeta, ObjectName, ObjectRef};
 use crate::id::Namespace;
 use crate::limits;
-use crate::route::{
-    self, GrpcRouteSpec, HttpFilter, HttpFilterKind, HttpRouteSpec, HttpRule, TcpRouteSpec,
-};
-use crate::spec::ResourceSpec;
-use crate::validate::{FieldError, check_count, invalid};
+use crate::resource::route::{self, GrpcRouteSpec, HttpFilter, HttpFilterKind, HttpRouteSpec, HttpRule, TcpRouteSpec};
+use crate::resource::spec::ResourceSpec;
+use crate::resource::validate::{FieldError, check_count, invalid};
 
 /// The kinds of route that can attach to a Gateway.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

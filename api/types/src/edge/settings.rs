@@ -7,7 +7,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::limits;
-use crate::route::is_normalized_path;
+use crate::resource::route::is_normalized_path;
 
 /// A Gateway's annotation is this prefix and a setting's name.
 pub const ANNOTATION_PREFIX: &str = "edge.rialto.dev/";

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::object::ObjectName;
 use super::settings::EdgeSettings;
 use crate::id::ServiceName;
-use crate::route::{Fraction, HttpFilter};
-use crate::service::{ServicePort, Transport};
+use crate::resource::route::{Fraction, HttpFilter};
+use crate::resource::service::{ServicePort, Transport};
 use crate::snapshot::RouteRule;
 
 /// Everything that an edge needs besides the snapshot and the local table.

@@ -1,7 +1,6 @@
-use crate::cluster::{GatewayAddress, trust_domain};
-use crate::service::ServicePort;
+use crate::resource::cluster::{GatewayAddress, trust_domain};
+use crate::resource::service::ServicePort;
 use crate::snapshot::{AccessEntry, ClusterEntry, SnapshotEntry, TrafficEntry};
-
 use super::*;
 
 /// As written by releases that have no TCP address.

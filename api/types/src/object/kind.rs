@@ -12,19 +12,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Error, parse};
-use crate::cluster::{ClusterSpec, JoinTokenSpec};
+use crate::resource::cluster::{ClusterSpec, JoinTokenSpec};
 use crate::format::Format;
-use crate::naming::{ExternalServiceSpec, ServiceAliasSpec};
-use crate::policy::{
-    AccessPolicySpec, FailoverPolicySpec, GuardrailSpec, TrafficPolicySpec, WorkspaceSpec,
-};
-use crate::route::{
-    BackendRef, GrpcRouteSpec, HttpRouteSpec, ParentRef, TcpRouteSpec, TlsRouteSpec,
-};
-use crate::service::{ServiceExportSpec, ServiceSpec};
-use crate::spec::{References, ResourceSpec};
-use crate::tenancy::{ApiTokenSpec, RoleBindingSpec, TenantSpec};
-use crate::validate::FieldError;
+use crate::resource::naming::{ExternalServiceSpec, ServiceAliasSpec};
+use crate::resource::policy::{AccessPolicySpec, FailoverPolicySpec, GuardrailSpec, TrafficPolicySpec, WorkspaceSpec};
+use crate::resource::route::{BackendRef, GrpcRouteSpec, HttpRouteSpec, ParentRef, TcpRouteSpec, TlsRouteSpec};
+use crate::resource::service::{ServiceExportSpec, ServiceSpec};
+use crate::resource::spec::{References, ResourceSpec};
+use crate::resource::tenancy::{ApiTokenSpec, RoleBindingSpec, TenantSpec};
+use crate::resource::validate::FieldError;
 
 pub use built_in::BuiltInRole;
 pub use role::{Permission, RoleKind, RoleRule, RoleSpec};

@@ -1,7 +1,7 @@
 //! The annotation that protects an object from deletion.
 
 use super::Metadata;
-use crate::validate::{FieldError, invalid};
+use crate::resource::validate::{FieldError, invalid};
 
 /// While this annotation is `"true"`, no command deletes the object.
 pub const DELETION_PROTECTION: &str = "rialto.dev/deletion-protection";

@@ -10,7 +10,7 @@ use std::fmt;
 
 use serde_json::Value;
 
-use crate::validate::{FieldError, invalid};
+use crate::resource::validate::{FieldError, invalid};
 
 /// Each list that selects callers, requests or clusters, and what its absence matches.
 const SELECTORS: [(&str, &str); 9] = [

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::{AccessEntry, CompiledPolicy, CompiledRule, CompiledSource, guardrail_as_policy};
 use crate::format::Format;
 use crate::id::{NamespacePattern, ResourceName};
-use crate::policy::AccessAction;
+use crate::resource::policy::AccessAction;
 
 /// What the Guardrails above a service add to its access policies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

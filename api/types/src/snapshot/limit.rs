@@ -9,7 +9,7 @@ use super::CompiledSource;
 use crate::duration;
 use crate::format::Format;
 use crate::id::{NamespaceOwners, ResourceName};
-use crate::policy::{LimitScope, Unit};
+use crate::resource::policy::{LimitScope, Unit};
 use crate::quota::WHOLE;
 use crate::usage::EndpointUsage;
 

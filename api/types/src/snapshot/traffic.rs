@@ -8,12 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::duration;
 use crate::format::Format;
 use crate::id::{ClusterName, ResourceName, ServiceName, Timestamp};
-use crate::policy::{
-    AdaptiveConcurrency, Capacity, CircuitBreakerSpec, FixedResponse, ImportanceClass, LimitScope,
-    LoadBalancing, OutlierDetection, RetryBudget,
-};
-use crate::route::HeaderMatch;
-
+use crate::resource::policy::{AdaptiveConcurrency, Capacity, CircuitBreakerSpec, FixedResponse, ImportanceClass, LimitScope, LoadBalancing, OutlierDetection, RetryBudget};
+use crate::resource::route::HeaderMatch;
 use super::{CompiledSource, LimitEntry, guardrail_as_policy};
 
 /// The merged TrafficPolicies and Guardrails of one service.

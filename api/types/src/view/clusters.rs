@@ -9,7 +9,7 @@ use super::changes::ChangeLine;
 use super::services::ServiceRow;
 use super::topology::ClusterLink;
 use super::{Level, LevelCounts};
-use crate::cluster::{ComponentContact, SubscriberStatus};
+use crate::resource::cluster::{ComponentContact, SubscriberStatus};
 use crate::duration;
 use crate::finding::AgentDiagnostics;
 use crate::id::{ClusterName, GatewayName, InstanceId, Revision, Role, TrustDomain};

@@ -9,7 +9,7 @@ use super::changes::ChangeLine;
 use super::clusters::ClusterCard;
 use super::{Level, LevelCounts, Ref};
 use crate::api::MemberStatus;
-use crate::check::CheckOutcome;
+use crate::api::check::CheckOutcome;
 use crate::duration;
 use crate::id::{Revision, Timestamp};
 use crate::traffic::{Rates, ReportingGap, Series};

@@ -12,8 +12,8 @@ use super::{Level, Ref};
 use crate::duration;
 use crate::error::Code;
 use crate::id::{ClusterName, ResourceName, Revision, ServiceName, SpiffeId, Timestamp};
-use crate::owner::Owner;
-use crate::policy::AccessAction;
+use crate::resource::owner::Owner;
+use crate::resource::policy::AccessAction;
 use crate::traffic::{Rates, ReportingGap, Series};
 
 /// Selects the source cluster and time window.
@@ -55,7 +55,7 @@ pub struct ServicePage {
     pub headless: Option<HeadlessView>,
     /// Absent unless an export sets `endpointIps` or `disableFailover`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stateful: Option<crate::stateful::StatefulStatus>,
+    pub stateful: Option<crate::resource::stateful::StatefulStatus>,
     pub routes: Vec<RouteView>,
     /// Absent if `shift` cannot act on it: several rules without a match, or several routes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -152,7 +152,7 @@ pub struct EndpointsLine {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exported_by: Option<Owner>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub origin: Option<crate::service::ServiceOrigin>,
+    pub origin: Option<crate::resource::service::ServiceOrigin>,
     /// Why the agent cannot read that source. The endpoints are then the last known ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_problem: Option<String>,

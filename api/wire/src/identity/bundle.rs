@@ -104,7 +104,7 @@ impl TrustAnchor {
         self.not_before <= now && now <= self.not_after
     }
 
-    pub(super) fn root(&self) -> &RootCertStore {
+    pub fn root(&self) -> &RootCertStore {
         &self.root
     }
 }

@@ -14,7 +14,7 @@ pub struct DiskErrors(Mutex<BTreeMap<&'static str, String>>);
 
 impl DiskErrors {
     /// Records the result of a write.
-    pub(crate) fn record(&self, what: &'static str, stored: &Result<(), impl Error + 'static>) {
+    pub fn record(&self, what: &'static str, stored: &Result<(), impl Error + 'static>) {
         let Err(error) = stored else {
             self.causes().remove(what);
             return;
@@ -25,7 +25,7 @@ impl DiskErrors {
         }
     }
 
-    pub(crate) fn has(&self, what: &str) -> bool {
+    pub fn has(&self, what: &str) -> bool {
         self.causes().contains_key(what)
     }
 

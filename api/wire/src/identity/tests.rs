@@ -1,10 +1,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::limits;
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose as Purpose, IsCa};
 use rcgen::{KeyPair, KeyUsagePurpose, SanType};
-use rialto_types::cluster::JoinRole;
+use rialto_types::resource::cluster::JoinRole;
 use rialto_types::token::JoinToken;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -14,6 +13,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::bundle::TrustAnchor;
 use super::*;
+use crate::limits;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const EAST: &str = "spiffe://east.rialto/rialto/gateway/g1";

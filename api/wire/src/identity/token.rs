@@ -1,12 +1,12 @@
 //! The text form of a join token: `rialto1.` and base64url of its JSON.
 
-use crate::limits;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use rialto_types::cluster::JoinRole;
+use rialto_types::resource::cluster::JoinRole;
 use rialto_types::token::JoinToken;
 
 use super::Fingerprint;
+use crate::limits;
 
 const PREFIX: &str = "rialto1.";
 

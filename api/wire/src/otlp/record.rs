@@ -106,18 +106,18 @@ pub enum Records {
 }
 
 impl Records {
-    pub(super) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         match self {
             Self::Spans(spans) => spans.len(),
             Self::Logs(logs) => logs.len(),
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    pub(super) fn signal(&self) -> &'static str {
+    pub fn signal(&self) -> &'static str {
         match self {
             Self::Spans(_) => "traces",
             Self::Logs(_) => "logs",

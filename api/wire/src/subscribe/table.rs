@@ -74,7 +74,7 @@ impl AgentLink {
         let _ = self.down_since.subscribe().wait_for(Option::is_none).await;
     }
 
-    pub(super) fn heartbeats(&self) -> watch::Receiver<Heartbeat> {
+    pub fn heartbeats(&self) -> watch::Receiver<Heartbeat> {
         self.heartbeat.subscribe()
     }
 

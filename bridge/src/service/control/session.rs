@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use bytes::Bytes;
-use rialto_core::join::{self, Vacancy};
-use rialto_core::liveness::{StreamId, SubscriberKey};
-use rialto_core::state::command::Action;
+use rialto_control::join::{self, Vacancy};
+use rialto_control::liveness::{StreamId, SubscriberKey};
+use rialto_control::state::command::Action;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, Revision, Role};
-use rialto_types::naming::ExternalServiceSpec;
+use rialto_types::resource::naming::ExternalServiceSpec;
 use rialto_types::report::{HealthSummary, ReportChange};
 use rialto_wire::grpc::agent_message::Message as FromAgent;
 use rialto_wire::grpc::agent_reply::Message as ToAgent;

@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use bytes::Bytes;
-use rialto_core::liveness::{StreamId, SubscriberKey};
-use rialto_core::traffic::GatewayKey;
-use rialto_types::cluster::trust_domain;
+use rialto_control::liveness::{StreamId, SubscriberKey};
+use rialto_control::traffic::GatewayKey;
+use rialto_types::resource::cluster::trust_domain;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, GatewayName, InstanceId, Revision, Role, SpiffeId};
 use rialto_wire::grpc::bridge_message::Message as ToSubscriber;

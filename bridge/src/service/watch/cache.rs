@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::Kind;
-use rialto_wire::rest::WatchBatch;
+use rialto_rest::server::WatchBatch;
 
 use crate::limits;
 use crate::mutex::lock;

@@ -1,8 +1,8 @@
 //! The whole list at the start of a watch. Its objects are encoded only as the client reads them,
 //! so a client that stalls does not hold a copy of all of them.
 
-use rialto_core::state::State;
-use rialto_core::statement_sync;
+use rialto_control::state::State;
+use rialto_control::statement_sync;
 use rialto_types::api::WatchEvent;
 use rialto_types::object::Key;
 

@@ -1,5 +1,5 @@
-use rialto_core::state::Command;
-use rialto_core::state::command::{Action, Precondition, Put};
+use rialto_control::state::Command;
+use rialto_control::state::command::{Action, Precondition, Put};
 use rialto_types::id::Timestamp;
 use rialto_types::object::Document;
 

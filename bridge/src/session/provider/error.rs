@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use oauth2::{ErrorResponseType, RequestTokenError, StandardErrorResponse};
-use rialto_core::oidc::ClaimError;
+use rialto_routing::oidc::ClaimError;
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::{Finding, FindingLevel};
 

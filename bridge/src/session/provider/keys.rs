@@ -1,6 +1,6 @@
 //! Verifies the signature of an ID token with the provider's published keys.
 
-use rialto_core::oidc::Claims;
+use rialto_routing::oidc::Claims;
 use rialto_wire::jwt::{self, VerifyError};
 use serde::Deserialize;
 

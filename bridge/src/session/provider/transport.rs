@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use oauth2::http::{Request, StatusCode};
 use oauth2::url::Url;
 use oauth2::{AccessToken, AsyncHttpClient, HttpRequest, HttpResponse};
-use rialto_core::oidc::Claims;
+use rialto_routing::oidc::Claims;
 use rialto_types::error::Chain;
 use rialto_wire::web;
 use serde::de::DeserializeOwned;

@@ -4,8 +4,8 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use rialto_types::edge::EdgeMirror;
-use rialto_types::route::{Fraction, HttpFilter};
-use rialto_types::service::ServicePort;
+use rialto_types::resource::route::{Fraction, HttpFilter};
+use rialto_types::resource::service::ServicePort;
 use rialto_types::snapshot::MirrorEntry;
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite};

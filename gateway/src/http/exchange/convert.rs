@@ -1,14 +1,14 @@
 //! Converts messages for a receiver that uses another HTTP version.
 
 use bytes::BytesMut;
+use rialto_gateway_http::body::{BodyDecoder, BodyOutput};
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::error::CodecError;
+use rialto_gateway_http::head::neutral::Flags;
+use rialto_gateway_http::head::{Framing, HttpVersion, RequestHead, ResponseHead};
+use rialto_gateway_http::hop::{self, ClientConnection};
 
 use super::{ExchangeOptions, RequestOptions};
-use crate::http::body::{BodyDecoder, BodyOutput};
-use crate::http::chunks::Chunks;
-use crate::http::error::CodecError;
-use crate::http::head::neutral::Flags;
-use crate::http::head::{Framing, HttpVersion, RequestHead, ResponseHead};
-use crate::http::hop::{self, ClientConnection};
 use crate::http::session::response_changes;
 
 /// Appends the head to `out`. Returns the converter for the body, if the receiver needs one.

@@ -4,8 +4,9 @@ use std::cell::Cell;
 use std::future::poll_fn;
 use std::task::{Poll, Waker};
 
+use rialto_gateway_http::error::CodecError;
+
 use super::{ExchangeError, Truncation};
-use crate::http::error::CodecError;
 
 /// State shared by an attempt's upload, download and timeouts.
 #[derive(Default)]

@@ -1,15 +1,15 @@
 //! Reads a request from the client and buffers it for retries.
 
 use bytes::Bytes;
+use rialto_gateway_http::body::{BodyDecoder, BodyOutput};
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::error::CodecError;
+use rialto_gateway_http::head::{Framing, HeaderLimits, RequestHead};
+use rialto_gateway_http::head_reader::HeadReader;
+use rialto_gateway_io::memory::MemoryBudget;
 
-use crate::http::body::{BodyDecoder, BodyOutput};
-use crate::http::chunks::Chunks;
-use crate::http::error::CodecError;
-use crate::http::head::{Framing, HeaderLimits, RequestHead};
-use crate::http::head_reader::HeadReader;
 use crate::http::replay::ReplayBuffer;
 use crate::http::transport::{ChunkSink, ChunkSource, wait_closed};
-use crate::memory::MemoryBudget;
 
 /// The body of a request that is being proxied. It outlives its attempts.
 #[derive(Debug)]

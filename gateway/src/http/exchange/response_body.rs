@@ -5,10 +5,11 @@ use std::io;
 use std::pin::pin;
 use std::task::Poll;
 
+use rialto_gateway_http::body::BodyDecoder;
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::error::CodecError;
+
 use super::{ExchangeError, ExchangeProgress, Truncation, try_read_more};
-use crate::http::body::BodyDecoder;
-use crate::http::chunks::Chunks;
-use crate::http::error::CodecError;
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::observe::Observer;
 

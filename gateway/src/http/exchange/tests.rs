@@ -3,9 +3,9 @@ use std::collections::VecDeque;
 use std::io;
 
 use bytes::Bytes;
+use rialto_gateway_tunnel::header::RefusalCode;
 
 use super::*;
-use crate::tunnel::header::RefusalCode;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 const POST: &str = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n\r\n";

@@ -3,11 +3,11 @@
 use std::io;
 
 use bytes::Buf;
-use rialto_core::rate::bytes::ByteGrant;
+use rialto_routing::admission::rate::bytes::ByteGrant;
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::head::ResponseHead;
 
 use super::ExchangeProgress;
-use crate::http::chunks::Chunks;
-use crate::http::head::ResponseHead;
 use crate::http::transport::ChunkSink;
 use crate::throttle::Throttle;
 

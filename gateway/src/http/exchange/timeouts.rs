@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
+use rialto_gateway_io::clock;
 
 use super::{AcceptTimeout, ExchangeError, ExchangeOptions, ExchangeProgress};
-use crate::clock;
 use crate::http::alarm::LazyAlarm;
 use crate::limits;
 

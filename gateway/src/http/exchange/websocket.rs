@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use tokio::time::{Instant, sleep_until};
+use rialto_gateway_http::chunks::Chunks;
 
 use super::response_body::read_upstream;
 use super::{ExchangeError, ExchangeProgress};
-use crate::http::chunks::Chunks;
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::limits;
 use crate::shared::FlowTracker;

@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::future::poll_fn;
 
 use tokio::time::{sleep, timeout};
+use rialto_gateway_http::config::Http2Config;
 
 use super::stream::SharedSession;
-use crate::config::Http2Config;
 
 /// Resolves when a ping times out and the session shows no other activity. That activity matters
 /// because the acknowledgement may be queued behind data that the peer reads slowly. No ping is

@@ -7,18 +7,18 @@ use std::task::Poll;
 
 use bytes::Bytes;
 use tokio::time::Instant;
+use rialto_gateway_http::http2::decode;
+use rialto_gateway_http::http2::error::{ErrorCode, StreamFailure};
+use rialto_gateway_http::http2::session::MessageEnd;
+use rialto_gateway_http::grpc;
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::error::CodecError;
+use rialto_gateway_http::frames::FrameEncoder;
+use rialto_gateway_http::head::neutral::Flags;
+use rialto_gateway_http::head::{HttpVersion, RequestHead};
 
-use super::decode;
-use super::error::{ErrorCode, StreamFailure};
-use super::session::MessageEnd;
 use super::stream::Http2Stream;
-use crate::grpc;
-use crate::http::chunks::Chunks;
-use crate::http::error::CodecError;
 use crate::http::exchange::ExchangeOptions;
-use crate::http::frames::FrameEncoder;
-use crate::http::head::neutral::Flags;
-use crate::http::head::{HttpVersion, RequestHead};
 use crate::http::transport::ChunkSource;
 
 pub(super) struct ResponseReader<'a> {

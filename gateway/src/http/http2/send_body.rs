@@ -2,13 +2,14 @@
 
 use std::io;
 
-use super::encode;
-use super::error::ErrorCode;
+use rialto_gateway_http::http2::encode;
+use rialto_gateway_http::http2::error::ErrorCode;
+use rialto_gateway_http::body::{BodyDecoder, BodyOutput};
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::error::CodecError;
+use rialto_gateway_http::head::Framing;
+
 use super::stream::Http2Stream;
-use crate::http::body::{BodyDecoder, BodyOutput};
-use crate::http::chunks::Chunks;
-use crate::http::error::CodecError;
-use crate::http::head::Framing;
 use crate::http::transport::ChunkSink;
 
 #[derive(Debug)]

@@ -13,15 +13,15 @@ use std::task::{Context, Poll, ready};
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use rialto_gateway_http::http2::error::Violation;
+use rialto_gateway_http::http2::session::Http2Session;
+use rialto_gateway_io::memory::{MemoryBudget, Reservation};
+use rialto_gateway_io::scratch::ScratchBuffer;
+use rialto_gateway_io::socket::poll_send_slices;
+use rialto_gateway_io::socket::tls::{ClientTls, PlainReader};
 
-use super::error::Violation;
-use super::session::Http2Session;
 use super::stream::SharedSession;
 use crate::limits;
-use crate::memory::{MemoryBudget, Reservation};
-use crate::scratch::ScratchBuffer;
-use crate::socket::poll_send_slices;
-use crate::socket::tls::{ClientTls, PlainReader};
 
 /// Dropping the socket fails the session's open streams.
 #[derive(Debug)]

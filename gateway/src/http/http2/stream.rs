@@ -7,11 +7,10 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-
-use super::error::{ErrorCode, StreamFailure};
-use super::session::{Http2Session, MessageEnd, StreamKey};
-use crate::http::chunks::Chunks;
-use crate::http::frames::FrameEncoder;
+use rialto_gateway_http::http2::error::{ErrorCode, StreamFailure};
+use rialto_gateway_http::http2::session::{Http2Session, MessageEnd, StreamKey};
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::frames::FrameEncoder;
 
 /// Shared by a connection's task and the tasks of its requests.
 pub(super) type SharedSession = Rc<RefCell<Http2Session>>;

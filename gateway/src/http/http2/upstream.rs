@@ -11,22 +11,23 @@ use rustc_hash::FxHashMap;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
+use rialto_gateway_http::http2::session::{Http2Session, PeerRole};
+use rialto_gateway_http::http2::encode;
+use rialto_gateway_io::clock;
+use rialto_gateway_http::error::CodecError;
+use rialto_gateway_http::head::{Framing, RequestHead};
+use rialto_gateway_io::memory::MemoryBudget;
+use rialto_gateway_io::scratch::ScratchBuffer;
+use rialto_gateway_io::socket::{AckTimer, TcpStats};
 
 use super::response::ResponseReader;
 use super::send_body::SendBody;
-use super::session::{Http2Session, PeerRole};
 use super::socket::{self, Http2Socket};
 use super::stream::{Http2Stream, SharedSession};
-use super::{encode, keep_alive};
-use crate::clock;
+use super::keep_alive;
 use crate::http::alarm::LazyAlarm;
-use crate::http::error::CodecError;
 use crate::http::exchange::{self, ExchangeError, ExchangeOptions, ProxyRequest, Response};
-use crate::http::head::{Framing, RequestHead};
 use crate::http::transport::{ChunkSink, ChunkSource};
-use crate::memory::MemoryBudget;
-use crate::scratch::ScratchBuffer;
-use crate::socket::{AckTimer, TcpStats};
 use crate::{config, limits};
 
 /// A reservation for one stream on a connection.

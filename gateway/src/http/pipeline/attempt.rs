@@ -5,23 +5,25 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rialto_core::choose::StickySession;
-use rialto_core::choose::affinity::AffinityKey;
-use rialto_core::detect;
-use rialto_core::refusal::{RefusalCode, Rejection};
-use rialto_core::retry::AttemptFailure;
+use rialto_routing::choose::StickySession;
+use rialto_routing::choose::affinity::AffinityKey;
+use rialto_routing::detect;
+use rialto_routing::failure::refusal::{RefusalCode, Rejection};
+use rialto_routing::failure::retry::AttemptFailure;
 use rialto_types::error::Code;
 use rialto_types::format::Format;
 use tokio::time::Instant;
+use rialto_gateway_io::clock;
+use rialto_gateway_http::error::CodecError;
+use rialto_gateway_tunnel::header::{NextRequestHeader, StreamMode, StreamRefusal};
+use rialto_gateway_tunnel::pool::OpenedStream;
 
 use super::route::RouteResponse;
 use super::{ClientInfo, Outcome, Request};
 use crate::call::outbound::{self, PeerAttempt, PeerProtocol, RetryContext};
 use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason};
-use crate::clock;
 use crate::http::alarm::LazyAlarm;
 use crate::http::endpoint::EndpointCall;
-use crate::http::error::CodecError;
 use crate::http::exchange::{
     self, AcceptTimeout, ExchangeError, ExchangeOptions, ProxyRequest, RequestOptions, Response,
     Truncation,
@@ -32,8 +34,6 @@ use crate::http::stream_pool::{PoolKey, StreamPool};
 use crate::http::transport::{ChunkSink, ChunkSource, TunnelSink, TunnelSource};
 use crate::http::{propagation, upstream};
 use crate::observe::FlowInfo;
-use crate::tunnel::header::{NextRequestHeader, StreamMode, StreamRefusal};
-use crate::tunnel::pool::OpenedStream;
 
 /// Why a request ends without a complete response from the service.
 pub(crate) enum RequestAbort {

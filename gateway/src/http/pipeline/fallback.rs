@@ -5,11 +5,12 @@
 
 use std::borrow::Cow;
 
-use rialto_core::authorize::{Call, Operation};
-use rialto_core::{admission, fallback};
+use rialto_routing::authorize::{Call, Operation};
+use rialto_routing::admission;
+use rialto_routing::failure::fallback;
 use rialto_types::error::Code;
 use rialto_types::id::ServiceName;
-use rialto_types::service::Transport;
+use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::FallbackEntry;
 
 use super::attempt::OutboundRequest;

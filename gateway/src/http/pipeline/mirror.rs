@@ -7,16 +7,16 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use rialto_core::choose;
+use rialto_routing::choose;
 use rialto_types::snapshot::MirrorEntry;
 use tokio::time::timeout;
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::head::RequestHead;
 
 use super::route::headers_for_routes;
 use super::{ClientInfo, Ended, Request, RequestIo, Stage};
 use crate::http::alarm::LazyAlarm;
-use crate::http::chunks::Chunks;
 use crate::http::exchange::ProxyRequest;
-use crate::http::head::RequestHead;
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::http::{HttpContext, propagation};
 use crate::limits;

@@ -1,14 +1,14 @@
 //! The stage of a service's route: request changes, redirects and CORS preflight responses.
 
 use bytes::Bytes;
-use rialto_core::choose::{self, HttpRequest, RouteFilters};
+use rialto_routing::choose::{self, HttpRequest, RouteFilters};
 use rialto_types::id::ServiceName;
-use rialto_types::route::{HeaderField, Scheme};
+use rialto_types::resource::route::{HeaderField, Scheme};
+use rialto_gateway_http::error::CodecError;
+use rialto_gateway_http::head::{RequestHead, reason_phrase};
+use rialto_gateway_http::hop::ClientConnection;
 
 use super::{ClientInfo, Request, RequestAbort, Stage, Step};
-use crate::http::error::CodecError;
-use crate::http::head::{RequestHead, reason_phrase};
-use crate::http::hop::ClientConnection;
 use crate::http::local_response::format_headers;
 use crate::http::policy::http_request;
 use crate::observe::FlowInfo;

@@ -23,7 +23,7 @@ async fn left_after(
     }
     let patience = tokio::time::timeout(wait, read_all(&mut client.stream)).await;
     patience.expect_err("the response never ends");
-    crate::socket::reset_on_drop(&client.stream);
+    rialto_gateway_io::socket::reset_on_drop(&client.stream);
     drop(client);
     // The source gateway has counted the request by the time the endpoint sees the disconnect.
     progress.notified().await;

@@ -1,6 +1,6 @@
 //! Session persistence with a cookie.
 
-use rialto_types::route::SessionPersistence;
+use rialto_types::resource::route::SessionPersistence;
 use rialto_types::snapshot::SessionSecret;
 
 use super::*;

@@ -1,6 +1,6 @@
 //! Tracing, with spans exported to a real OTLP receiver.
 
-use rialto_core::trace::SampleRate;
+use rialto_routing::trace::SampleRate;
 use rialto_wire::otlp::receiver::{ReceivedRecord, TestCollector};
 use rialto_wire::otlp::{ExportMetrics, Exporter, OtlpCollector, OtlpResource};
 use serde_json::json;

@@ -9,10 +9,10 @@ use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::WriteHalf;
 use tokio::time::{Instant, timeout};
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_io::socket::{AckTimer, TcpStats};
 
-use crate::http::chunks::Chunks;
 use crate::http::transport::{ChunkSink, send_all};
-use crate::socket::{AckTimer, TcpStats};
 
 /// `TCP_USER_TIMEOUT` closes the connection when sent data stays unacknowledged for `ack_timeout`.
 /// It would also close the connection to a busy endpoint with a zero window, so this sink lifts it

@@ -14,12 +14,12 @@ use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::time::{Instant, sleep, sleep_until};
+use rialto_gateway_io::scratch::ScratchBuffer;
+use rialto_gateway_io::socket::tls::{ClientTls, PlainReader};
+use rialto_gateway_tunnel::{RecvStream, StreamError};
 
 use super::TcpRelayError;
 use crate::limits;
-use crate::scratch::ScratchBuffer;
-use crate::socket::tls::{ClientTls, PlainReader};
-use crate::tunnel::{RecvStream, StreamError};
 
 /// Wraps a socket's error as [`TcpRelayError::Client`] or [`TcpRelayError::Endpoint`].
 pub(super) type WrapError = fn(io::Error) -> TcpRelayError;

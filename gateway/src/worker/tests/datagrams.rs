@@ -4,9 +4,9 @@ use std::io;
 
 use serde_json::json;
 use tokio::net::UdpSocket;
+use rialto_gateway_io::datagrams;
 
 use super::*;
-use crate::datagrams;
 use crate::ingress::{HostAddress, UdpListener as Port};
 use crate::metrics::SideReason;
 

@@ -1,7 +1,8 @@
 //! What a destination gateway accepts from an edge.
 
+use rialto_gateway_tunnel::header::{OpenResponse, RefusalCode, StreamMode, read_response};
+
 use super::*;
-use crate::tunnel::header::{OpenResponse, RefusalCode, StreamMode, read_response};
 
 #[tokio::test]
 async fn an_edge_speaks_only_as_its_gateway_and_gets_no_calls() {

@@ -47,7 +47,7 @@ async fn a_reset_reaches_a_stalled_reader_and_is_an_error_only_from_the_endpoint
             let (mut sender, reader) =
                 if is_upload { (client, endpoint) } else { (endpoint, client) };
             flood(&mut sender).await;
-            crate::socket::reset_on_drop(&sender);
+            rialto_gateway_io::socket::reset_on_drop(&sender);
             drop(sender);
             reader.ready(Interest::ERROR).await.expect("reset without having read");
 
@@ -80,7 +80,7 @@ async fn a_stalled_reader_gets_all_data_before_a_fin_even_if_a_reset_follows() {
         while !is_fin_acknowledged(&endpoint) {
             received += client.read(&mut [0; 16384]).await.expect("reads");
         }
-        crate::socket::reset_on_drop(&endpoint);
+        rialto_gateway_io::socket::reset_on_drop(&endpoint);
         drop(endpoint);
         let stall = timeout(2 * limits::RELAY_BROKEN_GRACE, client.ready(Interest::ERROR)).await;
         stall.expect_err("the client is not reset");

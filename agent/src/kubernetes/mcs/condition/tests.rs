@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use rialto_types::id::Timestamp;
-use rialto_types::import::{Conflict, ImportProperties, PortProtocol};
+use rialto_types::resource::import::{Conflict, ImportProperties, PortProtocol};
 
 use super::*;
 use crate::kubernetes::condition::{has_all, merge_conditions};

@@ -1,5 +1,5 @@
 use rialto_types::id::ClusterName;
-use rialto_types::import::{ImportProperties, PortProtocol};
+use rialto_types::resource::import::{ImportProperties, PortProtocol};
 use rialto_types::snapshot::{
     FailoverEntry, HeadlessEndpoint, NamesEntry, SnapshotEntry, UdpServicePort,
 };

@@ -11,8 +11,8 @@ use crate::format::Format;
 use crate::id::{self, serde_as_text};
 use crate::limits;
 use crate::rbac::Verb;
-use crate::spec::{References, ResourceSpec};
-use crate::validate::{FieldError, check_count, check_list};
+use crate::resource::spec::{References, ResourceSpec};
+use crate::resource::validate::{FieldError, check_count, check_list};
 
 /// A named set of permissions. A RoleBinding or an API token grants it within a scope.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

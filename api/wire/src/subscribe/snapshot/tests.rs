@@ -5,8 +5,7 @@
 use std::path::Path;
 
 use expect_test::{Expect, expect};
-
-use rialto_types::service::AppProtocol;
+use rialto_types::resource::service::AppProtocol;
 
 use super::super::DiskCache;
 use super::*;

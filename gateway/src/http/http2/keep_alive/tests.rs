@@ -2,10 +2,11 @@ use std::cell::RefCell;
 use std::pin::pin;
 use std::rc::Rc;
 
+use rialto_gateway_http::http2::frame::{self, flag};
+use rialto_gateway_http::http2::session::{Http2Session, PeerRole};
+use rialto_gateway_io::memory::MemoryBudget;
+
 use super::*;
-use crate::http::http2::frame::{self, flag};
-use crate::http::http2::session::{Http2Session, PeerRole};
-use crate::memory::MemoryBudget;
 
 #[tokio::test(start_paused = true)]
 async fn an_unresponsive_peer_is_detected_while_requests_are_pending() {

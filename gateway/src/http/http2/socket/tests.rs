@@ -2,10 +2,10 @@ use std::net::Ipv4Addr;
 use std::pin::pin;
 
 use tokio::net::TcpListener;
+use rialto_gateway_http::config::Http2Config;
+use rialto_gateway_http::http2::session::PeerRole;
 
 use super::*;
-use crate::config::Http2Config;
-use crate::http::http2::session::PeerRole;
 
 #[tokio::test(start_paused = true)]
 async fn only_a_drained_connection_waits_long_for_its_client_to_close() {

@@ -1,0 +1,94 @@
+//! The Guardrail resource.
+
+use std::num::NonZeroU32;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{RateLimit, add_sources, sources};
+use crate::format::Format;
+use crate::id::ResourceName;
+use crate::limits;
+use crate::rbac::Scope;
+use crate::resource::spec::{Reference, References, ResourceSpec};
+use crate::resource::validate::{FieldError, check_count, check_list, invalid};
+
+/// Defaults and mandates for every service in a scope. All Guardrails above a service apply
+/// together with its own policies, and the strictest wins.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct GuardrailSpec {
+    /// `federation`, `tenant:NAME` or `workspace:NAME`.
+    pub scope: Scope,
+    /// A service without an ALLOW policy denies every caller, instead of being open.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub deny_by_default: bool,
+    /// Denies callers outside a service's tenant, whatever its ALLOW policies say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub isolation: Option<TenantIsolation>,
+    /// The circuit breaker of a service that has none, and the maximum for one that has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub breaker: Option<BreakerLimits>,
+    /// Rate limits for each service. A call must pass these and the service's own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub limits: Vec<RateLimit>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+}
+
+/// Isolation between tenants. It does not apply to services that belong to no tenant.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct TenantIsolation {
+    /// Workspaces whose callers this Guardrail does not deny, such as that of an ingress.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub except_workspaces: Vec<ResourceName>,
+}
+
+/// Concurrency limits for a service, in each gateway that connects to its endpoints.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct BreakerLimits {
+    /// Concurrent HTTP requests.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_requests: Option<NonZeroU32>,
+    /// Concurrent connections on ports that are proxied as TCP.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_connections: Option<NonZeroU32>,
+}
+
+impl ResourceSpec for GuardrailSpec {
+    fn check(&self) -> Result<(), FieldError> {
+        let Self { scope, deny_by_default, isolation, breaker, limits: rates, .. } = self;
+        if let Scope::Cluster(_) = scope {
+            let reason = "cannot be a cluster, because a service's policies are the same in all of \
+                          them; use `federation`, `tenant:NAME` or `workspace:NAME`";
+            return invalid("spec.scope", reason);
+        }
+        if !deny_by_default && isolation.is_none() && breaker.is_none() && rates.is_empty() {
+            let reason = "does nothing; set `denyByDefault`, `isolation`, `breaker` or `limits`";
+            return invalid("spec", reason);
+        }
+        if *breaker == Some(BreakerLimits::default()) {
+            return invalid("spec.breaker", "sets no limit; set `maxRequests` or `maxConnections`");
+        }
+        let exceptions = isolation.as_ref().map_or(0, |it| it.except_workspaces.len());
+        check_count("spec.isolation.exceptWorkspaces", exceptions, 0, limits::POLICY_RULES_MAX)?;
+        check_list("spec.limits", rates, limits::RATE_LIMITS_MAX, RateLimit::check)
+    }
+
+    fn format(&self) -> Format {
+        Format::EIGHTH
+    }
+
+    fn references(&self, found: &mut References<'_>) {
+        found.add("spec.scope", Reference::Guarded(self.scope.clone()));
+        found.add_scope("spec.scope", &self.scope);
+        if let Some(TenantIsolation { except_workspaces }) = &self.isolation {
+            let field = "spec.isolation.exceptWorkspaces";
+            found.add_all(field, except_workspaces, Reference::Workspace);
+        }
+        let callers: Vec<_> = sources("spec.limits", &self.limits, |limit| &limit.from).collect();
+        add_sources(found, &callers);
+    }
+}

@@ -1,0 +1,111 @@
+//! `login` and `logout`: single sign-on by the device flow, with the session kept in a context.
+
+use std::time::Duration;
+
+use rialto_rest::client::{Error, RestClient};
+use rialto_types::api::session::{BearerSession, DeviceAuthorization, DeviceStatus};
+use rialto_types::error::Code;
+use tokio::time::{sleep, timeout};
+
+use super::connect::ConnectionOptions;
+use super::connect::contexts::{Contexts, absolute};
+use crate::failure::{CliError, Exit};
+use crate::{limits, print};
+
+/// Sign in with your company account
+///
+/// Prints a link to open in any browser. The session is saved in a context, which becomes the
+/// current one.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  rialto login --server https://rialto.example.com --context production
+  rialto login")]
+pub struct Login {
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+/// End the session that `rialto login` saved in a context
+#[derive(Debug, clap::Args)]
+pub struct Logout {
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+pub(super) async fn login(Login { connection }: Login) -> Result<Exit, CliError> {
+    let (name, context) = connection.session_context(&Contexts::load()?);
+    let client = connection.client_for(&context, String::new())?;
+    let authorization = client.begin_device_sign_in().await?;
+    let url = print::one_line(&authorization.verification_url);
+    let code = print::one_line(&authorization.user_code);
+    print::note(&format!("Open {url}\nand confirm the code {code}"));
+    let lifetime = Duration::from_secs(authorization.expires_in_seconds);
+    let session = timeout(lifetime, wait_for_session(&client, &authorization)).await;
+    let session = session.map_err(|_| {
+        CliError::new(Exit::TimedOut, "the sign-in was not confirmed in time")
+            .with_hint("run `rialto login` again")
+    })??;
+    let BearerSession { actor, expires_at, .. } = &session;
+    let message = format!("signed in as {actor} until {expires_at}, in context {name}\n");
+    Contexts::update(|all| {
+        let stored = all.set_server(&name, &context.server);
+        stored.ca_file = context.ca_file.as_deref().map(absolute).transpose()?;
+        stored.token_file = None;
+        stored.session = Some(session);
+        all.current_context = Some(name);
+        Ok(())
+    })?;
+    print::text(&message)?;
+    if connection.has_token_file() {
+        print::warnings(["commands use RIALTO_TOKEN_FILE or `--token-file` instead, while set"]);
+    }
+    Ok(Exit::Done)
+}
+
+/// Keeps polling through an outage of the provider or a node, and reports it once.
+async fn wait_for_session(
+    client: &RestClient,
+    authorization: &DeviceAuthorization,
+) -> Result<BearerSession, CliError> {
+    let interval = Duration::from_secs(authorization.interval_seconds);
+    let mut interval = interval.max(limits::LOGIN_POLL_INTERVAL_MIN);
+    let mut has_warned = false;
+    loop {
+        sleep(interval).await;
+        match client.poll_device_sign_in(&authorization.poll).await {
+            Ok(DeviceStatus::SignedIn { session }) => return Ok(session),
+            Ok(DeviceStatus::Pending) => {}
+            Ok(DeviceStatus::SlowDown) => interval += limits::LOGIN_SLOW_DOWN_STEP,
+            Err(Error::Refused(problem)) if !problem.code.is_retryable() => {
+                return Err((*problem).into());
+            }
+            Err(error) => {
+                if !std::mem::replace(&mut has_warned, true) {
+                    print::warnings([format!("{error}; still trying")]);
+                }
+            }
+        }
+    }
+}
+
+/// Keeps the session if the control plane cannot end it, so that the command can be retried.
+pub(super) async fn logout(Logout { connection }: Logout) -> Result<Exit, CliError> {
+    let (name, context) = connection.session_context(&Contexts::load()?);
+    let Some(session) = &context.session else {
+        print::text(&format!("not signed in to {}\n", context.server))?;
+        return Ok(Exit::Done);
+    };
+    match connection.client_for(&context, session.token.clone())?.sign_out().await {
+        Err(Error::Refused(problem)) if problem.code == Code::Unauthenticated => {}
+        other => other?,
+    }
+    Contexts::update(|all| {
+        if let Some(stored) = all.contexts.get_mut(&name) {
+            stored.session.take_if(|stored| *stored == *session);
+        }
+        Ok(())
+    })?;
+    print::text(&format!("signed out of context {name}\n"))?;
+    Ok(Exit::Done)
+}

@@ -1,0 +1,201 @@
+//! `rollout`, and the options of `shift --steps`, which starts one.
+
+use std::time::Duration;
+
+use rialto_rest::client::RestClient;
+use rialto_types::duration;
+use rialto_types::id::ServiceName;
+use rialto_types::limits;
+use rialto_types::object::Key;
+use rialto_types::resource::rollout::{
+    Guard, Rollout, RolloutControl, RolloutPhase, RolloutPlan, Rollouts,
+};
+use rialto_wire::identity::now;
+
+use super::apply::ChangeOptions;
+use super::{ApiOptions, converge};
+use crate::failure::{CliError, Exit};
+use crate::print::{self, Style, TextTable};
+
+/// The options that make `shift` a rollout.
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct RolloutOptions {
+    /// Move the traffic to one backend in these steps, in percent, such as `1,10,50,100`
+    #[arg(long, value_name = "PERCENT,...", value_delimiter = ',')]
+    steps: Vec<u8>,
+    /// The minimum duration of each step, 10s or more; 5m by default
+    #[arg(long, value_name = "TIME", requires = "steps", value_parser = duration::parse)]
+    every: Option<Duration>,
+    /// Roll back unless this condition holds, such as `errors<1%` or `p99<200ms`; may be repeated
+    #[arg(long = "guard", value_name = "GUARD", requires = "steps")]
+    guards: Vec<Guard>,
+    /// Requests that the backend must receive before the next step; 100 by default
+    #[arg(long, value_name = "COUNT", requires = "guards")]
+    requests: Option<u64>,
+    /// Roll back if the guards cannot judge a step within this time; one hour more than `--every`
+    /// by default
+    #[arg(long, value_name = "TIME", requires = "guards", value_parser = duration::parse)]
+    pub(super) deadline: Option<Duration>,
+}
+
+impl RolloutOptions {
+    pub(super) fn plan(&self) -> Option<RolloutPlan> {
+        let Self { steps, every, guards, requests, .. } = self.clone();
+        (!steps.is_empty()).then(|| RolloutPlan {
+            steps,
+            every: every.unwrap_or(crate::limits::ROLLOUT_STEP_DEFAULT),
+            guards,
+            requests: requests.unwrap_or(limits::ROLLOUT_REQUESTS_DEFAULT),
+        })
+    }
+}
+
+/// List, pause, resume or stop rollouts
+///
+/// `rialto shift SERVICE BACKEND --steps` starts a rollout.
+#[derive(Debug, clap::Args)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    after_help = "\
+Examples:
+  rialto rollout
+  rialto rollout pause books/reviews
+  rialto rollout stop books/reviews --reason 'wrong release'"
+)]
+pub struct Arguments {
+    #[command(subcommand)]
+    steer: Option<RolloutSubcommand>,
+    #[command(flatten)]
+    api: ApiOptions,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum RolloutSubcommand {
+    /// Stop advancing; the guards stay active
+    Pause(RolloutSelector),
+    /// Continue a paused rollout
+    Resume(RolloutSelector),
+    /// End the rollout and restore the original weights
+    Stop(StopArguments),
+}
+
+#[derive(Debug, clap::Args)]
+struct RolloutSelector {
+    /// The service that clients call
+    #[arg(value_name = "NAMESPACE/SERVICE")]
+    service: ServiceName,
+    #[command(flatten)]
+    options: ChangeOptions,
+    #[command(flatten)]
+    api: ApiOptions,
+}
+
+#[derive(Debug, clap::Args)]
+struct StopArguments {
+    /// Leave the weights as they are
+    #[arg(long)]
+    keep: bool,
+    #[command(flatten)]
+    steered: RolloutSelector,
+}
+
+pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
+    let (steered, steer) = match arguments.steer {
+        None => return list(&arguments.api).await,
+        Some(RolloutSubcommand::Pause(steered)) => (steered, RolloutControl::Pause),
+        Some(RolloutSubcommand::Resume(steered)) => (steered, RolloutControl::Resume),
+        Some(RolloutSubcommand::Stop(StopArguments { keep: false, steered })) => {
+            (steered, RolloutControl::Stop)
+        }
+        Some(RolloutSubcommand::Stop(StopArguments { keep: true, steered })) => {
+            (steered, RolloutControl::Keep)
+        }
+    };
+    let RolloutSelector { service, options: change, api } = &steered;
+    let (client, printer) = api.client_and_printer()?;
+    let written = client.control_rollout(service, steer, &change.write_options()).await?;
+    let what = match steer {
+        RolloutControl::Pause => "is paused",
+        RolloutControl::Resume => "is resumed",
+        RolloutControl::Stop | RolloutControl::Keep => "has ended",
+    };
+    let text = if change.dry_run {
+        format!("the rollout of {service} accepts this action; nothing was changed\n")
+    } else {
+        format!("the rollout of {service} {what}, at revision {}\n", written.revision)
+    };
+    let revision = (!change.dry_run).then_some(written.revision);
+    converge::finish_change(&client, &printer, &change.wait, (&written, revision), text).await
+}
+
+async fn list(api: &ApiOptions) -> Result<Exit, CliError> {
+    let (client, printer) = api.client_and_printer()?;
+    let rollouts = client.rollouts().await?;
+    if rollouts.items.is_empty() {
+        print::note("no rollouts; `rialto shift --help` shows how to start one");
+    }
+    printer
+        .print_list(&rollouts, rollouts.items.iter().map(|it| &it.service), |_| table(&rollouts))?;
+    Ok(Exit::Done)
+}
+
+fn table(rollouts: &Rollouts) -> String {
+    if rollouts.items.is_empty() {
+        return String::new();
+    }
+    let mut table =
+        TextTable::new(&["SERVICE", "TO", "STEP", "SHARE", "STATE", "SINCE", "REQUESTS", "WHY"]);
+    for rollout in &rollouts.items {
+        let requests = rollout.rates.as_ref().map(|rates| rates.requests.to_string());
+        table.add_row(vec![
+            rollout.service.to_string(),
+            rollout.to.to_string(),
+            format!("{}/{}", rollout.step, rollout.plan.steps.len()),
+            format!("{}%", rollout.percent),
+            phase_name(rollout.phase).to_string(),
+            print::format_age(rollout.since.age(now())),
+            requests.unwrap_or_default(),
+            rollout.why.clone(),
+        ]);
+    }
+    table.render()
+}
+
+fn phase_name(phase: RolloutPhase) -> &'static str {
+    match phase {
+        RolloutPhase::Running => "Running",
+        RolloutPhase::Paused => "Paused",
+        RolloutPhase::Done => "Done",
+        RolloutPhase::WentBack => "WentBack",
+        RolloutPhase::Stopped => "Stopped",
+        RolloutPhase::GivenUp => "GivenUp",
+    }
+}
+
+/// A service's last rollout; `None` also if the control plane is too old to have rollouts.
+pub(super) async fn fetch(client: &RestClient, key: &Key) -> Option<Rollout> {
+    let rollouts = client.rollouts().await.ok()?;
+    rollouts.items.into_iter().find(|rollout| {
+        let ServiceName { namespace, name } = &rollout.service;
+        Some(namespace) == key.namespace.as_ref() && *name == key.name
+    })
+}
+
+pub(super) fn render(rollout: &Rollout, style: Style) -> String {
+    let Rollout { to, step, percent, phase, why, .. } = rollout;
+    let steps = rollout.plan.steps.len();
+    let since = print::format_age(rollout.since.age(now()));
+    let mark = match phase {
+        RolloutPhase::Running | RolloutPhase::Paused | RolloutPhase::Stopped => "-".to_string(),
+        RolloutPhase::Done => style.good("✓"),
+        RolloutPhase::WentBack => style.bad("✕"),
+        RolloutPhase::GivenUp => style.warning("!"),
+    };
+    let state = phase_name(*phase);
+    let heading = style.heading("rollout");
+    let where_it_is = format!("to {to}, step {step} of {steps} ({percent}%)");
+    format!("\n{heading}\n  {mark} {where_it_is}: {state} for {since}\n    {why}\n")
+}
+
+#[cfg(test)]
+mod tests;

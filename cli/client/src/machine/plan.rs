@@ -1,0 +1,188 @@
+//! Plans the steps of `join machine` and `leave` from the machine's state. No I/O.
+
+use std::path::Path;
+
+use super::node_config::{
+    EMPTY_REGISTRY, NodeAddresses, NodePaths, ROUTE_COMMANDS, TUNNEL_PORT, render,
+};
+
+pub(super) const PATHS: NodePaths = NodePaths {
+    registry: "/etc/rialto/fleet.yaml",
+    data: "/var/lib/rialto",
+    run: "/run/rialto",
+    token: Some(TOKEN_FILE),
+};
+pub(super) const NODE_CONFIG: &str = "/etc/rialto/node.yaml";
+const TOKEN_FILE: &str = "/etc/rialto/join.token";
+/// The unit reads its environment from this file.
+pub(super) const ENVIRONMENT_FILE: &str = "/etc/rialto/node.env";
+/// Where the unit is installed if no package provides it.
+const UNIT: &str = "/etc/systemd/system/rialto-node.service";
+/// Where the binary is installed for that unit.
+const PROGRAM: &str = "/usr/local/lib/rialto/rialto";
+const UNIT_TEXT: &str = include_str!("../../../../deploy/systemd/rialto-node.service");
+const RESOLVED_DROP_IN: &str = "/etc/systemd/resolved.conf.d/rialto.conf";
+pub(super) const RESOLV_CONF: &str = "/etc/resolv.conf";
+const NAMESERVER_LINE: &str = "nameserver 127.0.0.1 # Rialto";
+
+/// The machine's current state.
+#[derive(Debug, Clone)]
+pub(super) struct MachineState {
+    /// The path of the running binary.
+    pub(super) program: String,
+    pub(super) has_systemd: bool,
+    /// The machine resolves names through systemd-resolved.
+    pub(super) has_resolved: bool,
+    /// systemd-resolved has global resolvers. One added to that list would get queries for all
+    /// names.
+    pub(super) has_global_dns: bool,
+    /// A package provides `rialto-node.service`.
+    pub(super) has_package: bool,
+    pub(super) has_user: bool,
+    pub(super) has_environment_file: bool,
+    pub(super) resolv_conf: String,
+    /// The registry file, if there is one.
+    pub(super) registry: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum PlanStep {
+    Run(String),
+    /// Like `Run`, but a failure is ignored: what it undoes may not exist.
+    Try(String),
+    Write {
+        path: &'static str,
+        text: String,
+        /// Readable only by the components' user.
+        is_secret: bool,
+    },
+    Remove(&'static str),
+}
+
+/// Each step with its reason.
+pub(super) type MachinePlan = Vec<(PlanStep, String)>;
+
+pub(super) fn join(
+    machine: &MachineState,
+    addresses: &NodeAddresses,
+    token: &str,
+    proxy: Option<&str>,
+) -> MachinePlan {
+    let mut plan = Vec::new();
+    let mut add = |step, reason: &str| plan.push((step, reason.to_owned()));
+    let write = |path, text: String| PlanStep::Write { path, text, is_secret: false };
+    if !machine.has_user {
+        let user = "useradd --system --home-dir /var/lib/rialto --shell /usr/sbin/nologin rialto";
+        add(PlanStep::Run(user.into()), "the user that the components run as");
+    }
+    let token = PlanStep::Write { path: TOKEN_FILE, text: token.to_owned(), is_secret: true };
+    add(token, "valid once");
+    if let Some(proxy) = proxy {
+        let escaped = proxy.replace('\\', "\\\\").replace('"', "\\\"");
+        let text = format!("RIALTO_PROXY=\"{escaped}\"\n");
+        add(PlanStep::Write { path: ENVIRONMENT_FILE, text, is_secret: true }, "the HTTP proxy");
+    }
+    let reason = match addresses.outbound_only {
+        true => "its gateway needs no inbound port".into(),
+        false => format!("other clusters reach it at {}, port {TUNNEL_PORT}", addresses.address),
+    };
+    add(write(NODE_CONFIG, render(addresses, &PATHS)), &reason);
+    if machine.registry.is_none() {
+        add(write(PATHS.registry, EMPTY_REGISTRY.into()), "this machine's services: none yet");
+    }
+    if machine.has_systemd {
+        if !machine.has_package {
+            // The unit cannot access home directories, where the binary may be now.
+            let copy = format!("install -D -m 0755 {} {PROGRAM}", machine.program);
+            add(PlanStep::Run(copy), "where the unit finds it");
+            let unit = UNIT_TEXT.replace("/usr/bin/rialto", PROGRAM);
+            add(write(UNIT, unit), "agent, gateway and DNS proxy, and the routes to virtual IPs");
+            add(PlanStep::Run("systemctl daemon-reload".into()), "");
+        }
+        add(PlanStep::Run("systemctl enable --now rialto-node".into()), "now and after each boot");
+    } else {
+        let folders = "install -d -o rialto -g rialto -m 0700 /var/lib/rialto /run/rialto";
+        add(PlanStep::Run(folders.into()), "");
+        for route in ROUTE_COMMANDS {
+            add(PlanStep::Try(route.into()), "the route to other clusters' services");
+        }
+    }
+    if machine.has_resolved && machine.has_global_dns {
+        // The user must decide which resolver serves which names.
+    } else if machine.has_resolved {
+        let port = addresses.dns_port;
+        let text = format!("[Resolve]\nDNS=127.0.0.1:{port}\nDomains=~clusterset.local\n");
+        let why = "resolves names of other clusters here, all others as before";
+        add(write(RESOLVED_DROP_IN, text), why);
+        add(PlanStep::Run("systemctl restart systemd-resolved".into()), "");
+    } else if addresses.dns_port == 53 && !machine.resolv_conf.contains(NAMESERVER_LINE) {
+        let text = format!("{NAMESERVER_LINE}\n{}", machine.resolv_conf);
+        add(write(RESOLV_CONF, text), "queries come here first; other names are forwarded");
+    }
+    plan
+}
+
+/// Removes data and configuration, but keeps a registry file that the user edited.
+pub(super) fn leave(machine: &MachineState) -> MachinePlan {
+    let mut plan = Vec::new();
+    let mut add = |step, reason: &str| plan.push((step, reason.to_owned()));
+    if machine.has_resolved {
+        add(PlanStep::Remove(RESOLVED_DROP_IN), "");
+        add(PlanStep::Run("systemctl restart systemd-resolved".into()), "");
+    } else if machine.resolv_conf.contains(NAMESERVER_LINE) {
+        let others = machine.resolv_conf.lines().filter(|line| *line != NAMESERVER_LINE);
+        let text = others.map(|line| format!("{line}\n")).collect();
+        add(PlanStep::Write { path: RESOLV_CONF, text, is_secret: false }, "names as before");
+    }
+    if machine.has_systemd {
+        let stop = PlanStep::Try("systemctl disable --now rialto-node".into());
+        add(stop, "open connections end first");
+        if !machine.has_package {
+            add(PlanStep::Remove(UNIT), "");
+            add(PlanStep::Remove(PROGRAM), "");
+            add(PlanStep::Run("systemctl daemon-reload".into()), "");
+        }
+    }
+    for route in ROUTE_COMMANDS {
+        add(PlanStep::Try(route.replace("replace", "del")), "");
+    }
+    add(PlanStep::Remove(TOKEN_FILE), "");
+    add(PlanStep::Remove(NODE_CONFIG), "");
+    if machine.has_environment_file {
+        add(PlanStep::Remove(ENVIRONMENT_FILE), "");
+    }
+    if machine.registry.as_deref() == Some(EMPTY_REGISTRY) {
+        add(PlanStep::Remove(PATHS.registry), "");
+    }
+    for part in ["agent", "gateway", "dns"] {
+        let folder = Path::new(PATHS.data).join(part);
+        let reason = if part == "agent" { "with its identity" } else { "" };
+        add(PlanStep::Run(format!("rm -rf {}", folder.display())), reason);
+    }
+    plan
+}
+
+/// Whether a systemd-resolved configuration file sets `DNS=`.
+pub(super) fn has_dns_servers(settings: &str) -> bool {
+    let value = |line: &str| {
+        Some(line.trim().strip_prefix("DNS")?.trim_start().strip_prefix('=')?.trim().len())
+    };
+    settings.lines().filter_map(value).any(|length| length > 0)
+}
+
+/// Renders the plan for the user.
+pub(super) fn show(plan: &MachinePlan) -> String {
+    let line = |(step, reason): &(PlanStep, String)| {
+        let what = match step {
+            PlanStep::Run(command) | PlanStep::Try(command) => format!("run     {command}"),
+            PlanStep::Write { path, .. } => format!("write   {path}"),
+            PlanStep::Remove(path) => format!("remove  {path}"),
+        };
+        let reason = if reason.is_empty() { String::new() } else { format!("  ({reason})") };
+        format!("  {what}{reason}\n")
+    };
+    plan.iter().map(line).collect()
+}
+
+#[cfg(test)]
+mod tests;

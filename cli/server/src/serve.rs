@@ -1,0 +1,294 @@
+//! Starts a server: loads its configuration, sets up logs and signals, and calls its `run`.
+
+use std::io::IsTerminal as _;
+use std::path::PathBuf;
+
+use anyhow::Context as _;
+use futures::future::LocalBoxFuture;
+use rialto_client::failure::{CliError, Exit};
+use rialto_client::print;
+use rialto_types::id::InstanceId;
+use rialto_wire::identity::crypto;
+use rialto_wire::proxy::HttpProxy;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
+use tracing::level_filters::{LevelFilter, STATIC_MAX_LEVEL};
+use tracing_subscriber::EnvFilter;
+
+mod bootstrap;
+pub(crate) mod config;
+pub(crate) mod open_files;
+
+pub(crate) use config::read;
+use config::{ComponentConfig, NodeConfig};
+
+#[derive(Debug, clap::Subcommand)]
+pub enum ServerCommand {
+    /// Run a control plane node; three nodes tolerate the loss of one
+    Bridge(JoiningArguments),
+    /// Run a gateway, which proxies calls from and to its cluster
+    Gateway(InstanceArguments),
+    /// Run an edge gateway, which serves one Gateway to clients outside the federation
+    Edge(InstanceArguments),
+    /// Run an agent, which reports its cluster's services; one per cluster
+    Agent(JoiningArguments),
+    /// Run a DNS proxy, which answers federated names and forwards the rest
+    Dns(InstanceArguments),
+    /// Run agent, gateway and DNS proxy in one process, for a VM or a small cluster
+    Node(NodeArguments),
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Arguments {
+    /// The YAML configuration file
+    #[arg(short, long, value_name = "FILE")]
+    config: PathBuf,
+    #[command(flatten)]
+    start: StartOptions,
+}
+
+#[derive(Debug, Clone, clap::Args)]
+struct StartOptions {
+    /// Validate the configuration and its registry file, without starting
+    #[arg(long)]
+    check: bool,
+    /// What to log: a level, or directives such as `info,rialto_gateway=debug`
+    #[arg(
+        long,
+        value_name = "FILTER",
+        env = "RIALTO_LOG",
+        default_value = "info",
+        hide_env_values = true
+    )]
+    log: String,
+    /// An HTTP proxy for connections to the control plane and to other clusters' gateways:
+    /// `http://[USER:PASSWORD@]HOST:PORT`; not for control plane nodes
+    #[arg(long, value_name = "URL", env = "RIALTO_PROXY", hide_env_values = true)]
+    proxy: Option<String>,
+}
+
+/// A component that runs as several instances per cluster.
+#[derive(Debug, clap::Args)]
+pub struct InstanceArguments {
+    #[command(flatten)]
+    arguments: Arguments,
+    /// The instance's name, unique for its role in the cluster; overrides the configuration
+    #[arg(long, value_name = "NAME", env = "RIALTO_ID", hide_env_values = true)]
+    id: Option<InstanceId>,
+}
+
+/// A component that joins with a token.
+#[derive(Debug, clap::Args)]
+pub struct JoiningArguments {
+    #[command(flatten)]
+    arguments: Arguments,
+    /// A file with the join token, read only at the first start; overrides the configuration
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+}
+
+/// All components of a machine.
+#[derive(Debug, clap::Args)]
+pub struct NodeArguments {
+    /// The YAML configuration file [default: `./node.yaml`, created at the first start]
+    #[arg(short, long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    #[command(flatten)]
+    start: StartOptions,
+    /// A file with the join token, read only at the first start; overrides the configuration
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+}
+
+pub(crate) fn run(server: &ServerCommand) -> Result<(), CliError> {
+    let outcome = match server {
+        ServerCommand::Bridge(joining) => {
+            let adjust = |config: &mut rialto_bridge::Config| {
+                let token = joining.token_file.clone();
+                config.join_token_file = token.or(config.join_token_file.take());
+            };
+            // The nodes connect to each other directly, even if the machine's agent has a proxy.
+            let Arguments { config, start } = &joining.arguments;
+            let start = StartOptions { proxy: None, ..start.clone() };
+            serve(&Arguments { config: config.clone(), start }, adjust, rialto_bridge::run)
+        }
+        ServerCommand::Gateway(named) => {
+            let adjust = |config: &mut rialto_gateway::Config| {
+                config.id = named.id.clone().or(config.id.take());
+            };
+            serve(&named.arguments, adjust, rialto_gateway::run)
+        }
+        ServerCommand::Edge(named) => {
+            let adjust = |config: &mut rialto_gateway::EdgeConfig| {
+                config.id = named.id.clone().or(config.id.take());
+            };
+            serve(&named.arguments, adjust, rialto_gateway::run_edge)
+        }
+        ServerCommand::Agent(joining) => {
+            let adjust = |config: &mut rialto_agent::Config| {
+                config.token_file = joining.token_file.clone().or(config.token_file.take());
+            };
+            serve(&joining.arguments, adjust, rialto_agent::run)
+        }
+        ServerCommand::Dns(named) => {
+            let adjust = |config: &mut rialto_dns::Config| {
+                config.id = named.id.clone().or(config.id.take());
+            };
+            serve(&named.arguments, adjust, rialto_dns::run)
+        }
+        ServerCommand::Node(arguments) => serve_node(arguments),
+    };
+    outcome.map_err(|error| {
+        let exit = if rialto_bridge::is_removed(&error) { Exit::Refused } else { Exit::Failed };
+        CliError::new(exit, format!("{error:#}"))
+    })
+}
+
+fn serve_node(arguments: &NodeArguments) -> anyhow::Result<()> {
+    let NodeArguments { config, start, token_file } = arguments;
+    let config = match config {
+        Some(config) => config.clone(),
+        // `--check` must not create the file.
+        None => bootstrap::ensure_config(token_file.as_deref().filter(|_| !start.check))?,
+    };
+    let adjust = |config: &mut NodeConfig| {
+        let agent = &mut config.agent;
+        agent.token_file = token_file.clone().or(agent.token_file.take());
+    };
+    serve(&Arguments { config, start: start.clone() }, adjust, run_node)
+}
+
+fn serve<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
+    Arguments { config: path, start }: &Arguments,
+    adjust: impl FnOnce(&mut C),
+    run: impl FnOnce(C, CancellationToken) -> F,
+) -> anyhow::Result<()> {
+    let mut config: C = read(path)?;
+    adjust(&mut config);
+    config.check().with_context(|| config::invalid_message(path))?;
+    let filter = parse_log_filter(&start.log)?;
+    let proxy = start.proxy.as_deref().filter(|url| !url.trim().is_empty());
+    let proxy = proxy.map(str::parse::<HttpProxy>).transpose();
+    let proxy = proxy.context("`--proxy` or RIALTO_PROXY is not valid")?;
+    if start.check {
+        return config::print_check(path, &config);
+    }
+    if let Some(proxy) = proxy {
+        proxy.install();
+    }
+    start_logs(filter);
+    open_files::raise_limit();
+    // This fails only if a provider is already installed, which is fine.
+    let _ = crypto::provider().as_ref().clone().install_default();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+        .context("cannot start the runtime")?;
+    runtime.block_on(async {
+        let stop = CancellationToken::new();
+        stop_on_signals(stop.clone())?;
+        run(config, stop).await
+    })
+}
+
+fn parse_log_filter(text: &str) -> anyhow::Result<EnvFilter> {
+    EnvFilter::try_new(limit_levels(text, STATIC_MAX_LEVEL))
+        .with_context(|| format!("`--log {text}` is not a level nor a list of directives"))
+}
+
+/// Lowers each directive to the most verbose level in this build. `EnvFilter` would otherwise print
+/// a warning for developers, in plain text among the JSON lines.
+fn limit_levels(filter: &str, max: LevelFilter) -> String {
+    let limit = |directive: &str| {
+        let (target, level) = directive.split_at(directive.rfind('=').map_or(0, |at| at + 1));
+        let is_target = directive.ends_with(']') || (target.is_empty() && !level.contains('['));
+        match level.parse::<LevelFilter>() {
+            Ok(level) if level > max => format!("{target}{max}"),
+            // An empty level enables all levels, and so does a target without a level.
+            _ if directive.ends_with('=') => format!("{target}{max}"),
+            Err(_) if is_target => format!("{directive}={max}"),
+            Ok(_) | Err(_) => directive.to_owned(),
+        }
+    };
+    filter.split(',').map(limit).collect::<Vec<_>>().join(",")
+}
+
+/// Logs to stderr: text on a terminal, otherwise JSON.
+fn start_logs(filter: EnvFilter) {
+    // The component must keep running if the log's reader goes away.
+    let logs = tracing_subscriber::fmt()
+        .log_internal_errors(false)
+        .with_env_filter(filter)
+        .with_writer(std::io::stderr);
+    if std::io::stderr().is_terminal() {
+        logs.with_ansi(!print::no_colour()).init();
+    } else {
+        logs.json().flatten_event(true).init();
+    }
+}
+
+/// The first signal starts a graceful shutdown; the second exits immediately.
+fn stop_on_signals(stop: CancellationToken) -> anyhow::Result<()> {
+    let mut terminate = signal(SignalKind::terminate()).context("cannot wait for SIGTERM")?;
+    let mut interrupt = signal(SignalKind::interrupt()).context("cannot wait for SIGINT")?;
+    // Ends with the runtime.
+    tokio::spawn(async move {
+        loop {
+            let name = tokio::select! {
+                _ = terminate.recv() => "SIGTERM",
+                _ = interrupt.recv() => "SIGINT",
+            };
+            if stop.is_cancelled() {
+                tracing::warn!(signal = name, "ending at once");
+                std::process::exit(1);
+            }
+            tracing::info!(signal = name, "stopping; a second signal ends at once");
+            stop.cancel();
+        }
+    });
+    Ok(())
+}
+
+async fn run_node(config: NodeConfig, stop: CancellationToken) -> anyhow::Result<()> {
+    let NodeConfig { agent, gateway, dns } = config;
+    run_and_stop_in_order(
+        stop,
+        [
+            ("gateway", Box::new(|stop| rialto_gateway::run(gateway, stop))),
+            ("agent", Box::new(|stop| rialto_agent::run(agent, stop))),
+            ("DNS proxy", Box::new(|stop| rialto_dns::run(dns, stop))),
+        ],
+    )
+    .await
+}
+
+type ComponentFn<'a> =
+    Box<dyn FnOnce(CancellationToken) -> LocalBoxFuture<'a, anyhow::Result<()>> + 'a>;
+
+/// Runs all components concurrently and stops them in order, each after the previous one has ended:
+/// a draining gateway still needs names and endpoints. If one fails, all stop, so that a supervisor
+/// notices.
+async fn run_and_stop_in_order<const N: usize>(
+    stop: CancellationToken,
+    components: [(&'static str, ComponentFn<'_>); N],
+) -> anyhow::Result<()> {
+    let mut before = stop.clone();
+    let running = components.map(|(name, run)| {
+        let turn = before.clone();
+        let ended = CancellationToken::new();
+        before = ended.clone();
+        let stop = &stop;
+        async move {
+            let outcome = run(turn.clone()).await;
+            stop.cancel();
+            // A component that ended early must not stop the next one before its turn.
+            turn.cancelled().await;
+            ended.cancel();
+            outcome.with_context(|| format!("the node's {name} ended"))
+        }
+    });
+    futures::future::join_all(running).await.into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,138 @@
+//! Loads and validates the components' configuration files before anything starts.
+
+use std::path::Path;
+
+use anyhow::{Context as _, anyhow, bail};
+use rialto_agent::config::RegistrySource;
+use rialto_agent::provider::{RegistryEvent, static_file};
+use rialto_client::print;
+use rialto_types::text;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+/// The configuration of one component, or of a whole node.
+pub(super) trait ComponentConfig: DeserializeOwned {
+    /// Validates the configuration as a start would.
+    fn check(&self) -> anyhow::Result<()>;
+
+    /// The agent's configuration, if this includes one; it names the registry.
+    fn agent(&self) -> Option<&rialto_agent::Config> {
+        None
+    }
+}
+
+impl ComponentConfig for rialto_bridge::Config {
+    fn check(&self) -> anyhow::Result<()> {
+        Ok(self.validate()?)
+    }
+}
+
+impl ComponentConfig for rialto_gateway::Config {
+    fn check(&self) -> anyhow::Result<()> {
+        Ok(self.check()?)
+    }
+}
+
+impl ComponentConfig for rialto_gateway::EdgeConfig {
+    fn check(&self) -> anyhow::Result<()> {
+        Ok(self.check()?)
+    }
+}
+
+impl ComponentConfig for rialto_dns::Config {
+    fn check(&self) -> anyhow::Result<()> {
+        Ok(self.check()?)
+    }
+}
+
+impl ComponentConfig for rialto_agent::Config {
+    fn check(&self) -> anyhow::Result<()> {
+        Ok(self.check()?)
+    }
+
+    fn agent(&self) -> Option<&rialto_agent::Config> {
+        Some(self)
+    }
+}
+
+/// The configuration of all components of one machine, each in its standalone form.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NodeConfig {
+    pub(crate) agent: rialto_agent::Config,
+    pub(crate) gateway: rialto_gateway::Config,
+    pub(crate) dns: rialto_dns::Config,
+}
+
+impl ComponentConfig for NodeConfig {
+    fn check(&self) -> anyhow::Result<()> {
+        self.agent.check().context("`agent`")?;
+        self.gateway.check().context("`gateway`")?;
+        self.dns.check().context("`dns`")
+    }
+
+    fn agent(&self) -> Option<&rialto_agent::Config> {
+        Some(&self.agent)
+    }
+}
+
+pub(crate) fn read<C: DeserializeOwned>(path: &Path) -> anyhow::Result<C> {
+    let unreadable = || format!("cannot read the configuration in `{}`", path.display());
+    let bytes = std::fs::read(path).with_context(unreadable)?;
+    let text = text::decode(bytes).map_err(anyhow::Error::msg).with_context(unreadable)?;
+    parse(&text).with_context(|| invalid_message(path))
+}
+
+pub(super) fn invalid_message(path: &Path) -> String {
+    format!("the configuration in `{}` cannot be used", path.display())
+}
+
+/// Parses the configuration. An error says where it is, what was expected and what to do.
+fn parse<C: DeserializeOwned>(text: &str) -> anyhow::Result<C> {
+    let options = serde_saphyr::options! { with_snippet: false };
+    let mut field = String::new();
+    let parsed = serde_saphyr::with_deserializer_from_str_with_options(text, options, |yaml| {
+        serde_path_to_error::deserialize(yaml).map_err(|error| {
+            field = error.path().to_string();
+            error.into_inner()
+        })
+    });
+    parsed.map_err(|error| {
+        if let Some(line) = text::find_nbsp_indent(text) {
+            return anyhow!("line {line}: begins with a no-break space; write spaces");
+        }
+        let at = error.location();
+        let at = at.map(|at| format!("line {}, column {}: ", at.line(), at.column()));
+        let field = if field.starts_with(['.', '?']) { "".into() } else { format!("`{field}`: ") };
+        let message = error.render_with_formatter(&serde_saphyr::UserMessageFormatter);
+        let message = message.split(" at line ").next().unwrap_or_default().trim();
+        anyhow!("{}{field}{}", at.unwrap_or_default(), text::humanize_error(message))
+    })
+}
+
+/// Prints the result of `--check` for a valid configuration. Also validates the registry file: an
+/// agent would start with a bad one and wait for a fix, but `--check` reports it.
+pub(super) fn print_check(path: &Path, config: &impl ComponentConfig) -> anyhow::Result<()> {
+    let mut text = format!("the configuration in `{}` can be used\n", path.display());
+    if let Some(RegistrySource::Static(registry)) = config.agent().map(|agent| &agent.registry) {
+        match static_file::read(registry) {
+            RegistryEvent::Replaced(content) => {
+                let services = print::pluralize(content.services.len(), "service", "services");
+                text += &format!("the registry in `{}` has {services}\n", registry.display());
+            }
+            RegistryEvent::Failed(errors) => {
+                let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
+                bail!("the registry cannot be used\n{}", errors.join("\n"));
+            }
+        }
+    }
+    for (field, file) in config.agent().iter().flat_map(|agent| agent.discovery.files()) {
+        std::fs::File::open(file)
+            .with_context(|| format!("`{field}`: `{}` cannot be read", file.display()))?;
+    }
+    if let Some(agent) = config.agent() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        runtime.block_on(rialto_agent::check_files(agent))?;
+    }
+    print::text(&text).map_err(|failure| anyhow!(failure.render()))
+}

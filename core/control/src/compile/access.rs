@@ -1,0 +1,161 @@
+//! Compiles each service's AccessPolicies, expanding workspaces into their namespaces.
+
+use std::collections::BTreeSet;
+
+use rialto_types::error::{Code, Problem};
+use rialto_types::id::{NamespacePattern, ResourceName, ServiceName};
+use rialto_types::object::{Key, Kind, Resource, Spec};
+use rialto_types::resource::policy::{
+    AccessAction, AccessOperation, AccessPolicySpec, AccessRule, AccessSource,
+};
+use rialto_types::resource::service::Transport;
+use rialto_types::snapshot::{AccessEntry, CompiledPolicy, CompiledRule, CompiledSource};
+
+use crate::state::{Reference, State};
+
+mod versions;
+
+/// The enforced policies of a service, ordered by name. `None` if it has none.
+pub(super) fn compile(state: &State, service: &ServiceName) -> Option<AccessEntry> {
+    let mut keys = state.restricting_policies(service);
+    let referrers = state.referrers(&Reference::Service(service.clone()));
+    keys.extend(referrers.filter(|it| it.spec.kind() == Kind::AccessPolicy).map(Resource::key));
+    let all = keys.iter().map(|key| compile_versions(state, key, service)).collect();
+    let mut nobody = compile_source(&AccessSource::default(), state);
+    nobody.namespaces = Some(Vec::new());
+    let is_closed = || {
+        let guardrails = state.guardrails_in(&state.scope_of(&service.namespace));
+        state.has_service(service) && guardrails.iter().any(|(_, spec)| spec.deny_by_default)
+    };
+    let policies = versions::combine(all, &nobody, is_closed);
+    (!policies.is_empty()).then(|| AccessEntry::new(service.clone(), policies))
+}
+
+/// A policy, and the differing versions of it that clusters state.
+fn compile_versions(state: &State, key: &Key, service: &ServiceName) -> versions::PolicyVersions {
+    let in_force = state.resource(key).map(|resource| &resource.spec);
+    let compiled = in_force.into_iter().chain(state.restrictions(key)).map(|spec| {
+        let Spec::AccessPolicy(spec) = spec else { return None };
+        let is_target = spec.target_refs.iter().any(|target| target.name == service.name);
+        (is_target && spec.mode.is_enforced()).then(|| compile_policy(&key.name, spec, state))
+    });
+    compiled.collect()
+}
+
+/// The enforced policies of a service, followed by those in audit mode. `None` if it has none in
+/// audit mode.
+pub(super) fn compile_audit(state: &State, service: &ServiceName) -> Option<AccessEntry> {
+    let audited = state.referrers(&Reference::Service(service.clone())).filter_map(|resource| {
+        let Spec::AccessPolicy(spec) = &resource.spec else { return None };
+        (!spec.mode.is_enforced()).then(|| compile_policy(&resource.metadata.name, spec, state))
+    });
+    let audited: Vec<CompiledPolicy> = audited.collect();
+    if audited.is_empty() {
+        return None;
+    }
+    let empty = || AccessEntry::new(service.clone(), Vec::new());
+    let mut entry = compile(state, service).unwrap_or_else(empty);
+    entry.policies.extend(audited);
+    Some(entry)
+}
+
+/// Reports rules that need methods, paths or a token on a non-HTTP port. There an ALLOW rule
+/// allows nothing, and a DENY rule denies everything from its callers.
+pub(super) fn check_operations(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
+    let (Spec::AccessPolicy(spec), Some(namespace)) =
+        (&resource.spec, &resource.metadata.namespace)
+    else {
+        return;
+    };
+    let needs_http = |rule: &AccessRule| match spec.action {
+        AccessAction::Allow => {
+            !rule.to.is_empty() && !rule.to.iter().any(AccessOperation::matches_all)
+        }
+        AccessAction::Deny => !rule.to.iter().all(AccessOperation::matches_all),
+    };
+    let (field, unseen, remedy) = match spec.rules.iter().position(needs_http) {
+        Some(rule) => {
+            (format!("spec.rules[{rule}].to"), "methods and paths", "name no methods and paths")
+        }
+        None if spec.jwt.is_some() => ("spec.jwt".into(), "tokens", "use a policy without `jwt`"),
+        None => return,
+    };
+    for target in &spec.target_refs {
+        let service = ServiceName::new(namespace.clone(), target.name.clone());
+        let ports = state.definition(&service).all_ports();
+        let Some(port) = ports.iter().find(|port| !port.app_protocol.is_http()) else {
+            continue;
+        };
+        let what = match spec.action {
+            AccessAction::Allow => "the rule allows no callers",
+            AccessAction::Deny => "the rule denies all traffic from its callers",
+        };
+        let (how, hint) = match port.app_protocol.transport() {
+            Transport::Tcp => {
+                ("TCP", format!("set the port's `appProtocol` to `http`, or {remedy}"))
+            }
+            Transport::Udp => ("UDP", format!("{remedy} for the callers of that port")),
+        };
+        let detail = format!(
+            "port {} of {service} is proxied as {how}, so {unseen} cannot be matched: {what}",
+            port.port
+        );
+        let problem = Problem::new(Code::Ineffective, detail).with_subject(resource.key());
+        problems.push(problem.with_field(field.clone()).with_hint(hint));
+    }
+}
+
+/// Warns about empty rules, which match everything. Earlier releases stored an empty list such as
+/// `identities: []` in this shape.
+pub(super) fn check_empty_rules(resource: &Resource, problems: &mut Vec<Problem>) {
+    let mut warn = |field: String, detail: String| {
+        let hint = "if it was written with an empty list, fill the list or remove it; to match all \
+                    callers on purpose, name their `clusters` or the identity `spiffe://*/*`";
+        let problem = Problem::new(Code::Invalid, detail).with_subject(resource.key());
+        problems.push(problem.with_field(field).with_hint(hint));
+    };
+    if let Spec::TrafficPolicy(spec) = &resource.spec {
+        let empty = spec.sources().into_iter().filter(|(_, it)| **it == AccessSource::default());
+        for (field, _) in empty {
+            warn(field, "an empty `from` entry matches every caller".into());
+        }
+    }
+    let Spec::AccessPolicy(spec) = &resource.spec else { return };
+    // With `jwt`, an empty rule is the way to allow every valid token.
+    if spec.action == AccessAction::Deny || spec.jwt.is_some() {
+        return;
+    }
+    for (number, rule) in spec.rules.iter().enumerate() {
+        let field = format!("spec.rules[{number}]");
+        if *rule == AccessRule::default() {
+            warn(field.clone(), format!("rule {number} is empty and allows every caller"));
+        }
+        if let Some(at) = rule.from.iter().position(|source| *source == AccessSource::default()) {
+            let detail = format!("an empty `from` entry of rule {number} allows every caller");
+            warn(format!("{field}.from[{at}]"), detail);
+        }
+        if let Some(at) = rule.to.iter().position(AccessOperation::matches_all) {
+            let detail = format!("an empty `to` entry of rule {number} allows every request");
+            warn(format!("{field}.to[{at}]"), detail);
+        }
+    }
+}
+
+fn compile_policy(name: &ResourceName, spec: &AccessPolicySpec, state: &State) -> CompiledPolicy {
+    let rule = |rule: &AccessRule| CompiledRule {
+        from: rule.from.iter().map(|source| compile_source(source, state)).collect(),
+        to: rule.to.clone(),
+        claims: rule.claims.clone(),
+    };
+    let rules = spec.rules.iter().map(rule).collect();
+    CompiledPolicy { name: name.clone(), action: spec.action, rules, jwt: spec.jwt.clone() }
+}
+
+/// An unknown workspace has no namespaces, so a source that names only those matches no caller.
+pub(super) fn compile_source(source: &AccessSource, state: &State) -> CompiledSource {
+    let owned = source.workspaces.iter().flat_map(|workspace| state.namespaces_of(workspace));
+    let owned: BTreeSet<NamespacePattern> = owned.cloned().collect();
+    let namespaces = (!source.workspaces.is_empty()).then(|| owned.into_iter().collect());
+    let identities = source.identities.clone();
+    CompiledSource { identities, clusters: source.clusters.clone(), namespaces }
+}

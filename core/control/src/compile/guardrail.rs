@@ -1,0 +1,106 @@
+//! Adds the Guardrails above a service to its access and traffic entries. Each one can only deny
+//! more calls or lower a limit, so neither a team nor a narrower Guardrail can loosen another.
+
+use std::collections::BTreeSet;
+
+use rialto_types::id::{NamespacePattern, ResourceName, ServiceName};
+use rialto_types::resource::policy::{GuardrailSpec, TenantIsolation};
+use rialto_types::snapshot::{
+    AccessEntry, AccessGuardrails, FromPolicy, IsolationEntry, LimitEntry, TrafficEntry,
+    guardrail_as_policy,
+};
+
+use super::traffic::compile_limit;
+use crate::state::State;
+
+pub(super) fn add_access(
+    state: &State,
+    service: &ServiceName,
+    entry: Option<AccessEntry>,
+) -> Option<AccessEntry> {
+    let tenant = state.workspace_of(&service.namespace).and_then(|it| state.tenant_of(it));
+    let mut guardrails = AccessGuardrails::default();
+    for (name, spec) in above(state, service) {
+        if spec.deny_by_default {
+            guardrails.deny_by_default.get_or_insert_with(|| name.clone());
+        }
+        if let (Some(isolation), Some(tenant)) = (&spec.isolation, tenant) {
+            let namespaces = admitted_namespaces(state, tenant, isolation);
+            guardrails.isolation.push(IsolationEntry { guardrail: name.clone(), namespaces });
+        }
+    }
+    if guardrails.is_empty() {
+        return entry;
+    }
+    let entry = entry.unwrap_or_else(|| AccessEntry::new(service.clone(), Vec::new()));
+    Some(AccessEntry { guardrails, ..entry })
+}
+
+/// The namespaces from which an isolated service of the tenant may be called.
+fn admitted_namespaces(
+    state: &State,
+    tenant: &ResourceName,
+    isolation: &TenantIsolation,
+) -> Vec<NamespacePattern> {
+    let workspaces = state.workspaces_of(tenant).chain(&isolation.except_workspaces);
+    let namespaces: BTreeSet<_> = workspaces.flat_map(|it| state.namespaces_of(it)).collect();
+    namespaces.into_iter().cloned().collect()
+}
+
+pub(super) fn add_traffic(
+    state: &State,
+    service: &ServiceName,
+    entry: Option<TrafficEntry>,
+) -> Option<TrafficEntry> {
+    let has_own_breaker = entry.as_ref().is_some_and(|entry| entry.breaker.is_some());
+    let mut entry = entry;
+    for (name, spec) in above(state, service) {
+        if spec.breaker.is_none() && spec.limits.is_empty() {
+            continue;
+        }
+        let entry = entry.get_or_insert_with(|| TrafficEntry::new(service.clone()));
+        if let Some(max) = spec.breaker {
+            let breaker = section(&mut entry.breaker, name);
+            let by = &mut entry.breaker_guardrails;
+            for (limit, max, set_by) in [
+                (&mut breaker.value.max_requests, max.max_requests, &mut by.max_requests),
+                (&mut breaker.value.max_connections, max.max_connections, &mut by.max_connections),
+            ] {
+                if max.is_some_and(|max| limit.is_none_or(|limit| max < limit)) {
+                    (*limit, *set_by) = (max, Some(name.clone()));
+                    if !has_own_breaker {
+                        breaker.policy = guardrail_as_policy(name);
+                    }
+                }
+            }
+        }
+        for limit in spec.limits.iter().filter_map(|limit| compile_limit(state, limit)) {
+            let limit = LimitEntry { guardrail: Some(name.clone()), ..limit };
+            section(&mut entry.limits, name).value.push(limit);
+        }
+    }
+    entry
+}
+
+/// A service that no cluster has gets none, so that its entries disappear with it.
+fn above<'a>(
+    state: &'a State,
+    service: &ServiceName,
+) -> Vec<(&'a ResourceName, &'a GuardrailSpec)> {
+    if !state.has_service(service) {
+        return Vec::new();
+    }
+    state.guardrails_in(&state.scope_of(&service.namespace))
+}
+
+/// A section of a traffic entry, which the Guardrail begins if no policy has set it.
+fn section<'a, T: Default>(
+    slot: &'a mut Option<FromPolicy<T>>,
+    guardrail: &ResourceName,
+) -> &'a mut FromPolicy<T> {
+    let empty = || FromPolicy { policy: guardrail_as_policy(guardrail), value: T::default() };
+    slot.get_or_insert_with(empty)
+}
+
+#[cfg(test)]
+mod tests;

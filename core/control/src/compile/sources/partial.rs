@@ -1,0 +1,62 @@
+//! Reads a compilation service by service, so that a prediction costs only what it affects.
+
+use std::collections::BTreeSet;
+
+use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::snapshot::{FallbackEntry, Snapshot, SnapshotEntry};
+
+use super::{Compilation, ServiceAddresses, service_entry};
+
+impl Compilation {
+    /// The services that have an entry which differs from that in `before`.
+    pub fn changed_services(&self, before: &Self) -> BTreeSet<ServiceName> {
+        let definitions = self.services.diff_since(&before.services).into_iter().map(|it| it.key);
+        let policies = [
+            self.routes.diff_since(&before.routes),
+            self.access.diff_since(&before.access),
+            self.access_audit.diff_since(&before.access_audit),
+            self.traffic.diff_since(&before.traffic),
+        ];
+        definitions.chain(policies.into_iter().flatten().map(|it| it.key)).cloned().collect()
+    }
+
+    /// The exported services, of one cluster or of all.
+    pub fn exported_services(&self, by: Option<&ClusterName>) -> Vec<ServiceName> {
+        let exported = self.services.values().filter(|service| {
+            by.is_none_or(|cluster| service.definition.clusters.contains_key(cluster))
+        });
+        exported.map(|service| service.name.clone()).collect()
+    }
+
+    /// The services to which gateways pass a service's calls: its backends and its fallback.
+    pub fn delegates(&self, service: &ServiceName) -> BTreeSet<ServiceName> {
+        let mut delegates = BTreeSet::new();
+        if let Some(SnapshotEntry::Route(route)) = self.routes.get(service).map(|it| &*it.entry) {
+            let backends = route.rules.iter().flat_map(|rule| &rule.backends);
+            delegates.extend(backends.map(|backend| backend.service.clone()));
+        }
+        if let Some(SnapshotEntry::Traffic(entry)) = self.traffic.get(service).map(|it| &*it.entry)
+            && let Some(FallbackEntry::Service(other)) = entry.fallback.as_ref().map(|it| &it.value)
+        {
+            delegates.insert(other.clone());
+        }
+        delegates
+    }
+
+    /// The snapshot of a cluster that has every namespace, reduced to these services and without
+    /// their addresses.
+    pub fn snapshot_of(&self, services: &BTreeSet<ServiceName>) -> Snapshot {
+        let addresses = ServiceAddresses::default();
+        let shared = self.clusters.values().chain(self.owners()).map(|it| (*it.entry).clone());
+        let mut snapshot = Snapshot::from_entries(self.revision(), shared);
+        for service in services.iter().filter_map(|name| self.services.get(name)) {
+            snapshot.insert(SnapshotEntry::Service(service_entry(service, &addresses)));
+            for entries in [&self.routes, &self.access, &self.access_audit, &self.traffic] {
+                if let Some(named) = entries.get(&service.name) {
+                    snapshot.insert((*named.entry).clone());
+                }
+            }
+        }
+        snapshot
+    }
+}

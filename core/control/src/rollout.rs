@@ -1,0 +1,141 @@
+//! Decides the next action of a rollout: wait, advance, roll back or finish.
+//!
+//! ```text
+//!  traffic window ──▶ RolloutMonitor (sums per step) ──▶ CanaryMetrics ──┐
+//!                                        Rollout (replicated), now ──────┴──▶ next_action
+//! ```
+//!
+//! A rollout never advances on missing, stale or insufficient metrics. It rolls back as soon as the
+//! available metrics violate a guard, or when a step reaches its deadline.
+
+mod guard;
+mod monitor;
+
+use std::time::Duration;
+
+use rialto_types::duration;
+use rialto_types::id::{ServiceName, Timestamp};
+use rialto_types::resource::rollout::{self, RolloutPhase};
+
+use crate::state::State;
+use crate::state::traffic::rollout::{RolloutRecord, RolloutTransition};
+
+pub use monitor::{CanaryMetrics, RolloutMonitor};
+
+/// What the leader should do with a rollout.
+#[derive(Debug, Clone, PartialEq)]
+pub enum NextAction {
+    /// Do nothing yet, for this reason.
+    Wait(String),
+    Propose(RolloutTransition),
+}
+
+/// Decides the next action of an unfinished rollout. `manual_change` describes who changed the
+/// weights manually, if anyone did.
+pub fn next_action(
+    rollout: &RolloutRecord,
+    manual_change: Option<String>,
+    metrics: &CanaryMetrics,
+    now: Timestamp,
+) -> NextAction {
+    if let Some(why) = manual_change {
+        return NextAction::Propose(RolloutTransition::GiveUp { why });
+    }
+    let is_settled = monitor::observed_for(rollout, now).is_some();
+    let plan = &rollout.plan;
+    if let Some(why) = guard::violation(plan, metrics).filter(|_| is_settled) {
+        return NextAction::Propose(RolloutTransition::GoBack { why });
+    }
+    if rollout.phase == RolloutPhase::Paused {
+        return NextAction::Wait("it is paused; the guards go on watching".into());
+    }
+    if !plan.guards.is_empty()
+        && let Some(why) = inconclusive_reason(rollout, metrics, is_settled)
+    {
+        let is_over = |deadline: &Duration| rollout.running_since().age(now) >= *deadline;
+        let Some(deadline) = rollout.deadline().filter(is_over) else {
+            return NextAction::Wait(why);
+        };
+        let step = rollout.step;
+        let deadline = duration::format(deadline);
+        let why = format!("step {step} reached its deadline of {deadline} (`--deadline`): {why}");
+        return NextAction::Propose(RolloutTransition::GoBack { why });
+    }
+    let left = plan.every.saturating_sub(rollout.since.age(now));
+    if !left.is_zero() {
+        return NextAction::Wait(format!("this step lasts another {}", format_rounded(left)));
+    }
+    NextAction::Propose(if rollout.is_last_step() {
+        RolloutTransition::Finish
+    } else {
+        RolloutTransition::Step(rollout.step + 1)
+    })
+}
+
+/// Rounds up to whole seconds, or to whole minutes above two minutes.
+fn format_rounded(left: Duration) -> String {
+    let unit = if left > Duration::from_secs(120) { 60 } else { 1 };
+    duration::format(Duration::from_secs(left.as_secs().max(1).next_multiple_of(unit)))
+}
+
+/// The reason why the guards cannot pass the new backend yet, if there is one.
+fn inconclusive_reason(
+    rollout: &RolloutRecord,
+    metrics: &CanaryMetrics,
+    is_settled: bool,
+) -> Option<String> {
+    if !is_settled {
+        return Some("gateways learn of this step".into());
+    }
+    if let Some(silent) = &metrics.reporting_gap {
+        return Some(format!("figures are missing: {silent}"));
+    }
+    if metrics.rates.is_none() {
+        return Some("figures are missing: no gateway tells what it carries".into());
+    }
+    guard::undecided_reason(&rollout.plan, metrics)
+}
+
+/// The status of a service's rollout, as the API returns it.
+pub fn status(
+    state: &State,
+    service: &ServiceName,
+    rollout: &RolloutRecord,
+    metrics: &CanaryMetrics,
+    now: Timestamp,
+) -> rollout::Rollout {
+    let why = match (&rollout.why, rollout.phase.is_active()) {
+        (Some(why), false) => why.clone(),
+        (None, _) | (Some(_), true) => {
+            match next_action(rollout, state.manual_change(service), metrics, now) {
+                NextAction::Wait(why)
+                | NextAction::Propose(
+                    RolloutTransition::GoBack { why } | RolloutTransition::GiveUp { why },
+                ) => why,
+                NextAction::Propose(
+                    RolloutTransition::Step(_)
+                    | RolloutTransition::Finish
+                    | RolloutTransition::Steer(_),
+                ) => "the leader is about to go on".into(),
+            }
+        }
+    };
+    rollout::Rollout {
+        service: service.clone(),
+        to: rollout.to.shift_name(),
+        plan: rollout.plan.clone(),
+        deadline: rollout.deadline(),
+        phase: rollout.phase,
+        step: rollout.step,
+        percent: rollout.percent(),
+        began: rollout.began,
+        began_at: rollout.began_at,
+        since: rollout.since,
+        before: rollout.weights_before(),
+        why,
+        rates: metrics.rates.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,161 @@
+//! Evaluates a rollout's guards against the metrics of the new backend (the canary).
+//!
+//! Errors always count. Many healthy services have refusals, 4xx responses and long-running
+//! requests, so those count only to the extent that the canary has more than the other backends.
+
+use std::time::Duration;
+
+use rialto_types::resource::rollout::{Guard, Quantile, RolloutPlan};
+use rialto_types::traffic::TrafficCounts;
+
+use super::CanaryMetrics;
+use crate::limits;
+
+/// The reason to roll back, if a guard is violated.
+pub(super) fn violation(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<String> {
+    metrics.rates.as_ref()?;
+    let recent = Some(&metrics.recent).filter(|recent| recent.requests >= plan.requests);
+    let samples = || std::iter::once(&metrics.canary).chain(recent);
+    plan.guards.iter().find_map(|guard| {
+        samples().find_map(|canary| {
+            let sample =
+                CanarySample { canary, baseline: &metrics.baseline, min_requests: plan.requests };
+            let what = match *guard {
+                Guard::Errors { below_ppm } => sample.too_many_failures(below_ppm),
+                Guard::Latency { quantile, below } => sample.too_slow(quantile, below),
+            }?;
+            Some(format!("{what}, against `{guard}`"))
+        })
+    })
+}
+
+/// The reason why the guards cannot pass the canary yet, if there is one.
+pub(super) fn undecided_reason(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<String> {
+    let CanaryMetrics { canary, baseline, .. } = metrics;
+    let min_requests = plan.requests;
+    let sample = CanarySample { canary, baseline, min_requests };
+    let count = canary.requests;
+    let waiting = sample.excess_pending(limits::TRAFFIC_INTERVAL);
+    if count < min_requests {
+        let waiting =
+            if waiting > 0 { format!("; {waiting} have no response yet") } else { "".into() };
+        return Some(format!("too few requests to judge: {count} of {min_requests}{waiting}"));
+    }
+    plan.guards.iter().find_map(|guard| match *guard {
+        Guard::Errors { below_ppm } => {
+            let failed =
+                canary.errors + sample.excess_refusals() + sample.excess_client_errors() + waiting;
+            let could_break = sample.reaches_threshold(failed, count + waiting, below_ppm);
+            could_break.then(|| format!("{waiting} requests have no response yet"))
+        }
+        Guard::Latency { .. } => canary
+            .latency
+            .is_empty()
+            .then(|| format!("`{guard}` cannot be judged: only HTTP requests have a latency")),
+    })
+}
+
+/// The canary's request counts, and those of the other backends as a baseline.
+struct CanarySample<'a> {
+    canary: &'a TrafficCounts,
+    baseline: &'a TrafficCounts,
+    /// The number of requests that a step needs.
+    min_requests: u64,
+}
+
+impl CanarySample<'_> {
+    fn too_many_failures(&self, below_ppm: u32) -> Option<String> {
+        let hanging = self.excess_pending(limits::ROLLOUT_RESPONSE_TIMEOUT);
+        let causes = [
+            (self.excess_refusals(), "refused or abandoned"),
+            (self.excess_client_errors(), "with more 4xx responses than other backends give"),
+            (hanging, "still without a response"),
+        ];
+        let failed = causes.iter().fold(self.canary.errors, |sum, (n, _)| sum.saturating_add(*n));
+        let requests = self.canary.requests.saturating_add(hanging);
+        if !self.reaches_threshold(failed, requests, below_ppm) {
+            return None;
+        }
+        let causes = causes.iter().filter(|(count, _)| *count > 0);
+        let causes: Vec<String> = causes.map(|(count, why)| format!("{count} {why}")).collect();
+        let causes =
+            if causes.is_empty() { "".into() } else { format!(" ({})", causes.join(", ")) };
+        Some(format!("{failed} of {requests} requests failed{causes}"))
+    }
+
+    /// Whether the failures reach the threshold. With too few requests, they do only if the guard
+    /// would be violated even if all missing requests succeeded.
+    fn reaches_threshold(&self, failed: u64, requests: u64, below_ppm: u32) -> bool {
+        let limit = u128::from(below_ppm) * u128::from(requests.max(self.min_requests));
+        failed > 0 && u128::from(failed) * 1_000_000 >= limit
+    }
+
+    /// A pending request counts with the time that it has waited so far.
+    fn too_slow(&self, quantile: Quantile, below: Duration) -> Option<String> {
+        let mut latency = self.canary.latency.clone();
+        latency.merge(&self.canary.unanswered);
+        let requests = self.canary.requests.saturating_add(self.canary.unanswered.count());
+        let found =
+            latency.quantile_ms(quantile.fraction()).filter(|_| requests >= self.min_requests)?;
+        let name = quantile.as_str();
+        (found >= below.as_secs_f64() * 1_000.0)
+            .then(|| format!("{name} is {found:.0} ms over {requests} requests"))
+    }
+
+    /// Refusals count like errors, unless the other backends' requests are refused too.
+    fn excess_refusals(&self) -> u64 {
+        if self.baseline.refused == 0 {
+            return self.canary.refused;
+        }
+        let share =
+            |counts: &TrafficCounts| Proportion { count: counts.refused, total: counts.requests };
+        share(self.canary).excess_over(share(self.baseline))
+    }
+
+    fn excess_client_errors(&self) -> u64 {
+        let share = |it: &TrafficCounts| Proportion { count: it.client_errors, total: it.requests };
+        if self.baseline.requests > 0 {
+            return share(self.canary).excess_over(share(self.baseline));
+        }
+        let of = self.canary.requests;
+        let count = (of as f64 * limits::ROLLOUT_CLIENT_ERRORS_ASSUMED) as u64;
+        share(self.canary).excess_over(Proportion { count, total: of })
+    }
+
+    /// Requests pending for at least `waited`, in excess of the baseline's rate of such requests.
+    fn excess_pending(&self, waited: Duration) -> u64 {
+        let waiting = self.canary.unanswered.count_at_least(waited);
+        let share = |counts: &TrafficCounts| Proportion {
+            count: counts.latency.count_at_least(waited) + counts.unanswered.count_at_least(waited),
+            total: counts.requests + counts.unanswered.count_at_least(waited),
+        };
+        if share(self.baseline).count == 0 {
+            return waiting;
+        }
+        share(self.canary).excess_over(share(self.baseline)).min(waiting)
+    }
+}
+
+/// `count` out of `total` requests.
+#[derive(Debug, Clone, Copy)]
+struct Proportion {
+    count: u64,
+    total: u64,
+}
+
+impl Proportion {
+    /// The count in excess of the baseline's proportion, or 0 if the excess is not significant by a
+    /// two-proportion z-test.
+    fn excess_over(self, baseline: Self) -> u64 {
+        if self.total == 0 || baseline.total == 0 {
+            return 0;
+        }
+        let own = self.total as f64;
+        let others = baseline.total as f64;
+        let difference = self.count as f64 / own - baseline.count as f64 / others;
+        let pooled = (self.count as f64 + baseline.count as f64) / (own + others);
+        let variance = pooled * (1.0 - pooled) * (1.0 / own + 1.0 / others);
+        let is_significant = difference > limits::ROLLOUT_SIGNIFICANCE * variance.max(0.0).sqrt();
+        if is_significant { (difference * own).round() as u64 } else { 0 }
+    }
+}

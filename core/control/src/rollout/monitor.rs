@@ -1,0 +1,130 @@
+//! Accumulates a rollout's traffic metrics for longer than the five-minute traffic window.
+
+use std::time::{Duration, Instant};
+
+use rialto_types::id::{Revision, ServiceName, Timestamp};
+use rialto_types::traffic::{Histogram, Rates, ReportingGap, TrafficCounts};
+
+use crate::limits;
+use crate::state::traffic::rollout::RolloutRecord;
+use crate::traffic::{FlowSelector, MetricsWindow, WindowCursor};
+
+/// What one control plane node has counted for a rollout. It is not replicated: a node that
+/// restarts counts from what the other nodes' windows still have.
+#[derive(Debug, Default)]
+pub struct RolloutMonitor {
+    /// The revision that began the rollout, and the step that `canary` covers.
+    step: (Revision, u32),
+    cursor: WindowCursor,
+    canary: TrafficCounts,
+    baseline: TrafficCounts,
+    /// A step, and a reading of its clock with the instant of that reading.
+    clock: Option<((Revision, u32), Timestamp, Instant)>,
+}
+
+/// A rollout's traffic metrics at one moment.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct CanaryMetrics {
+    /// The canary's rates since the step began. `None` if only gateways that do not report metrics
+    /// carried its requests.
+    pub rates: Option<Rates>,
+    /// Describes a gateway that is not reporting metrics, if there is one.
+    pub reporting_gap: Option<String>,
+    /// The canary's requests since the step began, including pending ones.
+    pub(super) canary: TrafficCounts,
+    /// The last five minutes of `canary`: a long step must not dilute a new failure.
+    pub(super) recent: TrafficCounts,
+    /// The requests of the service's other backends, from five minutes before the rollout on.
+    pub baseline: TrafficCounts,
+}
+
+impl RolloutMonitor {
+    /// The time to evaluate a rollout at. It follows the monotonic clock from the start of the
+    /// step, so a wall clock jump cannot end a step. A node that restarts counts from zero.
+    pub fn evaluation_time(
+        &mut self,
+        rollout: &RolloutRecord,
+        wall: Timestamp,
+        now: Instant,
+    ) -> Timestamp {
+        let step = (rollout.began, rollout.step);
+        self.clock.take_if(|(watched, ..)| *watched != step);
+        let (_, then, at) = *self.clock.get_or_insert_with(|| {
+            let unnoticed = rollout.since.age(wall).min(2 * limits::TRAFFIC_INTERVAL);
+            (step, rollout.since.plus(unnoticed), now)
+        });
+        then.plus(now.saturating_duration_since(at))
+    }
+
+    /// Adds the window's new samples and returns the current metrics.
+    pub fn observe(
+        &mut self,
+        service: &ServiceName,
+        rollout: &RolloutRecord,
+        window: &MetricsWindow,
+        now: Timestamp,
+    ) -> CanaryMetrics {
+        if self.step.0 != rollout.began {
+            *self = Self { clock: self.clock, ..Self::default() };
+        }
+        if self.step != (rollout.began, rollout.step) {
+            self.step = (rollout.began, rollout.step);
+            self.canary = TrafficCounts::default();
+        }
+        let backend = rollout.to.service(&service.namespace);
+        let is_canary = |flow: &FlowSelector<'_>| match &rollout.to.cluster {
+            Some(cluster) => flow.to == Some(cluster),
+            None => flow.backend == Some(&backend),
+        };
+        // Calls refused before a backend was chosen count for no backend.
+        let has_backend = |flow: &FlowSelector<'_>| match &rollout.to.cluster {
+            Some(_) => flow.to.is_some(),
+            None => flow.backend.is_some(),
+        };
+        let of_service =
+            |flow: &FlowSelector<'_>| flow.service == Some(service) && has_backend(flow);
+        let of_canary = |flow: &FlowSelector<'_>| of_service(flow) && is_canary(flow);
+        let over = observed_for(rollout, now);
+        let is_of_step = |age: Duration| over.is_some_and(|over| age < over);
+
+        window.read_new(&mut self.cursor, of_service, |flow, age, counts| {
+            let ended = TrafficCounts { unanswered: Histogram::default(), ..counts };
+            if !is_canary(flow) {
+                self.baseline.merge(&ended);
+            } else if is_of_step(age) {
+                self.canary.merge(&ended);
+            }
+        });
+        let mut recent = TrafficCounts::default();
+        window.read_new(&mut WindowCursor::default(), of_canary, |_, age, counts| {
+            if is_of_step(age) {
+                recent.merge(&counts);
+            }
+        });
+        // Requests older than the rollout went to an earlier version of the backend.
+        recent.unanswered = window.pending(of_canary).clear_above(rollout.began_at.age(now));
+        let canary = TrafficCounts { unanswered: recent.unanswered.clone(), ..self.canary.clone() };
+        let unanswered = window.pending(|flow| of_service(flow) && !is_canary(flow));
+        let baseline = TrafficCounts { unanswered, ..self.baseline.clone() };
+
+        let rates =
+            over.and_then(|over| window.rates(over.min(limits::TRAFFIC_WINDOW_MAX), of_canary));
+        let rates = rates.map(|rates| with_totals(&rates, &canary));
+        // An unreachable node alone is no gap: its gateways report to another node or are gaps too.
+        let is_gateway = |gap: &&ReportingGap| gap.gateway.is_some();
+        let missing = window.gaps().iter().find(is_gateway).map(|gap| gap.text.clone());
+        CanaryMetrics { rates, reporting_gap: missing, canary, recent, baseline }
+    }
+}
+
+/// How far back metrics belong to the current step; `None` while the step is still propagating.
+pub(super) fn observed_for(rollout: &RolloutRecord, now: Timestamp) -> Option<Duration> {
+    rollout.since.age(now).checked_sub(limits::ROLLOUT_SETTLE_TIME).filter(|over| !over.is_zero())
+}
+
+/// The current rates, with the totals of the whole step.
+fn with_totals(rates: &Rates, step: &TrafficCounts) -> Rates {
+    let TrafficCounts { requests, errors, refused, .. } = *step;
+    let error_share = errors as f64 / requests.max(1) as f64;
+    Rates { requests, errors, refused, error_share, ..rates.clone() }
+}

@@ -1,0 +1,167 @@
+//! `who-can-call`: the rules that gateways evaluate for a service, and its current callers.
+
+use std::collections::BTreeSet;
+
+use rialto_control::traffic::MetricsWindow;
+use rialto_routing::authorize::CallerInfo;
+use rialto_types::api::access_review::{CallAccess, CallRule, ObservedCaller, WhoCanCall};
+use rialto_types::error::{Code, Problem};
+use rialto_types::id::{Namespace, NamespacePattern, ResourceName, ServiceName};
+use rialto_types::object::{Key, Kind, Permission, Spec};
+use rialto_types::rbac::{Location, Verb};
+use rialto_types::resource::policy::{AccessAction, AccessSource};
+use rialto_types::snapshot::{AccessGuardrails, CompiledPolicy, CompiledSource};
+
+use super::Reviewer;
+use super::samples::{CallSamples, example_namespace};
+use crate::limits;
+use crate::view::stats::involves;
+use crate::view::{ISOLATED, NEEDS_TOKEN, describe_operation, describe_source, describe_token};
+
+impl Reviewer<'_> {
+    pub fn who_can_call(
+        &self,
+        service: &ServiceName,
+        traffic: Option<&MetricsWindow>,
+    ) -> Result<WhoCanCall, Problem> {
+        let location = Location::Namespace(service.namespace.clone());
+        for kind in [Kind::AccessPolicy, Kind::Service] {
+            self.permissions.check(
+                self.state,
+                Permission::new(Verb::Read, kind),
+                Some(&location),
+            )?;
+        }
+        if self.state.clusters_and_definition(service).0.is_empty() {
+            let problem = Problem::new(Code::NotFound, format!("Service {service} does not exist"));
+            return Err(problem.with_hint("`rialto get services` lists what exists"));
+        }
+        let mut samples = CallSamples::new(self.state, service);
+        let policies = samples.policies().iter();
+        let mut rules: Vec<CallRule> =
+            policies.flat_map(|policy| self.describe_rules(&service.namespace, policy)).collect();
+        rules.splice(..0, samples.guardrails().into_iter().flat_map(guardrail_rules));
+        rules.sort_by_key(|rule| rule.action == AccessAction::Allow);
+        let everybody = samples.access_of_others(&BTreeSet::new());
+        let has_jwt = samples.policies().iter().any(|policy| policy.jwt.is_some());
+        let token = if has_jwt { NEEDS_TOKEN } else { "" };
+        let summary = match everybody.access {
+            CallAccess::Allowed => format!("every workload may call it: {}", everybody.reason),
+            CallAccess::Denied => format!("nobody may call it: {}", everybody.reason),
+            CallAccess::Partly if rules.iter().any(|it| it.action == AccessAction::Allow) => {
+                format!("a call must match an ALLOW rule and no DENY rule{token}")
+            }
+            CallAccess::Partly => {
+                format!("every workload may call it, unless a DENY rule matches{token}")
+            }
+        };
+        for policy in samples.policies_in_audit_mode() {
+            let audited = self.describe_rules(&service.namespace, policy).into_iter();
+            rules.extend(audited.map(|rule| CallRule { audit: true, ..rule }));
+        }
+        let observed = traffic.map(|traffic| observed_callers(service, traffic, &mut samples));
+        Ok(WhoCanCall {
+            service: service.clone(),
+            revision: self.state.revision(),
+            summary,
+            rules,
+            observed: observed.unwrap_or_default(),
+        })
+    }
+
+    fn describe_rules(&self, namespace: &Namespace, policy: &CompiledPolicy) -> Vec<CallRule> {
+        let namespace = Some(namespace.clone());
+        let key = Key { kind: Kind::AccessPolicy, namespace, name: policy.name.clone() };
+        let written = |rule: usize, at: usize| {
+            let Spec::AccessPolicy(spec) = &self.state.resource(&key)?.spec else { return None };
+            // The rules of differing versions are combined, so their positions mean nothing.
+            spec.rules.get(rule)?.from.get(at).filter(|_| self.state.restrictions(&key).is_empty())
+        };
+        let rules = policy.rules.iter().enumerate().map(|(number, rule)| {
+            let from = rule.from.iter().enumerate();
+            let from = from.map(|(at, source)| self.describe_callers(source, written(number, at)));
+            CallRule {
+                action: policy.action,
+                callers: any_of(from.collect(), "everybody")
+                    + describe_token(policy, rule).as_str(),
+                requests: any_of(rule.to.iter().map(describe_operation).collect(), "everything"),
+                reason: format!("rule {number} of {key}"),
+                audit: false,
+            }
+        });
+        rules.collect()
+    }
+
+    /// Names workspaces as the policy does, and only those namespaces that the user may read.
+    fn describe_callers(&self, source: &CompiledSource, written: Option<&AccessSource>) -> String {
+        let Some(namespaces) = source.namespaces.as_ref().filter(|all| !all.is_empty()) else {
+            return describe_source(source);
+        };
+        let is_readable = |name: &&NamespacePattern| {
+            self.permissions.may_read_services(self.state, &example_namespace(name))
+        };
+        let readable = namespaces.iter().filter(is_readable);
+        let mut names: Vec<String> = readable.map(|name| format!("namespace {name}")).collect();
+        if names.len() < namespaces.len() {
+            names.push("namespaces that you may not read".into());
+        }
+        let mut text = names.join(" or ");
+        let workspaces = written.into_iter().flat_map(|source| &source.workspaces);
+        let workspaces: Vec<&str> = workspaces.map(|name| name.as_str()).collect();
+        if !workspaces.is_empty() {
+            text = format!("workspace {} ({text})", workspaces.join(" or "));
+        }
+        if source.identities.is_empty() && source.clusters.is_empty() {
+            return text;
+        }
+        let rest = CompiledSource { namespaces: None, ..source.clone() };
+        format!("{text}, {}", describe_source(&rest))
+    }
+}
+
+fn guardrail_rules(guardrails: &AccessGuardrails) -> Vec<CallRule> {
+    let denies = |name: &ResourceName, callers: &str| CallRule {
+        action: AccessAction::Deny,
+        callers: callers.into(),
+        requests: "everything".into(),
+        reason: format!("Guardrail {name}"),
+        audit: false,
+    };
+    let isolating = guardrails.isolation.iter().map(|it| denies(&it.guardrail, ISOLATED));
+    let closing = guardrails.deny_by_default.iter();
+    isolating.chain(closing.map(|name| denies(name, "everybody whom no rule allows"))).collect()
+}
+
+fn any_of(parts: Vec<String>, all: &str) -> String {
+    if parts.is_empty() { all.into() } else { parts.join(" or ") }
+}
+
+/// The busiest callers of the retained statistics, with what the policies say about them now.
+fn observed_callers(
+    service: &ServiceName,
+    traffic: &MetricsWindow,
+    samples: &mut CallSamples<'_>,
+) -> Vec<ObservedCaller> {
+    let rates = traffic.rates_by(limits::TRAFFIC_WINDOW_MAX, |flow| {
+        involves(flow, service).then(|| (flow.caller.cloned(), flow.from.clone()))
+    });
+    let rates = rates
+        .into_iter()
+        .map(|(caller, rates)| (caller, rates.map_or(0.0, |rates| rates.requests_per_second)));
+    let mut callers: Vec<_> = rates.collect();
+    callers.sort_by(|a, b| b.1.total_cmp(&a.1));
+    callers.truncate(limits::VIEW_CALLERS_MAX);
+    let mut observed = Vec::new();
+    for ((identity, cluster), requests_per_second) in callers {
+        let caller = CallerInfo { identity, cluster, address: None };
+        let cell = samples.access_of(std::slice::from_ref(&caller));
+        observed.push(ObservedCaller {
+            identity: caller.identity,
+            cluster: caller.cluster,
+            requests_per_second,
+            access: cell.access,
+            reason: cell.reason,
+        });
+    }
+    observed
+}

@@ -1,0 +1,179 @@
+//! Checks that each service has healthy endpoints and a gateway in every cluster that exports it.
+
+use std::collections::BTreeMap;
+
+use rialto_control::liveness::{GatewayPresence, GatewaysByCluster};
+use rialto_types::error::Code;
+use rialto_types::id::ClusterName;
+use rialto_types::resource::service::ServiceStatus;
+use rialto_types::view::{self, services::ServiceRow};
+
+use super::text::{self, endpoint_count};
+use super::{CheckOutcome, CheckedService, Level};
+
+const SERVICES: &str = "services";
+
+pub(super) fn check_services(
+    services: &[CheckedService],
+    failing: &[ServiceRow],
+    gateways: &GatewaysByCluster,
+) -> Vec<CheckOutcome> {
+    let mut findings = Vec::new();
+    let failing: BTreeMap<String, &ServiceRow> =
+        failing.iter().map(|row| (format!("{}/{}", row.namespace, row.name), row)).collect();
+    let mut exported = 0;
+    let mut unknown: BTreeMap<ClusterName, usize> = BTreeMap::new();
+    let mut without_gateway: BTreeMap<ClusterName, GatewayImpact> = BTreeMap::new();
+    for CheckedService { name, status } in services {
+        let first_new = findings.len();
+        for conflict in &status.conflicts {
+            let finding =
+                CheckOutcome::new(SERVICES, Level::Warning, format!("{name}: {conflict}"));
+            let fix = "give its ports the same definition in every cluster";
+            findings.push(finding.with_code(Code::DefinitionConflict).with_fix(fix));
+        }
+        let serving = ExportHealth::from_status(status, gateways);
+        let is_pinned = status.stateful.pinning.is_some();
+        exported += usize::from(!serving.is_empty());
+        for cluster in &serving.unknown {
+            *unknown.entry((*cluster).clone()).or_default() += 1;
+        }
+        for cluster in serving.no_gateway.iter().chain(&serving.unconfirmed) {
+            let impact = without_gateway.entry((*cluster).clone()).or_default();
+            impact.services += 1;
+            impact.unserved += usize::from(is_pinned || !serving.may_be_served());
+        }
+        findings.extend(serving.check(name, is_pinned));
+        // With no healthy endpoint, failing requests need no finding of their own.
+        let row = failing.get(name);
+        let is_dead = serving.healthy.is_empty() && !serving.dead.is_empty();
+        findings.extend(row.filter(|_| !is_dead).and_then(|row| failing_requests(name, row)));
+        for finding in &mut findings[first_new..] {
+            finding.subject = Some(format!("service {name}"));
+        }
+    }
+    findings.extend(unknown.into_iter().map(|(cluster, count)| {
+        let services = text::pluralize(count, "service", "services");
+        let text = format!("{cluster}: endpoint health of {services} is unknown");
+        CheckOutcome::new(SERVICES, Level::Skipped, text)
+    }));
+    findings.extend(without_gateway.iter().map(|(cluster, impact)| {
+        impact.check(cluster, gateways.get(cluster) == Some(&GatewayPresence::Missing))
+    }));
+    if findings.is_empty() {
+        let services = text::pluralize(services.len(), "service", "services");
+        let text = match exported {
+            0 => format!("{services}, none exported"),
+            _ => format!(
+                "{services}, {exported} exported, healthy in every cluster that exports them"
+            ),
+        };
+        findings.push(CheckOutcome::new(SERVICES, Level::Good, text));
+    }
+    findings
+}
+
+/// Endpoints may pass their health checks and still fail their callers.
+fn failing_requests(name: &str, row: &ServiceRow) -> Option<CheckOutcome> {
+    let text = format!("{name}: {}", row.failing_requests.as_ref()?);
+    let level = if row.level == view::Level::Failing { Level::Failed } else { Level::Warning };
+    let fix = format!(
+        "`rialto describe service {name}` shows its last changes and injected faults, \
+         `rialto top` its callers"
+    );
+    Some(CheckOutcome::new(SERVICES, level, text).with_fix(fix))
+}
+
+/// The services with healthy endpoints in a cluster that has no connected gateway.
+#[derive(Default)]
+struct GatewayImpact {
+    services: usize,
+    /// Those that no other cluster can serve.
+    unserved: usize,
+}
+
+impl GatewayImpact {
+    fn check(&self, cluster: &ClusterName, is_missing: bool) -> CheckOutcome {
+        let services = text::pluralize(self.services, "service", "services");
+        if !is_missing {
+            let text = format!(
+                "{cluster}: no gateway is connected to the control plane, so {services} may be \
+                 unreachable there"
+            );
+            return CheckOutcome::new(SERVICES, Level::Skipped, text);
+        }
+        let text = format!("{cluster}: no gateway, so {services} cannot be reached there");
+        let (level, text) = match self.unserved {
+            0 => (Level::Warning, text),
+            unserved => (Level::Failed, format!("{text}; no other cluster serves {unserved}")),
+        };
+        CheckOutcome::new(SERVICES, level, text)
+            .with_subject(format!("services of {cluster}"))
+            .with_code(Code::NoHealthyEndpoint)
+            .with_fix(format!("start `rialto gateway` in {cluster}"))
+    }
+}
+
+/// The clusters that export a service, grouped by endpoint health.
+#[derive(Default)]
+struct ExportHealth<'a> {
+    healthy: Vec<&'a ClusterName>,
+    /// Clusters with no healthy endpoint, each with its number of endpoints.
+    dead: Vec<(&'a ClusterName, u32)>,
+    unknown: Vec<&'a ClusterName>,
+    /// Clusters with healthy endpoints, whose gateways are [`GatewayPresence::Missing`].
+    no_gateway: Vec<&'a ClusterName>,
+    /// Clusters with healthy endpoints, whose gateways are [`GatewayPresence::Unconfirmed`].
+    unconfirmed: Vec<&'a ClusterName>,
+}
+
+impl<'a> ExportHealth<'a> {
+    fn from_status(status: &'a ServiceStatus, gateways: &GatewaysByCluster) -> Self {
+        let mut serving = Self::default();
+        for (cluster, inside) in status.clusters.iter().filter(|(_, inside)| inside.exported) {
+            match endpoint_count(inside) {
+                Some((0, total)) => serving.dead.push((cluster, total)),
+                Some(_) => match gateways.get(cluster) {
+                    Some(GatewayPresence::Missing) => serving.no_gateway.push(cluster),
+                    Some(GatewayPresence::Unconfirmed) => serving.unconfirmed.push(cluster),
+                    Some(GatewayPresence::Connected) | None => serving.healthy.push(cluster),
+                },
+                None => serving.unknown.push(cluster),
+            }
+        }
+        serving
+    }
+
+    fn is_empty(&self) -> bool {
+        !self.may_be_served() && self.dead.is_empty() && self.no_gateway.is_empty()
+    }
+
+    fn may_be_served(&self) -> bool {
+        !(self.healthy.is_empty() && self.unknown.is_empty() && self.unconfirmed.is_empty())
+    }
+
+    fn check(&self, name: &str, is_pinned: bool) -> Option<CheckOutcome> {
+        let Self { healthy, dead, unknown, no_gateway, .. } = self;
+        if dead.is_empty() {
+            return None;
+        }
+        let is_dead = !self.may_be_served() && no_gateway.is_empty();
+        let (level, text) = if is_dead {
+            (Level::Failed, format!("{name}: no healthy endpoint in any cluster"))
+        } else {
+            let dead = dead.iter().map(|(cluster, total)| format!("{cluster} (0 of {total})"));
+            let dead = dead.collect::<Vec<_>>().join(", ");
+            let others = match healthy.iter().map(|cluster| cluster.as_str()).collect::<Vec<_>>() {
+                _ if is_pinned => "failover is disabled".to_owned(),
+                healthy if !healthy.is_empty() => format!("served by {}", healthy.join(", ")),
+                _ if unknown.is_empty() => "the others have no connected gateway".to_owned(),
+                _ => "whether others have one is unknown".to_owned(),
+            };
+            let level = if is_pinned { Level::Failed } else { Level::Warning };
+            (level, format!("{name}: no healthy endpoint in {dead}; {others}"))
+        };
+        let fix = format!("`rialto describe service {name}` says where it should run, and why not");
+        let finding = CheckOutcome::new(SERVICES, level, text);
+        Some(finding.with_code(Code::NoHealthyEndpoint).with_fix(fix))
+    }
+}

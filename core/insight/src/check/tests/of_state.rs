@@ -1,0 +1,89 @@
+use rialto_control::liveness::LivenessReport;
+use rialto_control::testing::session::StateFixture;
+use rialto_routing::testing::transcript;
+use rialto_types::rbac::UserInfo;
+use serde_json::json;
+
+use crate::check::{CheckInput, StoredObjects, text};
+use crate::limits;
+use crate::visibility::Visibility;
+
+const GRANT: &str = r#"put RoleBinding home {"role": "service-owner", "scope": "federation", "subjects": ["agent:home"]}"#;
+
+#[test]
+fn transcripts() {
+    transcript::check("check", || {
+        let mut fixture = StateFixture::default();
+        move |line: &str| match line {
+            "exports" => check_group(&fixture, "export grants"),
+            "statements" => check_group(&fixture, "statements"),
+            "stateful check" => check_group(&fixture, "stateful services"),
+            _ => fixture.run(line),
+        }
+    });
+}
+
+#[test]
+fn statements_beyond_a_clusters_limit_are_reported() {
+    let mut fixture = federation();
+    fixture.run(GRANT);
+    let statements: Vec<String> = (0..=limits::STATEMENTS_PER_CLUSTER_MAX)
+        .map(|at| format!("home TCPRoute books/r{at} invalid"))
+        .collect();
+    fixture.run(&format!("state {}", statements.join(" and ")));
+    assert!(check_group(&fixture, "statements").contains("and more are ignored"));
+}
+
+#[test]
+fn a_team_sees_only_its_own_statements_and_not_the_grant_behind_them() {
+    let mut fixture = federation();
+    let team = json!({"role": "viewer", "scope": "workspace:shop", "subjects": ["user:ann"]});
+    fixture.run(&format!("put RoleBinding team {team}"));
+    for namespace in ["books", "shop"] {
+        fixture
+            .run(&format!(r#"state home FailoverPolicy {namespace}/order {{"targetRefs": [@a]}}"#));
+    }
+    fixture.run(GRANT);
+    let user = UserInfo { actor: "user:ann".into(), ..UserInfo::default() };
+    let visibility = Visibility::of(fixture.state.clone(), &user);
+    let visible = visibility.state();
+    let keys: Vec<String> =
+        visible.statement_verdicts().iter().map(|it| it.0.to_string()).collect();
+    assert_eq!(keys, ["FailoverPolicy shop/order"]);
+    let newest = &visibility.history(1).items[0];
+    assert_eq!(
+        (newest.summary.as_str(), newest.changes.len()),
+        ("changed what clusters may state", 1)
+    );
+}
+
+fn federation() -> StateFixture {
+    let mut fixture = StateFixture::default();
+    fixture.run("bootstrap 1 demo");
+    fixture.run("put Cluster home {}");
+    fixture.run("report home 1.1 service books/a http:80 exported");
+    fixture.run(r#"put Workspace shop {"namespaces": ["shop"]}"#);
+    fixture
+}
+
+/// What `rialto check` reports in one group.
+fn check_group(StateFixture { state, now, .. }: &StateFixture, group: &str) -> String {
+    let liveness = LivenessReport::default();
+    let status = rialto_control::status::federation(state, &liveness, vec![], &[]);
+    let stored = Some(StoredObjects::from_state(state, &liveness));
+    let mut checks = CheckInput { stored, ..CheckInput::new(status) }.check("0.0.0", *now);
+    checks.retain(|check| check.group == group);
+    text::render(&checks, |_, text| text.to_owned())
+}
+
+#[test]
+fn a_faulty_node_fails_the_check_with_its_next_step() {
+    let mut status = status();
+    let fault = json!({ "kind": "Stalled", "text": "bridge-1 is stuck", "fix": "replace it" });
+    status.members.truncate(1);
+    status.members[0].fault = serde_json::from_value(fault).expect("a fault");
+    let found = components::check_control_plane(&status);
+    let [_leader, fault] = &found[..] else { panic!("{found:?}") };
+    assert_eq!((fault.level, fault.text.as_str()), (Level::Failed, "bridge-1 is stuck"));
+    assert_eq!(fault.fix.as_deref(), Some("replace it"));
+}

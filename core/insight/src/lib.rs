@@ -1,0 +1,20 @@
+//! Answers to users' questions about a federation, without I/O. No call or write depends on them.
+//!
+//! ```text
+//!  state, user ---> visibility (the part that they may see, which is the input of the others)
+//!  state, liveness, metrics ---> view (what the web UI shows)
+//!  status, stored objects ---> check (what is wrong, and what to do)
+//!  state, change or outage, health, metrics ---> plan (where traffic would go)
+//!  state, question ---> access_review (who may do or call what, and why)
+//!  observed calls ---> suggest (an AccessPolicy that allows them)
+//! ```
+
+pub mod access_review;
+pub mod check;
+pub(crate) mod connectivity;
+mod limits;
+pub mod origins;
+pub mod plan;
+pub mod suggest;
+pub mod view;
+pub mod visibility;

@@ -1,0 +1,92 @@
+//! The limits of views, checks and plans, each with its unit and reason.
+
+use std::time::Duration;
+
+pub(crate) use rialto_control::limits::STATEMENTS_PER_CLUSTER_MAX;
+pub(crate) use rialto_routing::limits::REQUEST_ATTEMPTS_MAX;
+pub(crate) use rialto_types::limits::*;
+
+// web UI
+
+/// Bytes of a search string, which is compared with every service.
+pub(crate) const VIEW_SEARCH_BYTES_MAX: usize = 256;
+/// Items in the overview's attention list; users read only the first few.
+pub(crate) const VIEW_ATTENTION_MAX: usize = 20;
+/// Clauses in the overview's one-line summary of clusters.
+pub(crate) const VIEW_SENTENCE_PARTS_MAX: usize = 3;
+/// Recent changes shown alongside other content, as on the overview.
+pub(crate) const VIEW_LAST_CHANGES: usize = 10;
+/// History entries that are searched for those changes.
+pub(crate) const VIEW_CHANGES_LOOK_BACK: usize = 400;
+/// The default and maximum number of rows in the changes view.
+pub(crate) const VIEW_CHANGES_DEFAULT: usize = 50;
+pub(crate) const VIEW_CHANGES_MAX: usize = 200;
+/// Bytes of the diff of one change: about 500 lines.
+pub(crate) const VIEW_DIFF_BYTES_MAX: usize = 32 * 1024;
+/// Objects listed for one change; a revert may touch thousands.
+pub(crate) const VIEW_SUBJECTS_MAX: usize = 50;
+/// Services that the map draws individually before it groups them; more do not fit on a screen.
+pub(crate) const VIEW_UNGROUPED_SERVICES_MAX: usize = 200;
+/// Services that the map draws individually on request; a browser can lay out this many at once.
+pub(crate) const VIEW_TOPOLOGY_SERVICES_MAX: usize = 500;
+/// Edges of the map; those with the most requests are kept.
+pub(crate) const VIEW_TOPOLOGY_EDGES_MAX: usize = 1_000;
+/// Callers of one service that are listed.
+pub(crate) const VIEW_CALLERS_MAX: usize = 50;
+/// Endpoints of one headless service that are listed; the page is sent again on every change.
+pub(crate) const VIEW_HEADLESS_ENDPOINTS_MAX: usize = 100;
+/// People that `can-i` suggests asking for a permission; nobody asks more.
+pub(crate) const REVIEW_GRANTORS_MAX: usize = 10;
+/// Subjects in one answer of `who-can`, about 200 KiB.
+pub(crate) const REVIEW_HOLDERS_MAX: usize = 1_000;
+/// Example calls authorized for one service in one answer. A policy with ten rules needs hundreds.
+pub(crate) const REVIEW_CHECKS_PER_SERVICE_MAX: usize = 20_000;
+/// Services and groups of callers in one page of the access matrix, about 500 KiB.
+pub(crate) const MATRIX_ROWS_MAX: usize = 100;
+pub(crate) const MATRIX_COLUMNS_MAX: usize = 50;
+/// Below this many requests in the rate window, the error rate is significant only if most requests
+/// fail.
+pub(crate) const VIEW_SAMPLE_REQUESTS_MIN: u64 = 20;
+/// The error rate at which a service is degraded: above the noise of restarts, below what callers
+/// tolerate for long.
+pub(crate) const VIEW_DEGRADED_ERROR_SHARE: f64 = 0.02;
+/// The error rate at which a service is failing.
+pub(crate) const VIEW_FAILING_ERROR_SHARE: f64 = 0.5;
+/// The packet loss at which a link is degraded; TCP throughput drops by then.
+pub(crate) const VIEW_DEGRADED_LOSS_SHARE: f64 = 0.01;
+/// Link statistics older than this are Unknown: several of the gateway's reports are missing.
+pub(crate) const VIEW_LINK_AGE_MAX: Duration = Duration::from_secs(10);
+
+// traffic metrics
+
+/// Routing and access decisions in one plan or rehearsal: a few seconds of one core. Losing one of
+/// 50 clusters with 2,000 services takes about a twentieth of this.
+pub(crate) const PLAN_DECISIONS_MAX: usize = 4_000_000;
+/// Entries in each list of a plan, which keeps a response below about a megabyte.
+pub(crate) const PLAN_ENTRIES_MAX: usize = 1_000;
+/// Callers listed for one stranded service: one in each of 50 clusters.
+pub(crate) const PLAN_CALLERS_MAX: usize = 50;
+/// Services named in one caveat: a line or two.
+pub(crate) const PLAN_NAMES_MAX: usize = 10;
+/// Ports of one service that a plan evaluates; few services have more than two.
+pub(crate) const PLAN_PORTS_MAX: usize = 16;
+/// Sample requests for one service's routes, and again for its access policies: five methods
+/// combined with fifty paths.
+pub(crate) const PLAN_REQUESTS_MAX: usize = 256;
+/// Endpoints that stand for a cluster's own in a plan. More are scaled down, to within 0.1 %.
+pub(crate) const PLAN_ENDPOINTS_MAX: u32 = 1_000;
+/// Rounds in which overflow settles between clusters. Most cases need fewer than five.
+pub(crate) const PLAN_OVERFLOW_ROUNDS_MAX: usize = 40;
+/// Distinct sets of full clusters that a plan follows for one attempt; exact up to six clusters.
+pub(crate) const PLAN_RETRY_PATHS_MAX: usize = 20;
+/// A plan says so if this fraction of the observed calls went elsewhere than it computes.
+pub(crate) const PLAN_DEVIATION_MAX: f64 = 0.2;
+/// With fewer observed calls than this, such a deviation can be chance.
+pub(crate) const PLAN_DEVIATION_CALLS_MIN: u64 = 100;
+
+// checks
+
+/// `check` warns this long before a CA expires: an organisation may need weeks to sign the next.
+pub(crate) const CA_EXPIRY_WARNING: Duration = Duration::from_secs(30 * 24 * 3600);
+/// Clusters, or pairs of them, that one line of `rialto check` names.
+pub(crate) const CHECK_NAMES_MAX: usize = 4;

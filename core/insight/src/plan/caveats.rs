@@ -1,0 +1,156 @@
+//! The limits of a prediction, and the sentences that state them.
+
+use std::collections::BTreeSet;
+
+use rialto_routing::authorize;
+use rialto_types::api::plan::{Caveat, CaveatKind};
+use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::resource::policy::Algorithm;
+use rialto_types::snapshot::Snapshot;
+
+use crate::limits;
+
+/// A reason why the prediction for a service may be wrong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Limitation {
+    NotEvaluated,
+    TooManyRules,
+    NoTraffic,
+    Headless,
+    NamedEndpoints,
+    Conditions,
+    SeveralPorts,
+    UnknownHealth,
+    Deviation,
+    LostCallers,
+    OtherLimits,
+    Filters,
+    Affinity,
+    AuditMode,
+    Tokens,
+}
+
+impl Limitation {
+    pub(super) fn caveat(self, services: BTreeSet<ServiceName>) -> Caveat {
+        let more = services.len().saturating_sub(limits::PLAN_NAMES_MAX);
+        let services: Vec<_> = services.into_iter().take(limits::PLAN_NAMES_MAX).collect();
+        let mut names = services.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        if more > 0 {
+            names += &format!(" and {more} more");
+        }
+        let (kind, text) = self.describe();
+        Caveat { kind, services, text: format!("{text}: {names}.") }
+    }
+
+    fn describe(self) -> (CaveatKind, &'static str) {
+        use CaveatKind::{Incomplete, NoTraffic, NotModelled, RequestDependent, UnknownHealth};
+        match self {
+            Self::NotEvaluated => {
+                (Incomplete, "The prediction reached its work limit before it had evaluated")
+            }
+            Self::TooManyRules => {
+                (Incomplete, "Only some of the ports, methods and paths were evaluated for")
+            }
+            Self::NoTraffic => (NoTraffic, "No traffic was observed, so no caller is known, for"),
+            Self::Headless => {
+                (NoTraffic, "Calls to headless services bypass the gateways and are not observed")
+            }
+            Self::NamedEndpoints => (
+                NotModelled,
+                "Calls to named endpoints stay with their endpoint, but are shown as balanced, for",
+            ),
+            Self::Conditions => (
+                RequestDependent,
+                "Metrics do not record methods, paths or headers, so some requests may take other \
+                 route rules than shown",
+            ),
+            Self::SeveralPorts => (
+                RequestDependent,
+                "Metrics do not record ports, so calls are assumed to use all ports equally",
+            ),
+            Self::UnknownHealth => {
+                (UnknownHealth, "The endpoint health in some clusters is missing or outdated for")
+            }
+            Self::Deviation => (
+                NotModelled,
+                "The observed calls went elsewhere than computed for today, as after a recent \
+                 change or during outlier ejection",
+            ),
+            Self::LostCallers => (
+                NotModelled,
+                "Calls from the lost clusters are assumed to stop; if their work moves to other \
+                 clusters, the load will be higher",
+            ),
+            Self::OtherLimits => (
+                NotModelled,
+                "Rate limits, concurrency limits and injected faults are not predicted, and may \
+                 reject more calls",
+            ),
+            Self::AuditMode => (
+                NotModelled,
+                "Policies in audit mode deny nothing; plan them without `mode` to see whom they \
+                 would deny",
+            ),
+            Self::Tokens => (
+                RequestDependent,
+                "Metrics do not record tokens, so callers are assumed to send a valid one with \
+                 suitable claims wherever a call needs a token",
+            ),
+            Self::Filters => (NotModelled, "Redirected and mirrored requests are not counted"),
+            Self::Affinity => {
+                (NotModelled, "Session affinity can divide the calls of few callers unevenly")
+            }
+        }
+    }
+
+    /// The limitations that follow from a service's configuration.
+    pub(super) fn of_configuration(snapshot: &Snapshot, service: &ServiceName) -> Vec<Self> {
+        let policy = snapshot.traffic.get(service);
+        let rules = || snapshot.routes.get(service).into_iter().flat_map(|entry| &entry.rules);
+        let has_limits = policy.is_some_and(|it| {
+            let mut capacities = it.capacity.iter().flat_map(|capacity| capacity.value.values());
+            it.limits.is_some()
+                || it.breaker.is_some()
+                || it.adaptive.is_some()
+                || it.faults.is_some()
+                || capacities.any(|capacity| capacity.requests_in_flight.is_some())
+        });
+        let has_filters = rules().any(|rule| {
+            !rule.mirrors.is_empty() || rule.filters.iter().any(|it| it.request_redirect.is_some())
+        });
+        let balancing = policy.and_then(|policy| policy.balancing.as_ref());
+        let has_affinity = snapshot.services.get(service).is_some_and(|it| it.client_affinity)
+            || rules().any(|rule| rule.session.is_some())
+            || balancing.is_some_and(|it| it.value.algorithm == Algorithm::ConsistentHash);
+        let all = [
+            (has_limits, Self::OtherLimits),
+            (has_filters, Self::Filters),
+            (has_affinity, Self::Affinity),
+            (snapshot.access_audit.contains_key(service), Self::AuditMode),
+            (authorize::uses_tokens(snapshot, service), Self::Tokens),
+        ];
+        all.into_iter().filter_map(|(applies, limitation)| applies.then_some(limitation)).collect()
+    }
+}
+
+pub(super) fn reporting_gap() -> Caveat {
+    let text = "Some traffic was not reported, so rates may be too low and callers may be missing.";
+    Caveat { kind: CaveatKind::ReportingGap, services: Vec::new(), text: text.into() }
+}
+
+/// Which calls a relay carries depends on connections that the prediction does not model.
+pub(super) fn lost_relay(cluster: &ClusterName) -> Caveat {
+    let text = format!(
+        "Calls that {cluster} relays between other clusters are not predicted; they fail unless \
+         another relay takes over. `rialto check` lists the relayed pairs."
+    );
+    Caveat { kind: CaveatKind::Incomplete, services: Vec::new(), text }
+}
+
+/// Cuts a list at `max` entries, and says so.
+pub(super) fn truncate<T>(list: &mut Vec<T>, max: usize, what: &str) -> Option<Caveat> {
+    let count = list.len();
+    list.truncate(max);
+    let text = format!("Only {max} of {count} {what} are listed.");
+    (count > max).then(|| Caveat { kind: CaveatKind::Truncated, services: Vec::new(), text })
+}

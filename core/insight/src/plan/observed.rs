@@ -1,0 +1,129 @@
+//! What the control plane has observed of the affected services: their calls and their health.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use rialto_control::liveness::AgentReport;
+use rialto_control::state::State;
+use rialto_control::traffic::MetricsWindow;
+use rialto_routing::authorize::CallerInfo;
+use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::report::HealthSummary;
+use rialto_types::resource::cluster::ContactState;
+
+/// The live data on which a prediction is based.
+#[derive(Debug, Clone, Copy)]
+pub struct Observations<'a> {
+    pub agents: &'a [AgentReport],
+    pub traffic: &'a MetricsWindow,
+    /// The window over which rates are averaged.
+    pub over: Duration,
+    pub now: Instant,
+}
+
+/// The calls of one caller to one service.
+#[derive(Debug)]
+pub(super) struct Calls {
+    pub(super) caller: CallerInfo,
+    pub(super) count: u64,
+    pub(super) per_second: f64,
+    /// The calls per second that were not refused, by the backend and cluster that got them.
+    pub(super) served: BTreeMap<(ServiceName, ClusterName), f64>,
+}
+
+#[derive(Debug)]
+pub(super) struct ObservedTraffic {
+    /// By the service dialled, sorted by the caller's cluster.
+    calls: BTreeMap<ServiceName, Vec<Calls>>,
+    /// Whether some traffic is missing, or was reported without its service.
+    pub(super) has_gaps: bool,
+}
+
+impl ObservedTraffic {
+    pub(super) fn new(observations: &Observations<'_>, services: &BTreeSet<ServiceName>) -> Self {
+        let Observations { traffic, over, .. } = *observations;
+        let flows = traffic.rates_by(over, |flow| {
+            // The key `None` collects what gateways could not attribute to a service.
+            let Some(service) = flow.service else { return Some(None) };
+            services.contains(service).then(|| {
+                let destination = flow.backend.cloned().zip(flow.to.cloned());
+                Some((service.clone(), flow.from.clone(), flow.caller.cloned(), destination))
+            })
+        });
+        let has_gaps = flows.contains_key(&None) || !traffic.gaps().is_empty();
+        let mut by_service: BTreeMap<ServiceName, Vec<Calls>> = BTreeMap::new();
+        for (key, rates) in flows {
+            let Some(((service, cluster, identity, destination), rates)) = key.zip(rates) else {
+                continue;
+            };
+            let caller = CallerInfo { identity, cluster, address: None };
+            let all = by_service.entry(service).or_default();
+            if all.last().is_none_or(|last| last.caller != caller) {
+                all.push(Calls { caller, count: 0, per_second: 0.0, served: BTreeMap::new() });
+            }
+            let calls = all.last_mut().expect("pushed above");
+            calls.count = calls.count.saturating_add(rates.requests);
+            calls.per_second += rates.requests_per_second;
+            let served = rates.requests_per_second - rates.refused_per_second;
+            calls.served.extend(destination.map(|destination| (destination, served)));
+        }
+        Self { calls: by_service, has_gaps }
+    }
+
+    pub(super) fn calls(&self, service: &ServiceName) -> &[Calls] {
+        self.calls.get(service).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn call_count(&self, services: &BTreeSet<ServiceName>) -> u64 {
+        let calls = services.iter().flat_map(|service| self.calls(service));
+        calls.fold(0, |sum, calls| sum.saturating_add(calls.count))
+    }
+}
+
+/// The agents' last health summaries. Gateways also keep using those of an agent that is gone.
+#[derive(Debug)]
+pub(super) struct ObservedHealth {
+    /// Sorted by service and port.
+    pub(super) summaries: BTreeMap<ClusterName, Vec<HealthSummary>>,
+    /// Clusters whose agent is not connected.
+    pub(super) stale: BTreeSet<ClusterName>,
+    /// Those of them to which no gateway reports a connection either.
+    pub(super) unreachable: BTreeSet<ClusterName>,
+    pub(super) now: Instant,
+}
+
+impl ObservedHealth {
+    pub(super) fn new(
+        observations: &Observations<'_>,
+        state: &State,
+        services: &BTreeSet<ServiceName>,
+    ) -> Self {
+        let mut stale: BTreeSet<ClusterName> = state.clusters().map(|it| it.name.clone()).collect();
+        let mut summaries = BTreeMap::new();
+        for agent in observations.agents {
+            let affected = agent.health.iter().filter(|it| services.contains(&it.service));
+            let mut affected: Vec<HealthSummary> = affected.cloned().collect();
+            affected.sort_by(|a, b| (&a.service, a.port).cmp(&(&b.service, b.port)));
+            summaries.insert(agent.cluster.clone(), affected);
+            if agent.contact.state == ContactState::Connected {
+                stale.remove(&agent.cluster);
+            }
+        }
+        let mut unreachable = stale.clone();
+        if !stale.is_empty() {
+            let links = observations.traffic.links(observations.over);
+            for link in links.iter().filter(|link| link.connections > 0) {
+                unreachable.remove(&link.from);
+                unreachable.remove(&link.to);
+            }
+        }
+        Self { summaries, stale, unreachable, now: observations.now }
+    }
+
+    /// The summaries of a service's ports in one cluster.
+    pub(super) fn of(&self, service: &ServiceName, cluster: &ClusterName) -> &[HealthSummary] {
+        let all = self.summaries.get(cluster).map_or(&[][..], Vec::as_slice);
+        let rest = &all[all.partition_point(|it| it.service < *service)..];
+        &rest[..rest.partition_point(|it| it.service == *service)]
+    }
+}

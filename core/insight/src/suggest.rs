@@ -1,0 +1,203 @@
+//! Writes a least-privilege AccessPolicy from the callers that gateways have reported.
+//!
+//! The policy names identities only, because traffic reports have no methods or paths. It never
+//! widens access: callers that are denied today, and those without an identity, are left out.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rialto_control::saturate::millis;
+use rialto_control::state::{Reference, State};
+use rialto_control::traffic::{FlowSelector, MetricsWindow, WindowCursor};
+use rialto_types::api::suggest::{CandidateCaller, PolicySuggestion, SuggestionQuery};
+use rialto_types::duration;
+use rialto_types::error::{Code, Problem};
+use rialto_types::id::{ClusterName, ResourceName, ServiceName, SpiffeId};
+use rialto_types::object::{Metadata, Resource, Spec};
+use rialto_types::resource::policy::{
+    AccessAction, AccessMode, AccessPolicySpec, AccessRule, AccessSource, IdentityPattern,
+    TargetRef,
+};
+use rialto_types::resource::route::{RefGroup, RefKind};
+use rialto_types::traffic::{TrafficCounts, check_window};
+
+use crate::limits;
+
+/// Suggests a policy for `service`. Fails rather than suggest one that allows nobody.
+pub fn policy(
+    state: &State,
+    window: &MetricsWindow,
+    service: &ServiceName,
+    query: &SuggestionQuery,
+) -> Result<PolicySuggestion, Problem> {
+    let over = check_window(query.over.unwrap_or(limits::TRAFFIC_WINDOW_MAX))?;
+    if !state.is_exported(service) {
+        return Err(Problem::new(Code::NotExported, format!("no cluster exports `{service}`"))
+            .with_hint("check the name, or create a ServiceExport for it"));
+    }
+    let (callers, has_overflow) = observe(window, service, over);
+    let allowed = callers.iter().filter(|caller| caller.allowed);
+    let identities: BTreeSet<IdentityPattern> =
+        allowed.filter_map(|caller| pattern(caller.identity.as_ref()?, query)).collect();
+    if identities.is_empty() {
+        return Err(nobody_to_allow(service, &callers, window, over));
+    }
+    let mode = query.mode.unwrap_or(AccessMode::Audit);
+    let resource = allow(service, identities.into_iter().collect(), mode);
+    let mut warnings: Vec<String> = callers.iter().filter_map(left_out).collect();
+    warnings.extend(window.gaps().iter().map(|gap| gap.text.clone()));
+    if has_overflow {
+        warnings.push("a gateway had more callers than it can report; some may be missing".into());
+    }
+    warnings.extend(existing_policy_warnings(state, service, &resource, mode));
+    Ok(PolicySuggestion {
+        policy: resource.to_document(None),
+        observed_ms: millis(window.covered(over)),
+        callers,
+        gaps: window.gaps().to_vec(),
+        warnings,
+    })
+}
+
+/// The callers of a service, and whether any traffic was reported without its service. Calls that a
+/// route sent to the service count too, because its policies apply to them.
+fn observe(
+    window: &MetricsWindow,
+    service: &ServiceName,
+    over: Duration,
+) -> (Vec<CandidateCaller>, bool) {
+    let mut sums: BTreeMap<(ClusterName, Option<SpiffeId>), TrafficCounts> = BTreeMap::new();
+    let mut has_overflow = false;
+    let is_relevant = |flow: &FlowSelector<'_>| {
+        flow.service.is_none_or(|it| it == service) || flow.backend == Some(service)
+    };
+    // Unlike rates, this includes what a gateway reported before it became unreachable.
+    window.read_new(&mut WindowCursor::default(), is_relevant, |flow, age, counts| {
+        if age >= over || counts.is_empty() {
+            return;
+        }
+        match flow.service {
+            Some(_) => {
+                sums.entry((flow.from.clone(), flow.caller.cloned())).or_default().merge(&counts);
+            }
+            None => has_overflow = true,
+        }
+    });
+    let callers = sums.into_iter().map(|((cluster, identity), counts)| {
+        let denied = counts.refused_by.get(&Code::AccessDenied).copied().unwrap_or(0);
+        let allowed = identity.is_some() && (denied == 0 || counts.requests > denied);
+        CandidateCaller { cluster, identity, calls: counts.requests, denied, allowed }
+    });
+    (callers.collect(), has_overflow)
+}
+
+fn pattern(identity: &SpiffeId, query: &SuggestionQuery) -> Option<IdentityPattern> {
+    let text = match query.any_cluster {
+        true => format!("spiffe://*/{}", identity.path()),
+        false => identity.to_string(),
+    };
+    text.try_into().ok()
+}
+
+fn allow(service: &ServiceName, identities: Vec<IdentityPattern>, mode: AccessMode) -> Resource {
+    let name = service.name.clone();
+    // A name that is too long for the suffix is used as it is.
+    let policy: ResourceName = format!("{name}-observed").parse().unwrap_or_else(|_| name.clone());
+    let from = vec![AccessSource { identities, ..AccessSource::default() }];
+    let spec = AccessPolicySpec {
+        target_refs: vec![TargetRef {
+            group: RefGroup::Multicluster,
+            kind: RefKind::ServiceImport,
+            name,
+        }],
+        action: AccessAction::Allow,
+        mode,
+        jwt: None,
+        rules: vec![AccessRule { from, ..AccessRule::default() }],
+    };
+    let metadata = Metadata::new(Some(service.namespace.clone()), policy);
+    Resource { metadata, spec: Spec::AccessPolicy(spec) }
+}
+
+/// Why the policy does not allow a caller, or allows more than it may do today.
+fn left_out(caller: &CandidateCaller) -> Option<String> {
+    let CandidateCaller { cluster, calls, denied, .. } = caller;
+    match &caller.identity {
+        None => Some(format!(
+            "callers in {cluster} without an identity are left out (calls: {calls}); register \
+             them with their agent, or add `clusters: [{cluster}]` as another `from` entry"
+        )),
+        Some(identity) if !caller.allowed => {
+            Some(format!("{identity} is left out, because all of its calls were denied"))
+        }
+        Some(identity) if *denied > 0 => Some(format!(
+            "{denied} of {calls} calls of {identity} were denied; this policy allows every \
+             method and path that no DENY rule matches"
+        )),
+        Some(_) => None,
+    }
+}
+
+fn existing_policy_warnings(
+    state: &State,
+    service: &ServiceName,
+    suggested: &Resource,
+    mode: AccessMode,
+) -> Vec<String> {
+    let is_enforced_allow = |resource: &Resource| {
+        matches!(&resource.spec, Spec::AccessPolicy(spec)
+            if spec.action == AccessAction::Allow && spec.mode.is_enforced())
+    };
+    let key = suggested.key();
+    let mut warnings = Vec::new();
+    let reference = Reference::Service(service.clone());
+    if state.referrers(&reference).any(|it| is_enforced_allow(it) && it.key() != key) {
+        let text = "has other ALLOW policies; their callers stay allowed until you delete them";
+        warnings.push(format!("{service} {text}"));
+    }
+    let needs_token = |resource: &Resource| {
+        let Spec::AccessPolicy(spec) = &resource.spec else { return false };
+        spec.jwt.is_some()
+    };
+    if state.referrers(&reference).any(|it| is_enforced_allow(it) && needs_token(it)) {
+        let text = "needs a token, but this policy would allow its callers without one; add `jwt`";
+        warnings.push(format!("{service} {text}"));
+    }
+    if let Some(existing) = state.resource(&key) {
+        let effect = match is_enforced_allow(existing) && !mode.is_enforced() {
+            true => ", which is enforced, by one that is not; this may open the service",
+            false => "",
+        };
+        warnings.push(format!("applying this replaces the existing {key}{effect}"));
+    }
+    warnings
+}
+
+fn nobody_to_allow(
+    service: &ServiceName,
+    callers: &[CandidateCaller],
+    window: &MetricsWindow,
+    over: Duration,
+) -> Problem {
+    let over = duration::format(over);
+    let (mut detail, hint) = match callers {
+        [] => (
+            format!("no gateway has reported a call to `{service}` in the last {over}"),
+            "try again while the service is in use; calls to a headless service pass no gateway",
+        ),
+        [_, ..] => (
+            format!(
+                "every caller of `{service}` in the last {over} was denied or has no identity, so \
+                 the policy would allow nobody"
+            ),
+            "`rialto explain` shows how a caller is identified, and why it is denied",
+        ),
+    };
+    if let Some(gap) = window.gaps().first() {
+        detail = format!("{detail}; {}", gap.text);
+    }
+    Problem::new(Code::NotFound, detail).with_hint(hint)
+}
+
+#[cfg(test)]
+mod tests;

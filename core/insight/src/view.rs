@@ -1,0 +1,64 @@
+//! The view models of the web UI: health levels, summaries, rankings and groups.
+//!
+//! ```text
+//!  State ────────── Catalog ──┐
+//!  liveness of all nodes ─────┼──▶ FederationView ──▶ overview, services, clusters, topology
+//!  gateways' metrics ─────────┘       └── and the State ──▶ one service, one cluster
+//! ```
+//!
+//! A catalog is built once per revision, a federation view once per refresh, and each page is
+//! derived cheaply from those. Nothing is shown as healthy unless it was reported healthy.
+//! Proportions are counts, never the worst element. Every list has a limit and says how much it
+//! omits.
+
+mod access;
+mod attention;
+mod calls;
+mod card;
+mod catalog;
+pub mod changes;
+mod cluster;
+mod failover;
+mod faults;
+mod federation;
+mod findings;
+mod level;
+mod level_history;
+mod links;
+mod overview;
+mod policies;
+mod service;
+mod services;
+pub(crate) mod stats;
+pub(crate) mod text;
+mod topology;
+
+use rialto_control::liveness::AgentReport;
+use rialto_types::api::MemberStatus;
+use rialto_types::resource::cluster::SubscriberStatus;
+use rialto_types::traffic::ReportingGap;
+
+pub(crate) use access::{
+    ISOLATED, NEEDS_TOKEN, describe_operation, describe_source, describe_token,
+};
+pub use catalog::Catalog;
+pub use changes::changes;
+pub(crate) use changes::subjects as changed_subjects;
+pub use cluster::ClusterPageQuery;
+pub use federation::FederationView;
+pub use findings::clock_skew;
+pub use level_history::LevelHistory;
+pub use stats::ViewMetrics;
+
+/// The merged liveness data of all control plane nodes, with ages.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct ViewLiveness {
+    pub agents: Vec<AgentReport>,
+    pub subscribers: Vec<SubscriberStatus>,
+    pub members: Vec<MemberStatus>,
+    /// Control plane nodes that do not respond.
+    pub gaps: Vec<ReportingGap>,
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,70 @@
+//! Restricts what agents, gateways and DNS proxies report about themselves.
+//!
+//! Their findings and rejections are free text that can name any team's services. A user who may
+//! not read all services learns what fails, but not the text.
+
+use rialto_control::liveness::{AgentReport, LivenessReport};
+use rialto_types::finding::{AgentDiagnostics, Finding};
+use rialto_types::id::ServiceName;
+use rialto_types::resource::cluster::SubscriberStatus;
+
+use super::Visibility;
+
+const HIDDEN: &str = "the details are for users who may read all services";
+
+impl Visibility {
+    pub fn liveness(&self, mut report: LivenessReport) -> LivenessReport {
+        if self.namespaces.is_none() {
+            return report;
+        }
+        report.agents = self.agents(&report.agents);
+        report.subscribers = self.subscribers(&report.subscribers);
+        report.left.retain(|left| self.sees_cluster(&left.part.cluster));
+        report.standings.retain(|heartbeat| self.sees_cluster(&heartbeat.part.cluster));
+        report
+    }
+
+    pub fn subscribers(&self, subscribers: &[SubscriberStatus]) -> Vec<SubscriberStatus> {
+        let visible = subscribers.iter().filter(|part| self.sees_cluster(&part.cluster));
+        let restrict = |part: &SubscriberStatus| {
+            let refused = part.refused.as_deref().map(|text| self.free_text(text));
+            let gateway = part.gateway.clone().filter(|it| self.sees_services_in(&it.namespace));
+            SubscriberStatus { refused, gateway, ..part.clone() }
+        };
+        visible.map(restrict).collect()
+    }
+
+    pub fn agents(&self, agents: &[AgentReport]) -> Vec<AgentReport> {
+        let restrict = |agent: &AgentReport| {
+            let health = agent.health.iter();
+            let health = health.filter(|summary| self.sees_services_in(&summary.service.namespace));
+            let examined = agent.examined.as_ref().map(|examined| {
+                let findings = examined.findings.iter().filter_map(|it| self.finding(it)).collect();
+                AgentDiagnostics { findings, ..examined.clone() }
+            });
+            AgentReport {
+                cluster: agent.cluster.clone(),
+                contact: agent.contact.clone(),
+                health: health.cloned().collect(),
+                health_age_ms: agent.health_age_ms,
+                examined,
+            }
+        };
+        agents.iter().filter(|agent| self.sees_cluster(&agent.cluster)).map(restrict).collect()
+    }
+
+    fn finding(&self, finding: &Finding) -> Option<Finding> {
+        if self.namespaces.is_none() {
+            return Some(finding.clone());
+        }
+        let Some(service) = finding.about.strip_prefix("service ") else {
+            return Some(Finding::new(&finding.about, finding.level, HIDDEN));
+        };
+        let service: ServiceName = service.parse().ok()?;
+        self.sees_services_in(&service.namespace).then(|| finding.clone())
+    }
+
+    fn free_text(&self, text: &str) -> String {
+        if self.namespaces.is_none() { text } else { HIDDEN }.to_owned()
+    }
+}

@@ -1,0 +1,590 @@
+//! Evaluates AccessPolicies. The gateway that connects to the endpoint does this, for local flows
+//! too.
+//!
+//! - Only exported services can be called.
+//! - A policy that could not be read denies all access to its service.
+//! - A matching DENY rule denies the call. Otherwise, if any ALLOW policy selects the service, one
+//!   of its rules must match. A service without policies is open to the federation.
+//! - Guardrails deny callers outside the service's tenant first, and can close an open service.
+//! - A routed request must be allowed by both the requested service and the backend.
+//! - **Fail closed**: an unauthenticated caller matches every DENY rule that names identities or
+//!   workspaces, and no such ALLOW rule. The same holds for rules with methods or paths on a port
+//!   that is not HTTP.
+//! - An edge gateway calls for anybody outside. An ALLOW rule matches it only if the rule does not
+//!   restrict callers at all, or names its Gateway. DENY rules match it like a workload.
+//! - The tunnel authenticates the caller's cluster, so cluster rules also match callers without an
+//!   identity.
+//! - If any rule matches on paths, an ambiguous path is rejected before rules are evaluated.
+//!   Needless percent-encoding is decoded for the comparison.
+//! - A DENY rule ignores the case of methods and paths, and a trailing slash, as some servers do.
+//!   An ALLOW rule does not.
+//! - A request with a method override must be allowed under both methods.
+//! - The rules of a policy with `jwt` need a valid token. Without one, its ALLOW rules do not match
+//!   and its DENY rules do. The error is 401 if a token could change the decision.
+//! - A policy in audit mode takes no part in any of this; see [`audit`].
+
+use std::fmt;
+use std::net::IpAddr;
+
+use rialto_types::error::Code;
+use rialto_types::id::{ClusterName, ResourceName, ServiceName, SpiffeId};
+use rialto_types::local::LocalTable;
+use rialto_types::resource::policy::{AccessAction, AccessOperation};
+use rialto_types::resource::route::is_normalized_path;
+use rialto_types::snapshot::{Access, AccessEntry, CompiledRule, CompiledSource, Snapshot};
+
+use crate::choose::{CallError, HttpRequest};
+use crate::jwt::TokenError;
+use crate::normalize::{self, MethodOverride, percent_decode};
+
+mod guardrail;
+mod rules;
+
+pub use guardrail::GuardrailDenial;
+use rules::{RuleMatch, RuleRef};
+
+/// The source of a call.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CallerInfo {
+    /// `None` for a workload that its agent does not know.
+    pub identity: Option<SpiffeId>,
+    pub cluster: ClusterName,
+    /// The source address; `None` if the call came through a peer gateway.
+    pub address: Option<IpAddr>,
+}
+
+impl CallerInfo {
+    fn is_edge(&self) -> bool {
+        self.identity.as_ref().is_some_and(SpiffeId::is_edge_caller)
+    }
+}
+
+impl fmt::Display for CallerInfo {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.identity {
+            Some(identity) => return write!(f, "the caller is `{identity}`"),
+            None => f.write_str("the caller")?,
+        }
+        if let Some(address) = self.address {
+            write!(f, " at {address}")?;
+        }
+        write!(
+            f,
+            " is not a workload known to the agent of `{}`; a registry file lists workloads under \
+             `callers`",
+            self.cluster
+        )
+    }
+}
+
+/// The target of a call, and its HTTP request if it has one.
+#[derive(Debug, Clone, Copy)]
+pub struct Operation<'a> {
+    /// The service that the client dialled.
+    pub service: &'a ServiceName,
+    /// The service that handles the call: `service`, or a backend of its route.
+    pub backend: &'a ServiceName,
+    /// The request as the authorizing gateway parsed it; `None` on ports that are not HTTP.
+    pub http: Option<HttpRequest<'a>>,
+}
+
+impl<'a> Operation<'a> {
+    /// The services whose policies apply: the backend, then the service dialled if it is another.
+    pub fn services(&self) -> impl Iterator<Item = &'a ServiceName> + use<'a> {
+        std::iter::once(self.backend).chain((self.service != self.backend).then_some(self.service))
+    }
+}
+
+/// A call as policies see it.
+#[derive(Clone, Copy)]
+pub struct Call<'a> {
+    pub caller: &'a CallerInfo,
+    pub operation: Operation<'a>,
+    /// `None` unless it is an HTTP request.
+    pub headers: Option<&'a dyn Headers>,
+}
+
+pub trait Headers {
+    fn value(&self, name: &str) -> Option<&[u8]>;
+}
+
+impl fmt::Debug for Call<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Call").field("operation", &self.operation).finish_non_exhaustive()
+    }
+}
+
+/// An authorization decision, with the policy and rule that made it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AuthzDecision<'a> {
+    pub allowed: bool,
+    pub reason: AuthzReason,
+    /// The service whose policies decided.
+    pub service: &'a ServiceName,
+    pub policy: Option<&'a ResourceName>,
+    /// The zero-based index of the rule in the policy.
+    pub rule: Option<usize>,
+    /// Set instead of `policy` if a Guardrail denies the call.
+    pub guardrail: Option<GuardrailDenial<'a>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AuthzReason {
+    /// No ALLOW policy selects the service, and no DENY rule matches.
+    Open,
+    Allowed,
+    Denied,
+    /// ALLOW policies select the service, but no rule matches.
+    NoRuleMatches,
+    /// An ALLOW rule selects the call and its token is valid, but the claims do not match.
+    ClaimsDiffer,
+    Unreadable,
+    NotExported,
+    /// A rule matches on paths, and servers may interpret this path in different ways.
+    PathAmbiguous,
+    /// A rule names methods, and the request's method overrides do not name exactly one.
+    MethodAmbiguous,
+    /// A rule needs a valid token, and the call has none.
+    Token(TokenError),
+}
+
+impl AuthzReason {
+    /// The label for metrics and logs.
+    pub fn label(self) -> &'static str {
+        match self {
+            AuthzReason::Open => "open",
+            AuthzReason::Allowed => "allowed",
+            AuthzReason::Denied => "denied",
+            AuthzReason::NoRuleMatches => "no_rule_fits",
+            AuthzReason::ClaimsDiffer => "claims_mismatch",
+            AuthzReason::Unreadable => "policy_unreadable",
+            AuthzReason::NotExported => "not_exported",
+            AuthzReason::PathAmbiguous => "path_ambiguous",
+            AuthzReason::MethodAmbiguous => "method_ambiguous",
+            AuthzReason::Token(TokenError::NotHttp | TokenError::Missing) => "token_missing",
+            AuthzReason::Token(_) => "token_invalid",
+        }
+    }
+}
+
+impl<'a> AuthzDecision<'a> {
+    fn new(service: &'a ServiceName, allowed: bool, reason: AuthzReason) -> Self {
+        Self { allowed, reason, service, policy: None, rule: None, guardrail: None }
+    }
+
+    /// The error code; `None` if the call is allowed.
+    pub fn code(&self) -> Option<Code> {
+        match self.reason {
+            AuthzReason::Open | AuthzReason::Allowed => None,
+            AuthzReason::Denied
+            | AuthzReason::NoRuleMatches
+            | AuthzReason::ClaimsDiffer
+            | AuthzReason::Token(TokenError::NotHttp) => Some(Code::AccessDenied),
+            AuthzReason::Token(_) => Some(Code::JwtRequired),
+            AuthzReason::Unreadable => Some(Code::PolicyUnreadable),
+            AuthzReason::NotExported => Some(Code::NotExported),
+            AuthzReason::PathAmbiguous | AuthzReason::MethodAmbiguous => {
+                Some(Code::RequestMalformed)
+            }
+        }
+    }
+
+    /// The error for the client; `None` if the call is allowed. A denial says how the caller was
+    /// identified.
+    pub fn to_error(&self, caller: &CallerInfo) -> Option<CallError> {
+        let code = self.code()?;
+        let text = match self.reason {
+            // No rule could name this caller, because it has no identity.
+            AuthzReason::NoRuleMatches if caller.identity.is_none() && self.guardrail.is_none() => {
+                let service = self.service;
+                format!("no ALLOW rule of `{service}` admits unauthenticated clients, and {caller}")
+            }
+            AuthzReason::NoRuleMatches if caller.is_edge() => {
+                format!("{self}; {caller}, an edge gateway, which a rule must name in `identities`")
+            }
+            AuthzReason::Denied | AuthzReason::NoRuleMatches => format!("{self}; {caller}"),
+            AuthzReason::Open
+            | AuthzReason::Allowed
+            | AuthzReason::ClaimsDiffer
+            | AuthzReason::Unreadable
+            | AuthzReason::NotExported
+            | AuthzReason::PathAmbiguous
+            | AuthzReason::MethodAmbiguous
+            | AuthzReason::Token(_) => self.to_string(),
+        };
+        Some(CallError::new(code, text))
+    }
+}
+
+impl fmt::Display for AuthzDecision<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let AuthzDecision { service, policy, rule, .. } = self;
+        if let Some(guardrail) = self.guardrail {
+            return write!(f, "`{service}` is denied by {guardrail}");
+        }
+        let policy = policy.map(|name| format!("AccessPolicy `{}/{name}`", service.namespace));
+        let by = match (&policy, rule) {
+            (Some(policy), Some(rule)) => format!(" by rule {rule} of {policy}"),
+            (Some(policy), None) => format!(" by {policy}"),
+            (None, _) => String::new(),
+        };
+        match self.reason {
+            AuthzReason::Open => write!(f, "`{service}` is open: no policy restricts it"),
+            AuthzReason::Allowed => write!(f, "`{service}` is allowed{by}"),
+            AuthzReason::Denied => write!(f, "`{service}` is denied{by}"),
+            AuthzReason::NoRuleMatches => write!(
+                f,
+                "no ALLOW rule of `{service}` matches this caller and request; add a rule to {}",
+                policy.as_deref().unwrap_or("one of its AccessPolicies")
+            ),
+            AuthzReason::ClaimsDiffer => {
+                write!(f, "the token is valid, but no ALLOW rule of `{service}` matches its claims")
+            }
+            AuthzReason::Token(error) => write!(f, "`{service}` needs a token{by}; {error}"),
+            AuthzReason::Unreadable => write!(
+                f,
+                "a policy of `{service}` could not be read by this gateway, so everything is \
+                 denied; upgrade the gateway or change the policy"
+            ),
+            AuthzReason::NotExported => write!(
+                f,
+                "no cluster exports `{service}`; create a ServiceExport for it, or check the name"
+            ),
+            AuthzReason::PathAmbiguous => write!(
+                f,
+                "a policy of `{service}` matches on paths, and this path can be read in more than \
+                 one way; send it without `//`, `.`, `..`, `;` and needless percent-encoding"
+            ),
+            AuthzReason::MethodAmbiguous => write!(
+                f,
+                "a policy of `{service}` matches methods, and this request's method override is \
+                 ambiguous; name one method in `X-HTTP-Method-Override` or `_method`, or none"
+            ),
+        }
+    }
+}
+
+/// Authorizes a call. A gateway reaches this only through [`crate::admission`].
+pub fn authorize<'a>(
+    snapshot: &'a Snapshot,
+    caller: &CallerInfo,
+    operation: &Operation<'a>,
+) -> AuthzDecision<'a> {
+    let for_backend = authorize_service(snapshot, operation.backend, caller, operation);
+    if !for_backend.allowed || operation.service == operation.backend {
+        return for_backend;
+    }
+    let for_service = authorize_service(snapshot, operation.service, caller, operation);
+    // If both allow the call, prefer the decision that names a policy.
+    if for_service.allowed && for_service.policy.is_none() { for_backend } else { for_service }
+}
+
+/// The denial that an allowed call would get if the policies in audit mode were enforced. `None` if
+/// it would still be allowed, or is denied already.
+pub fn audit<'a>(
+    snapshot: &'a Snapshot,
+    caller: &CallerInfo,
+    operation: &Operation<'a>,
+) -> Option<AuthzDecision<'a>> {
+    if snapshot.access_audit.is_empty() {
+        return None;
+    }
+    let mut decisions = operation.services().filter_map(|service| {
+        Some(authorize_by_entry(snapshot.access_audit.get(service)?, service, caller, operation))
+    });
+    let denial = decisions.find(|decision| !decision.allowed)?;
+    authorize(snapshot, caller, operation).allowed.then_some(denial)
+}
+
+/// Identifies a local caller by its source address, using the agent's table.
+pub fn local_caller(snapshot: &Snapshot, table: &LocalTable, source: IpAddr) -> CallerInfo {
+    let cluster = table.cluster.clone();
+    let known = table.callers.get(&source.to_canonical());
+    let domain = snapshot.clusters.get(&cluster).map(|entry| &entry.trust_domain);
+    let identity = known
+        .zip(domain)
+        .map(|(caller, domain)| SpiffeId::workload(domain, &caller.namespace, &caller.account));
+    CallerInfo { identity, cluster, address: Some(source.to_canonical()) }
+}
+
+/// An edge gateway must assert its own Gateway as the caller; `edge` is `None` for other peers.
+pub fn verify_edge_caller(
+    edge: Option<&SpiffeId>,
+    asserted: Option<&SpiffeId>,
+) -> Result<(), CallError> {
+    let Some(own) = edge.filter(|own| Some(*own) != asserted) else { return Ok(()) };
+    let asserted = asserted.map_or("no caller".to_owned(), |id| format!("the caller `{id}`"));
+    let text = format!("an edge gateway asserted {asserted}, but may only assert `{own}`");
+    Err(CallError::new(Code::CallerForged, text))
+}
+
+/// Validates the caller identity that a peer gateway asserts. It must be in the peer's trust domain
+/// and must not be reserved.
+pub fn verify_peer_caller(
+    snapshot: &Snapshot,
+    peer: &ClusterName,
+    asserted: Option<SpiffeId>,
+) -> Result<CallerInfo, CallError> {
+    let Some(entry) = snapshot.clusters.get(peer) else {
+        let text = format!("cluster `{peer}` is not in this federation's snapshot");
+        return Err(CallError::new(Code::IdentityRefused, text));
+    };
+    if let Some(identity) = &asserted {
+        if !identity.is_in(&entry.trust_domain) {
+            let text = format!(
+                "cluster `{peer}` asserted the caller `{identity}`, but may only assert \
+                 identities in trust domain `{}`",
+                entry.trust_domain
+            );
+            return Err(CallError::new(Code::CallerForged, text));
+        }
+        if identity.is_reserved() {
+            let text = format!(
+                "cluster `{peer}` asserted the caller `{identity}`, which is reserved for \
+                 Rialto's own components"
+            );
+            return Err(CallError::new(Code::CallerForged, text));
+        }
+    }
+    Ok(CallerInfo { identity: asserted, cluster: peer.clone(), address: None })
+}
+
+fn authorize_service<'a>(
+    snapshot: &'a Snapshot,
+    service: &'a ServiceName,
+    caller: &CallerInfo,
+    operation: &Operation<'_>,
+) -> AuthzDecision<'a> {
+    let verdict = |allowed, reason| AuthzDecision::new(service, allowed, reason);
+    if !snapshot.services.contains_key(service) {
+        return verdict(false, AuthzReason::NotExported);
+    }
+    match snapshot.access.get(service) {
+        None => verdict(true, AuthzReason::Open),
+        Some(Access::Unreadable) => verdict(false, AuthzReason::Unreadable),
+        Some(Access::Policies(entry)) => authorize_by_entry(entry, service, caller, operation),
+    }
+}
+
+fn authorize_by_entry<'a>(
+    entry: &'a AccessEntry,
+    service: &'a ServiceName,
+    caller: &CallerInfo,
+    operation: &Operation<'_>,
+) -> AuthzDecision<'a> {
+    let verdict = |allowed, reason| AuthzDecision::new(service, allowed, reason);
+    if operation.http.is_some_and(|http| !is_unambiguous_path(http.path)) && has_path_rules(entry) {
+        return verdict(false, AuthzReason::PathAmbiguous);
+    }
+    let as_sent = apply_policies(entry, service, caller, operation);
+    let Some(http) = operation.http.filter(|_| as_sent.allowed && has_method_rules(entry)) else {
+        return as_sent;
+    };
+    match http.overriding_method() {
+        MethodOverride::None => as_sent,
+        MethodOverride::Ambiguous => verdict(false, AuthzReason::MethodAmbiguous),
+        MethodOverride::Method(method) => {
+            let http = Some(HttpRequest { method: &normalize::upper_case(method), ..http });
+            apply_policies(entry, service, caller, &Operation { http, ..*operation })
+        }
+    }
+}
+
+fn apply_policies<'a>(
+    entry: &'a AccessEntry,
+    service: &'a ServiceName,
+    caller: &CallerInfo,
+    operation: &Operation<'_>,
+) -> AuthzDecision<'a> {
+    if let Some(denial) = guardrail::denial(entry, service, caller) {
+        return denial;
+    }
+    let verdict = |allowed, reason| AuthzDecision::new(service, allowed, reason);
+    let first_match = |action| rules::first_match(entry, action, caller, operation);
+    let decided = |allowed, reason, (policy, rule): RuleRef<'a>| AuthzDecision {
+        policy: Some(policy),
+        rule: Some(rule),
+        ..verdict(allowed, reason)
+    };
+    let needs_token = |by, error| decided(false, AuthzReason::Token(error), by);
+    let denied_without_token = match first_match(AccessAction::Deny) {
+        RuleMatch::Matched(by) => return decided(false, AuthzReason::Denied, by),
+        RuleMatch::NeedsToken(by, error) => Some(needs_token(by, error)),
+        RuleMatch::OtherClaims | RuleMatch::Unmatched => None,
+    };
+    let Some(first) = entry.policies.iter().find(|policy| policy.action == AccessAction::Allow)
+    else {
+        return denied_without_token.unwrap_or_else(|| verdict(true, AuthzReason::Open));
+    };
+    // Several policies may select the service; suggest the first as the place to add a rule.
+    let unmatched = |reason| AuthzDecision { policy: Some(&first.name), ..verdict(false, reason) };
+    match first_match(AccessAction::Allow) {
+        RuleMatch::Matched(by) => {
+            denied_without_token.unwrap_or_else(|| decided(true, AuthzReason::Allowed, by))
+        }
+        RuleMatch::NeedsToken(by, error) => needs_token(by, error),
+        RuleMatch::OtherClaims => unmatched(AuthzReason::ClaimsDiffer),
+        RuleMatch::Unmatched => unmatched(AuthzReason::NoRuleMatches),
+    }
+}
+
+/// Whether a policy of the service names methods or paths, or needs a token.
+pub(crate) fn has_http_rules(snapshot: &Snapshot, service: &ServiceName) -> bool {
+    let Some(Access::Policies(entry)) = snapshot.access.get(service) else { return false };
+    let mut rules = entry.policies.iter().flat_map(|policy| &policy.rules);
+    entry.uses_tokens() || rules.any(|rule| !rule.to.is_empty())
+}
+
+/// Whether a policy of the service needs a token.
+pub fn uses_tokens(snapshot: &Snapshot, service: &ServiceName) -> bool {
+    matches!(snapshot.access.get(service), Some(Access::Policies(entry)) if entry.uses_tokens())
+}
+
+fn has_path_rules(entry: &AccessEntry) -> bool {
+    let rules = entry.policies.iter().flat_map(|policy| &policy.rules);
+    rules.flat_map(|rule| &rule.to).any(|operation| !operation.paths.is_empty())
+}
+
+fn has_method_rules(entry: &AccessEntry) -> bool {
+    let rules = entry.policies.iter().flat_map(|policy| &policy.rules);
+    rules.flat_map(|rule| &rule.to).any(|operation| !operation.methods.is_empty())
+}
+
+/// Whether the rule selects the caller and the operation, whatever its claims.
+fn rule_matches(
+    rule: &CompiledRule,
+    action: AccessAction,
+    caller: &CallerInfo,
+    operation: &Operation<'_>,
+) -> bool {
+    let is_match = |source| {
+        source_matches(source, action, caller)
+            && (action == AccessAction::Deny || !is_unnamed_edge(source, caller))
+    };
+    let from = rule.from.is_empty() || rule.from.iter().any(is_match);
+    let http = operation.http.as_ref();
+    from && (rule.to.is_empty() || rule.to.iter().any(|to| operation_matches(to, action, http)))
+}
+
+/// Whether the caller is an edge gateway that the source selects only as part of a workspace,
+/// namespace or cluster. Allowing those must not open a service to whoever can reach the edge.
+fn is_unnamed_edge(source: &CompiledSource, caller: &CallerInfo) -> bool {
+    let Some(edge) = caller.identity.as_ref().filter(|it| it.is_edge_caller()) else {
+        return false;
+    };
+    !source.is_unrestricted()
+        && !source.identities.iter().any(|it| it.names_gateway() && it.matches(edge))
+}
+
+/// Whether the caller matches any source, or `sources` is empty. An unauthenticated caller matches
+/// no source that names identities or namespaces.
+pub(crate) fn caller_matches(sources: &[CompiledSource], caller: &CallerInfo) -> bool {
+    sources.is_empty() || sources.iter().any(|it| source_matches(it, AccessAction::Allow, caller))
+}
+
+fn source_matches(source: &CompiledSource, action: AccessAction, caller: &CallerInfo) -> bool {
+    let is_cluster = source.clusters.is_empty() || source.clusters.contains(&caller.cluster);
+    let needs_identity = !source.identities.is_empty() || source.namespaces.is_some();
+    let is_caller = match &caller.identity {
+        Some(identity) => identity_matches(source, identity),
+        None => !needs_identity || action == AccessAction::Deny,
+    };
+    is_cluster && is_caller
+}
+
+fn identity_matches(source: &CompiledSource, identity: &SpiffeId) -> bool {
+    let has_identity = source.identities.is_empty()
+        || source.identities.iter().any(|wanted| wanted.matches(identity));
+    let has_namespace = source.namespaces.as_ref().is_none_or(|namespaces| {
+        let namespace = namespace_of(identity);
+        namespace.is_some_and(|of| namespaces.iter().any(|wanted| wanted.matches(of)))
+    });
+    has_identity && has_namespace
+}
+
+/// The namespace of a workload (`ns/NAMESPACE/sa/ACCOUNT`) or of an edge gateway
+/// (`ns/NAMESPACE/gateway/NAME`); `None` for other IDs. Otherwise a team could pass a DENY rule for
+/// its workspace by calling through a Gateway of its own.
+pub fn namespace_of(identity: &SpiffeId) -> Option<&str> {
+    let (namespace, rest) = identity.path().strip_prefix("ns/")?.split_once('/')?;
+    let name = rest.strip_prefix("sa/").or_else(|| rest.strip_prefix("gateway/"))?;
+    (!name.contains('/')).then_some(namespace)
+}
+
+fn operation_matches(
+    operation: &AccessOperation,
+    action: AccessAction,
+    http: Option<&HttpRequest<'_>>,
+) -> bool {
+    let AccessOperation { methods, paths } = operation;
+    if operation.matches_all() {
+        return true;
+    }
+    let Some(http) = http else { return action == AccessAction::Deny };
+    let method_matches = |method: &String| match action {
+        AccessAction::Allow => method == http.method,
+        AccessAction::Deny => method.eq_ignore_ascii_case(http.method),
+    };
+    let path_matches = |wanted: &String| match action {
+        AccessAction::Allow => path_matches(wanted, http.path),
+        AccessAction::Deny => path_may_match(wanted, http.path),
+    };
+    (methods.is_empty() || methods.iter().any(method_matches))
+        && (paths.is_empty() || paths.iter().any(path_matches))
+}
+
+/// Whether any server might read the path as one of `wanted`. For rules that restrict a request.
+pub(crate) fn may_match_any_path(wanted: &[String], path: &str) -> bool {
+    wanted.is_empty()
+        || !is_unambiguous_path(path)
+        || wanted.iter().any(|it| path_may_match(it, path))
+}
+
+/// Whether every server reads the path as one of `wanted`. For rules that favour a request.
+pub(crate) fn matches_any_path(wanted: &[String], path: &str) -> bool {
+    wanted.is_empty()
+        || (is_unambiguous_path(path) && wanted.iter().any(|it| path_matches(it, path)))
+}
+
+fn path_matches(wanted: &str, path: &str) -> bool {
+    compare_paths(wanted, path, u8::eq)
+}
+
+/// Express and ASP.NET, among others, ignore case and a trailing slash.
+fn path_may_match(wanted: &str, path: &str) -> bool {
+    let wanted = wanted.trim_end_matches('/');
+    compare_paths(wanted, path.trim_end_matches('/'), u8::eq_ignore_ascii_case)
+}
+
+fn compare_paths(wanted: &str, path: &str, is_same: impl Fn(&u8, &u8) -> bool) -> bool {
+    let (wanted, is_prefix) = match wanted.strip_suffix("/*") {
+        Some(prefix) => (prefix, true),
+        None => (wanted, false),
+    };
+    let mut rest = percent_decode(path);
+    percent_decode(wanted).all(|byte| rest.next().is_some_and(|other| is_same(&byte, &other)))
+        && rest.next().is_none_or(|byte| is_prefix && byte == b'/')
+}
+
+/// Whether all servers interpret the path the same way: no empty or dot segments, no `;` parameters
+/// (which some servers strip before matching), and only complete percent escapes.
+fn is_unambiguous_path(path: &str) -> bool {
+    let mut bytes = path.bytes();
+    while let Some(byte) = bytes.next() {
+        let is_valid = match byte {
+            b'%' => {
+                let mut digit = || bytes.next().is_some_and(|digit| digit.is_ascii_hexdigit());
+                digit() && digit()
+            }
+            b';' => false,
+            byte => byte.is_ascii_graphic() || !byte.is_ascii(),
+        };
+        if !is_valid {
+            return false;
+        }
+    }
+    path.starts_with('/') && is_normalized_path(path) && !normalize::has_dot_segment(path)
+}
+
+#[cfg(test)]
+mod tests;

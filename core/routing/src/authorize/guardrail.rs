@@ -1,0 +1,54 @@
+//! The denials of Guardrails, which no access policy can override.
+
+use std::fmt;
+
+use rialto_types::id::{ResourceName, ServiceName};
+use rialto_types::resource::policy::AccessAction;
+use rialto_types::snapshot::{AccessEntry, IsolationEntry};
+
+use super::{AuthzDecision, AuthzReason, CallerInfo, namespace_of};
+
+/// Why a Guardrail denies a call, with its name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GuardrailDenial<'a> {
+    /// The caller is not in the service's tenant, or has no identity.
+    Isolation(&'a ResourceName),
+    /// No ALLOW policy selects the service.
+    ByDefault(&'a ResourceName),
+}
+
+impl fmt::Display for GuardrailDenial<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Isolation(name) => {
+                write!(f, "Guardrail `{name}`, which admits no callers from outside its tenant")
+            }
+            Self::ByDefault(name) => {
+                write!(f, "Guardrail `{name}` until an AccessPolicy allows the caller")
+            }
+        }
+    }
+}
+
+/// `None` if the service's own policies decide.
+pub(super) fn denial<'a>(
+    entry: &'a AccessEntry,
+    service: &'a ServiceName,
+    caller: &CallerInfo,
+) -> Option<AuthzDecision<'a>> {
+    let admits = |isolation: &IsolationEntry| {
+        let namespace = caller.identity.as_ref().and_then(namespace_of);
+        namespace.is_some_and(|name| isolation.namespaces.iter().any(|it| it.matches(name)))
+    };
+    let (reason, denial) = match entry.guardrails.isolation.iter().find(|it| !admits(it)) {
+        Some(isolation) => (AuthzReason::Denied, GuardrailDenial::Isolation(&isolation.guardrail)),
+        None => {
+            let guardrail = entry.guardrails.deny_by_default.as_ref()?;
+            if entry.policies.iter().any(|policy| policy.action == AccessAction::Allow) {
+                return None;
+            }
+            (AuthzReason::NoRuleMatches, GuardrailDenial::ByDefault(guardrail))
+        }
+    };
+    Some(AuthzDecision { guardrail: Some(denial), ..AuthzDecision::new(service, false, reason) })
+}

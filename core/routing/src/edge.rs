@@ -1,0 +1,36 @@
+//! The edge gateway's decisions.
+//!
+//! ```text
+//!  agent:  Gateways, routes, grants ---> compile ---> an EdgeTable for each Gateway, and statuses
+//!
+//!  edge:   peer, PROXY header, X-Forwarded-For ---> client address ---> ClientLimiter
+//!          port, SNI, Host ---> listener ---> virtual host ---> rule ---> backend  (EdgeRouter)
+//!          backend ---> crate::choose, on snapshot_view and local_view
+//! ```
+
+mod client;
+pub mod compile;
+pub mod explain;
+mod hostname;
+mod inputs;
+mod limiter;
+mod proxy_protocol;
+mod router;
+mod view;
+
+pub use client::{client_address, trusts_forwarded_headers};
+pub use compile::{
+    CompiledGateway, EdgeCompilation, EdgeCompiler, RouteStatuses, compile, permitted_secrets,
+};
+pub use explain::{ListenerFaults, explain};
+pub use inputs::{EdgeInputs, PortsByService, SecretError};
+pub use limiter::ClientLimiter;
+pub use proxy_protocol::{ProxyHeader, ProxyHeaderError, parse_proxy_header};
+pub use router::{
+    Destination, EdgeAction, EdgeConnection, EdgeRouter, RequestDecision, RouteLoss,
+    http_error_code,
+};
+pub use view::{is_drained, local_view, missing_imports, snapshot_view};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,298 @@
+//! Checks a Gateway's listeners: protocol, kinds of route, certificates and conflicts.
+
+use rialto_types::edge::{
+    CertificateFiles, Condition, ConditionKind, GATEWAY_GROUP, Gateway, GatewaySpec, Listener,
+    ListenerProtocol, ListenerStatus, ObjectName, ObjectRef, Reason, RouteGroupKind, RouteKind,
+    TlsMode,
+};
+use rialto_types::id::Namespace;
+use rialto_types::resource::route::is_hostname_pattern;
+
+use super::grants::{CrossReference, Grants};
+use crate::edge::hostname;
+use crate::edge::inputs::EdgeInputs;
+
+/// The reason and message of a condition that reports a problem.
+type Finding = (Reason, String);
+
+pub(super) struct CheckedListener<'a> {
+    pub(super) spec: &'a Listener,
+    pub(super) namespace: &'a Namespace,
+    /// `None` if Rialto does not support it.
+    pub(super) protocol: Option<ListenerProtocol>,
+    pub(super) hostname: String,
+    pub(super) kinds: Vec<RouteKind>,
+    pub(super) certificates: Vec<CertificateFiles>,
+    unsupported: Option<Finding>,
+    conflict: Option<Finding>,
+    unresolved: Option<Finding>,
+    /// Another listener of the port whose certificate may cover some of the same names.
+    overlapping: Option<&'a str>,
+}
+
+/// One entry for each listener; none if the Gateway's spec is invalid.
+pub(super) fn check<'a>(
+    gateway: &'a Gateway,
+    inputs: &EdgeInputs,
+    grants: &Grants<'_>,
+) -> Vec<CheckedListener<'a>> {
+    let Ok(spec) = &gateway.spec else { return Vec::new() };
+    let namespace = &gateway.meta.name.namespace;
+    let mut listeners = Vec::new();
+    for listener in &spec.listeners {
+        let mut checked = CheckedListener::new(listener, namespace, spec);
+        checked.check_port(inputs.admin_port);
+        checked.resolve_certificates(inputs, grants);
+        checked.resolve_kinds();
+        listeners.push(checked);
+    }
+    let findings: Vec<_> = listeners.iter().map(|it| it.compare(&listeners)).collect();
+    for (listener, (conflict, overlapping)) in listeners.iter_mut().zip(findings) {
+        listener.conflict = conflict;
+        listener.overlapping = overlapping;
+    }
+    listeners
+}
+
+impl<'a> CheckedListener<'a> {
+    fn new(spec: &'a Listener, namespace: &'a Namespace, gateway: &GatewaySpec) -> Self {
+        let protocol = protocol_of(spec);
+        let has_hostname = protocol.is_some_and(|it| it.is_http() || it.is_tls());
+        let hostname = spec.hostname.as_deref().filter(|name| has_hostname && !name.is_empty());
+        Self {
+            spec,
+            namespace,
+            protocol,
+            hostname: hostname.unwrap_or(hostname::ANY).to_ascii_lowercase(),
+            kinds: Vec::new(),
+            certificates: Vec::new(),
+            unsupported: unsupported(spec, hostname, gateway),
+            conflict: None,
+            unresolved: None,
+            overlapping: None,
+        }
+    }
+
+    /// Whether the listener is in the table.
+    pub(super) fn is_accepted(&self) -> bool {
+        self.unsupported.is_none() && self.conflict.is_none()
+    }
+
+    /// Whether the listener can serve traffic.
+    pub(super) fn is_programmed(&self) -> bool {
+        let needs_certificate = self.protocol.is_some_and(ListenerProtocol::terminates_tls);
+        self.is_accepted() && (!needs_certificate || !self.certificates.is_empty())
+    }
+
+    /// The Service would otherwise publish the edge's metrics.
+    fn check_port(&mut self, admin_port: Option<u16>) {
+        let port = self.spec.port.get();
+        if admin_port == Some(port) && self.protocol != Some(ListenerProtocol::Udp) {
+            let message = format!("`port`: the edge serves its metrics on {port}; use another");
+            self.unsupported.get_or_insert((Reason::PortUnavailable, message));
+        }
+    }
+
+    fn resolve_certificates(&mut self, inputs: &EdgeInputs, grants: &Grants<'_>) {
+        let references = certificate_refs(self.spec);
+        if references.is_empty() && self.protocol.is_some_and(ListenerProtocol::terminates_tls) {
+            let message = "`tls.certificateRefs` is empty; name a Secret with a certificate";
+            self.unresolved = Some((Reason::InvalidCertificateRef, message.into()));
+        }
+        for (at, reference) in references.iter().enumerate() {
+            let secret = permitted_secret(reference, self.namespace, grants);
+            match secret.and_then(|secret| certificate(&secret, inputs)) {
+                Ok(files) => self.certificates.push(files),
+                Err((reason, text)) => {
+                    let message = format!("`tls.certificateRefs[{at}]`: {text}");
+                    self.unresolved.get_or_insert((reason, message));
+                }
+            }
+        }
+    }
+
+    fn resolve_kinds(&mut self) {
+        let suitable = self.protocol.map(suitable_kinds).unwrap_or_default();
+        let allowed = &self.spec.allowed_routes.kinds;
+        if allowed.is_empty() {
+            self.kinds = suitable.to_vec();
+        }
+        for (at, RouteGroupKind { group, kind }) in allowed.iter().enumerate() {
+            let known = RouteKind::from_name(kind).filter(|_| group == GATEWAY_GROUP);
+            let Some(known) = known.filter(|known| suitable.contains(known)) else {
+                let message = format!(
+                    "`allowedRoutes.kinds[{at}]`: a {} listener cannot serve kind `{kind}` of \
+                     group `{group}`; remove it",
+                    self.spec.protocol
+                );
+                self.unresolved.get_or_insert((Reason::InvalidRouteKinds, message));
+                continue;
+            };
+            if !self.kinds.contains(&known) {
+                self.kinds.push(known);
+            }
+        }
+    }
+
+    /// The listener's conflict with another, and the name of one whose hostname overlaps.
+    fn compare(&self, all: &[Self]) -> (Option<Finding>, Option<&'a str>) {
+        let usable = |listener: &Self| listener.protocol.filter(|_| listener.unsupported.is_none());
+        let Some(own) = usable(self) else { return (None, None) };
+        let port = self.spec.port;
+        let mut conflict = None;
+        let mut overlapping = None;
+        for other in all.iter().filter(|it| it.spec.port == port && it.spec.name != self.spec.name)
+        {
+            let Some(theirs) = usable(other).filter(|it| it.transport() == own.transport()) else {
+                continue;
+            };
+            let name: &'a str = &other.spec.name;
+            let are_tls = own.is_tls() && theirs.is_tls();
+            let differ_by_hostname = are_tls || (own == ListenerProtocol::Http && own == theirs);
+            if !differ_by_hostname {
+                let message = format!(
+                    "listener {name} uses port {port} for {}; give one of them another port",
+                    other.spec.protocol
+                );
+                return (Some((Reason::ProtocolConflict, message)), None);
+            }
+            if other.hostname == self.hostname {
+                let message = format!(
+                    "listener {name} has the same hostname on port {port}; change one of them"
+                );
+                conflict.get_or_insert((Reason::HostnameConflict, message));
+            } else if are_tls && hostname::intersects(&self.hostname, &other.hostname) {
+                overlapping.get_or_insert(name);
+            }
+        }
+        (conflict, overlapping)
+    }
+
+    /// `rejection` is the `Accepted` condition of a Gateway that is rejected as a whole.
+    pub(super) fn status(&self, attached: u32, rejection: Option<&Condition>) -> ListenerStatus {
+        use ConditionKind::{Accepted, Conflicted, Programmed, ResolvedRefs};
+        let refusal = self.unsupported.as_ref().or(self.conflict.as_ref());
+        let accepted = match refusal {
+            Some((reason, message)) => Condition::unmet(Accepted, *reason, message),
+            None => Condition::met(Accepted, Reason::Accepted, "the listener is valid"),
+        };
+        let obstacle = refusal.or(self.unresolved.as_ref()).filter(|_| !self.is_programmed());
+        let obstacle = obstacle.map(|(_, message)| message).or(rejection.map(|it| &it.message));
+        let programmed = match obstacle {
+            Some(message) => Condition::unmet(Programmed, Reason::Invalid, message),
+            None => Condition::met(Programmed, Reason::Programmed, "the listener is programmed"),
+        };
+        let resolved = match &self.unresolved {
+            Some((reason, message)) => Condition::unmet(ResolvedRefs, *reason, message),
+            None => Condition::met(ResolvedRefs, Reason::ResolvedRefs, "all references are valid"),
+        };
+        let conflicted = match &self.conflict {
+            Some((reason, message)) => Condition::met(Conflicted, *reason, message),
+            None => Condition::unmet(Conflicted, Reason::NoConflicts, "the listener is distinct"),
+        };
+        let mut conditions = vec![accepted, programmed, resolved, conflicted];
+        conditions.extend(self.overlapping.map(|other| {
+            let message = format!(
+                "the hostname overlaps that of listener {other}; a request on a connection to the \
+                 other listener gets status 421"
+            );
+            let kind = ConditionKind::OverlappingTLSConfig;
+            Condition::met(kind, Reason::OverlappingHostnames, message)
+        }));
+        let group_kind = |kind: &RouteKind| RouteGroupKind {
+            group: GATEWAY_GROUP.into(),
+            kind: kind.as_str().into(),
+        };
+        ListenerStatus {
+            name: self.spec.name.clone(),
+            supported_kinds: self.kinds.iter().map(group_kind).collect(),
+            attached_routes: attached,
+            conditions,
+        }
+    }
+}
+
+fn protocol_of(listener: &Listener) -> Option<ListenerProtocol> {
+    Some(match listener.protocol.as_str() {
+        "HTTP" => ListenerProtocol::Http,
+        "HTTPS" => ListenerProtocol::Https,
+        "TLS" if is_passthrough(listener) => ListenerProtocol::TlsPassthrough,
+        "TLS" => ListenerProtocol::TlsTerminate,
+        "TCP" => ListenerProtocol::Tcp,
+        "UDP" => ListenerProtocol::Udp,
+        _ => return None,
+    })
+}
+
+fn is_passthrough(listener: &Listener) -> bool {
+    listener.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Passthrough)
+}
+
+fn suitable_kinds(protocol: ListenerProtocol) -> &'static [RouteKind] {
+    match protocol {
+        ListenerProtocol::Http | ListenerProtocol::Https => &[RouteKind::Http, RouteKind::Grpc],
+        ListenerProtocol::TlsPassthrough | ListenerProtocol::TlsTerminate => &[RouteKind::Tls],
+        ListenerProtocol::Tcp => &[RouteKind::Tcp],
+        ListenerProtocol::Udp => &[RouteKind::Udp],
+    }
+}
+
+fn unsupported(spec: &Listener, hostname: Option<&str>, gateway: &GatewaySpec) -> Option<Finding> {
+    let Some(protocol) = protocol_of(spec) else {
+        let message = format!(
+            "`protocol`: `{}` is not supported; use HTTP, HTTPS, TLS, TCP or UDP",
+            spec.protocol
+        );
+        return Some((Reason::UnsupportedProtocol, message));
+    };
+    let message = if !hostname.is_none_or(is_hostname_pattern) {
+        "`hostname` must be a name such as `shop.example.com` or `*.example.com`"
+    } else if spec.tls.is_some() && !protocol.is_tls() {
+        "`tls` needs the protocol HTTPS or TLS; change the protocol, or remove it"
+    } else if protocol == ListenerProtocol::Https && is_passthrough(spec) {
+        "`tls.mode`: an HTTPS listener terminates TLS; use the protocol TLS for passthrough"
+    } else if protocol.terminates_tls() && gateway.tls.contains_key("frontend") {
+        // Serving without the check would admit the clients that it is meant to keep out.
+        "`spec.tls.frontend`: an edge cannot verify client certificates; remove it"
+    } else {
+        return None;
+    };
+    Some((Reason::UnsupportedValue, message.into()))
+}
+
+/// The references of a listener that terminates TLS. Other listeners ignore theirs.
+pub(super) fn certificate_refs(listener: &Listener) -> &[ObjectRef] {
+    let terminates = protocol_of(listener).is_some_and(ListenerProtocol::terminates_tls);
+    listener.tls.as_ref().filter(|_| terminates).map_or(&[], |tls| tls.certificate_refs.as_slice())
+}
+
+pub(super) fn permitted_secret(
+    reference: &ObjectRef,
+    namespace: &Namespace,
+    grants: &Grants<'_>,
+) -> Result<ObjectName, (Reason, String)> {
+    let secret = reference.target(namespace);
+    let (group, kind) = (reference.group.as_str(), reference.kind.as_deref().unwrap_or("Secret"));
+    let permitted = grants.check(CrossReference {
+        from_kind: "Gateway",
+        from_namespace: namespace,
+        to_group: group,
+        to_kind: kind,
+        to: &secret,
+    });
+    permitted.map_err(|error| (Reason::RefNotPermitted, error.to_string()))?;
+    if (group, kind) != ("", "Secret") {
+        let message = format!("kind `{kind}` of group `{group}` is not supported; name a Secret");
+        return Err((Reason::InvalidCertificateRef, message));
+    }
+    Ok(secret)
+}
+
+fn certificate(secret: &ObjectName, inputs: &EdgeInputs) -> Result<CertificateFiles, Finding> {
+    let message = match inputs.secrets.get(secret) {
+        Some(Ok(files)) => return Ok(files.clone()),
+        Some(Err(reason)) => format!("Secret {secret} is unusable: {reason}"),
+        None => format!("Secret {secret} does not exist; create it with `tls.crt` and `tls.key`"),
+    };
+    Err((Reason::InvalidCertificateRef, message))
+}

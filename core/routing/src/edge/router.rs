@@ -1,0 +1,381 @@
+//! Routes a request or connection at an edge: listener, virtual host, rule, backend.
+//!
+//! Only the most specific listener for a hostname is considered (Gateway API, listener isolation).
+//! Within it, the rules of routes that name the host exactly go first, then those of ever shorter
+//! wildcards, then those of routes without hostnames.
+
+mod index;
+
+use std::collections::BTreeMap;
+use std::iter;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rialto_types::edge::{EdgeListener, EdgeTable, ListenerProtocol};
+use rialto_types::error::Code;
+use rialto_types::id::ServiceName;
+use rialto_types::resource::route::{HeaderField, Scheme};
+use rialto_types::resource::service::Transport;
+
+use super::hostname::{self, HostMap};
+use crate::choose::{
+    self, CallError, DecisionTrace, FlowKind, HttpRequest, NoTrace, RouteFilters, Stage,
+};
+use crate::normalize;
+use index::{PreparedBackend, PreparedRule, VirtualHost};
+
+/// The `mix` step for backends, so that the federation's route may use the same draw.
+const BACKEND_STEP: u64 = 8;
+
+/// An [`EdgeTable`] indexed for lookups. Build it once for each table, and share it.
+#[derive(Debug)]
+pub struct EdgeRouter {
+    table: Arc<EdgeTable>,
+    /// Indexes into the table's listeners.
+    ports: BTreeMap<(Transport, u16), HostMap<usize>>,
+    /// One for each listener.
+    hosts: Vec<HostMap<VirtualHost>>,
+    rules: Vec<Arc<PreparedRule>>,
+}
+
+/// What is known about a client's connection or UDP flow.
+#[derive(Debug, Clone, Copy)]
+pub struct EdgeConnection<'a> {
+    pub transport: Transport,
+    /// The listener's port.
+    pub port: u16,
+    /// The SNI, on a TLS or HTTPS port.
+    pub server_name: Option<&'a str>,
+}
+
+/// The service to call through the outbound path, by its name in [`super::snapshot_view`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Destination<'a> {
+    pub service: &'a ServiceName,
+    pub port: u16,
+}
+
+/// What the matching rule does with a request.
+#[derive(Debug, Clone)]
+pub struct RequestDecision<'a> {
+    pub listener: &'a EdgeListener,
+    /// Such as `HTTPRoute books/shop rule 0`.
+    pub rule: &'a str,
+    /// The filters, mirrors and retries of the rule and its backend. They apply to every action.
+    pub filters: RouteFilters<'a>,
+    /// The timeout from the request headers to the end of the response.
+    pub timeout: Option<Duration>,
+    pub action: EdgeAction<'a>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum EdgeAction<'a> {
+    Forward(Destination<'a>),
+    Redirect {
+        status: u16,
+        location: String,
+    },
+    /// Respond to a CORS preflight request with exactly these headers.
+    Preflight(Vec<HeaderField>),
+    /// The rule has no backend, or this share belongs to an invalid one.
+    Fail(CallError),
+}
+
+/// Why a table no longer sends an open call to its backend.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RouteLoss {
+    /// The rule that matches it leads to other backends, all of them valid.
+    Replaced,
+    /// Its listener or route is gone, or a reference is no longer valid or permitted.
+    Withdrawn,
+}
+
+impl EdgeRouter {
+    pub fn new(table: Arc<EdgeTable>) -> Self {
+        let rules = table.rules.iter().map(|rule| Arc::new(PreparedRule::new(rule))).collect();
+        Self::with_rules(table, rules)
+    }
+
+    /// The router for the next table. It prepares only the rules that this one's table lacks.
+    #[must_use]
+    pub fn updated(&self, table: Arc<EdgeTable>) -> Self {
+        let rules = table.rules.iter().zip(table.shared_rules(&self.table));
+        let rules = rules.map(|(rule, shared)| match shared {
+            Some(index) => Arc::clone(&self.rules[index]),
+            None => Arc::new(PreparedRule::new(rule)),
+        });
+        let rules = rules.collect();
+        Self::with_rules(table, rules)
+    }
+
+    fn with_rules(table: Arc<EdgeTable>, rules: Vec<Arc<PreparedRule>>) -> Self {
+        let mut ports: BTreeMap<(Transport, u16), HostMap<usize>> = BTreeMap::new();
+        let mut hosts = Vec::new();
+        for (at, listener) in table.listeners.iter().enumerate() {
+            let port = (listener.protocol.transport(), listener.port);
+            ports.entry(port).or_default().insert(&listener.hostname, at);
+            let mut of_listener = HostMap::default();
+            for (pattern, indexes) in &listener.hosts {
+                of_listener.insert(pattern, VirtualHost::new(indexes, &rules));
+            }
+            hosts.push(of_listener);
+        }
+        Self { table, ports, hosts, rules }
+    }
+
+    pub fn table(&self) -> &Arc<EdgeTable> {
+        &self.table
+    }
+
+    /// The ports to listen on.
+    pub fn ports(&self) -> impl Iterator<Item = (Transport, u16)> {
+        self.ports.keys().copied()
+    }
+
+    /// The protocol of one of a port's listeners. If it [`ListenerProtocol::is_tls`], the others
+    /// may have another TLS protocol: read the ClientHello and ask [`Self::listener`].
+    pub fn port_protocol(&self, transport: Transport, port: u16) -> Option<ListenerProtocol> {
+        let mut protocols = self.table.listeners.iter().filter(|it| it.port == port);
+        protocols.find(|it| it.protocol.transport() == transport).map(|it| it.protocol)
+    }
+
+    /// The listener that a connection's server name selects, for its TLS mode and certificates.
+    pub fn listener(&self, connection: EdgeConnection<'_>) -> Option<&EdgeListener> {
+        let name = hostname::canonical(connection.server_name.unwrap_or_default());
+        Some(&self.table.listeners[self.listener_index(connection, &name)?])
+    }
+
+    /// Whether a request is a load balancer's health check, whatever its host.
+    pub fn is_health_check(&self, method: &str, path: &str) -> bool {
+        self.table.settings.health_path.as_deref() == Some(path) && matches!(method, "GET" | "HEAD")
+    }
+
+    /// Routes a request on an HTTP or HTTPS listener. `host` is its `Host` or `:authority`, and
+    /// `http` must have all its headers.
+    pub fn route_request(
+        &self,
+        connection: EdgeConnection<'_>,
+        host: &str,
+        http: HttpRequest<'_>,
+        draw: u64,
+    ) -> Result<RequestDecision<'_>, CallError> {
+        self.route_request_traced(connection, host, http, draw, &mut NoTrace)
+    }
+
+    pub(super) fn route_request_traced<T: DecisionTrace>(
+        &self,
+        connection: EdgeConnection<'_>,
+        host: &str,
+        http: HttpRequest<'_>,
+        draw: u64,
+        trace: &mut T,
+    ) -> Result<RequestDecision<'_>, CallError> {
+        let name = hostname::canonical(host);
+        let at = self.listener_for_request(connection, &name)?;
+        let listener = &self.table.listeners[at];
+        self.trace_listener(listener, trace);
+        if let Some((prepared, headers)) = self.preflight(at, &name, http) {
+            let source = &prepared.rule.source;
+            trace.step(Stage::Route, format_args!("{source} has a CORS filter for the request"));
+            return Ok(decision(listener, prepared, None, EdgeAction::Preflight(headers)));
+        }
+        let prepared = self.find_rule(at, &name, http, trace)?.ok_or_else(|| {
+            CallError::new(Code::RouteUnmatched, "no route matches the request's host and path")
+        })?;
+        let scheme = if listener.protocol.is_tls() { Scheme::Https } else { Scheme::Http };
+        let filters = RouteFilters::new(&prepared.rule);
+        if let Some((status, location)) = filters.redirect_from(scheme, host, listener.port, &http)
+        {
+            let action = EdgeAction::Redirect { status, location };
+            return Ok(decision(listener, prepared, None, action));
+        }
+        let backend = choose_backend(prepared, draw, trace);
+        let action = destination(backend).map_or_else(EdgeAction::Fail, EdgeAction::Forward);
+        Ok(decision(listener, prepared, backend, action))
+    }
+
+    /// Routes a connection on a TLS or TCP listener, or a UDP flow.
+    pub fn route_connection(
+        &self,
+        connection: EdgeConnection<'_>,
+        draw: u64,
+    ) -> Result<Destination<'_>, CallError> {
+        self.route_connection_traced(connection, draw, &mut NoTrace)
+    }
+
+    pub(super) fn route_connection_traced<T: DecisionTrace>(
+        &self,
+        connection: EdgeConnection<'_>,
+        draw: u64,
+        trace: &mut T,
+    ) -> Result<Destination<'_>, CallError> {
+        let unmatched = || CallError::new(Code::RouteUnmatched, "no route matches the connection");
+        let name = hostname::canonical(connection.server_name.unwrap_or_default());
+        let at = self.listener_for_connection(connection, &name).ok_or_else(unmatched)?;
+        self.trace_listener(&self.table.listeners[at], trace);
+        let first = self.hosts[at].matching(&name).find_map(|host| host.rules.first());
+        let prepared = &*self.rules[*first.ok_or_else(unmatched)?];
+        trace.step(Stage::Route, format_args!("{} matches", prepared.rule.source));
+        destination(choose_backend(prepared, draw, trace))
+    }
+
+    /// Checks an open request against a newer table. It may continue while any rule that matches it
+    /// names its backend, whatever that rule's precedence and the backend's weight.
+    pub fn recheck_request(
+        &self,
+        connection: EdgeConnection<'_>,
+        host: &str,
+        http: HttpRequest<'_>,
+        backend: Destination<'_>,
+    ) -> Result<(), RouteLoss> {
+        let name = hostname::canonical(host);
+        let at = self.listener_for_request(connection, &name).map_err(|_| RouteLoss::Withdrawn)?;
+        let candidates = self.hosts[at].matching(&name).flat_map(|it| it.candidates(http.path));
+        let matching = candidates.filter_map(|index| {
+            let rule = iter::once(&*self.rules[index]);
+            choose::first_match(rule, &FlowKind::Http(http), &host, &mut NoTrace).ok()?
+        });
+        find_backend(matching, backend)
+    }
+
+    /// Like [`Self::recheck_request`], for a connection or UDP flow.
+    pub fn recheck_connection(
+        &self,
+        connection: EdgeConnection<'_>,
+        backend: Destination<'_>,
+    ) -> Result<(), RouteLoss> {
+        let name = hostname::canonical(connection.server_name.unwrap_or_default());
+        let at = self.listener_for_connection(connection, &name).ok_or(RouteLoss::Withdrawn)?;
+        let indexes = self.hosts[at].matching(&name).flat_map(|host| &host.rules);
+        find_backend(indexes.map(|index| &*self.rules[*index]), backend)
+    }
+
+    fn listener_for_connection(&self, connection: EdgeConnection<'_>, name: &str) -> Option<usize> {
+        let at = self.listener_index(connection, name);
+        at.filter(|at| !self.table.listeners[*at].protocol.is_http())
+    }
+
+    fn listener_index(&self, connection: EdgeConnection<'_>, name: &str) -> Option<usize> {
+        self.ports.get(&(connection.transport, connection.port))?.matching(name).next().copied()
+    }
+
+    /// HTTP/2 clients reuse a connection for every name in its certificate. Status 421 makes them
+    /// open another, so that a request never crosses from one listener to another.
+    fn listener_for_request(
+        &self,
+        connection: EdgeConnection<'_>,
+        host: &str,
+    ) -> Result<usize, CallError> {
+        let unmatched = || CallError::new(Code::RouteUnmatched, "no listener serves this host");
+        let at = self.listener_index(connection, host).ok_or_else(unmatched)?;
+        let protocol = self.table.listeners[at].protocol;
+        if protocol.is_tls() {
+            let server_name = hostname::canonical(connection.server_name.unwrap_or_default());
+            if server_name != host && self.listener_index(connection, &server_name) != Some(at) {
+                let text = "the connection was opened for another host; open one for this host";
+                return Err(CallError::new(Code::Misdirected, text));
+            }
+        }
+        if protocol.is_http() { Ok(at) } else { Err(unmatched()) }
+    }
+
+    /// The rule and headers for a CORS preflight request; `None` if it is routed like any other.
+    fn preflight(
+        &self,
+        listener: usize,
+        host: &str,
+        http: HttpRequest<'_>,
+    ) -> Option<(&PreparedRule, Vec<HeaderField>)> {
+        let method = choose::requested_method(&http)?;
+        let find = |method| {
+            self.find_rule(listener, host, HttpRequest { method, ..http }, &mut NoTrace).ok()?
+        };
+        let prepared = find(method).or_else(|| find(http.method))?;
+        Some((prepared, RouteFilters::new(&prepared.rule).preflight_headers(&http)?))
+    }
+
+    fn find_rule<T: DecisionTrace>(
+        &self,
+        listener: usize,
+        host: &str,
+        http: HttpRequest<'_>,
+        trace: &mut T,
+    ) -> Result<Option<&PreparedRule>, CallError> {
+        let hosts = self.hosts[listener].matching(host);
+        let flow = FlowKind::Http(http);
+        // Other readings of such a path may match any rule, and `explain` lists every mismatch.
+        if T::ENABLED || !normalize::is_canonical_path(http.path) {
+            let rules = hosts.flat_map(|host| &host.rules).map(|index| &*self.rules[*index]);
+            return choose::first_match(rules, &flow, &host, trace);
+        }
+        let rules = hosts.flat_map(|host| host.candidates(http.path));
+        choose::first_match(rules.map(|index| &*self.rules[index]), &flow, &host, trace)
+    }
+
+    fn trace_listener<T: DecisionTrace>(&self, listener: &EdgeListener, trace: &mut T) {
+        let EdgeListener { name, port, hostname, .. } = listener;
+        let gateway = &self.table.gateway;
+        let text = format_args!("listener {name} of Gateway {gateway} serves {hostname}:{port}");
+        trace.step(Stage::Listener, text);
+    }
+}
+
+fn decision<'a>(
+    listener: &'a EdgeListener,
+    prepared: &'a PreparedRule,
+    backend: Option<&'a PreparedBackend>,
+    action: EdgeAction<'a>,
+) -> RequestDecision<'a> {
+    let rule = backend.and_then(|backend| backend.filtered.as_deref()).unwrap_or(&prepared.rule);
+    let filters = RouteFilters::new(rule);
+    RequestDecision { listener, rule: &rule.source, filters, timeout: rule.timeout, action }
+}
+
+fn choose_backend<'a, T: DecisionTrace>(
+    prepared: &'a PreparedRule,
+    draw: u64,
+    trace: &mut T,
+) -> Option<&'a PreparedBackend> {
+    let draw = choose::mix(draw, BACKEND_STEP);
+    let chosen = choose::choose_weighted(&prepared.backends, |backend| backend.weight, draw)?;
+    if T::ENABLED {
+        let total: u64 = prepared.backends.iter().map(|it| u64::from(it.weight)).sum();
+        let backend = match &chosen.target {
+            Ok((service, port)) => format!("backend {service} port {port}"),
+            Err(error) => error.to_string(),
+        };
+        trace.step(Stage::Route, format_args!("{backend}, weight {} of {total}", chosen.weight));
+    }
+    Some(chosen)
+}
+
+/// `matching` is in order of precedence.
+fn find_backend<'a>(
+    matching: impl Iterator<Item = &'a PreparedRule>,
+    wanted: Destination<'_>,
+) -> Result<(), RouteLoss> {
+    let mut loss = None;
+    for PreparedRule { backends, .. } in matching {
+        if backends.iter().any(|it| destination(Some(it)).is_ok_and(|found| found == wanted)) {
+            return Ok(());
+        }
+        let is_valid = !backends.is_empty() && backends.iter().all(|it| it.target.is_ok());
+        loss.get_or_insert(if is_valid { RouteLoss::Replaced } else { RouteLoss::Withdrawn });
+    }
+    Err(loss.unwrap_or(RouteLoss::Withdrawn))
+}
+
+/// The error names no object: it goes to a client outside the federation.
+fn destination(backend: Option<&PreparedBackend>) -> Result<Destination<'_>, CallError> {
+    let Some(Ok((service, port))) = backend.map(|backend| &backend.target) else {
+        let text = "the route has no valid backend; its status has the reason";
+        return Err(CallError::new(Code::RouteWithoutBackend, text));
+    };
+    Ok(Destination { service, port: *port })
+}
+
+/// The code with which an edge responds to a request whose call failed with `code`. A missing
+/// backend gets status 500, because caches would keep a 404.
+pub fn http_error_code(code: Code) -> Code {
+    if code == Code::NotExported { Code::RouteWithoutBackend } else { code }
+}

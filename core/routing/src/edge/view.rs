@@ -1,0 +1,95 @@
+//! An edge's view of the snapshot and the local table.
+//!
+//! A local Service appears under [`ServiceName::to_local`] as a service that only this cluster
+//! exports, so the outbound path serves it without knowing the difference.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use rialto_types::edge::{BackendTarget, EdgeTable};
+use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::local::LocalTable;
+use rialto_types::resource::service::{AppProtocol, ServicePort};
+use rialto_types::snapshot::{Access, AccessEntry, ServiceEntry, Snapshot, UdpServicePort};
+
+use crate::rules::default_failover;
+
+/// The snapshot with the edge's local Services added. If a Service is also exported, its access
+/// policies apply under both names: naming the Service in a route must not bypass them.
+pub fn snapshot_view(snapshot: &Snapshot, edge: &EdgeTable, cluster: &ClusterName) -> Snapshot {
+    let mut view = snapshot.clone();
+    for (service, ports) in &edge.services {
+        let local = service.to_local();
+        let renamed = |entry: &AccessEntry| AccessEntry { service: local.clone(), ..entry.clone() };
+        if let Some(access) = snapshot.access.get(service) {
+            let access = match access {
+                Access::Policies(entry) => Access::Policies(renamed(entry)),
+                Access::Unreadable => Access::Unreadable,
+            };
+            view.access.insert(local.clone(), access);
+        }
+        if let Some(entry) = snapshot.access_audit.get(service) {
+            view.access_audit.insert(local.clone(), renamed(entry));
+        }
+        view.services.insert(local.clone(), service_entry(local, ports, cluster));
+    }
+    view
+}
+
+/// The local table with the endpoints of the edge's local Services under their local names.
+pub fn local_view(table: &LocalTable, edge: &EdgeTable) -> LocalTable {
+    let mut view = table.clone();
+    for service in edge.services.keys() {
+        if let Some(endpoints) = table.services.get(service) {
+            view.services.insert(service.to_local(), Arc::clone(endpoints));
+        }
+    }
+    view
+}
+
+/// The ServiceImports and ports that routes lead to, and that no cluster exports.
+pub fn missing_imports<'a>(
+    snapshot: &Snapshot,
+    edge: &'a EdgeTable,
+) -> BTreeSet<(&'a ServiceName, u16)> {
+    let has_port = |entry: &ServiceEntry, port: u16| {
+        let tcp = entry.ports.iter().map(|it| it.port);
+        tcp.chain(entry.udp_ports.iter().map(|it| it.port)).any(|it| it.get() == port)
+    };
+    let backends = edge.rules.iter().flat_map(|it| &it.backends).filter(|it| it.weight > 0);
+    let imports = backends.filter_map(|backend| match &backend.target {
+        BackendTarget::Import { service, port } => Some((service, *port)),
+        BackendTarget::Local { .. } | BackendTarget::Invalid { .. } => None,
+    });
+    imports
+        .filter(|(name, port)| !snapshot.services.get(*name).is_some_and(|it| has_port(it, *port)))
+        .collect()
+}
+
+/// Whether `rialto drain` has drained the cluster, which fails the health path.
+pub fn is_drained(snapshot: &Snapshot, cluster: &ClusterName) -> bool {
+    snapshot.clusters.get(cluster).is_some_and(|entry| entry.drained)
+}
+
+fn service_entry(name: ServiceName, ports: &[ServicePort], cluster: &ClusterName) -> ServiceEntry {
+    let (udp, tcp): (Vec<ServicePort>, Vec<ServicePort>) =
+        ports.iter().cloned().partition(|port| port.app_protocol == AppProtocol::Udp);
+    let udp_port = |ServicePort { name, port, .. }| UdpServicePort {
+        name,
+        port,
+        clusters: vec![cluster.clone()],
+    };
+    let numbers = tcp.iter().map(|port| port.port.get()).collect();
+    ServiceEntry {
+        name,
+        ports: tcp,
+        clusters: BTreeMap::from([(cluster.clone(), numbers)]),
+        virtual_ips: Vec::new(),
+        gateway_ports: BTreeMap::new(),
+        headless: None,
+        udp_ports: udp.into_iter().map(udp_port).collect(),
+        client_affinity: false,
+        failover: default_failover(),
+        stateful: Default::default(),
+    }
+}

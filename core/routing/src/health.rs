@@ -1,0 +1,569 @@
+//! One gateway's view of endpoint and peer health: outlier detection, peer liveness, and the
+//! results of the agent's health checks.
+//!
+//! ```text
+//!   outcomes of requests ──┐                     ┌──> choose (shares, ejections, peers)
+//!   peer liveness ─────────┼─> observe ─> Health ┼──> summaries for the peers
+//!   peers' summaries ──────┘                     └──> notices (logs, counters)
+//! ```
+//!
+//! Nothing is healthy or connected by default. A peer that has never connected is `Unknown`, and a
+//! peer's summary expires after [`limits::SUMMARY_AGE_MAX`].
+//!
+//! **Outlier detection** is on by default. An endpoint is ejected after the number of consecutive
+//! 5xx responses or connection failures that [`OutlierDetection`] sets. The ejection time doubles
+//! with each ejection, and traffic ramps up afterwards. A TrafficPolicy can override this.
+//!
+//! **Panic mode**: clusters are weighted by their true number of usable endpoints. Within a
+//! cluster, ejections are enforced for at most `max_percent` of the endpoints (oldest
+//! first), so that a shared failure does not pile the load on a few. An endpoint that fails its
+//! active health check is never used.
+
+pub mod check;
+mod outlier;
+mod outliers;
+mod peer;
+mod responsiveness;
+mod sample;
+mod slow_start;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use rialto_types::id::{ClusterName, InstanceId, ServiceName};
+use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
+use rialto_types::report::{DeadPort, HealthSummary};
+use rialto_types::resource::policy::OutlierDetection;
+use rialto_types::resource::service::Transport;
+use rialto_types::snapshot::Snapshot;
+
+use crate::failure::outcome::{self, Cause};
+use crate::limits;
+use crate::runtime::Runtime;
+
+pub use check::ActiveHealthCheck;
+pub use outliers::Outliers;
+pub use peer::GatewayState;
+
+use outliers::FailureEffect;
+use peer::PeerCluster;
+use responsiveness::Responsiveness;
+use sample::OutlierSampler;
+use slow_start::SlowStartTracker;
+
+/// One gateway's view of endpoints and peers.
+#[derive(Debug, Clone, Default)]
+pub struct Health {
+    tcp: Outliers,
+    udp: Outliers,
+    peers: BTreeMap<ClusterName, PeerCluster>,
+    slow_start: SlowStartTracker,
+    responsiveness: Responsiveness,
+    /// When any cluster last recovered. `None`, the common case, skips all lookups.
+    recovered_at: Option<Instant>,
+    /// The endpoints of services with an outlier detection policy. An endpoint of several such
+    /// services uses the first service's policy.
+    samplers: BTreeMap<(Transport, SocketAddr), OutlierSampler>,
+    /// The calls in flight and latencies, shared by all workers.
+    runtime: Runtime,
+    notices: VecDeque<HealthNotice>,
+    /// A lower bound for the next time at which `handle_timeout` has work.
+    next_timeout: Option<Instant>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum HealthEvent<'a> {
+    /// How a request or connection to a local endpoint ended.
+    Endpoint { transport: Transport, address: SocketAddr, outcome: EndpointOutcome },
+    /// How an attempt at a request ended at a local endpoint. Only what the endpoint caused counts.
+    Call { address: SocketAddr, outcome: outcome::Outcome },
+    /// A local endpoint started a response after `took`; `now` is when it started.
+    Responded { address: SocketAddr, took: Duration },
+    /// A latency sample of a local endpoint, for latency-based outlier detection.
+    Latency { address: SocketAddr, took: Duration },
+    /// Another worker of this gateway has ejected an endpoint for `duration`.
+    EjectedElsewhere { transport: Transport, address: SocketAddr, duration: Duration },
+    /// The first connection to a peer gateway is established, or a new one after it started
+    /// draining.
+    PeerConnected { peer: PeerRef<'a>, path: PathStats },
+    /// A packet arrived from a peer gateway; `now` is its arrival time and may be slightly in the
+    /// past.
+    PeerSeen { peer: PeerRef<'a>, path: PathStats },
+    /// The last connection to a peer gateway closed. The tunnel keeps redialling; the gateway gets
+    /// no calls until `PeerConnected`.
+    PeerLost { peer: PeerRef<'a> },
+    /// A peer gateway accepts no new streams.
+    PeerDraining { peer: PeerRef<'a> },
+    /// A peer's health summaries for its cluster. Services that it omits keep their last summary.
+    Summaries { cluster: &'a ClusterName, summaries: &'a [HealthSummary] },
+    /// The complete list of a peer cluster's ports whose endpoints all fail their health checks.
+    DeadPorts { cluster: &'a ClusterName, ports: &'a [DeadPort] },
+}
+
+/// A gateway of another cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PeerRef<'a> {
+    pub cluster: &'a ClusterName,
+    pub gateway: &'a InstanceId,
+}
+
+/// The transport's measurements of the path to a peer gateway.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PathStats {
+    pub rtt: Duration,
+    /// The probe timeout (RFC 9002, section 6.2.1), or its equivalent on another transport.
+    pub pto: Duration,
+}
+
+/// How a request or connection to an endpoint ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EndpointOutcome {
+    Success,
+    /// A 5xx response.
+    ServerError,
+    /// Refused, unreachable or not accepted in time.
+    ConnectFailure,
+    /// The connection broke before the response was complete.
+    Reset,
+}
+
+impl EndpointOutcome {
+    /// Converts a call's outcome; `None` if it alone says nothing about the endpoint.
+    pub fn from_call(call: outcome::Outcome) -> Option<Self> {
+        match call {
+            outcome::Outcome::Served => Some(Self::Success),
+            outcome::Outcome::Failed(Cause::ErrorResponse) => Some(Self::ServerError),
+            outcome::Outcome::Failed(Cause::ConnectFailure) => Some(Self::ConnectFailure),
+            outcome::Outcome::Failed(Cause::BrokenResponse) => Some(Self::Reset),
+            outcome::Outcome::Failed(Cause::NoResponse { .. } | Cause::Gateway)
+            | outcome::Outcome::Refused(_) => None,
+        }
+    }
+}
+
+/// A health change to log and count.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum HealthNotice {
+    EndpointEjected { transport: Transport, address: SocketAddr, duration: Duration },
+    EndpointReturned { transport: Transport, address: SocketAddr },
+    PeerUp { cluster: ClusterName, gateway: InstanceId },
+    PeerDown { cluster: ClusterName, gateway: InstanceId },
+    PeerDraining { cluster: ClusterName, gateway: InstanceId },
+}
+
+/// How many endpoints of a service port can serve.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct HealthCounts {
+    /// Neither unhealthy nor ejected.
+    pub usable: u32,
+    pub total: u32,
+}
+
+impl Health {
+    pub fn observe(&mut self, event: HealthEvent<'_>, now: Instant) {
+        match event {
+            HealthEvent::Endpoint { transport, address, outcome } => {
+                self.observe_endpoint(transport, address, outcome, now);
+            }
+            HealthEvent::Call { address, outcome } => self.observe_call(address, outcome, now),
+            HealthEvent::Responded { address, took } => {
+                self.responsiveness.record_response(address, took, now)
+            }
+            HealthEvent::Latency { address, took } => {
+                self.sample_or_eject(Transport::Tcp, address, now, |sampled| {
+                    sampled.record_latency(took)
+                });
+            }
+            HealthEvent::EjectedElsewhere { transport, address, duration } => {
+                let endpoints = self.outliers_mut(transport);
+                if let Some(next) = endpoints.apply_ejection(address, duration, now) {
+                    self.wake_at(next);
+                }
+            }
+            HealthEvent::PeerConnected { peer, path } => {
+                self.gateway_mut(peer).set_draining(false);
+                self.observe_seen(peer, path, now);
+            }
+            HealthEvent::PeerSeen { peer, path } => self.observe_seen(peer, path, now),
+            HealthEvent::PeerLost { peer } => {
+                let changed = self.gateway_mut(peer).mark_lost();
+                self.peer_mut(peer.cluster).mark_lost_if_all_down(now);
+                if changed {
+                    let cluster = peer.cluster.clone();
+                    let gateway = peer.gateway.clone();
+                    self.notify(HealthNotice::PeerDown { cluster, gateway });
+                }
+            }
+            HealthEvent::PeerDraining { peer } => {
+                if self.gateway_mut(peer).set_draining(true) {
+                    let cluster = peer.cluster.clone();
+                    let gateway = peer.gateway.clone();
+                    self.notify(HealthNotice::PeerDraining { cluster, gateway });
+                }
+            }
+            HealthEvent::DeadPorts { cluster, ports } => {
+                self.peer_mut(cluster).set_dead_ports(ports, now);
+            }
+            HealthEvent::Summaries { cluster, summaries } => {
+                if self.peer_mut(cluster).update_summaries(summaries, now) {
+                    self.recovered_at = Some(now);
+                }
+                self.wake_at(now + limits::SUMMARY_AGE_MAX);
+            }
+        }
+    }
+
+    /// Whether a peer cluster reported that all endpoints of this port fail their health checks.
+    pub(crate) fn is_dead(
+        &self,
+        cluster: &ClusterName,
+        service: &ServiceName,
+        port: u16,
+        now: Instant,
+    ) -> bool {
+        self.peers.get(cluster).is_some_and(|peer| peer.is_dead(service, port, now))
+    }
+
+    /// Forgets peers that are not in the snapshot.
+    pub fn handle_snapshot(&mut self, snapshot: &Snapshot) {
+        self.peers.retain(|cluster, peer| {
+            let Some(entry) = snapshot.clusters.get(cluster) else { return false };
+            peer.gateways.retain(|id, _| entry.gateways.iter().any(|g| g.id == *id));
+            true
+        });
+    }
+
+    /// Forgets the gateways whose tunnels were closed on purpose, so that the next call tries them.
+    pub fn retain_gateways(&mut self, keep: impl Fn(PeerRef<'_>) -> bool) {
+        self.peers.retain(|cluster, peer| {
+            peer.gateways.retain(|gateway, _| keep(PeerRef { cluster, gateway }));
+            !peer.gateways.is_empty()
+        });
+    }
+
+    /// Adopts the counters for a new snapshot.
+    pub fn handle_runtime(&mut self, runtime: Runtime) {
+        self.runtime = runtime;
+    }
+
+    pub fn runtime(&self) -> &Runtime {
+        &self.runtime
+    }
+
+    /// Applies outlier detection policies to the local endpoints.
+    pub fn handle_policies(&mut self, snapshot: &Snapshot, table: &LocalTable) {
+        let mut before = std::mem::take(&mut self.samplers);
+        for (service, entry) in &snapshot.traffic {
+            let Some(ejection) = &entry.ejection else { continue };
+            let endpoints = table.services.get(service).into_iter().flat_map(|list| &**list);
+            for target in endpoints.flat_map(LocalEndpoint::targets) {
+                let existing =
+                    before.remove(&target).filter(|existing| existing.rules == ejection.value);
+                self.samplers
+                    .entry(target)
+                    .or_insert(existing.unwrap_or(OutlierSampler::new(ejection.value)));
+            }
+        }
+    }
+
+    /// Records new endpoints and recovered services from a change of the local table.
+    pub fn handle_table(
+        &mut self,
+        snapshot: &Snapshot,
+        (before, after): (&LocalTable, &LocalTable),
+        now: Instant,
+    ) {
+        // The first table starts no ramp, although all its endpoints are new.
+        if before.is_from_agent() && self.slow_start.update(snapshot, (before, after), now) {
+            self.recovered_at = Some(now);
+        }
+    }
+
+    /// Discounts the time for which this process was paused from its peers' silence. Call this
+    /// before `handle_timeout`.
+    pub fn handle_pause(&mut self, paused: Duration, now: Instant) {
+        let gateways = self.peers.values_mut().flat_map(|peer| peer.gateways.values_mut());
+        gateways.for_each(|gateway| gateway.discount_pause(paused, now));
+    }
+
+    /// When `handle_timeout` should be called next.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.next_timeout
+    }
+
+    /// Ends ejections, marks unresponsive peers as down, and expires old summaries.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        if self.next_timeout.is_none_or(|next| now < next) {
+            return;
+        }
+        let mut notices = Vec::new();
+        for transport in [Transport::Tcp, Transport::Udp] {
+            self.outliers_mut(transport).handle_timeout(now, |address| {
+                notices.push(HealthNotice::EndpointReturned { transport, address });
+            });
+        }
+        for (cluster, peer) in &mut self.peers {
+            for gateway in peer.expire_gateways(now) {
+                notices.push(HealthNotice::PeerDown { cluster: cluster.clone(), gateway });
+            }
+            peer.expire_summaries(now);
+        }
+        for notice in notices {
+            self.notify(notice);
+        }
+        let outliers = [&self.tcp, &self.udp].into_iter().filter_map(Outliers::next_deadline);
+        self.next_timeout =
+            outliers.chain(self.peers.values().filter_map(PeerCluster::next_deadline)).min();
+    }
+
+    /// The next health change to log.
+    pub fn poll_notice(&mut self) -> Option<HealthNotice> {
+        self.notices.pop_front()
+    }
+
+    /// A peer gateway's state as this gateway sees it.
+    pub fn gateway_state(&self, peer: PeerRef<'_>, now: Instant) -> GatewayState {
+        let known = self.peers.get(peer.cluster).and_then(|p| p.gateways.get(peer.gateway));
+        known.map_or(GatewayState::Unknown, |gateway| gateway.state(now))
+    }
+
+    /// A peer cluster's summary of a service port and its age; `None` if unknown.
+    pub fn peer_summary(
+        &self,
+        cluster: &ClusterName,
+        service: &ServiceName,
+        port: u16,
+        now: Instant,
+    ) -> Option<(HealthCounts, Duration)> {
+        self.peers.get(cluster)?.summary(service, port, now)
+    }
+
+    /// The time since a peer cluster recovered for this port, if it recovered recently.
+    pub(crate) fn since_recovery(
+        &self,
+        cluster: &ClusterName,
+        service: &ServiceName,
+        port: u16,
+        now: Instant,
+    ) -> Option<Duration> {
+        self.recovered_at.filter(|at| now.saturating_duration_since(*at) < limits::RAMP_MAX)?;
+        self.peers.get(cluster)?.since_recovery(service, port, now)
+    }
+
+    /// The time since the local cluster recovered for this service.
+    pub(crate) fn since_local_recovery(
+        &self,
+        service: &ServiceName,
+        now: Instant,
+    ) -> Option<Duration> {
+        self.recovered_at?;
+        self.slow_start.since_recovery(service, now)
+    }
+
+    /// The percentage of its calls that a local endpoint gets during slow start.
+    pub(crate) fn slow_start_percent(
+        &self,
+        service: &ServiceName,
+        address: SocketAddr,
+        ramp: Duration,
+        now: Instant,
+    ) -> u32 {
+        let since = self.slow_start.endpoint_age(service, address, now);
+        since.map_or(100, |since| ramp_percent(since, ramp))
+    }
+
+    /// The local endpoints that failed recently.
+    pub fn outliers(&self, transport: Transport) -> &Outliers {
+        match transport {
+            Transport::Tcp => &self.tcp,
+            Transport::Udp => &self.udp,
+        }
+    }
+
+    /// The health summaries to send to peers, one per exported service port. If a port number is
+    /// used for both TCP and UDP, the TCP summary covers both.
+    pub fn local_summaries(
+        &self,
+        snapshot: &Snapshot,
+        table: &LocalTable,
+        now: Instant,
+    ) -> Vec<HealthSummary> {
+        let mut summaries = Vec::new();
+        // Before the agent's first table, services would appear to have no endpoints.
+        if !table.is_from_agent() {
+            return summaries;
+        }
+        for (service, entry) in &snapshot.services {
+            let tcp = entry.clusters.get(&table.cluster).into_iter().flatten().copied();
+            let is_udp_only = |port: &u16| !entry.ports.iter().any(|it| it.port.get() == *port);
+            let udp = entry.udp_ports.iter().filter(|it| it.clusters.contains(&table.cluster));
+            let udp = udp.map(|it| it.port.get()).filter(is_udp_only);
+            let tcp = tcp.map(|port| (Transport::Tcp, port));
+            for (transport, port) in tcp.chain(udp.map(|port| (Transport::Udp, port))) {
+                let endpoints = table.services.get(service).map_or(&[][..], |list| &**list);
+                let HealthCounts { usable, total } =
+                    self.count_endpoints(endpoints, transport, port, |_| false, now);
+                let service = service.clone();
+                summaries.push(HealthSummary { service, port, healthy: usable, total });
+            }
+        }
+        summaries
+    }
+
+    /// Counts the local endpoints of a port, except those for which `skip` is true.
+    pub(crate) fn count_endpoints(
+        &self,
+        endpoints: &[LocalEndpoint],
+        transport: Transport,
+        port: u16,
+        skip: impl Fn(SocketAddr) -> bool,
+        now: Instant,
+    ) -> HealthCounts {
+        let mut counts = HealthCounts::default();
+        for endpoint in endpoints {
+            let Some(address) = endpoint.target(transport, port) else { continue };
+            if skip(address) {
+                continue;
+            }
+            counts.total += 1;
+            let is_eligible = endpoint.health != EndpointHealth::Unhealthy;
+            let is_ejected = self.outliers(transport).ejected_until(address, now).is_some();
+            counts.usable += u32::from(is_eligible && !is_ejected);
+        }
+        counts
+    }
+
+    fn observe_call(&mut self, address: SocketAddr, outcome: outcome::Outcome, now: Instant) {
+        let counted = if let outcome::Outcome::Failed(Cause::NoResponse { waited }) = outcome {
+            self.responsiveness.is_frozen(address, waited, now).then_some(EndpointOutcome::Reset)
+        } else {
+            EndpointOutcome::from_call(outcome)
+        };
+        if let Some(counted) = counted {
+            self.observe_endpoint(Transport::Tcp, address, counted, now);
+        }
+    }
+
+    fn observe_endpoint(
+        &mut self,
+        transport: Transport,
+        address: SocketAddr,
+        outcome: EndpointOutcome,
+        now: Instant,
+    ) {
+        let sampler = self.samplers.get(&(transport, address));
+        let rules = sampler.map_or(OutlierDetection::DEFAULT, |sampler| sampler.rules);
+        if let Some(failed) = self.outliers_mut(transport).observe(address, outcome, &rules, now) {
+            self.handle_failure(transport, address, &failed);
+        }
+        self.sample_or_eject(transport, address, now, |sampled| sampled.record_outcome(outcome));
+    }
+
+    fn sample_or_eject(
+        &mut self,
+        transport: Transport,
+        address: SocketAddr,
+        now: Instant,
+        is_bad: impl FnOnce(&mut OutlierSampler) -> bool,
+    ) {
+        // Calls sent before the ejection carry no new information.
+        let is_ejected = self.outliers(transport).ejected_until(address, now).is_some();
+        let Some(sampled) = self.samplers.get_mut(&(transport, address)) else { return };
+        let rules = sampled.rules;
+        if !is_ejected
+            && is_bad(sampled)
+            && let Some(failed) = self.outliers_mut(transport).eject(address, &rules, now)
+        {
+            self.handle_failure(transport, address, &failed);
+        }
+    }
+
+    fn handle_failure(
+        &mut self,
+        transport: Transport,
+        address: SocketAddr,
+        failed: &FailureEffect,
+    ) {
+        self.wake_at(failed.deadline);
+        let Some(duration) = failed.ejected_for else { return };
+        if let Some(sampled) = self.samplers.get_mut(&(transport, address)) {
+            *sampled = OutlierSampler::new(sampled.rules);
+        }
+        self.notify(HealthNotice::EndpointEjected { transport, address, duration });
+    }
+
+    fn outliers_mut(&mut self, transport: Transport) -> &mut Outliers {
+        match transport {
+            Transport::Tcp => &mut self.tcp,
+            Transport::Udp => &mut self.udp,
+        }
+    }
+
+    fn observe_seen(&mut self, peer: PeerRef<'_>, path: PathStats, now: Instant) {
+        let gateway = self.gateway_mut(peer);
+        let changed = gateway.mark_seen(path, now);
+        if let Some(next) = gateway.next_deadline() {
+            self.wake_at(next);
+        }
+        if changed {
+            if self.peer_mut(peer.cluster).mark_recovered(now) {
+                self.recovered_at = Some(now);
+            }
+            let cluster = peer.cluster.clone();
+            let gateway = peer.gateway.clone();
+            self.notify(HealthNotice::PeerUp { cluster, gateway });
+        }
+    }
+
+    fn peer_mut(&mut self, cluster: &ClusterName) -> &mut PeerCluster {
+        if !self.peers.contains_key(cluster) {
+            self.peers.insert(cluster.clone(), PeerCluster::default());
+        }
+        self.peers.get_mut(cluster).expect("inserted above")
+    }
+
+    fn gateway_mut(&mut self, peer: PeerRef<'_>) -> &mut peer::PeerGatewayHealth {
+        let gateways = &mut self.peer_mut(peer.cluster).gateways;
+        if !gateways.contains_key(peer.gateway) {
+            gateways.insert(peer.gateway.clone(), peer::PeerGatewayHealth::default());
+        }
+        gateways.get_mut(peer.gateway).expect("inserted above")
+    }
+
+    fn wake_at(&mut self, at: Instant) {
+        self.next_timeout = Some(self.next_timeout.map_or(at, |next| next.min(at)));
+    }
+
+    fn notify(&mut self, notice: HealthNotice) {
+        if self.notices.len() >= limits::HEALTH_NOTICES_MAX {
+            self.notices.pop_front();
+        }
+        self.notices.push_back(notice);
+    }
+}
+
+/// The traffic percentage at time `since` into a ramp: linear from 10 to 100.
+pub(crate) fn ramp_percent(since: Duration, ramp: Duration) -> u32 {
+    let part = (90 * since.min(ramp).as_millis()).checked_div(ramp.as_millis()).unwrap_or(90);
+    u32::try_from(10 + part).unwrap_or(100)
+}
+
+/// The exported local ports whose endpoints all fail their health checks.
+pub fn dead_ports(snapshot: &Snapshot, table: &LocalTable) -> Vec<DeadPort> {
+    let mut dead = Vec::new();
+    for (service, endpoints) in &table.services {
+        if endpoints.is_empty() || endpoints.iter().any(|it| it.health != EndpointHealth::Unhealthy)
+        {
+            continue;
+        }
+        let entry = snapshot.services.get(service);
+        let ports = entry.and_then(|entry| entry.clusters.get(&table.cluster));
+        let dead_port = |port: &u16| DeadPort { service: service.clone(), port: *port };
+        dead.extend(ports.into_iter().flatten().map(dead_port));
+    }
+    dead
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,159 @@
+use std::time::Duration;
+
+use proptest::prelude::*;
+use rialto_types::id::{ClusterName, InstanceId};
+use rialto_types::report::HealthSummary;
+use rialto_types::resource::service::Transport;
+
+use crate::health::check::{ActiveHealthCheck, Config, HealthCheckEvent as CheckEvent};
+use crate::health::{
+    EndpointOutcome, GatewayState, Health, HealthEvent, HealthNotice, PathStats, PeerRef,
+};
+use crate::limits;
+use crate::testing::transcript;
+use crate::testing::world::{World, parse};
+
+#[test]
+fn transcripts() {
+    transcript::check("health", || {
+        let mut world = World::new();
+        move |line| world.run(line)
+    });
+}
+
+#[test]
+fn unknown_endpoints_are_not_reported_as_zero_endpoints() {
+    let mut world = World::from_script("service books/details ports=9080/http clusters=east");
+    let reported =
+        |world: &World| world.health.local_summaries(&world.snapshot, &world.table, world.now);
+    assert_eq!(reported(&world).len(), 1);
+    world.table.epoch = 0;
+    assert_eq!(reported(&world), []);
+}
+
+#[test]
+fn an_ejection_by_another_worker_applies_here_and_counts_toward_the_next() {
+    let now = World::new().now;
+    let mut health = Health::default();
+    let address = parse("10.1.1.1:80");
+    let transport = Transport::Tcp;
+    let duration = limits::EJECTION_TIME_DEFAULT;
+    health.observe(HealthEvent::EjectedElsewhere { transport, address, duration }, now);
+    // The ejection is reported once, by the worker that observed it.
+    assert_eq!(health.poll_notice(), None);
+    let until = now + duration;
+    assert_eq!(health.outliers(transport).ejected_until(address, now), Some(until));
+    // A late notification does not extend the ejection.
+    health.observe(
+        HealthEvent::EjectedElsewhere { transport, address, duration },
+        now + duration / 2,
+    );
+    assert_eq!(health.outliers(transport).ejected_until(address, now), Some(until));
+
+    health.handle_timeout(until);
+    assert_eq!(health.poll_notice(), Some(HealthNotice::EndpointReturned { transport, address }));
+    health.observe(
+        HealthEvent::Endpoint { transport, address, outcome: EndpointOutcome::Reset },
+        until,
+    );
+    let ejected = HealthNotice::EndpointEjected { transport, address, duration: 2 * duration };
+    assert_eq!(health.poll_notice(), Some(ejected));
+}
+
+#[test]
+fn a_local_pause_does_not_count_as_peer_silence() {
+    let mut now = World::new().now;
+    let mut health = Health::default();
+    let (cluster, gateway): (ClusterName, InstanceId) = (parse("west"), parse("west-1"));
+    let peer = PeerRef { cluster: &cluster, gateway: &gateway };
+    let rtt = Duration::from_millis(10);
+    health.observe(HealthEvent::PeerConnected { peer, path: PathStats { rtt, pto: rtt * 3 } }, now);
+    let stood = Duration::from_secs(3);
+    now += stood;
+    health.handle_pause(stood, now);
+    health.handle_timeout(now);
+    assert_eq!(health.gateway_state(peer, now), GatewayState::Up { rtt });
+    // The pause gives no extra time to a peer that has been seen since.
+    health.handle_pause(stood, now);
+    now += limits::PEER_SILENCE_MIN;
+    assert_eq!(health.gateway_state(peer, now), GatewayState::Down);
+}
+
+#[test]
+fn a_peer_behind_a_very_long_queue_is_down_after_ten_idle_seconds() {
+    let now = World::new().now;
+    let mut health = Health::default();
+    let (cluster, gateway): (ClusterName, InstanceId) = (parse("west"), parse("west-1"));
+    let peer = PeerRef { cluster: &cluster, gateway: &gateway };
+    let rtt = Duration::from_secs(4);
+    health.observe(HealthEvent::PeerConnected { peer, path: PathStats { rtt, pto: rtt * 3 } }, now);
+    assert_eq!(health.gateway_state(peer, now + Duration::from_secs(9)), GatewayState::Up { rtt });
+    assert_eq!(health.gateway_state(peer, now + Duration::from_secs(10)), GatewayState::Down);
+}
+
+proptest! {
+    /// For any sequence of events, time can always advance, and no expired deadline remains that
+    /// would make the owner's loop spin.
+    #[test]
+    fn no_deadline_stays_in_the_past(steps in prop::collection::vec((0..10_u32, 0..3_u8, 0..20_000_u64), 0..60)) {
+        let mut now = World::new().now;
+        let mut health = Health::default();
+        let (transport, cluster): (_, ClusterName) = (Transport::Udp, parse("west"));
+        for (what, which, wait_ms) in steps {
+            let gateway: InstanceId = parse(&format!("west-{which}"));
+            let peer = PeerRef { cluster: &cluster, gateway: &gateway };
+            let address = parse(&format!("10.0.0.{which}:80"));
+            let rtt = Duration::from_millis(wait_ms / 10);
+            let path = PathStats { rtt, pto: rtt * 3 };
+            let summaries = [HealthSummary { service: parse("b/s"), port: 80, healthy: 1, total: 2 }];
+            let event = match what {
+                0 => HealthEvent::PeerConnected { peer, path },
+                1 => HealthEvent::PeerSeen { peer, path },
+                2 => HealthEvent::PeerLost { peer },
+                3 => HealthEvent::PeerDraining { peer },
+                4 => HealthEvent::Summaries { cluster: &cluster, summaries: &summaries },
+                5 => HealthEvent::Endpoint { transport, address, outcome: EndpointOutcome::Success },
+                6 => HealthEvent::Endpoint { transport, address, outcome: EndpointOutcome::ServerError },
+                7 => HealthEvent::Endpoint { transport, address, outcome: EndpointOutcome::ConnectFailure },
+                8 => HealthEvent::EjectedElsewhere { transport, address, duration: 2 * rtt },
+                _ => HealthEvent::Endpoint { transport, address, outcome: EndpointOutcome::Reset },
+            };
+            health.observe(event, now);
+            now += Duration::from_millis(wait_ms);
+            health.handle_timeout(now);
+            prop_assert!(health.poll_timeout().is_none_or(|next| next > now));
+            while health.poll_notice().is_some() {}
+        }
+        now += Duration::from_secs(3_600);
+        for _ in 0..10 {
+            health.handle_timeout(now);
+        }
+        prop_assert_eq!(health.poll_timeout(), None);
+    }
+
+    /// A health check never probes twice within its interval, and health follows its results.
+    #[test]
+    fn a_health_check_respects_its_interval(results in prop::collection::vec((0..3_u8, 0..3_000_u64), 1..60)) {
+        let mut now = World::new().now;
+        let interval = Duration::from_secs(2);
+        let timeout = Duration::from_secs(1);
+        let mut check = ActiveHealthCheck::new(Config { interval, timeout, rise: 2, fall: 3 }, now);
+        let mut last_probe = None;
+        for (result, wait_ms) in results {
+            check.handle_timeout(now);
+            while let Some(event) = check.poll_event() {
+                if event == CheckEvent::Probe {
+                    prop_assert!(last_probe.is_none_or(|last| now >= last + interval));
+                    last_probe = Some(now);
+                }
+            }
+            match result {
+                0 => check.handle_passed(now),
+                1 => check.handle_failed(now),
+                _ => {}
+            }
+            prop_assert!(check.poll_timeout() >= now);
+            now += Duration::from_millis(wait_ms);
+        }
+    }
+}

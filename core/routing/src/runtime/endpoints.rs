@@ -1,0 +1,148 @@
+//! Calls in flight and latencies of a service's endpoints, for load balancing.
+
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use crate::limits;
+
+/// The load of a service's recently used endpoints. Allocates on the first call.
+#[derive(Debug, Clone, Default)]
+pub struct EndpointStats(Arc<OnceLock<LoadTable>>);
+
+#[derive(Debug)]
+struct LoadTable {
+    began: Instant,
+    loads: Box<[EndpointLoad]>,
+}
+
+/// The counters for one key, usually an endpoint. Concurrent writes by two workers may lose a
+/// latency sample, but never a call.
+#[derive(Debug, Default)]
+pub struct EndpointLoad {
+    key: AtomicU64,
+    in_flight: AtomicU32,
+    total: AtomicU32,
+    /// In nanoseconds since the table began.
+    used_at: AtomicU64,
+    /// In nanoseconds; 0 while none is known.
+    latency_ns: AtomicU64,
+    /// When the latency was recorded, as `used_at`.
+    measured_at: AtomicU64,
+}
+
+/// A call that counts as in flight until this is dropped.
+#[derive(Debug)]
+pub(crate) struct CountedCall {
+    stats: EndpointStats,
+    index: usize,
+    since: Instant,
+}
+
+impl EndpointStats {
+    /// The counters for a key, if there are any.
+    pub fn load(&self, key: u64) -> Option<&EndpointLoad> {
+        self.0.get()?.probe(key).map(|(_, load)| load).find(|load| load.has(key))
+    }
+
+    pub(crate) fn start_call(&self, key: u64, now: Instant) -> CountedCall {
+        let table = self.0.get_or_init(|| LoadTable {
+            began: now,
+            loads: (0..limits::ENDPOINT_LOADS_MAX).map(|_| EndpointLoad::default()).collect(),
+        });
+        let index = table.find_or_claim(key, now);
+        let load = &table.loads[index];
+        load.in_flight.fetch_add(1, Relaxed);
+        load.total.fetch_add(1, Relaxed);
+        load.used_at.store(table.elapsed_ns(now), Relaxed);
+        CountedCall { stats: self.clone(), index, since: now }
+    }
+
+    /// An endpoint's latency, and the age of that measurement.
+    pub fn latency(&self, load: &EndpointLoad, now: Instant) -> Option<(Duration, Duration)> {
+        let latency = Some(load.latency_ns.load(Relaxed)).filter(|latency| *latency > 0)?;
+        let age = self.0.get()?.elapsed_ns(now).saturating_sub(load.measured_at.load(Relaxed));
+        Some((Duration::from_nanos(latency), Duration::from_nanos(age)))
+    }
+}
+
+impl LoadTable {
+    fn elapsed_ns(&self, now: Instant) -> u64 {
+        let time = now.saturating_duration_since(self.began).as_nanos();
+        u64::try_from(time).unwrap_or(u64::MAX)
+    }
+
+    fn probe(&self, key: u64) -> impl Iterator<Item = (usize, &EndpointLoad)> {
+        let count = self.loads.len();
+        let first = usize::try_from(key % count as u64).unwrap_or(0);
+        let indexes = (0..limits::ENDPOINT_LOAD_PROBES_MAX).map(move |step| (first + step) % count);
+        indexes.map(|index| (index, &self.loads[index]))
+    }
+
+    /// The key's own entry, or an unused one. If all nearby ones are in use, the first is shared.
+    fn find_or_claim(&self, key: u64, now: Instant) -> usize {
+        if let Some((own, _)) = self.probe(key).find(|(_, load)| load.has(key)) {
+            return own;
+        }
+        let retention_ns = u64::try_from(limits::ENDPOINT_LOAD_TTL.as_nanos()).unwrap_or(u64::MAX);
+        let is_free = |load: &EndpointLoad| {
+            let is_old =
+                || load.used_at.load(Relaxed).saturating_add(retention_ns) < self.elapsed_ns(now);
+            load.in_flight() == 0 && (load.has(0) || is_old())
+        };
+        let Some((index, free)) = self.probe(key).find(|(_, load)| is_free(load)) else {
+            return self.probe(key).next().map_or(0, |(first, _)| first);
+        };
+        free.key.store(key, Relaxed);
+        free.total.store(0, Relaxed);
+        free.latency_ns.store(0, Relaxed);
+        index
+    }
+}
+
+impl EndpointLoad {
+    fn has(&self, key: u64) -> bool {
+        self.key.load(Relaxed) == key
+    }
+
+    pub fn in_flight(&self) -> u32 {
+        self.in_flight.load(Relaxed)
+    }
+
+    /// How many calls were ever counted here.
+    pub fn total(&self) -> u32 {
+        self.total.load(Relaxed)
+    }
+}
+
+impl CountedCall {
+    pub(crate) fn load(&self) -> Option<&EndpointLoad> {
+        self.stats.0.get().map(|table| &table.loads[self.index])
+    }
+
+    pub(crate) fn stats(&self) -> &EndpointStats {
+        &self.stats
+    }
+
+    pub(crate) fn elapsed(&self, now: Instant) -> Duration {
+        now.saturating_duration_since(self.since)
+    }
+
+    pub(crate) fn record_latency(&self, latency: Duration, now: Instant) {
+        let Some(table) = self.stats.0.get() else { return };
+        let load = &table.loads[self.index];
+        load.latency_ns.store(u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX), Relaxed);
+        load.measured_at.store(table.elapsed_ns(now), Relaxed);
+    }
+}
+
+impl Drop for CountedCall {
+    fn drop(&mut self) {
+        if let Some(load) = self.load() {
+            load.in_flight.fetch_sub(1, Relaxed);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,14 @@
+//! How much a tunnel may send and buffer, and when it gives up on its peer. There is no I/O here:
+//! time and packets are arguments.
+//!
+//! - `congestion`: the QUIC tunnel's window; `send_queue`: the TCP tunnel's queues
+//! - `keep_alive`: when either transport pings, and its idle timeout
+//! - `early_data`: which of a client's first bytes may be sent before the peer has accepted
+//! - `memory`: how large a buffer may become
+
+pub mod limits;
+pub mod send_queue;
+pub mod memory;
+pub mod keep_alive;
+pub mod early_data;
+pub mod congestion;

@@ -1,0 +1,113 @@
+//! Tracks the load on a tunnel connection.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use rialto_gateway_io::notify::wait_until;
+
+use super::migration::Migrations;
+
+/// Stream counts of a connection, which the pool uses to place new flows.
+#[derive(Debug, Default)]
+pub struct ConnectionLoad {
+    halves: AtomicUsize,
+    halves_peak: AtomicUsize,
+    blocked: AtomicUsize,
+    bulk: AtomicUsize,
+    /// State for migrating this connection's flows to other connections.
+    pub(crate) migrations: Migrations,
+    retired: AtomicBool,
+    changed: tokio::sync::Notify,
+}
+
+impl ConnectionLoad {
+    /// Open stream halves, sending and receiving.
+    pub fn halves(&self) -> usize {
+        self.halves.load(Ordering::Relaxed)
+    }
+
+    pub fn halves_peak(&self) -> usize {
+        self.halves_peak.load(Ordering::Relaxed)
+    }
+
+    /// Streams whose last write blocked. Each has data queued ahead of a new flow.
+    pub fn blocked(&self) -> usize {
+        self.blocked.load(Ordering::Relaxed)
+    }
+
+    /// Halves with a bulk transfer in either direction. Small flows should avoid them.
+    pub fn bulk(&self) -> usize {
+        self.bulk.load(Ordering::Relaxed)
+    }
+
+    /// Stops new flows from using the connection. It closes when its open flows have ended.
+    pub fn retire(&self) {
+        self.retired.store(true, Ordering::Release);
+        self.changed.notify_waiters();
+    }
+
+    pub fn is_retired(&self) -> bool {
+        self.retired.load(Ordering::Acquire)
+    }
+
+    /// Resolves when `retire` was called.
+    pub async fn retired(&self) {
+        wait_until(&self.changed, || self.is_retired()).await;
+    }
+
+    /// Resolves when no half is open.
+    pub async fn idle(&self) {
+        wait_until(&self.changed, || self.halves() == 0).await;
+    }
+
+    pub(crate) fn open_half(self: &Arc<Self>) -> HalfGuard {
+        let halves = self.halves.fetch_add(1, Ordering::Relaxed) + 1;
+        if halves > self.halves_peak() {
+            self.halves_peak.store(halves, Ordering::Relaxed);
+        }
+        HalfGuard { load: Arc::clone(self), blocked: false, bulk: false }
+    }
+}
+
+/// Counts one open stream half for as long as it lives.
+#[derive(Debug)]
+pub(crate) struct HalfGuard {
+    load: Arc<ConnectionLoad>,
+    blocked: bool,
+    bulk: bool,
+}
+
+impl HalfGuard {
+    pub(crate) fn load(&self) -> &Arc<ConnectionLoad> {
+        &self.load
+    }
+
+    /// Returns the previous value.
+    pub(crate) fn set_blocked(&mut self, blocked: bool) -> bool {
+        set_counted(&mut self.blocked, blocked, &self.load.blocked)
+    }
+
+    pub(crate) fn set_bulk(&mut self, bulk: bool) -> bool {
+        set_counted(&mut self.bulk, bulk, &self.load.bulk)
+    }
+}
+
+fn set_counted(state: &mut bool, value: bool, count: &AtomicUsize) -> bool {
+    let before = std::mem::replace(state, value);
+    if value && !before {
+        count.fetch_add(1, Ordering::Relaxed);
+    } else if before && !value {
+        count.fetch_sub(1, Ordering::Relaxed);
+    }
+    before
+}
+
+impl Drop for HalfGuard {
+    fn drop(&mut self) {
+        self.set_blocked(false);
+        self.set_bulk(false);
+        if self.load.halves.fetch_sub(1, Ordering::Relaxed) == 1 {
+            self.load.changed.notify_waiters();
+        }
+    }
+}

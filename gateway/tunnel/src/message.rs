@@ -1,0 +1,167 @@
+//! Control messages between two gateways. Each direction of a connection has one control stream,
+//! framed as `length u32 | JSON`.
+
+use std::sync::Arc;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use rialto_types::format::Format;
+use rialto_types::id::InstanceId;
+use rialto_types::report::{DeadPort, HealthSummary};
+use serde::{Deserialize, Serialize};
+
+use super::{ConnectionId, RecvStream, SendStream, StreamError};
+use crate::limits;
+
+/// A control message. Unknown fields are ignored, so newer peers can add some.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "camelCase")]
+pub enum PeerMessage {
+    /// The first message. The sender has verified the peer's identity, and streams may be opened.
+    Hello {
+        gateway: InstanceId,
+        /// The newest format that the sender can read.
+        #[serde(default)]
+        format: Format,
+        /// `None` if the sender does not support flow migration.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        place: Option<ConnectionOwner>,
+    },
+    /// Healthy endpoint counts for each service port in the sender's cluster. Always the full list,
+    /// so a lost connection cannot leave partial state.
+    Summary { services: Arc<[HealthSummary]> },
+    /// Stands for the previous `Summary` on this connection, since format 8. Only the writer and
+    /// the reader of the stream see it.
+    SameSummary,
+    /// The full list of ports that must not be tried. Other unhealthy endpoints may be tried as a
+    /// last resort.
+    Dead { ports: Vec<DeadPort> },
+    /// Open no new streams on this connection. Open streams continue.
+    Retiring,
+    /// Open no new streams to this gateway on any connection.
+    Draining,
+    /// An unknown message from a newer peer.
+    #[serde(other)]
+    Unknown,
+}
+
+/// Identifies the worker and the connection on the side that sends `Hello`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConnectionOwner {
+    /// Flows migrate only between connections of the same worker.
+    pub worker: u64,
+    pub connection: ConnectionId,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(
+        "a peer message has {0} bytes, at most {max} are allowed",
+        max = limits::PEER_MESSAGE_BYTES_MAX
+    )]
+    TooLong(usize),
+    #[error("a peer message cannot be read")]
+    Json(#[source] serde_json::Error),
+    #[error("the control stream broke")]
+    Stream(#[source] StreamError),
+    #[error("the control stream ended inside a message")]
+    Truncated,
+}
+
+pub async fn write(stream: &mut SendStream, message: &PeerMessage) -> Result<(), Error> {
+    stream.write_chunk(encode(message)?).await.map_err(Error::Stream)
+}
+
+/// Writes the messages that follow `Hello`. A summary is due every second, lists every exported
+/// port and rarely changes, so an unchanged one is abbreviated.
+#[derive(Debug)]
+pub struct ControlWriter {
+    stream: SendStream,
+    /// The newest format that the peer can read.
+    format: Format,
+    last_summary: Option<Arc<[HealthSummary]>>,
+}
+
+impl ControlWriter {
+    pub fn new(stream: SendStream, format: Format) -> Self {
+        Self { stream, format, last_summary: None }
+    }
+
+    pub async fn write(&mut self, message: &PeerMessage) -> Result<(), Error> {
+        let PeerMessage::Summary { services } = message else {
+            return write(&mut self.stream, message).await;
+        };
+        let is_same = self.format >= Format::EIGHTH && self.last_summary.as_ref() == Some(services);
+        write(&mut self.stream, if is_same { &PeerMessage::SameSummary } else { message }).await?;
+        self.last_summary = Some(Arc::clone(services));
+        Ok(())
+    }
+}
+
+fn encode(message: &PeerMessage) -> Result<Bytes, Error> {
+    let json = serde_json::to_vec(message).map_err(Error::Json)?;
+    let length = u32::try_from(json.len())
+        .ok()
+        .filter(|_| json.len() <= limits::PEER_MESSAGE_BYTES_MAX)
+        .ok_or(Error::TooLong(json.len()))?;
+    let mut bytes = BytesMut::with_capacity(4 + json.len());
+    bytes.put_u32(length);
+    bytes.put_slice(&json);
+    Ok(bytes.freeze())
+}
+
+/// Reads messages from a control stream.
+#[derive(Debug)]
+pub struct ControlReader {
+    stream: RecvStream,
+    buffer: BytesMut,
+    last_summary: Arc<[HealthSummary]>,
+}
+
+impl ControlReader {
+    pub fn new(stream: RecvStream) -> Self {
+        Self { stream, buffer: BytesMut::new(), last_summary: Arc::default() }
+    }
+
+    /// The next message, or `None` at the end of the stream.
+    pub async fn next(&mut self) -> Result<Option<PeerMessage>, Error> {
+        loop {
+            if let Some(message) = decode(&mut self.buffer)? {
+                return Ok(Some(self.expand(message)));
+            }
+            match self.stream.read_chunk().await.map_err(Error::Stream)? {
+                Some(chunk) => self.buffer.extend_from_slice(&chunk),
+                None if self.buffer.is_empty() => return Ok(None),
+                None => return Err(Error::Truncated),
+            }
+        }
+    }
+
+    fn expand(&mut self, message: PeerMessage) -> PeerMessage {
+        if message == PeerMessage::SameSummary {
+            return PeerMessage::Summary { services: Arc::clone(&self.last_summary) };
+        }
+        if let PeerMessage::Summary { services } = &message {
+            self.last_summary = Arc::clone(services);
+        }
+        message
+    }
+}
+
+pub(crate) fn decode(buffer: &mut BytesMut) -> Result<Option<PeerMessage>, Error> {
+    let Some(prefix) = buffer.first_chunk::<4>() else {
+        return Ok(None);
+    };
+    let length = usize::try_from(u32::from_be_bytes(*prefix)).unwrap_or(usize::MAX);
+    if length > limits::PEER_MESSAGE_BYTES_MAX {
+        return Err(Error::TooLong(length));
+    }
+    if buffer.len() < 4 + length {
+        return Ok(None);
+    }
+    buffer.advance(4);
+    let json = buffer.split_to(length);
+    serde_json::from_slice(&json).map(Some).map_err(Error::Json)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,110 @@
+//! Adapts the tunnel's congestion controller to `quinn-proto`'s traits.
+
+use std::any::Any;
+use std::sync::Arc;
+use std::time::Instant;
+
+use quinn_proto::RttEstimator;
+use quinn_proto::congestion::{Controller, ControllerFactory, ControllerMetrics};
+use rialto_transport::congestion::CongestionController;
+
+/// The packets that the peer has acknowledged on the current path. `quinn-proto` counts only ACK
+/// frames, which a peer repeats in every packet. So the adapter counts, and reports the result in a
+/// metric for which it has no other use.
+pub(super) fn acked_packets(connection: &quinn_proto::Connection) -> u64 {
+    connection.congestion_state().metrics().ssthresh.unwrap_or_default()
+}
+
+/// Makes a controller for each path of each connection.
+#[derive(Debug)]
+pub(super) struct CongestionFactory;
+
+impl ControllerFactory for CongestionFactory {
+    fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
+        let controller = CongestionController::new(current_mtu, rand::random(), now);
+        Box::new(CongestionAdapter {
+            initial_window: controller.window(),
+            controller,
+            acked_packets: 0,
+        })
+    }
+}
+
+#[derive(Debug, Clone)]
+struct CongestionAdapter {
+    controller: CongestionController,
+    initial_window: u64,
+    acked_packets: u64,
+}
+
+impl Controller for CongestionAdapter {
+    fn on_sent(&mut self, now: Instant, bytes: u64, _last_packet_number: u64) {
+        self.controller.on_sent(bytes, now);
+    }
+
+    fn on_ack(
+        &mut self,
+        _now: Instant,
+        sent: Instant,
+        bytes: u64,
+        app_limited: bool,
+        _rtt: &RttEstimator,
+    ) {
+        self.acked_packets += 1;
+        self.controller.on_acked(bytes, app_limited, sent);
+    }
+
+    fn on_end_acks(
+        &mut self,
+        now: Instant,
+        in_flight: u64,
+        _app_limited: bool,
+        _largest_packet_num_acked: Option<u64>,
+    ) {
+        self.controller.on_acks_end(in_flight, now);
+    }
+
+    fn on_congestion_event(
+        &mut self,
+        now: Instant,
+        sent: Instant,
+        is_persistent_congestion: bool,
+        lost_bytes: u64,
+    ) {
+        if is_persistent_congestion {
+            self.controller.on_outage(now);
+        } else if lost_bytes == 0 {
+            // An ECN mark.
+            self.controller.on_ecn_mark(sent, now);
+        } else {
+            self.controller.on_lost(lost_bytes, sent, now);
+        }
+    }
+
+    fn on_mtu_update(&mut self, new_mtu: u16) {
+        self.controller.set_packet_bytes(new_mtu);
+    }
+
+    fn window(&self) -> u64 {
+        self.controller.pacing_window()
+    }
+
+    fn metrics(&self) -> ControllerMetrics {
+        let mut metrics = ControllerMetrics::default();
+        metrics.congestion_window = self.controller.window();
+        metrics.ssthresh = Some(self.acked_packets);
+        metrics
+    }
+
+    fn clone_box(&self) -> Box<dyn Controller> {
+        Box::new(self.clone())
+    }
+
+    fn initial_window(&self) -> u64 {
+        self.initial_window
+    }
+
+    fn into_any(self: Box<Self>) -> Box<dyn Any> {
+        self
+    }
+}

@@ -1,0 +1,182 @@
+//! What a TLS tunnel connection runs over: a TCP socket, or a stream of a connection to a relay.
+
+use std::io::{self, IoSlice};
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::{Bytes, BytesMut};
+use rialto_gateway_io::socket::{TcpStats, poll_send_slices, reset_on_drop};
+use rialto_transport::send_queue::SendQueueLimit;
+use socket2::SockRef;
+use tokio::io::{AsyncRead as _, ReadBuf};
+use tokio::net::TcpStream;
+
+use crate::limits;
+use crate::{RecvStream, SendStream};
+
+#[derive(Debug)]
+pub enum TlsSocket {
+    Direct(TcpStream),
+    /// A connection to an HTTP proxy, after CONNECT.
+    Proxied(TcpStream),
+    Relayed(Box<RelayedStream>),
+}
+
+/// A stream that a relay has joined to one of another gateway.
+#[derive(Debug)]
+pub struct RelayedStream {
+    pub send: SendStream,
+    pub recv: RecvStream,
+    pub(crate) relay_address: SocketAddr,
+}
+
+impl TlsSocket {
+    fn tcp(&self) -> Option<&TcpStream> {
+        match self {
+            Self::Direct(stream) | Self::Proxied(stream) => Some(stream),
+            Self::Relayed(_) => None,
+        }
+    }
+
+    pub fn configure(&self) -> io::Result<()> {
+        let Some(stream) = self.tcp() else { return Ok(()) };
+        stream.set_nodelay(true)?;
+        self.limit_unsent(SendQueueLimit::MAX)
+    }
+
+    /// Limits the data that waits in the kernel (`TCP_NOTSENT_LOWAT`).
+    pub(super) fn limit_unsent(&self, limit: SendQueueLimit) -> io::Result<()> {
+        let bytes = u32::try_from(limit.bytes()).unwrap_or(u32::MAX);
+        self.tcp().map_or(Ok(()), |stream| SockRef::from(stream).set_tcp_notsent_lowat(bytes))
+    }
+
+    /// Whether [`Self::stats`] describes the whole path, and not only that to a proxy or relay.
+    pub(super) fn is_direct(&self) -> bool {
+        matches!(self, Self::Direct(_))
+    }
+
+    pub fn stats(&self) -> Option<TcpStats> {
+        match self {
+            Self::Direct(stream) | Self::Proxied(stream) => TcpStats::from_socket(stream),
+            Self::Relayed(stream) => {
+                let round_trip = stream.send.round_trip();
+                let rto = limits::TLS_RELAYED_RTO_MIN;
+                Some(TcpStats {
+                    round_trip,
+                    round_trip_min: round_trip,
+                    rto,
+                    ..TcpStats::default()
+                })
+            }
+        }
+    }
+
+    /// Reads into `buffer`. Zero bytes mean EOF.
+    pub fn poll_read(
+        &mut self,
+        context: &mut Context<'_>,
+        buffer: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
+        match self {
+            Self::Direct(stream) | Self::Proxied(stream) => {
+                let mut read = ReadBuf::new(buffer);
+                ready!(Pin::new(stream).poll_read(context, &mut read))?;
+                Poll::Ready(Ok(read.filled().len()))
+            }
+            Self::Relayed(stream) => stream.poll_read(context, buffer),
+        }
+    }
+
+    fn poll_write(
+        &mut self,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        match self {
+            Self::Direct(stream) | Self::Proxied(stream) => {
+                poll_send_slices(stream, context, slices)
+            }
+            Self::Relayed(stream) => stream.poll_write(context, slices),
+        }
+    }
+
+    /// Ends the sending direction.
+    pub fn shut_down(&mut self) -> io::Result<()> {
+        match self {
+            Self::Direct(stream) | Self::Proxied(stream) => {
+                SockRef::from(&*stream).shutdown(std::net::Shutdown::Write)
+            }
+            Self::Relayed(stream) => Ok(stream.send.finish()?),
+        }
+    }
+
+    /// A dropped stream is always reset.
+    pub fn reset_on_drop(&self) {
+        self.tcp().into_iter().for_each(reset_on_drop);
+    }
+}
+
+impl RelayedStream {
+    fn poll_read(
+        &mut self,
+        context: &mut Context<'_>,
+        buffer: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
+        let mut chunks = [Bytes::new()];
+        while chunks[0].is_empty() {
+            if ready!(self.recv.poll_read_chunks(context, &mut chunks))?.is_none() {
+                return Poll::Ready(Ok(0));
+            }
+        }
+        let [mut chunk] = chunks;
+        let taken = chunk.split_to(chunk.len().min(buffer.len()));
+        buffer[..taken.len()].copy_from_slice(&taken);
+        self.recv.unread(chunk);
+        Poll::Ready(Ok(taken.len()))
+    }
+
+    fn poll_write(
+        &mut self,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let mut chunk = BytesMut::with_capacity(slices.iter().map(|slice| slice.len()).sum());
+        slices.iter().for_each(|slice| chunk.extend_from_slice(slice));
+        let written = ready!(self.send.poll_write_chunks(context, &mut [chunk.freeze()]))?;
+        Poll::Ready(Ok(written.bytes))
+    }
+}
+
+/// Adapts the socket to `Read` and `Write`, and registers the task's waker if either would block.
+pub(super) struct PollIo<'a, 'b> {
+    pub(super) socket: &'a mut TlsSocket,
+    pub(super) context: &'a mut Context<'b>,
+}
+
+impl io::Read for PollIo<'_, '_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        or_would_block(self.socket.poll_read(self.context, buffer))
+    }
+}
+
+impl io::Write for PollIo<'_, '_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_vectored(&[IoSlice::new(bytes)])
+    }
+
+    fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        or_would_block(self.socket.poll_write(self.context, slices))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn or_would_block(polled: Poll<io::Result<usize>>) -> io::Result<usize> {
+    match polled {
+        Poll::Ready(result) => result,
+        Poll::Pending => Err(io::ErrorKind::WouldBlock.into()),
+    }
+}

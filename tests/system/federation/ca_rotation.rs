@@ -1,0 +1,93 @@
+//! CAs and the sealing key are rotated while calls continue.
+
+use std::process::Command;
+
+use anyhow::ensure;
+use serde_json::{Value, json};
+
+use crate::federation::manual_setup::ManualSetup;
+use crate::control_plane::rest::Bridge;
+
+#[test]
+fn every_key_is_rotated_without_a_failed_call() -> anyhow::Result<()> {
+    let setup = ManualSetup::start()?;
+    let _bridge = setup.start_bridge(&json!({}))?;
+    let _east = setup.start_node("east", 1)?;
+    let west = setup.start_node("west", 2)?;
+    let _page = setup.serve_page("west")?;
+    setup.until_page("east", "west")?;
+
+    let rotate = || {
+        setup.rialto(&["rotate", "cluster-ca", "west"])?;
+        setup.rialto(&["rotate", "control-plane-ca"])?;
+        setup.rialto(&["rotate", "sealing-key"])
+    };
+    std::thread::scope(|scope| {
+        let rotating = scope.spawn(rotate);
+        while !rotating.is_finished() {
+            setup.expect_page("east", "west")?;
+        }
+        rotating.join().expect("no panic")
+    })?;
+
+    // Everything that the node has on disk comes from the new CAs.
+    drop(west);
+    let _west = setup.start_node_again("west")?;
+    setup.until_page("east", "west")?;
+    let checks = setup.rialto(&["history"])?;
+    ensure!(checks.contains("finished the rotation of the CA of west"), "{checks}");
+    Ok(())
+}
+
+#[test]
+fn an_external_ca_signs_the_control_plane_ca_and_backups_have_the_new_keys() {
+    let first = Bridge::start();
+    let second = first.start_another("bridge-2", json!({}));
+    let path = |name: &str| first.file(name, "").display().to_string();
+    let [root, key, request, signed, backup] = ["root", "key", "csr", "signed", "backup"].map(path);
+    let openssl = |arguments: String| {
+        let output = Command::new("openssl").args(arguments.split(' ')).output().expect("openssl");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).expect("text")
+    };
+    openssl(format!("req -x509 -newkey rsa:2048 -nodes -subj /CN=root -keyout {key} -out {root}"));
+    first.stdout_of(&["rotate", "control-plane-ca", "--request", &request]);
+
+    let wrong = first.rialto(&["rotate", "control-plane-ca", "--certificate", &root]);
+    assert!(String::from_utf8_lossy(&wrong.stderr).contains("sign the request"), "{wrong:?}");
+    let sign = format!(
+        "x509 -req -in {request} -CA {root} -CAkey {key} -copy_extensions copy -out {signed}"
+    );
+    openssl(format!("{sign} -days -1"));
+    let expired = first.rialto(&["rotate", "control-plane-ca", "--certificate", &signed]);
+    assert!(String::from_utf8_lossy(&expired.stderr).contains("is valid from"), "{expired:?}");
+    openssl(format!("{sign} -days 365"));
+    let done =
+        first.stdout_of(&["rotate", "control-plane-ca", "--certificate", &signed, "-o", "json"]);
+    let done: Value = serde_json::from_str(&done).expect("JSON");
+    let anchors = first.file("anchors", done["anchors"].as_str().expect("PEM"));
+    assert!(openssl(format!("x509 -noout -issuer -in {}", anchors.display())).contains("root"));
+
+    first.stdout_of(&["rotate", "sealing-key"]);
+    second.start_another("bridge-3", json!({})).stdout_of(&["backup", &backup]);
+    let checked = Command::new(crate::federation::demo::PROGRAM).args(["restore", &backup, "--check"]).output();
+    assert!(checked.expect("it starts").status.success());
+}
+
+#[test]
+fn a_rotation_waits_for_an_offline_node_and_can_be_aborted() {
+    let first = Bridge::start();
+    let _second = first.start_another("bridge-2", json!({}));
+    let _third = first.start_another("bridge-3", json!({}));
+    drop(first.start_another("bridge-4", json!({})));
+    let paused = first.rialto(&["rotate", "control-plane-ca", "--wait", "1s"]);
+    assert_eq!(paused.status.code(), Some(6), "{paused:?}");
+    assert!(
+        String::from_utf8_lossy(&paused.stderr).contains("bridge-4 is unreachable"),
+        "{paused:?}"
+    );
+    let checked = || String::from_utf8(first.rialto(&["check"]).stdout).expect("text");
+    assert!(checked().contains("is not finished"), "{}", checked());
+    first.stdout_of(&["rotate", "control-plane-ca", "--abort"]);
+    assert!(!checked().contains("the rotation"), "{}", checked());
+}
