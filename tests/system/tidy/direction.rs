@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::Command;
 
-use super::report;
 use super::tree::{Kind, files, root};
+use super::{report, search};
 
 /// Libraries that would bring I/O or other side effects into a pure package.
 const WORLD: &[&str] = &[
@@ -14,34 +14,51 @@ const WORLD: &[&str] = &[
     "hyper", "reqwest",
 ];
 
-/// What each package must never depend on, directly or transitively through normal dependencies:
-/// its directory, our own packages, and libraries. A name also covers all packages that begin with
-/// it and a hyphen.
-const FORBIDDEN: &[(&str, &[&str], &[&str])] = &[
-    ("api/types", &["core", "wire", "bridge", "agent", "gateway", "dns", "demo", "cli"], WORLD),
-    ("core", &["wire", "bridge", "agent", "gateway", "dns", "demo", "cli"], WORLD),
-    (
-        "api/wire",
-        &["core", "bridge", "agent", "gateway", "dns", "demo", "cli"],
-        &["raft", "quinn", "hickory", "kube"],
-    ),
-    ("bridge", &["agent", "gateway", "dns", "demo", "cli"], &["kube", "quinn", "hickory"]),
-    ("agent", &["bridge", "gateway", "dns", "demo", "cli"], &["raft", "quinn", "hickory-server"]),
-    ("gateway", &["bridge", "agent", "dns", "demo", "cli"], &["raft", "kube", "hickory"]),
-    ("dns", &["bridge", "agent", "gateway", "demo", "cli"], &["raft", "quinn", "kube"]),
+const CORE: &[&str] = &["core/transport", "core/routing", "core/control", "core/insight"];
+/// What gateways and DNS proxies are built on: neither the replicated state nor the REST API.
+const DATA_PLANE: &[&str] = &["core/transport", "core/routing", "api/wire"];
+const SERVERS: &[&str] = &["bridge", "agent", "dns", "gateway", "demo"];
+const GATEWAY_PARTS: &[&str] = &["gateway/io", "gateway/http", "gateway/tunnel"];
+const APIS: &[&str] = &["api/wire", "api/rest"];
+
+/// Each package's directory, the packages other than `api/types` that it may reach through normal
+/// dependencies, and the libraries that it must not reach. A library's name also covers all that
+/// begin with it and a hyphen.
+const PACKAGES: &[(&str, &[&[&str]], &[&str])] = &[
+    ("api/types", &[], WORLD),
+    ("core/transport", &[], WORLD),
+    ("core/routing", &[&["core/transport"]], WORLD),
+    ("core/control", &[&["core/transport", "core/routing"]], WORLD),
+    ("core/insight", &[CORE], WORLD),
+    ("api/wire", &[], &["raft", "quinn", "hickory", "kube"]),
+    ("api/rest", &[APIS], &["raft", "quinn", "hickory", "kube"]),
+    ("gateway/io", &[&["core/transport"]], &["tonic", "axum", "hyper"]),
+    ("gateway/http", &[&["core/transport", "core/routing", "gateway/io"]], &["h2", "hyper"]),
+    ("gateway/tunnel", &[DATA_PLANE, &["gateway/io"]], &["raft", "kube", "hickory"]),
+    ("gateway", &[DATA_PLANE, GATEWAY_PARTS], &["raft", "kube", "hickory"]),
+    ("dns", &[DATA_PLANE], &["raft", "quinn", "kube"]),
+    ("agent", &[DATA_PLANE, &["core/control"]], &["raft", "quinn", "hickory-server"]),
+    ("bridge", &[CORE, APIS], &["kube", "quinn", "hickory"]),
+    ("demo", &[CORE, APIS, SERVERS], &[]),
+    ("cli/client", &[CORE, APIS], &["raft", "quinn", "hickory"]),
+    ("cli/server", &[CORE, APIS, SERVERS, GATEWAY_PARTS, &["cli/client"]], &[]),
+    ("cli", &[CORE, APIS, SERVERS, GATEWAY_PARTS, &["cli/client", "cli/server"]], &[]),
 ];
+
+/// Product lines in one package. A larger one takes too long to recompile after a change.
+const PACKAGE_LINES_MAX: usize = 22_000;
 
 #[test]
 fn packages_depend_downwards_only() {
     let mut findings = Vec::new();
-    for (dir, ours, libraries) in FORBIDDEN {
+    for (dir, allowed, libraries) in PACKAGES {
         let package = package(dir);
         let reached = reached(&["-p", &package, "-e", "normal"]);
         assert!(reached.contains(&package), "`cargo tree` did not know `{package}`");
-        let ours = ours.iter().map(|dir| self::package(dir));
-        for name in reached.iter().filter(|name| **name != package) {
-            let is_ours = ours.clone().any(|forbidden| *name == forbidden);
-            if is_ours || libraries.iter().any(|library| is_of(name, library)) {
+        let allowed = allowed.concat().into_iter().chain(["api/types", dir]);
+        let allowed: Vec<String> = allowed.map(self::package).collect();
+        for name in reached.iter().filter(|name| !allowed.contains(name)) {
+            if is_of(name, "rialto") || libraries.iter().any(|library| is_of(name, library)) {
                 findings.push(format!("{package} reaches {name}"));
             }
         }
@@ -49,14 +66,38 @@ fn packages_depend_downwards_only() {
     report(&findings, "`cargo tree -p PACKAGE -e normal -i NAME` shows by which path");
 }
 
-/// Packages in which each module uses only the modules listed below it.
-const LAYERED: &[&str] = &["core", "dns", "gateway"];
+#[test]
+fn packages_are_listed_and_within_the_size_limit() {
+    let files = files();
+    let mut lines: BTreeMap<&str, usize> = BTreeMap::new();
+    for file in files.iter().filter(|file| file.kind == Kind::Product) {
+        let Some((dir, _)) = file.path.split_once("/src/") else { continue };
+        *lines.entry(dir).or_default() += file.text.lines().count();
+    }
+    assert_eq!(BTreeSet::from_iter(lines.keys()), PACKAGES.iter().map(|(dir, ..)| dir).collect());
+    lines.retain(|_, count| *count > PACKAGE_LINES_MAX);
+    let findings: Vec<String> = lines.iter().map(|(dir, n)| format!("{dir}: {n} lines")).collect();
+    report(&findings, "cut a package out of it");
+}
+
+#[test]
+fn the_proxy_does_not_know_the_edge() {
+    const ALLOWED: &[&str] = &["gateway/src/edge", "gateway/src/control", "gateway/src/lib.rs"];
+    let files = files();
+    let proxy = files.iter().filter(|file| {
+        file.kind == Kind::Product
+            && file.path.starts_with("gateway/")
+            && !ALLOWED.iter().any(|path| file.path.starts_with(path))
+    });
+    let findings = search(proxy, |line| line.contains("edge::").then_some("edge"));
+    report(&findings, "let the edge supply it, as a stage or through its frontend");
+}
 
 #[test]
 fn modules_depend_downwards_only() {
     let files = files();
     let mut findings = Vec::new();
-    for package in LAYERED {
+    for package in CORE.iter().chain(&["dns", "gateway/io", "gateway"]) {
         let source = format!("{package}/src/");
         let mut uses: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
         for file in files.iter().filter(|file| file.kind == Kind::Product) {
@@ -109,9 +150,8 @@ fn manifests_share_the_workspace_settings() {
         "doctest = false",
         "[lints]\nworkspace = true",
     ];
-    let dirs = FORBIDDEN.iter().map(|(dir, ..)| *dir).chain(["demo", "cli"]);
     let mut findings = Vec::new();
-    for dir in dirs {
+    for (dir, ..) in PACKAGES {
         let path = root().join(dir).join("Cargo.toml");
         let text = fs::read_to_string(&path).expect("a manifest in each package");
         let missing = LINES.iter().filter(|line| !text.contains(**line));
@@ -123,9 +163,11 @@ fn manifests_share_the_workspace_settings() {
 }
 
 fn package(dir: &str) -> String {
-    match dir.rsplit('/').next() {
-        Some("cli") | None => "rialto".into(),
-        Some(name) => format!("rialto-{name}"),
+    match dir.split_once('/') {
+        None if dir == "cli" => "rialto".into(),
+        None => format!("rialto-{dir}"),
+        Some(("gateway", name)) => format!("rialto-gateway-{name}"),
+        Some((_, name)) => format!("rialto-{name}"),
     }
 }
 

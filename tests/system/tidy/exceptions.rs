@@ -48,10 +48,10 @@ pub(super) const YAML: &[&str] = &[
     "agent/src/provider/static_file",
     "agent/src/config",
     "api/rest/src/diff",
-    "cli/src/",
+    "cli/",
     "demo/src/",
 ];
 
 /// Where system calls are made.
 pub(super) const SYSTEM: &[&str] =
-    &["gateway/src/", "agent/src/", "dns/src/listen", "cli/src/", "demo/src/"];
+    &["gateway/", "agent/src/", "dns/src/listen", "cli/", "demo/src/"];

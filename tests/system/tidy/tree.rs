@@ -89,13 +89,11 @@ fn read(root: &Path, path: &Path) -> File {
     File { path, text, kind }
 }
 
-/// Modules that `lib.rs` declares with `#[cfg(test)]` and that are not called `tests`.
-const TEST_MODULES: &[&str] = &["core/routing/src/testing", "dns/src/testing"];
-
 fn is_for_tests(path: &str) -> bool {
     path.starts_with("tests/")
         || path.starts_with("bench/")
         || path.contains("/tests/")
         || path.ends_with("/tests.rs")
-        || TEST_MODULES.iter().any(|module| path.starts_with(module))
+        || path.contains("/testing/")
+        || path.ends_with("/testing.rs")
 }
