@@ -10,6 +10,7 @@ use std::str::FromStr;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use super::{Error, parse};
 use crate::resource::cluster::{ClusterSpec, JoinTokenSpec};
@@ -40,7 +41,7 @@ macro_rules! kinds {
         }
 
         /// The desired state of a resource, by kind.
-        #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+        #[derive(Debug, Clone, PartialEq, Serialize)]
         #[serde(tag = "kind", content = "spec")]
         pub enum Spec {
             $(#[serde(rename = $name)] $variant($spec),)+
@@ -90,6 +91,10 @@ macro_rules! kinds {
 
             pub(super) fn parse_spec(self, subject: &str, spec: Value) -> Result<Spec, Error> {
                 match self { $(Kind::$variant => parse(subject, spec).map(Spec::$variant)),+ }
+            }
+
+            fn decode_spec(self, json: &str) -> serde_json::Result<Spec> {
+                match self { $(Kind::$variant => serde_json::from_str(json).map(Spec::$variant)),+ }
             }
         }
 
@@ -248,6 +253,20 @@ impl Kind {
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
+    }
+}
+
+/// Reads JSON only. A derived implementation would compile every kind's parser again for each
+/// deserializer and each package, and twice more for the other order of the two fields.
+impl<'de> Deserialize<'de> for Spec {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        #[derive(Deserialize)]
+        struct TaggedSpec {
+            kind: Kind,
+            spec: Box<RawValue>,
+        }
+        let TaggedSpec { kind, spec } = TaggedSpec::deserialize(deserializer)?;
+        kind.decode_spec(spec.get()).map_err(serde::de::Error::custom)
     }
 }
 
