@@ -36,15 +36,9 @@ mod udp_flows;
 mod worker;
 mod workers;
 
-/// Fuzzing entry points for the parsers of untrusted input.
-#[doc(hidden)]
-pub mod fuzz {
-    pub use rialto_gateway_http::fuzz::messages;
-    pub use rialto_gateway_http::http2::fuzz::http2;
-    pub use rialto_gateway_tunnel::fuzz::frames;
-}
-
 pub use config::Config;
+#[doc(hidden)]
+pub use tcp::server_name::parse_server_name;
 pub use control::{Gateway, run, run_edge};
 pub use edge::{EdgeConfig, EdgeTunnelConfig};
 

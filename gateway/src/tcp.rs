@@ -27,7 +27,7 @@ pub(crate) mod detection;
 mod early_data;
 pub(crate) mod inbound;
 pub(crate) mod outbound;
-mod server_name;
+pub(crate) mod server_name;
 
 pub(crate) use server_name::peek_server_name;
 

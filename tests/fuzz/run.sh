@@ -4,7 +4,7 @@
 # An input that crashes the parser is saved at the path that libFuzzer prints.
 set -euo pipefail
 cd "$(dirname "$0")"
-target="${1:?name a target: http, http2, tunnel, dns, log, registry or words}"
+target="${1:?name one of the targets in targets.rs}"
 seconds="${2:-1800}"
 folder="$(realpath -m "${CARGO_TARGET_DIR:-target}")/fuzz/$target"
 corpus="corpora/$target.txt"

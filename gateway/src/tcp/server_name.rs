@@ -87,7 +87,7 @@ fn check_postgres_reply(reply: u8) -> io::Result<()> {
 }
 
 /// Returns `None` while the ClientHello is incomplete, and then its server name, if it has one.
-fn parse_server_name(mut first: &[u8]) -> Option<Option<String>> {
+pub fn parse_server_name(mut first: &[u8]) -> Option<Option<String>> {
     let mut acceptor = Acceptor::default();
     // A ClientHello may span several records, and each call reads only some of them.
     while !first.is_empty() {

@@ -35,6 +35,23 @@ pub fn http2(bytes: &[u8]) {
     }
 }
 
+/// For each of a client's frames, the head of the request that it completes, in the neutral form.
+/// Ends at a connection error.
+pub fn request_heads(frames: &[Vec<u8>]) -> Vec<Option<Bytes>> {
+    let (mut session, _) = start(PeerRole::Client, &MemoryBudget::default());
+    let receive = |frame: &Vec<u8>| {
+        session.receive(frame).and_then(|()| session.resume()).ok()?;
+        Some(session.accept().map(|request| request.head))
+    };
+    frames.iter().map_while(receive).collect()
+}
+
+pub fn encode_block<'a>(headers: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> Vec<u8> {
+    let mut block = Vec::new();
+    headers.for_each(|(name, value)| super::hpack::encode_header(name, value, &mut block));
+    block
+}
+
 fn start(role: PeerRole, budget: &MemoryBudget) -> (Http2Session, Vec<StreamKey>) {
     let config = Http2Config { streams_max: 8, ..Http2Config::default() };
     let mut session = Http2Session::new(role, config, budget);
