@@ -55,9 +55,11 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
+# Selecting examples, of which there are none, gives the dependencies the features that they have in
+# tests. The demo and the tests then share one build.
 demo: setup-demo page ## install prerequisites, then run a federation on this machine
-	$(CARGO) build $(WORKSPACE) --profile demo
-	$(or $(CARGO_TARGET_DIR),target)/demo/rialto demo $(ARGS)
+	$(CARGO) build $(WORKSPACE) --bins --examples
+	$(or $(CARGO_TARGET_DIR),target)/debug/rialto demo $(ARGS)
 
 test: ## install prerequisites, then run the gate's tests; the web UI's need npm
 	@$(MAKE) --no-print-directory --keep-going test-without-binary test-with-binary
